@@ -54,6 +54,8 @@ export const DEPLOY = "deploy";
 export const KEPT_ADDRESSES = "kept-addresses";
 /** Domains have restrictions or `strip`, which earlier versions ignore. All hosts need this, because any may become a door or a manager. */
 export const DOMAIN_OPTIONS = "domain-options";
+/** A front door never takes the visitors of an unknown proxy for local (src/doors/clients.ts). Without it, `weft status` warns. */
+export const KNOWN_CLIENTS = "known-clients";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -123,6 +125,7 @@ export const FEATURES: readonly Feature[] = [
     ...{ name: CHALLENGES, what: "certificates by TLS-ALPN-01 and DNS-01" },
     userIn: () => null,
   },
+  { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },
   {
     ...{ name: DEPLOY, what: "permissions to deploy" },
     userIn: () => null,

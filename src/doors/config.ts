@@ -1,18 +1,20 @@
 // What leads where, and the certificates for it, as the configuration of a door: JSON for Caddy 2.8 or newer. By default, Caddy looks after
 // certificates. A door doesn't: it writes no key, asks no authority, and only logs a few requests for the daemon (logs.ts).
 //
-// One server has both ports. A request passes its routes in order: challenges, the site that it belongs to, who may visit that,
-// redirects, the checks of its path, the service's guard, and a proxy.
+// One server has both ports. A request passes its routes in order: challenges, its client, the site that it belongs to, who may visit
+// that, redirects, the checks of its path, the service's guard, and a proxy.
 import { domainText, isPrivateName } from "../net/domain.ts";
 import { byPrecedence, HTTPS_PORT } from "../records/domains.ts";
 import type { Json } from "../store/store.ts";
 import { depthOf, dividedRoutes, judgedRoutes, literal, pathRoutes, stripping } from "./ambiguous.ts";
 import { INITIAL_CONFIG } from "./caddy.ts";
 import { CHALLENGE_AUTOMATION, type Challenges, challengeRoutes } from "./challenges.ts";
+import { clientRoutes, hiddenRoutes, type Proxies } from "./clients.ts";
 import { addressRoutes, guardRoute } from "./guards.ts";
 import { GUESS_LOG, WRONG_PASSWORD } from "./guesses.ts";
 import { connectionPolicies, type Handshakes, loadedCertificates } from "./handshakes.ts";
 import { UNFORGED } from "./headers.ts";
+import { HIDDEN_LOG } from "./hidden-clients.ts";
 import { logging, UNLOGGED } from "./logs.ts";
 import { KEPT_BODIES, proxyRoutes } from "./proxies.ts";
 import { answer, type Route, UNAVAILABLE } from "./routes.ts";
@@ -20,7 +22,7 @@ import { isBeside, loosely } from "./rules.ts";
 import { hasSign } from "./signs.ts";
 import type { Site, Sites } from "./sites.ts";
 import { upSign } from "./upstreams.ts";
-import { enclosureRoute, privateRoute } from "./visitors.ts";
+import { enclosureRoute, LIST_ROUTES, privateRoutes } from "./visitors.ts";
 import { notedRoute, VISIT_LOG } from "./visits.ts";
 
 export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
@@ -32,6 +34,9 @@ export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosur
   readonly hasHttp3: boolean;
   /** The hosts' ports for HTTP and HTTPS. Absent: 80 and 443. */
   readonly ports?: readonly [http: number, https: number];
+  readonly proxies: Proxies;
+  /** The addresses that count as local, or may visit private names: prefixes. */
+  readonly near: readonly string[];
   /** Who may visit private names: prefixes. */
   readonly insiders: readonly string[];
   /** Services whose private names are open to fewer than those. */
@@ -131,13 +136,14 @@ const stripRoute = (site: Site): Route[] =>
 
 /** What `POST /load` gets, and `GET /config/` answers. */
 export function doorConfig(settings: DoorSettings): Json {
-  const { sites, guards, enclosures, ports, ready, challenges, hasHttp3, trust, insiders, narrowed } = settings;
+  const { sites, guards, enclosures, ports, ready, challenges, hasHttp3, trust, proxies, near, insiders, narrowed } = settings;
   const sleepy = [...new Set(sites.flatMap(({ service, wakeTimeoutMs }) => (wakeTimeoutMs === undefined ? [] : service)))];
   const sleeps = sleepy.length > 0;
   const rules = guards.flatMap((guard) => guard.rules);
   const hasPasswords = rules.some(({ passwords }) => passwords !== undefined);
   const hasPrivate = sites.some(({ name }) => isPrivateName(name)) || rules.some(({ from }) => from !== undefined);
-  const logs = sleeps || hasPasswords;
+  const judgesAddresses = hasPrivate || guards.some(({ wakers }) => wakers !== undefined);
+  const logs = sleeps || hasPasswords || judgesAddresses;
   const door = {
     listen: [":80", ":443"],
     protocols: ["h1", "h2", ...(hasHttp3 ? ["h3"] : [])],
@@ -145,18 +151,19 @@ export function doorConfig(settings: DoorSettings): Json {
     read_header_timeout: "1m",
     automatic_https: { disable: true },
     tls_connection_policies: connectionPolicies(settings),
-    ...(trust.length === 0 ? {} : { trusted_proxies: { source: "static", ranges: trust }, trusted_proxies_strict: 1 }),
     ...(logs && { logs: {} }),
     routes: [
       ...(logs ? [UNLOGGED] : []),
       LEAVING,
       KEPT_BODIES,
       ...challengeRoutes(challenges),
+      ...(trust.length > 0 ? clientRoutes(proxies) : []),
       ...[...sites].sort(byPrecedence).map((site) => siteRoute(site, ready.has(site.name))),
+      ...(judgesAddresses ? hiddenRoutes(proxies, near) : []),
       ...addressRoutes(guards),
+      ...(hasPrivate ? [...LIST_ROUTES, ...privateRoutes(insiders)] : []),
+      ...(narrowed === undefined ? [] : privateRoutes(narrowed.insiders, narrowed.services)),
       ...enclosures.map(enclosureRoute),
-      ...(hasPrivate ? [privateRoute(insiders)] : []),
-      ...(narrowed === undefined ? [] : [privateRoute(narrowed.insiders, narrowed.services)]),
       ...(ports === undefined ? [] : portRoutes(ports)),
       ...REDIRECTS,
       { match: [{ vars: { protocol: ["none"] } }], handle: [answer(503, UNAVAILABLE)] },
@@ -185,7 +192,7 @@ export function doorConfig(settings: DoorSettings): Json {
   };
   return {
     ...INITIAL_CONFIG,
-    ...(logs && { logging: logging({ ...(sleeps && VISIT_LOG), ...(hasPasswords && GUESS_LOG) }) }),
+    ...(logs && { logging: logging({ ...(sleeps && VISIT_LOG), ...(hasPasswords && GUESS_LOG), ...(judgesAddresses && HIDDEN_LOG) }) }),
     apps: {
       http: { shutdown_delay: "3s", servers: { door } },
       // Caddy would ask the authority of each certificate whether it still holds, and wait for the answer at each change.

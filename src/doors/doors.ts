@@ -24,7 +24,7 @@ import { INITIAL_CONFIG, isUsable, objection, userWith } from "./caddy.ts";
 import { type Held, namesIn, type Pair } from "./certificates.ts";
 import { checkDnsRequest, checkZone, type DnsRequest } from "./dns-providers.ts";
 import { type DnsZone, putZone, zoneOf, zonesIn } from "./dns-zones.ts";
-import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, serviceManagerOf } from "./hosts.ts";
+import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, outdatedDoors, serviceManagerOf } from "./hosts.ts";
 import { siteAuthority } from "./issuer.ts";
 import { whyNoHook, whyNoLego } from "./lego.ts";
 import { checkOwnCertificate } from "./own-certificate.ts";
@@ -360,6 +360,8 @@ export class Doors implements DoorHost {
       isBesidePackage ? diagnostic("caddy-package-running")`${STOP_PACKAGE}` : null,
       this.#whyApart(),
       isRelayed ? diagnostic("door-trust-ignored")`${RELAYED}` : null,
+      ...reconciler.proxyWarnings(),
+      ...outdatedDoors(hosts, controller.doors.servicesWithDomains()),
       ...domainWarnings(domains),
       ...reconciler.fileProblems,
     ].filter((one) => one !== null);

@@ -4,10 +4,11 @@ import { LAN } from "../net/access.ts";
 import type { Json } from "../store/store.ts";
 import { UNLESS_BLOCKED } from "./guesses.ts";
 import { ANONYMOUS, FORWARDED, IDENTITY } from "./headers.ts";
+import { hiddenRefusal } from "./hidden-clients.ts";
 import { answer, type Route, UNAVAILABLE } from "./routes.ts";
 import type { Login, Rule } from "./rules.ts";
 import type { Guard } from "./sites.ts";
-import { NOT_ALLOWED } from "./visitors.ts";
+import { knownIn } from "./visitors.ts";
 
 /** No real user has this name. With its colon it has three bytes, so its base64 can stand before any other. */
 const NOBODY = "##";
@@ -17,16 +18,18 @@ const [COST_LENGTH, HASH_LENGTH] = [7, 60];
 
 const base64 = (text: string): string => Buffer.from(text, "latin1").toString("base64");
 
-/** They come before the routes for private names, which judge the visitors that only `lan` may admit. */
+/** They only take notes. The routes of visitors.ts then refuse the visitors, or judge those that only `lan` may admit. */
 export const addressRoutes = (guards: readonly Guard[]): Route[] =>
   guards.flatMap(({ rules }) =>
     rules.flatMap(({ match, from }) => {
       if (from === undefined) return [];
       const ranges = from.filter((one) => one !== LAN);
-      return {
-        match: match.map((one) => ({ ...one, ...(ranges.length > 0 && { not: [{ client_ip: { ranges } }] }) })),
-        handle: [from.includes(LAN) ? { handler: "vars", private: true } : NOT_ALLOWED],
-      };
+      const note = (name: string, client: Route): Route => ({
+        match: match.map((one) => ({ ...one, ...client })),
+        handle: [{ handler: "vars", [name]: true }],
+      });
+      const otherwise = from.includes(LAN) ? "private" : "unlisted";
+      return ranges.length === 0 ? [note(otherwise, {})] : [note(otherwise, { not: [knownIn(ranges)] }), note("listed", knownIn(ranges))];
     }),
   );
 
@@ -54,10 +57,10 @@ export function guardRoute({ service, rules, wakers }: Guard): Route {
 
 const ASLEEP = "This site is asleep, and your address {http.vars.client_ip} can't wake it.";
 
-/** The engine can't judge visitors, because its client is the door. */
+/** The engine can't judge visitors, because its client is the door. Any container may wake a service, so it may for its clients too. */
 const onlyWakers = (ranges: readonly string[]): Json => ({
   handler: "subroute",
-  routes: [{ match: [{ not: [{ client_ip: { ranges } }] }], handle: [answer(503, ASLEEP)] }],
+  routes: [hiddenRefusal("proxy", 503), { match: [{ not: [{ client_ip: { ranges } }] }], handle: [answer(503, ASLEEP)] }],
 });
 
 /** A pattern for the base64 of all texts that begin with "USER:". Its last character may also have bits of the password. */

@@ -9,10 +9,9 @@ import { join } from "node:path";
 import { z } from "zod";
 import { systemTimers } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
-import { tryParseAddress } from "../net/address.ts";
 import type { Json } from "../store/store.ts";
 import { FOLDER } from "./caddy.ts";
-import { fileLog, LogTail, loggedAs } from "./logs.ts";
+import { fileLog, LogTail, loggedAddress, loggedAs, loggedSite, logValue } from "./logs.ts";
 import { answer, type Route } from "./routes.ts";
 
 const NAME = "guesses";
@@ -26,7 +25,7 @@ const [PERIOD_S, PERIODS] = [100, 4];
 const CLIENTS_MAX = 10_000;
 const READ_AFTER_MS = 50;
 /** An IPv6 client can choose any address of its /64, so only the first four groups count, or those before "::". */
-const CLIENT = "^((?:[0-9a-f]+:){1,4}|.*)";
+const CLIENT = "^((?:[0-9a-fA-F]+:){1,4}|.*)";
 
 export const GUESS_LOG = fileLog(NAME);
 
@@ -56,15 +55,10 @@ export const UNLESS_BLOCKED: Json = {
 /** An error route. Browsers first ask without a password, which is no guess. */
 export const WRONG_PASSWORD: Route = {
   match: [{ vars: { "{http.error.status_code}": ["401"] }, header_regexp: { Authorization: { pattern: "." } } }],
-  handle: [...loggedAs(NAME), { handler: "log_append", key: "site", value: "{http.vars.site}" }, UNLESS_BLOCKED],
+  handle: [...loggedAs(NAME), logValue("site", "{http.vars.site}"), UNLESS_BLOCKED],
 };
 
-/** Caddy parses what strangers send, so its log isn't trusted either. */
-const guess = z.object({
-  ts: z.number(),
-  site: z.string().regex(/^[^\p{C}\s]{1,1300}$/u),
-  request: z.object({ client_ip: z.string().refine((text) => /^[\da-f.:]+$/.test(text) && tryParseAddress(text) !== null) }),
-});
+const guess = z.object({ ts: z.number(), site: loggedSite, client: loggedAddress });
 
 export class Guesses {
   readonly #log: Pick<Logger, "warn">;
@@ -119,8 +113,7 @@ export class Guesses {
     const period = Math.floor(nowS / PERIOD_S);
     for (const [client, last] of this.#blocks) if (last < period) this.#blocks.delete(client);
     const blocks = this.#blocks.size;
-    for (const { ts, site, request } of this.#tail.read([...this.#watchers.keys()])) {
-      const address = request.client_ip;
+    for (const { ts, site, client: address } of this.#tail.read([...this.#watchers.keys()])) {
       // docs/access.md has a filter of fail2ban for this text.
       if (ts >= this.#startedS) this.#log.warn(`wrong password from ${address} for ${site}`);
       const client = new RegExp(CLIENT).exec(address)![1]!;

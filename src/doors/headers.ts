@@ -15,7 +15,7 @@ const OF_PROXIES = [
   ...["X-Original-Url", "X-Original-Uri", "X-Original-Host", "X-Original-Method", "X-Rewrite-Url"],
 ];
 
-/** This includes requests from proxies in `door.trust`, which pass on what they don't know. Caddy has read their X-Forwarded-For by now. */
+/** This includes requests from proxies in `door.trust`, which pass on what they don't know. clients.ts has read X-Forwarded-For by now. */
 export const UNFORGED: Route = { handle: [{ handler: "headers", request: { delete: OF_PROXIES.flatMap(spellings) } }] };
 
 /** Members get exactly one address, so nothing that the client wrote before it can be taken for the client's. */

@@ -3,11 +3,13 @@ import { networkInterfaces } from "node:os";
 import { documentPath } from "../base/paths.ts";
 import { someOf } from "../base/text.ts";
 import type { NodeView } from "../cluster/admin.ts";
-import { CHALLENGES, DOORS } from "../cluster/features.ts";
+import { CHALLENGES, DOORS, KNOWN_CLIENTS } from "../cluster/features.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import { isSameSite } from "../cluster/sites.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import { isPrivateName } from "../net/domain.ts";
 import { mayBeDoor } from "../records/doors.ts";
+import type { ServiceRecord } from "../records/records.ts";
 import { isUsable, NEEDED } from "./caddy.ts";
 import type { KnownHost } from "./reach.ts";
 
@@ -19,6 +21,8 @@ export interface DoorHostView extends KnownHost {
   readonly isAble: boolean;
   /** Whether its version of Weft has TLS-ALPN-01 and DNS-01. */
   readonly hasChallenges: boolean;
+  /** Set if its version of Weft takes the visitors of some proxies for local. */
+  readonly admitsHidden?: boolean;
   /** The version of its Caddy. Undefined: it has none. */
   readonly caddy: string | undefined;
   /** Why installing one wouldn't help, such as a wrong `door.caddy`. Only known of this host. */
@@ -36,6 +40,7 @@ export function clusterHosts(nodes: readonly NodeView[], caddy: string | undefin
       ...{ name: node.name, addresses: node.addresses, isSelf, isDown: !isSelf && (state === "down" || state === "unreachable") },
       ...{ isManager: node.role === "manager", mayBeDoor: mayBeDoor(node), isAble: isSelf || (node.features?.includes(DOORS) ?? false) },
       hasChallenges: isSelf || (node.features?.includes(CHALLENGES) ?? false),
+      admitsHidden: !isSelf && !node.features?.includes(KNOWN_CLIENTS),
       caddy: isSelf ? caddy : node.caddy,
       ...(node.public && { public: { address: node.public.address, name: node.public.name, isNear: isNear(node) } }),
     }));
@@ -58,6 +63,16 @@ export const issuerOf = (hosts: readonly DoorHostView[]): DoorHostView | undefin
 /** The manager that creates and removes the service `door`. It needs no Caddy for that. */
 export const serviceManagerOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
   hosts.find(({ isManager, isDown, isAble }) => isManager && isAble && !isDown);
+
+/** Each host configures its own door, and any door may get a visitor of the cluster's domains. */
+export function outdatedDoors(hosts: readonly DoorHostView[], services: readonly ServiceRecord[]): Diagnostic[] {
+  const domains = services.flatMap(({ cluster, domains = [] }) => (cluster ? domains : []));
+  if (!domains.some(({ name, from }) => from !== undefined || isPrivateName(name))) return [];
+  const why = "may take the visitors of a proxy or tunnel for local, and admit them to private names and domains with from=";
+  return hosts
+    .filter((host) => host.admitsHidden && host.mayBeDoor && hasCaddy(host))
+    .map(({ name }) => diagnostic("door-outdated", name)`the front door of host ${name} ${why}: ${remedy`upgrade Weft there`}`);
+}
 
 /** Why these hosts can't serve domains; null if they can. */
 export function lackOfCaddy(hosts: readonly DoorHostView[]): Diagnostic | null {

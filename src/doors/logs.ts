@@ -1,7 +1,8 @@
 // The few requests that a door logs for the daemon, in files of its folder and without their paths and headers.
 import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
 import { join } from "node:path";
-import type { z } from "zod";
+import { z } from "zod";
+import { tryParseAddress } from "../net/address.ts";
 import type { Json } from "../store/store.ts";
 import { FOLDER, INITIAL_CONFIG } from "./caddy.ts";
 import type { Route } from "./routes.ts";
@@ -27,8 +28,18 @@ export const logging = (logs: Route): Json => ({
 /** The first route. */
 export const UNLOGGED: Route = { handle: [{ handler: "vars", log_skip: true }] };
 
-/** The handlers that send a request to that log. */
-export const loggedAs = (name: string): Json[] => [{ handler: "vars", log_skip: false, access_logger_names: [name] }];
+/** A handler that adds a field to the request's entry. */
+export const logValue = (key: string, value: string): Json => ({ handler: "log_append", key, value });
+
+/** The handlers that send a request to that log. Caddy's own field for the client may have its value from before clients.ts. */
+export const loggedAs = (name: string): Json[] => [
+  { handler: "vars", log_skip: false, access_logger_names: [name] },
+  logValue("client", "{http.vars.client_ip}"),
+];
+
+/** Caddy parses what strangers send, so its logs aren't trusted either. */
+export const loggedAddress = z.string().refine((text) => /^[\da-f.:]+$/i.test(text) && tryParseAddress(text) !== null);
+export const loggedSite = z.string().regex(/^[^\p{C}\s]{1,1300}$/u);
 
 /** Reads what is new in one log of each door. */
 export class LogTail<Entry> {

@@ -32,6 +32,7 @@ import { challengeFiles } from "./challenges.ts";
 import { Door, type DoorOptions, type WantedDoor } from "./door.ts";
 import { CaddyFinder } from "./find-caddy.ts";
 import { Guesses } from "./guesses.ts";
+import { HiddenClients } from "./hidden-clients.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clusterHosts, type DoorHostView, issuerOf, lackOfCaddy, loneHost, serviceManagerOf } from "./hosts.ts";
 import { Issuer, needsChallenge } from "./issuer.ts";
@@ -42,6 +43,7 @@ import { Reports } from "./reports.ts";
 import { shareCertificates } from "./sharing.ts";
 import { Targets } from "./targets.ts";
 import { type Asked, TlsMembers } from "./tls-members.ts";
+import { trustsLoopback } from "./visitors.ts";
 import { Visits } from "./visits.ts";
 import { wantedDoor } from "./wanted.ts";
 
@@ -104,6 +106,7 @@ export class Reconciler {
   readonly #copies: KeyCopies;
   readonly #sharing = new SerialQueue();
   readonly #visits = new Visits();
+  readonly #hiddenClients = new HiddenClients();
   readonly #ending = new AbortController();
   readonly #errors = new Map<string, Diagnostic>();
   readonly #rounds = job("doors", () => this.#round());
@@ -191,6 +194,12 @@ export class Reconciler {
     const used = this.#errors.has("caddy") ? [true, false].filter((isShared) => this.kinds().has(isShared)) : [];
     const lacks = used.map((isShared) => lackOfCaddy(this.hosts(isShared)));
     return [...this.#errors.values()].filter((error) => !lacks.includes(error));
+  }
+
+  /** About the proxies whose visitors this host's doors have refused. */
+  proxyWarnings(): Diagnostic[] {
+    const folders = this.#sides.flatMap(({ door }) => door.folders);
+    return this.#hiddenClients.warnings(folders, trustsLoopback(this.#options.config.door.trust), Date.now());
   }
 
   /** The domains as they are now. */

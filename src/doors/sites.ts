@@ -4,7 +4,9 @@ import type { ServiceAddress } from "../controller/types.ts";
 import { type Domain, leadsToMembers } from "../net/domain.ts";
 import { bracketed } from "../net/text.ts";
 import { httpPort, portOf } from "../records/domains.ts";
+import { isDoor } from "../records/doors.ts";
 import type { ForwardAuth, Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
+import { isMesh } from "../records/roles.ts";
 import { type Login, type Rules, rulesOf } from "./rules.ts";
 import { type Enclosure, listedWithin } from "./visitors.ts";
 
@@ -100,6 +102,12 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: rea
 
 /** Visitors of the host's ports may have addresses of other kinds of networks: a macvlan network's subnet is the LAN's. */
 const isEnclosed = ({ driver, internal }: NetworkRecord): boolean => internal || driver === "bridge" || driver === "overlay";
+
+/** Those of the host's networks that may have a tunnel. Visitors from outside may arrive with addresses of the doors' or the mesh. */
+export const tunnelNetworks = (services: Services, all: readonly NetworkRecord[], listed: readonly string[]): Enclosure[] =>
+  all
+    .filter((network) => isEnclosed(network) && !network.internal && !isDoor(network) && !isMesh(network) && network.ipam.length > 0)
+    .map((network) => enclosureOf(services, network, listed));
 
 function enclosureOf(services: Services, { id, ipam, internal }: NetworkRecord, listed: readonly string[]): Enclosure {
   const isOnIt = (service: ServiceRecord): boolean => services.addressesOfService(service.id).some(({ network }) => network.id === id);

@@ -3,6 +3,7 @@ import { addressBits, addressRange, tryParseAddress } from "../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../net/prefix.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";
 import type { Json } from "../store/store.ts";
+import { hiddenRefusal, isHidden } from "./hidden-clients.ts";
 import { answer, type Route } from "./routes.ts";
 
 /** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
@@ -16,7 +17,7 @@ const LAN_LENGTH_MIN = { 4: 8, 6: 48 };
 export interface Surroundings {
   /** The subnets that the hosts are attached to. */
   readonly attached: readonly string[];
-  /** Addresses and subnets that count in any case: those of the hosts, of the door's networks, and of trusted proxies. */
+  /** Addresses and subnets that count in any case: those of the hosts, and of the door's networks. */
   readonly own: readonly string[];
 }
 
@@ -25,6 +26,9 @@ function read(text: string): Prefix[] {
   const prefix = address === null ? tryParsePrefix(text) : prefixOf(address, addressBits(address.family));
   return prefix === null ? [] : [prefix];
 }
+
+/** Returns the addresses and subnets among the words of a setting. */
+export const prefixesIn = (words: readonly string[]): Prefix[] => words.flatMap(read);
 
 /** LANs have public IPv6 addresses. A public IPv4 subnet usually belongs to a hoster, and has its other customers. */
 const isLan = (subnet: Prefix): boolean =>
@@ -48,26 +52,45 @@ const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
 export const trustsLoopback = (words: readonly string[]): boolean =>
   words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
 
-export const NOT_ALLOWED = answer(403, "Your address {http.vars.client_ip} isn't allowed to access this site.");
+const NOT_ALLOWED = answer(403, "Your address {http.vars.client_ip} isn't allowed to access this site.");
+
+const firstOf = (...routes: readonly Route[]): Json => ({ handler: "subroute", routes });
 
 /** Only those who have set up a private name know it, so they get the remedy. Strangers come to names with `from=lan`. */
-const refusal = (ofPrivateName: string): Json => ({
-  handler: "subroute",
-  routes: [{ match: [{ vars: { internal: ["true"] } }], handle: [answer(403, ofPrivateName)] }, { handle: [NOT_ALLOWED] }],
-});
+const refusal = (ofPrivateName: string): Json =>
+  firstOf(
+    hiddenRefusal("proxy", 403),
+    { match: [{ vars: { internal: ["true"] } }], handle: [answer(403, ofPrivateName)] },
+    { handle: [NOT_ALLOWED] },
+  );
+
+/** A container on another network mustn't get further by naming a client. This comes after the client has passed. */
+const UNLESS_OF_CONTAINER = firstOf(hiddenRefusal("container", 403));
+
+/** For requests that have noted whether `from=` has their client. */
+export const LIST_ROUTES: readonly Route[] = [
+  { match: [{ vars: { unlisted: ["true"] } }], handle: [firstOf(hiddenRefusal("proxy", 403), { handle: [NOT_ALLOWED] })] },
+  { match: [{ vars: { listed: ["true"] } }], handle: [UNLESS_OF_CONTAINER] },
+];
+
+/** A matcher for the known clients in these subnets. */
+export const knownIn = (ranges: readonly string[]): Route => ({ client_ip: { ranges }, not: [isHidden("proxy")] });
 
 const NOT_PRIVATE =
   "This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. " +
   "The operator can add the address to Weft's setting door.private.";
 
 /** For sites that have noted that they are `private`, or only those of `services`. Behind a trusted proxy, its client's address counts. */
-export function privateRoute(ranges: readonly string[], services?: readonly string[]): Route {
-  // Caddy's `vars` matches if any of its variables does, so the services are a matcher of their own.
-  const not = [
-    ...(ranges.length > 0 ? [{ client_ip: { ranges } }] : []),
-    ...(services ? [{ not: [{ vars: { service: services } }] }] : []),
+export function privateRoutes(ranges: readonly string[], services?: readonly string[]): Route[] {
+  const unless = (admitted: Route): Route[] => {
+    // Caddy's `vars` matches if any of its variables does, so the services are a matcher of their own.
+    const not = [...(ranges.length > 0 ? [admitted] : []), ...(services ? [{ not: [{ vars: { service: services } }] }] : [])];
+    return [{ vars: { private: ["true"] }, ...(not.length > 0 && { not }) }];
+  };
+  return [
+    { match: unless(knownIn(ranges)), handle: [refusal(NOT_PRIVATE)] },
+    { match: unless({ remote_ip: { ranges } }), handle: [UNLESS_OF_CONTAINER] },
   ];
-  return { match: [{ vars: { private: ["true"] }, ...(not.length > 0 && { not }) }], handle: [refusal(NOT_PRIVATE)] };
 }
 
 /** A network that a door is on to reach services. Even a sandbox that may only reach this network can call the door. */
@@ -99,5 +122,5 @@ export function enclosureRoute({ subnets, exempt, isInternal, services }: Enclos
   const [from, own] = [{ remote_ip: { ranges: subnets } }, { vars: { service: services } }];
   if (isInternal) return { match: [{ ...from, not: [own] }], handle: [answer(403, ENCLOSED)] };
   const not = [own, ...(exempt.length === 0 ? [] : [{ remote_ip: { ranges: exempt } }])];
-  return { match: [{ ...from, vars: { private: ["true"] }, not }], handle: [refusal(OF_OTHER_NETWORK)] };
+  return { match: [{ ...from, vars: { private: ["true"] }, not }], handle: [UNLESS_OF_CONTAINER, refusal(OF_OTHER_NETWORK)] };
 }

@@ -3,8 +3,7 @@
 //
 // A request is noted when it ends. The one that has begun first after the service fell asleep has woken it.
 import { z } from "zod";
-import { tryParseAddress } from "../net/address.ts";
-import { fileLog, LogTail, loggedAs } from "./logs.ts";
+import { fileLog, LogTail, loggedAddress, loggedAs, logValue } from "./logs.ts";
 import type { Route } from "./routes.ts";
 
 const NAME = "visits";
@@ -14,7 +13,7 @@ export const VISIT_LOG = fileLog(NAME);
 /** The last route before the proxies. */
 export const notedRoute = (services: readonly string[]): Route => ({
   match: [{ vars: { service: services } }],
-  handle: [...loggedAs(NAME), { handler: "log_append", key: "service", value: "{http.vars.service}" }],
+  handle: [...loggedAs(NAME), logValue("service", "{http.vars.service}")],
 });
 
 /** Times are in seconds. */
@@ -22,7 +21,7 @@ const noted = z.object({
   ts: z.number(),
   duration: z.number(),
   service: z.string(),
-  request: z.object({ client_ip: z.string().refine((text) => tryParseAddress(text) !== null) }),
+  client: loggedAddress,
 });
 
 interface Known {
@@ -43,7 +42,7 @@ export class Visits {
     for (const visit of this.#tail.read(services.length === 0 ? [] : folders)) {
       const known = this.#known.get(visit.service);
       if (known === undefined) continue;
-      const [address, beganMs] = [visit.request.client_ip, (visit.ts - visit.duration) * 1000];
+      const [address, beganMs] = [visit.client, (visit.ts - visit.duration) * 1000];
       known.last = address;
       if (beganMs >= (known.asleepMs ?? Infinity) && beganMs < (known.first?.beganMs ?? Infinity)) known.first = { address, beganMs };
     }

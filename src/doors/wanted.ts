@@ -3,9 +3,11 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
+import { LOCAL_VISITORS } from "../records/doors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Caddy } from "./caddy.ts";
 import { Certificates, type Pair } from "./certificates.ts";
+import { proxiesOf } from "./clients.ts";
 import { type DoorSettings, doorConfig } from "./config.ts";
 import type { WantedDoor } from "./door.ts";
 import { type DoorCertificate, placeholderOf } from "./handshakes.ts";
@@ -13,8 +15,8 @@ import type { HostRows } from "./host-rows.ts";
 import type { DoorHostView } from "./hosts.ts";
 import { needsChallenge } from "./issuer.ts";
 import type { DomainKinds } from "./kinds.ts";
-import { sitesOf } from "./sites.ts";
-import { privateVisitors, trustsLoopback } from "./visitors.ts";
+import { sitesOf, tunnelNetworks } from "./sites.ts";
+import { privateVisitors, type Surroundings, trustsLoopback } from "./visitors.ts";
 
 interface Options {
   readonly controller: Pick<CnmController, "doors">;
@@ -49,12 +51,24 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   const networks = [...sites.networks, network];
   const hasClusters = kinds.has(true) && kinds.hasKeys;
   const ownNetworks = networks.filter(({ cluster }) => !cluster);
+  const around = surroundings(options, networks, hasClusters);
   const narrowed =
-    hasClusters && !isShared ? { services: kinds.own.map(({ name }) => name), insiders: insiders(options, ownNetworks, false) } : null;
+    hasClusters && !isShared
+      ? {
+          services: kinds.own.map(({ name }) => name),
+          insiders: privateVisitors(config.door.private, surroundings(options, ownNetworks, false)),
+        }
+      : null;
+  const enclosures = atDoor === null ? [] : tunnelNetworks(kinds.servedBy(isShared), controller.doors.allNetworks(), config.door.private);
   const settings: DoorSettings = {
     ...(trust.length > 0 && { placeholder: await placeholderOf(own) }),
     ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)],
-    ...{ ...sites, ...certificatesOf(options, situation), trust, insiders: insiders(options, networks, hasClusters) },
+    ...sites,
+    ...certificatesOf(options, situation),
+    trust: [...trust, ...enclosures.flatMap(({ subnets }) => subnets)],
+    proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), enclosures },
+    near: privateVisitors([LOCAL_VISITORS, ...config.door.private], around),
+    insiders: privateVisitors(config.door.private, around),
     ...(narrowed && { narrowed }),
     hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
   };
@@ -83,15 +97,15 @@ function certificatesOf(
   return { certificates, challenges, ready: new Set(certificates.flatMap(({ shownFor }) => shownFor)) };
 }
 
-/** Who may visit private names. `isOfCluster`: visitors may come through any host, so the surroundings of all count. */
-function insiders({ controller, cluster, config }: Options, networks: readonly NetworkRecord[], isOfCluster: boolean): string[] {
+/** What counts as local. `isOfCluster`: visitors may come through any host, so the surroundings of all count. */
+function surroundings({ controller, cluster }: Options, networks: readonly NetworkRecord[], isOfCluster: boolean): Surroundings {
   const here = controller.doors.attached(isOfCluster);
   const nodes = isOfCluster ? cluster.nodes().map(({ node }) => node) : [];
   const door = isOfCluster ? controller.doors.service(true) : null;
   const ofDoor = door === null ? [] : controller.doors.addressesOfService(door.id).map(({ network }) => network);
   const subnets = [...networks, ...ofDoor].flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
-  return privateVisitors(config.door.private, {
+  return {
     attached: [...here.subnets, ...nodes.flatMap(({ attached = [] }) => attached)],
-    own: [...here.addresses, ...nodes.flatMap(({ addresses }) => addresses), ...subnets, ...config.door.trust],
-  });
+    own: [...here.addresses, ...nodes.flatMap(({ addresses }) => addresses), ...subnets],
+  };
 }

@@ -28,7 +28,8 @@ beforeAll(async () => {
   [a, b] = world.hosts as [DockerHost, DockerHost];
   a.machine.environment = { ...a.machine.environment, PATH: `/opt/bin:${a.machine.environment.PATH}` };
   await a.machine.do(["install", "-D", CADDY, "/opt/bin/caddy"]);
-  await a.startWeft("--set", `door.trust=["${peerAddress(1)}"]`);
+  // The second host plays a proxy, and also visits by itself. Only a machine in a trusted subnet may do both.
+  await a.startWeft("--set", `door.trust=["${peerAddress(1)}/31"]`);
   await a.startDocker();
   project = new ComposeProject(a, "shop", "");
 }, 180_000);

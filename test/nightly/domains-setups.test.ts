@@ -10,6 +10,8 @@ import { Lab } from "../support/hosts.ts";
 
 const [A, B] = [0, 1].map(addressOf) as [string, string];
 
+const HIDDEN = /^403 .*door\.trust/;
+
 const lab = new Lab();
 let doors: DoorHosts;
 let a: Daemon;
@@ -31,10 +33,10 @@ async function restart(settings: Readonly<Record<string, unknown>>): Promise<voi
 const addDomain = (names: string): Promise<string> =>
   a.must("service", "update", "--domain-add", names.replace(/\S+/g, "$&,port=5000"), "web");
 
-/** The client that the member is told of, if a program on host a claims one. */
-async function claimedAt(place: string): Promise<string | undefined> {
+/** The client that the member is told of, if a program on a host claims one. Undefined: it is refused. */
+async function claimedAt(place: string, host = a.host): Promise<string | undefined> {
   const headers = ["Host: first.internal", "X-Forwarded-Proto: https", "X-Forwarded-For: 10.7.7.7"].flatMap((one) => ["-H", one]);
-  const { code, stdout } = await a.host.execute(["curl", "-sf", "-m", "5", "--noproxy", "*", ...headers, `http://${place}/`]);
+  const { code, stdout } = await host.execute(["curl", "-sf", "-m", "5", "--noproxy", "*", ...headers, `http://${place}/`]);
   return code === 0 ? JSON.parse(stdout).headers["x-forwarded-for"] : undefined;
 }
 
@@ -149,18 +151,17 @@ describe("a proxy in front", () => {
   });
 
   it("needs no name in its handshake if it is trusted, and others get no certificate without one", async () => {
-    const url = [`https://${bracketed(A)}/`, "-k", "-H", "Host: first.internal"] as const;
+    const url = [`https://${bracketed(A)}/`, "-k", "-H", "Host: first.internal", "-H", "X-Forwarded-For: 10.7.7.7"] as const;
     expect((await doors.visit(A, ...url)).member).toBe("web-1");
     expect((await a.host.execute(["curl", "-sS", "--noproxy", "*", ...url])).stderr).toContain("alert");
   });
 
   it("on the host itself is believed if the list has a loopback address, and visitors aren't", async () => {
-    expect(await claimedAt("127.0.0.1")).toMatch(/^(?!10\.7\.7\.7)./);
+    expect(await claimedAt("127.0.0.1")).toBeUndefined();
     await restart({ "door.trust": ["127.0.0.1", "::1"] });
     await expect.poll(() => claimedAt("127.0.0.1")).toBe("10.7.7.7");
     expect(await claimedAt("[::1]")).toBe("10.7.7.7");
-    const { headers } = await doors.visit(A, "https://first.internal/", "-k", "-H", "X-Forwarded-For: 10.7.7.7");
-    expect(headers["x-forwarded-for"]).toBe(visitorAddress());
+    expect(await doors.status(A, "https://first.internal/", "-k", "-H", "X-Forwarded-For: 10.7.7.7")).toMatch(HIDDEN);
   });
 });
 
@@ -187,7 +188,7 @@ describe("the door's ports", () => {
   });
 
   it("stay if the address isn't the host's", async () => {
-    await restart({ "door.addresses": [B] });
+    await restart({ "door.addresses": [B], "door.trust": ["127.0.0.1"] });
     await expect.poll(() => a.must("status")).toContain(`the setting door.addresses has ${B}: use addresses of this host`);
     expect(await claimedAt("127.0.0.1:8080")).toBeDefined();
     await restart({ "door.trust": ["127.0.0.1"] });
@@ -210,6 +211,10 @@ describe("a second server", () => {
     await a.must("service", "update", "--domain-add", "all.example.com,port=5000", "blog");
     for (const address of [A, B]) await doors.opened(address, "https://all.example.com/");
     await doors.opened(A, "https://own.example.com/");
+    // This host's own door serves both kinds of domain.
+    await expect.poll(() => claimedAt("127.0.0.1")).toBe("10.7.7.7");
+    for (const address of [A, B])
+      expect(await doors.status(address, "https://blog.internal/", "-k", "-H", "X-Forwarded-For: 10.7.7.7")).toMatch(HIDDEN);
     const orders = doors.orders;
     expect(await doors.daemons[1]!.must("domain", "cert")).not.toContain("own.example.com");
     await a.must("service", "update", "--network-add", "wide", "--network-rm", "shop", "web");
@@ -222,7 +227,14 @@ describe("a second server", () => {
 
   it("changes nothing for a tunnel on the first", async () => {
     await expect.poll(() => claimedAt("127.0.0.1")).toBe("10.7.7.7");
-    const { headers } = await doors.visit(B, "https://first.internal/", "-k", "-H", "X-Forwarded-For: 10.7.7.7");
-    expect(headers["x-forwarded-for"]).toBe(visitorAddress());
+    expect(await doors.status(B, "https://first.internal/", "-k", "-H", "X-Forwarded-For: 10.7.7.7")).toMatch(HIDDEN);
+  });
+
+  it("has a tunnel whose visitors are refused, until the door's host trusts it", async () => {
+    const { host } = doors.daemons[1]!;
+    expect(await claimedAt("127.0.0.1", host)).toBeUndefined();
+    expect(await a.must("status")).toContain(`add "${B}" to the setting door.trust`);
+    await restart({ "door.trust": [B] });
+    await expect.poll(() => claimedAt("127.0.0.1", host), { timeout: 30_000 }).toBe("10.7.7.7");
   });
 });

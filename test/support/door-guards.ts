@@ -64,11 +64,11 @@ export function testGuards(caddy: () => Promise<string>): void {
     const services = {
       open: [
         "shop",
-        "open.internal,port=5000 ci.internal/hooks,port=5000 ci.internal/v1/hooks,port=5000 www.internal,redirect=open.internal",
+        "open.internal,port=5000 open.example.org,port=5000 ci.internal/hooks,port=5000 ci.internal/v1/hooks,port=5000 www.internal,redirect=open.internal",
       ],
       locked: ["shop", "locked.internal,port=5000", "--password", `anna=@${join(folder, "password")}`],
       judged: ["shop", "judged.internal,port=5000", "--auth", "open:5000/verify"],
-      refused: ["shop", "refused.internal,port=5000", "--auth", "open:5000/refuse"],
+      refused: ["shop", "refused.internal,port=5000 refused.example.org,port=5000", "--auth", "open:5000/refuse"],
       inside: ["vault", "inside.internal,port=5000 inside.example.org,port=5000"],
     };
     for (const [name, [network, domains, ...flags]] of Object.entries(services)) {
@@ -86,7 +86,7 @@ export function testGuards(caddy: () => Promise<string>): void {
     const names = ["X-Forwarded-Host", "X-Forwarded-User", "X-Forwarded-Uri", "Forwarded", "X-Original-Url", "X-Rewrite-Url"];
     const spellings = ["X_Real_Ip", "X.Real-Ip", "X_Forwarded_For", "X-Forwarded.Host", "X_Original_Url"];
     const forged = headers(...[...names, ...spellings].map((name) => `${name}: forged`), "X-Original-Filename: a.txt");
-    for (const name of ["open.internal", "refused.internal"]) {
+    for (const name of ["open.example.org", "refused.example.org"]) {
       const { headers } = await seen(from, `https://${name}/`, ...forged);
       expect(Object.keys(headers).filter((key) => headers[key] === "forged")).toEqual([]);
       expect(headers).toMatchObject({ "x-forwarded-host": name, "x-real-ip": from, "x-original-filename": "a.txt" });
@@ -95,8 +95,16 @@ export function testGuards(caddy: () => Promise<string>): void {
 
   it("believes a trusted proxy's X-Forwarded-For, and nobody else's", async () => {
     const told = async (from: string) =>
-      (await seen(from, "https://open.internal/", "-H", "X-Forwarded-For: 10.9.9.9")).headers["x-real-ip"];
+      (await seen(from, "https://open.example.org/", "-H", "X-Forwarded-For: 10.9.9.9")).headers["x-real-ip"];
     expect([await told(FROM.proxy), await told(FROM.lan)]).toEqual(["10.9.9.9", FROM.lan]);
+  });
+
+  it("takes no request for local whose client a proxy hides, and names the remedy", async () => {
+    const refusal = { status: 403, body: expect.stringContaining("door.trust") };
+    expect(await ask(FROM.lan, "https://open.internal/", "-H", `X-Forwarded-For: ${FROM.stranger}`)).toEqual(refusal);
+    expect(await ask(FROM.proxy, "https://open.internal/")).toEqual(refusal);
+    expect(await ask(FROM.proxy, "https://open.internal/", "-H", `X-Forwarded-For: ${FROM.lan}, ${FROM.proxy}`)).toEqual(refusal);
+    expect(await daemon.must("status")).toContain(`add "${FROM.lan}" to the setting door.trust`);
   });
 
   it("lets no visitor choose the name that the login service judges", async () => {

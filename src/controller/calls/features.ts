@@ -47,6 +47,7 @@ export const DOORS = {
   addressesOfService,
   service: doorService,
   network: doorNetwork,
+  allNetworks: ({ state }: Context) => [...state.networks.values()],
   /** The warning about a firewall on this host that drops visitors of this port of the door. Sites work without port 80. */
   firewall(context: Context, isShared?: boolean, port = 443): string | null {
     const service = doorService(context, isShared);

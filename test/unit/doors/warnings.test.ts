@@ -4,11 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
+import { KNOWN_CLIENTS } from "../../../src/cluster/features.ts";
 import { CERTIFICATE_PREFIX } from "../../../src/cluster/rows.ts";
 import { type Config, loadConfig } from "../../../src/config/load.ts";
 import { Certificates } from "../../../src/doors/certificates.ts";
 import { Doors } from "../../../src/doors/doors.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
+import { clusterHosts, outdatedDoors } from "../../../src/doors/hosts.ts";
 import { storeOwn } from "../../../src/doors/requests.ts";
 import { domainWarnings, viewDomains } from "../../../src/doors/states.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
@@ -127,6 +129,20 @@ describe("a service with domains", () => {
 });
 
 describe("the front door", () => {
+  it("of an earlier version is reported while the cluster has a restricted domain", async () => {
+    await site(manager, "web", "apps", "shop.example.com");
+    const services = () => manager.controller.doors.servicesWithDomains();
+    const { node, ...view } = manager.host.cluster!.nodes().find(({ isSelf }) => isSelf)!;
+    let features = node.features!.filter((name) => name !== KNOWN_CLIENTS);
+    const read = () =>
+      outdatedDoors(clusterHosts([{ ...view, isSelf: false, node: { ...node, features, caddy: "2.11.4" } }], undefined), services());
+    expect(read()).toEqual([]);
+    await site(manager, "admin", "apps", "admin.example.com,from=lan");
+    await expectRemedy("door-outdated", read, () => {
+      features = [...node.features!];
+    });
+  });
+
   it("finds a Caddy that is installed later", async () => {
     await site(manager, "web", "own", "shop.example.com");
     const doors = await doorsOf(manager, { caddy: join(folder, "caddy") });

@@ -32,7 +32,7 @@ const IN_SHARED_CODE: readonly Allowed[] = [
   { settings: ["datapath.kernel"], files: ["host-events"], reason: "one of its runs is about a user who turns the fast path off" },
   { settings: ["datapath.trustContainers"], files: ["forbidden"], reason: "it is about the fast path of sandboxes with --netns" },
   { settings: ["door.trust"], files: ["door-access"], reason: "one of its visitors is a trusted proxy" },
-  { settings: ["door.trust", "door.private"], files: ["door-guards"], reason: "it is about these settings" },
+  { settings: ["door.trust", "door.private"], files: ["door-guards", "door-proxies"], reason: "it is about these settings" },
   { settings: ["door.trust"], files: ["door-balance"], reason: "affinity follows the visitors behind such a proxy" },
 ];
 

@@ -1,0 +1,67 @@
+// What happens when a restricted site refuses a request whose client is hidden (clients.ts). The visitor gets the remedy, and Caddy logs
+// the proxy for `weft status`, because only a request shows that there is one.
+import { z } from "zod";
+import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import { fileLog, LogTail, loggedAddress, loggedAs, loggedSite, logValue } from "./logs.ts";
+import { answer, type Route } from "./routes.ts";
+
+const NAME = "hidden-clients";
+const SHOWN_MS = 3_600_000;
+const PROXIES_MAX = 5;
+
+export const HIDDEN_LOG = fileLog(NAME);
+
+/** "proxy": one that isn't trusted, or names no client. "container": a trusted one, which may not vouch for this site's visitors. */
+const CAUSES = ["proxy", "container"] as const;
+type Cause = (typeof CAUSES)[number];
+
+/** A matcher for requests whose client is hidden for this cause. */
+export const isHidden = (cause: Cause): Route => ({ vars: { hidden: [cause] } });
+
+const REMEDIES: Readonly<Record<Cause, string>> = {
+  proxy: "add the proxy to Weft's setting door.trust, and make it send X-Forwarded-For",
+  container: "add the proxy, which is on another network than the site, to Weft's setting door.private",
+};
+
+/** The route that answers such a request. */
+export const hiddenRefusal = (cause: Cause, status: number): Route => ({
+  match: [isHidden(cause)],
+  handle: [
+    ...loggedAs(NAME),
+    logValue("site", "{http.vars.site}"),
+    logValue("cause", cause),
+    logValue("proxy", cause === "proxy" ? "{http.vars.client_ip}" : "{http.request.remote.host}"),
+    answer(status, `This site only admits some addresses, and a proxy hides yours. The operator can ${REMEDIES[cause]}.`),
+  ],
+});
+
+const refused = z.object({ ts: z.number(), site: loggedSite, cause: z.enum(CAUSES), proxy: loggedAddress });
+type Refused = z.infer<typeof refused>;
+
+export class HiddenClients {
+  readonly #tail = new LogTail(NAME, refused);
+  /** Earlier refusals may be due to other settings. */
+  readonly #startedMs = Date.now();
+  /** The last refusal of each proxy, the newest last. */
+  readonly #last = new Map<string, Refused>();
+
+  /** About the last hour. `folders`: those of the doors. `trustsHost`: whether `door.trust` has a loopback address. */
+  warnings(folders: readonly string[], trustsHost: boolean, nowMs: number): Diagnostic[] {
+    for (const one of this.#tail.read(folders)) {
+      this.#last.delete(one.proxy);
+      this.#last.set(one.proxy, one);
+      if (this.#last.size > PROXIES_MAX) this.#last.delete(this.#last.keys().next().value!);
+    }
+    const sinceMs = Math.max(this.#startedMs, nowMs - SHOWN_MS);
+    return [...this.#last.values()].filter(({ ts }) => ts * 1000 >= sinceMs).map((one) => warning(one, trustsHost));
+  }
+}
+
+function warning({ site, cause, proxy }: Refused, trustsHost: boolean): Diagnostic {
+  const warn = diagnostic("door-client-hidden");
+  const what = `${site} has refused a request that ${proxy} forwarded in the last hour`;
+  if (cause === "container")
+    return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, add "${proxy}" or its subnet to the setting door.private, and restart the daemon`}`;
+  const onHost = trustsHost ? "" : `. For a container, or a proxy that connects to loopback, add "127.0.0.1" instead`;
+  return warn`${what}, because its client isn't known: ${remedy`if that is your proxy, make it send X-Forwarded-For, add "${proxy}" to the setting door.trust, and restart the daemon${onHost}`}`;
+}

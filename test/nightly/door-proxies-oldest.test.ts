@@ -1,0 +1,7 @@
+// Who counts as the client behind proxies, with the oldest Caddy that Weft accepts.
+import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
+import { testProxies } from "../support/door-proxies.ts";
+
+const caddy = await oldestCaddy();
+
+testProxies(async () => caddy);
