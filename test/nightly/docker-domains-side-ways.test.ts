@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 import { ROOT } from "../../src/base/paths.ts";
 import { BUSYBOX, ComposeProject } from "../support/compose-project.ts";
+import { expectRemedy, fromStatus, pasted } from "../support/diagnostics.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
 import { selfSigned } from "../support/door-hosts.ts";
 import { unpackPartner } from "../support/partners.ts";
@@ -88,3 +89,23 @@ it("keeps strangers out of /admin behind the manual's tunnel, on every network",
     expect([await visit(STRANGER, url), await visit(STRANGER, `${url}/admin`)]).toEqual(["200 80 /", "403"]);
   }
 }, 300_000);
+
+it("warns of ports: beside a restricted domain, until the file follows the advice", async () => {
+  const [site, port] = ["https://metrics.example.com", "http://metrics.example.com:9090"];
+  configure("metrics", 'listen 3000; return 200 "$server_port";');
+  const web = nginx("metrics", { "weft.domain": "metrics.example.com,from=lan" });
+  const project = new ComposeProject(a, "metrics", fileOf({ web: { ...web, ports: ["9090:3000"] } }));
+  await project.run("up", "-d");
+  await expect.poll(() => visit(STRANGER, port), RETRIED).toMatch(/^200 3000/);
+  await expect.poll(() => visit(LAN, site), RETRIED).toMatch(/^200 3000/);
+  await expectRemedy(
+    "domain-bypassed",
+    async () => fromStatus(await a.weft("status", "--format", "json")),
+    async ({ remedy }) => {
+      project.write(fileOf({ web: { ...web, ...pasted(/`(.*?)`/.exec(remedy)![1]!) } }));
+      await project.run("up", "-d");
+    },
+  );
+  await expect.poll(() => visit(LAN, site), RETRIED).toMatch(/^200 3000/);
+  expect([await visit(STRANGER, site), await visit(STRANGER, port)]).toEqual(["403", "000"]);
+}, 180_000);

@@ -18,6 +18,7 @@ import { keptServices, projectsOf, type RefusedDomain } from "../state/projects.
 import type { ServiceAddress } from "../types.ts";
 import { addressOn, closedPort } from "./closed-ports.ts";
 import { diagnoseService } from "./diagnosis.ts";
+import { bypassWarnings } from "./door-bypass.ts";
 import { loopbackAtDoor } from "./door-loopback.ts";
 import { refusedBy } from "./explain.ts";
 import { syntaxOf } from "./syntax.ts";
@@ -165,6 +166,7 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
     ...missingJudge(context, service),
     ...gapsOf(context, service),
     ...openToAll(service),
+    ...bypassWarnings(context, service, members),
     ...pastAllowlist(service, networks, members),
   ];
 }
