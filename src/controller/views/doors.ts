@@ -2,8 +2,9 @@
 import { render } from "../../base/phrase.ts";
 import { listWords, someOf } from "../../base/text.ts";
 import { type Diagnostic, diagnostic, option, remedy } from "../../diagnostics/diagnostic.ts";
-import { type Domain, domainsOver, domainText, isPrivateName, isSamePlace, leadsToMembers } from "../../net/domain.ts";
+import { correctedPath, type Domain, domainsOver, domainText, isPrivateName, isSamePlace, leadsToMembers } from "../../net/domain.ts";
 import { formatPrefix } from "../../net/prefix.ts";
+import { withoutSecrets } from "../../net/secrets.ts";
 import { bareAddress } from "../../net/text.ts";
 import { isSameService, leftRestricted, referenceOf } from "../../projects/holds.ts";
 import { domainPorts, gapsAmong, hasDomains, reachedAmong, restrictionsOf } from "../../records/domains.ts";
@@ -165,6 +166,7 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
     ),
     ...missingJudge(context, service),
     ...gapsOf(context, service),
+    ...optionsInPaths(service),
     ...openToAll(service),
     ...bypassWarnings(context, service, members),
     ...pastAllowlist(service, networks, members),
@@ -234,6 +236,15 @@ const gapsOf = ({ state }: Records, { id }: ServiceRecord): Diagnostic[] =>
   gapsAmong([...state.services.values()]).flatMap(({ service, guarded, warning }) =>
     [service.id, guarded.id].includes(id) ? warning : [],
   );
+
+/** Commands of earlier versions have accepted "/admin;from=lan" as a path. Such a label closes its site instead. */
+const optionsInPaths = ({ name, domains = [] }: ServiceRecord): Diagnostic[] =>
+  domains.flatMap((domain) => {
+    const corrected = correctedPath(domain);
+    if (corrected === null) return [];
+    const warn = diagnostic("domain-path-unprotected", name);
+    return warn`the restriction in ${withoutSecrets(domainText(domain))} of service ${name} is a part of its path, and keeps nobody out: ${remedy`replace that domain with ${corrected}`}`;
+  });
 
 function missingJudge(context: Records, { name, auth }: ServiceRecord): Diagnostic[] {
   if (auth === undefined || serviceNamed(context, auth.service) !== null) return [];

@@ -13,7 +13,7 @@ import { HostRows } from "../../../src/doors/host-rows.ts";
 import { clusterHosts, outdatedDoors } from "../../../src/doors/hosts.ts";
 import { storeOwn } from "../../../src/doors/requests.ts";
 import { domainWarnings, viewDomains } from "../../../src/doors/states.ts";
-import { parseDomains } from "../../../src/net/domain.ts";
+import { parseDomains, parseStoredDomains } from "../../../src/net/domain.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import { DOOR, DOOR_LABELS } from "../../../src/records/doors.ts";
 import { TestAuthority } from "../../support/certificates.ts";
@@ -118,6 +118,15 @@ describe("a service with domains", () => {
     await site(manager, "api", "own", "shop.example.com/api");
     const protect = () => done(manager.controller.services.update("api", { passwordAdd: PASSWORD }));
     await expectRemedy("domain-path-unprotected", ofService("web"), protect);
+  });
+
+  it("has a restriction in its path, as an earlier version has stored it", async () => {
+    const domains = parseStoredDomains("shop.example.com/admin;from=lan");
+    await site(manager, "web", "own", "shop.example.com", { domains });
+    const replace = ({ remedy }: Shown) =>
+      done(manager.controller.services.update("web", { domainRemove: domains, domainAdd: parseDomains(remedy.split(" ").at(-1)!) }));
+    await expectRemedy("domain-path-unprotected", ofService("web"), replace);
+    expect((await manager.controller.services.inspect("web")).service.domains).toMatchObject([{ path: "/admin", from: ["lan"] }]);
   });
 
   it("needs a password for a private name if the daemon isn't root", async () => {
