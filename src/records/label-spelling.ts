@@ -36,7 +36,9 @@ function slipOf(name: string, known: readonly string[]): string | undefined {
     return { key, cost: Math.abs(wanted.length - given.length) > limit ? limit + 1 : distance(given, wanted) };
   });
   const [best] = costs.filter(({ cost }) => cost <= limit).sort((a, b) => a.cost - b.cost);
-  return best?.key ?? known.filter((key) => given.startsWith(letters(key))).sort((a, b) => b.length - a.length)[0];
+  const [longest] = known.filter((key) => given.startsWith(letters(key))).sort((a, b) => b.length - a.length);
+  // "weft.egress-addr" is short for a longer one.
+  return best?.key ?? (longest && (known.find((key) => letters(key).startsWith(given)) ?? longest));
 }
 
 /** Also reads "wetf.domain", and "weft.domain:NAME" from a list, which Docker splits at the first "=". Null: it isn't for Weft. */

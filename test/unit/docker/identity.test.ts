@@ -157,7 +157,7 @@ describe("a misspelt allowlist", () => {
   });
 
   it("isn't another program's label, or another of Weft's", async () => {
-    create({ "web.ingress": "true", "net.egress": "x", egress: "none", "weft.egress-address": "192.0.2.9", "weft.egress-adress": "x" });
+    create({ "web.ingress": "true", "net.egress": "x", egress: "none", "weft.egress-address": "192.0.2.9", "weft.egress-addr": "x" });
     expect(await joinShop()).not.toHaveProperty("Err");
   });
 
