@@ -62,12 +62,22 @@ const START: readonly Json[] = [
 
 const at = (ranges: readonly string[]): Route => ({ client_ip: { ranges } });
 
+/**
+ * Many recipes for nginx only set X-Real-IP, and nginx then passes on whatever X-Forwarded-For the visitor has written. So if there is an
+ * X-Real-IP, it must be one of the entries that were believed.
+ */
+const CONFIRMED: Route = {
+  match: [{ vars: { "{http.request.header.X-Real-Ip}": ["{http.vars.client_ip}"] } }],
+  handle: [{ handler: "vars", confirmed: true }],
+};
+
 /** If the request has come from one of `ranges`, takes the last unread entry for its client. */
 const believe = (ranges: readonly string[], note: Route = {}): Route => ({
   match: [{ ...at(ranges), not: [{ vars: { "{last_entry}": [""] } }] }],
   handle: [
     { handler: "vars", client_ip: "{last_entry}", reported: true, ...note },
     { handler: "vars", unread: "{earlier_entries}" },
+    { handler: "subroute", routes: [CONFIRMED] },
   ],
 });
 
@@ -100,10 +110,13 @@ const FORWARDING = [
  * Notes whether the client is hidden, once the request's service is known. `near`: the addresses that count as local, or may visit private
  * names. Any other proxy is a client like all strangers, so `from=` can list a CDN or an office's proxy.
  */
-export function hiddenRoutes({ enclosures, local, cdns, dedicated }: Proxies, near: readonly string[]): Route[] {
+export function hiddenRoutes({ enclosures, local, balancers, cdns, dedicated }: Proxies, near: readonly string[]): Route[] {
   const isReported = { vars: { reported: ["true"] } };
   const hasHeader = FORWARDING.map((name) => ({ header: { [name]: ["*"] } }));
+  const nearby = [...local, ...enclosures.flatMap(({ subnets }) => subnets)];
   const endsAtProxy = [
+    // With only `proxy_pass`, nginx adds no header, but forwards by HTTP/1.0. Hardly any client still uses that version.
+    { ...at(nearby), protocol: "http/1.0", not: [isReported] },
     { ...at(near), not: [{ vars: { unread: [""] } }] },
     { ...at(near), not: [isReported, { not: hasHeader }] },
     { ...at(cdns), not: [isReported, at(near)] },
@@ -116,6 +129,11 @@ export function hiddenRoutes({ enclosures, local, cdns, dedicated }: Proxies, ne
   }));
   return [
     ...(enclosures.length === 0 ? [] : [{ match: ofOtherNetworks, handle: [{ handler: "vars", hidden: "container" }] }]),
-    { match: endsAtProxy, handle: [{ handler: "vars", hidden: "proxy" }] },
+    { match: endsAtProxy, handle: [{ handler: "vars", hidden: "proxy", hider: "{http.vars.client_ip}" }] },
+    { match: [at([...nearby, ...balancers, ...cdns])], handle: [{ handler: "vars", trusted: true }] },
+    {
+      match: [{ ...isReported, header: { "X-Real-Ip": ["*"] }, not: [{ vars: { confirmed: ["true"] } }] }],
+      handle: [{ handler: "vars", hidden: "proxy", hider: "{http.request.remote.host}", trusted: true }],
+    },
   ];
 }

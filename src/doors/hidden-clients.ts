@@ -20,7 +20,7 @@ export const isHidden = (cause: Cause): Route => ({ vars: { hidden: [cause] } })
 
 const REMEDIES: Readonly<Record<Cause, string>> = {
   proxy: "add the proxy to Weft's setting door.trust, and make it send X-Forwarded-For",
-  container: "add the proxy, which is on another network than the site, to Weft's setting door.private",
+  container: "add the proxy, which is on another network than the site, to Weft's setting door.private, as `weft status` shows",
 };
 
 /** The route that answers such a request. */
@@ -30,12 +30,19 @@ export const hiddenRefusal = (cause: Cause, status: number): Route => ({
     ...loggedAs(NAME),
     logValue("site", "{http.vars.site}"),
     logValue("cause", cause),
-    logValue("proxy", cause === "proxy" ? "{http.vars.client_ip}" : "{http.request.remote.host}"),
+    logValue("proxy", cause === "proxy" ? "{http.vars.hider}" : "{http.request.remote.host}"),
+    logValue("trusted", "{http.vars.trusted}"),
     answer(status, `This site only admits some addresses, and a proxy hides yours. The operator can ${REMEDIES[cause]}.`),
   ],
 });
 
-const refused = z.object({ ts: z.number(), site: loggedSite, cause: z.enum(CAUSES), proxy: loggedAddress });
+const refused = z.object({
+  ts: z.number(),
+  site: loggedSite,
+  cause: z.enum(CAUSES),
+  proxy: loggedAddress,
+  trusted: z.unknown().optional(),
+});
 type Refused = z.infer<typeof refused>;
 
 export class HiddenClients {
@@ -46,22 +53,27 @@ export class HiddenClients {
   readonly #last = new Map<string, Refused>();
 
   /** About the last hour. `folders`: those of the doors. `trustsHost`: whether `door.trust` has a loopback address. */
-  warnings(folders: readonly string[], trustsHost: boolean, nowMs: number): Diagnostic[] {
+  warnings(folders: readonly string[], trustsHost: boolean, insiders: readonly string[], nowMs: number): Diagnostic[] {
     for (const one of this.#tail.read(folders)) {
       this.#last.delete(one.proxy);
       this.#last.set(one.proxy, one);
       if (this.#last.size > PROXIES_MAX) this.#last.delete(this.#last.keys().next().value!);
     }
     const sinceMs = Math.max(this.#startedMs, nowMs - SHOWN_MS);
-    return [...this.#last.values()].filter(({ ts }) => ts * 1000 >= sinceMs).map((one) => warning(one, trustsHost));
+    return [...this.#last.values()].filter(({ ts }) => ts * 1000 >= sinceMs).map((one) => warning(one, trustsHost, insiders));
   }
 }
 
-function warning({ site, cause, proxy }: Refused, trustsHost: boolean): Diagnostic {
+const FOR_NGINX = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for";
+
+/** `insiders`: the setting `door.private`. A value without its default would lock the LAN out. */
+function warning({ site, cause, proxy, trusted }: Refused, trustsHost: boolean, insiders: readonly string[]): Diagnostic {
   const warn = diagnostic("door-client-hidden");
   const what = `${site} has refused a request that ${proxy} forwarded in the last hour`;
   if (cause === "container")
-    return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, add "${proxy}" or its subnet to the setting door.private, and restart the daemon`}`;
+    return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, set door.private to ${JSON.stringify([...insiders, proxy])}, and restart the daemon. Fix that address with ipv4_address or ipv6_address, or it may change with the next \`up\``}`;
+  if (trusted === true)
+    return warn`${what}, because that trusted proxy has named no client, or two different ones: ${remedy`make it append its client to X-Forwarded-For, in nginx with \`${FOR_NGINX}\`. If its machine also visits the site, list its subnet in door.trust`}`;
   const onHost = trustsHost ? "" : `. For a container, or a proxy that connects to loopback, add "127.0.0.1" instead`;
   return warn`${what}, because its client isn't known: ${remedy`if that is your proxy, make it send X-Forwarded-For, add "${proxy}" to the setting door.trust, and restart the daemon${onHost}`}`;
 }

@@ -199,7 +199,8 @@ export class Reconciler {
   /** About the proxies whose visitors this host's doors have refused. */
   proxyWarnings(): Diagnostic[] {
     const folders = this.#sides.flatMap(({ door }) => door.folders);
-    return this.#hiddenClients.warnings(folders, trustsLoopback(this.#options.config.door.trust), Date.now());
+    const { door } = this.#options.config;
+    return this.#hiddenClients.warnings(folders, trustsLoopback(door.trust), door.private, Date.now());
   }
 
   /** The domains as they are now. */

@@ -52,9 +52,17 @@ const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
 export const trustsLoopback = (words: readonly string[]): boolean =>
   words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
 
-const NOT_ALLOWED = answer(403, "Your address {http.vars.client_ip} isn't allowed to access this site.");
-
 const firstOf = (...routes: readonly Route[]): Json => ({ handler: "subroute", routes });
+
+const REFUSED = "Your address {http.vars.client_ip} isn't allowed to access this site.";
+/** Anybody can send that header, so a public proxy that isn't trusted causes no warning. Only its visitors learn the remedy. */
+const NOT_ALLOWED = firstOf(
+  {
+    match: [{ header: { "X-Forwarded-For": ["*"] }, not: [{ vars: { reported: ["true"] } }] }],
+    handle: [answer(403, `${REFUSED} If that is the site's own proxy, the operator can add it to Weft's setting door.trust.`)],
+  },
+  { handle: [answer(403, REFUSED)] },
+);
 
 /** Only those who have set up a private name know it, so they get the remedy. Strangers come to names with `from=lan`. */
 const refusal = (ofPrivateName: string): Json =>
@@ -76,9 +84,9 @@ export const LIST_ROUTES: readonly Route[] = [
 /** A matcher for the known clients in these subnets. */
 export const knownIn = (ranges: readonly string[]): Route => ({ client_ip: { ranges }, not: [isHidden("proxy")] });
 
-const NOT_PRIVATE =
-  "This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. " +
-  "The operator can add the address to Weft's setting door.private.";
+const ADD_PRIVATE = `The operator can add the address to Weft's setting door.private, whose default is ["${LOCAL_VISITORS}"].`;
+
+const NOT_PRIVATE = `This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. ${ADD_PRIVATE}`;
 
 /** For sites that have noted that they are `private`, or only those of `services`. Behind a trusted proxy, its client's address counts. */
 export function privateRoutes(ranges: readonly string[], services?: readonly string[]): Route[] {
@@ -108,7 +116,7 @@ const ENCLOSED = "Your network is internal, so it only reaches the domains of it
 
 const OF_OTHER_NETWORK =
   "This private name belongs to a service on another network, and your address {http.request.remote.host} isn't allowed to access it. " +
-  "The operator can add the address to Weft's setting door.private.";
+  ADD_PRIVATE;
 
 /** Returns the entries of `door.private` that single out these subnets or parts of them. Wider ones, such as 10.0.0.0/8, mean a LAN. */
 export const listedWithin = (subnets: readonly string[], words: readonly string[]): string[] =>

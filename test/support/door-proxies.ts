@@ -155,6 +155,24 @@ export function testProxies(caddy: () => Promise<string>): void {
       for (const name of RESTRICTED) expect(await ask(from(AT[at]), name)).toEqual(refusal);
     });
 
+    it("that only sets X-Real-IP admits no visitor who writes X-Forwarded-For, and is reported", async () => {
+      const real = (address: string): string[] => ["-H", `X-Real-IP: ${address}`];
+      const caller = from(AT.inProxySubnet);
+      for (const claimed of [[AT.lan], [AT.office], [STRANGER, AT.lan]])
+        expect(await statuses(caller, [...real(STRANGER), ...forwarding(...claimed)])).toEqual(CLOSED);
+      const ofProxy = (await warnings()).filter(({ text }) => text.includes(`${AT.inProxySubnet} forwarded`));
+      expect(ofProxy).toMatchObject([{ remedy: expect.stringContaining("$proxy_add_x_forwarded_for") }]);
+      // Either proxy of a chain may have set it.
+      for (const address of [AT.lan, AT.proxy])
+        expect(await statuses(caller, [...real(address), ...forwarding(AT.lan, AT.proxy)])).toEqual(OPEN);
+    });
+
+    it("that adds no header is recognised by HTTP/1.0, which others may use", async () => {
+      const old = ["--http1.0", "--no-alpn"];
+      expect([await statuses(from(AT.inProxySubnet), old), await statuses(from(AT.lan), old)]).toEqual([CLOSED, OPEN]);
+      expect(await statuses(from(AT.inProxySubnet), [...old, ...forwarding(AT.lan)])).toEqual(OPEN);
+    });
+
     it("in a local subnet may visit, but not forward with other headers", async () => {
       const caller = from(AT.inProxySubnet);
       expect([await statuses(caller), await statuses(caller, ["-H", `X-Real-IP: ${AT.lan}`])]).toEqual([OPEN, CLOSED]);
@@ -180,6 +198,7 @@ export function testProxies(caddy: () => Promise<string>): void {
 
     it("is admitted by its public address, and causes no warning otherwise", async () => {
       expect(await statuses(from(AT.office), forwarding("192.168.7.7"))).toEqual([403, 403, 200]);
+      expect((await ask(from(AT.office), "lan.example.org", forwarding("192.168.7.7"))).body).toContain("door.trust");
       expect(JSON.stringify(await warnings())).not.toContain(AT.office);
     });
 
@@ -252,9 +271,8 @@ export function testProxies(caddy: () => Promise<string>): void {
       const tunnel = inSandbox("blog-1", DOOR);
       expect([await clientOf(tunnel, forwarding(STRANGER)), await statuses(tunnel, forwarding(AT.lan))]).toEqual([STRANGER, CLOSED]);
       expect((await ask(tunnel, "listed.example.org", forwarding(AT.office))).body).toContain("door.private");
-      await expectRemedy("door-client-hidden", warnings, ({ remedy }) =>
-        restart(["127.0.0.1"], ["local", /add "(.*?)"/.exec(remedy)![1]!]),
-      );
+      await expectRemedy("door-client-hidden", warnings, ({ remedy }) => restart(["127.0.0.1"], JSON.parse(/\[.*\]/.exec(remedy)![0])));
+      expect(await statuses(from(AT.lan))).toEqual(OPEN);
       expect([await statuses(tunnel, forwarding(STRANGER)), await statuses(tunnel, forwarding(AT.lan))]).toEqual([CLOSED, OPEN]);
       expect(await statuses(inSandbox("blog-1", "door", "-6"), forwarding(AT.lan))).toEqual(CLOSED);
     });

@@ -1,6 +1,6 @@
 // Warns of published ports that lead past the restrictions of a domain, which only the front door applies.
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { domainText, leadsToMembers } from "../../net/domain.ts";
+import { type Domain, domainText, isPrivateName, leadsToMembers } from "../../net/domain.ts";
 import { portOf, restrictionsOf } from "../../records/domains.ts";
 import { isAtLoopback } from "../../records/doors.ts";
 import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
@@ -29,7 +29,8 @@ const leadingTo = (port: number, ports: readonly PublishedPort[], places: readon
 
 /** `members`: those on this host. */
 export function bypassWarnings(context: ViewContext, service: ServiceRecord, members: readonly SandboxRecord[]): Diagnostic[] {
-  const restricted = (service.domains ?? []).filter((domain) => leadsToMembers(domain) && restrictionsOf(service, domain).length > 0);
+  const isRestricted = (domain: Domain): boolean => isPrivateName(domain.name) || restrictionsOf(service, domain).length > 0;
+  const restricted = (service.domains ?? []).filter((domain) => leadsToMembers(domain) && isRestricted(domain));
   const byPort = new Map(restricted.toReversed().map((domain) => [portOf(service, domain), domain]));
   const isCompose = syntaxOf(context, { kind: "service", name: service.name }) === "compose";
   return [...byPort].flatMap(([port, domain]) => {

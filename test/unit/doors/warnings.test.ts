@@ -158,6 +158,7 @@ describe("a published port beside a restricted domain", () => {
     ["one beside a restricted path", "shop.example.com,port=3000 shop.example.com/admin,port=3000,from=lan", { publish: port() }, true],
     ["one whose allowlist admits everyone", DOMAIN, { publish: port(), ingress: ["0.0.0.0/0"] }, true],
     ["one with an allowlist", DOMAIN, { publish: port(), ingress: ["door", "192.168.0.0/16"] }, false],
+    ["one beside a private name", "nas.internal,port=3000", { publish: port() }, true],
     ["one at loopback", DOMAIN, { publish: port("127.0.0.1:9090:3000") }, false],
     ["another port", DOMAIN, { publish: port("2222:22") }, false],
     ["UDP", DOMAIN, { publish: port("9090:3000/udp") }, false],
