@@ -25,7 +25,7 @@ export function nearest(given: string, known: Iterable<string>, limit: number): 
   const cost = (name: string): number => {
     const whole = name.toLowerCase();
     const last = whole.slice(whole.lastIndexOf(".") + 1);
-    if (last.startsWith(lower)) return 1;
+    if (last.startsWith(lower)) return last === lower ? 0.5 : 1;
     // If the lengths differ too much, the distance doesn't have to be computed.
     const compare = (other: string): number => (Math.abs(other.length - lower.length) > limit ? limit + 1 : distance(lower, other));
     return last === whole ? compare(whole) : Math.min(compare(whole), compare(last) + 1);

@@ -43,7 +43,7 @@ import { type DockerSettings, settingsOf } from "./settings.ts";
 import { SharedNetworks } from "./shared-networks.ts";
 import { StrandedContainers } from "./stranded.ts";
 import { isOfSwarm } from "./swarm.ts";
-import { containerWarnings, networkLabelWarnings, networkWarnings } from "./warnings.ts";
+import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings } from "./warnings.ts";
 
 export interface DockerPluginOptions {
   /** "/run/docker/plugins/weft.sock": Docker derives the driver's name from it. */
@@ -310,7 +310,7 @@ export class DockerPlugin {
         ...kept.warnings(),
         ...containers.gatewayBridge.warnings(),
         ...networkWarnings(context),
-        ...listed.flatMap((one) => networkLabelWarnings(one, driver)),
+        ...listed.flatMap((one) => [...networkLabelWarnings(one, driver), ...networkOptionWarnings(one, driver)]),
         ...containers.lanRanges.warnings(),
         ...containers.lateLists.warnings(),
         ...containers.listing.warnings(),

@@ -3,7 +3,7 @@ import { subnetForIpv6 } from "../controller/plan/service-ports.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, option, remedy, say } from "../diagnostics/diagnostic.ts";
-import { meantLabel } from "../records/label-spelling.ts";
+import { meantLabel, misspeltLists } from "../records/label-spelling.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { NetworkAnswer } from "./answers.ts";
@@ -108,3 +108,14 @@ export const networkLabelWarnings = ({ Name, Driver, Labels, Options }: NetworkA
       : remedy`replace it with ${option(meant, found.value ?? "VALUE")}${Driver === driver ? "" : `, use the driver ${driver}`}, and ${RECREATE}`;
     return diagnostic("network-label-idle", Name)`the label ${found.shown} of Docker's network ${Name} ${effect}: ${advice}`;
   });
+
+/** Docker's own drivers ignore options that they don't know. A swarm's plugin has a tag, and its template network the driver "null". */
+export function networkOptionWarnings({ Name, Driver, Options }: NetworkAnswer, driver: string): Diagnostic[] {
+  if ([driver, "null"].includes(Driver.replace(/:.*/, ""))) return [];
+  const keys = [...LIMIT_OPTIONS.filter((key) => key in (Options ?? {})), ...misspeltLists(Options ?? {}).map(({ shown }) => shown)];
+  if (keys.length === 0) return [];
+  const warn = diagnostic("network-label-idle", Name);
+  return [
+    warn`the option ${keys.join(" and ")} of Docker's network ${Name} doesn't limit its containers, because it has the driver ${Driver}: ${remedy`set \`driver: ${driver}\`, and ${RECREATE}`}`,
+  ];
+}

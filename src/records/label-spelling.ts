@@ -26,7 +26,7 @@ const letters = (key: string): string => key.toLowerCase().replace(/[^a-z0-9]/g,
 
 /**
  * The known key that differs from `name` by a slip. In a list of labels, a slip at the "=" makes the value a part of the key, so a key may
- * also go on after a known one. Other programs' labels differ by more: "web.ingress" is none of Weft's.
+ * also contain a known one, as "com.weft.egress" does. Other programs' labels differ by more: "web.ingress" is none of Weft's.
  */
 function slipOf(name: string, known: readonly string[]): string | undefined {
   const given = letters(name);
@@ -36,7 +36,7 @@ function slipOf(name: string, known: readonly string[]): string | undefined {
     return { key, cost: Math.abs(wanted.length - given.length) > limit ? limit + 1 : distance(given, wanted) };
   });
   const [best] = costs.filter(({ cost }) => cost <= limit).sort((a, b) => a.cost - b.cost);
-  const [longest] = known.filter((key) => given.startsWith(letters(key))).sort((a, b) => b.length - a.length);
+  const [longest] = known.filter((key) => given.includes(letters(key))).sort((a, b) => b.length - a.length);
   // "weft.egress-addr" is short for a longer one.
   return best?.key ?? (longest && (known.find((key) => letters(key).startsWith(given)) ?? longest));
 }
@@ -53,7 +53,7 @@ export function meantLabel(key: string, value: string, known: readonly string[])
   const whole = ofBoth === undefined ? [rest, value.trim()].filter(Boolean).join("=") : restOfValue;
   const shown = withoutSecrets(beforeValue(key), name.length + 1)
     .slice(0, 80)
-    .replace(/[^\w .,:/=@*-]/g, "?");
+    .replace(/[^\w .,:/=@*"'-]/g, "?");
   if (!isOwn && meant === null) return null;
   return {
     shown,

@@ -105,7 +105,7 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   });
   const unknown = others.flatMap(([key, value]) => meantLabel(key, value, [...known, "weft.port"]) ?? []).slice(0, KEYS_MAX);
   const instead = ({ meant, value }: MeantLabel): Said => {
-    if (meant === null) return `one of ${KNOWN_LABELS.join(", ")}`;
+    if (meant === null) return `one of ${(sandbox.engine === "docker" ? known : KNOWN_LABELS).join(", ")}`;
     if (meant === "weft.port") return label(DOMAIN_LABEL, `${ifPlain(labels[DOMAIN_LABEL]) ?? "NAME"},port=${value ?? "PORT"}`);
     // The label that exists must keep its domains.
     if (meant === DOMAIN_LABEL && labels[meant]) return label(meant, `${ifPlain(labels[meant]) ?? "DOMAINS"},${value ?? "DOMAIN"}`);

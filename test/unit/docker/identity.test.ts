@@ -131,6 +131,8 @@ describe("a misspelt allowlist", () => {
     [{ weft_egress: "a.test" }, "weft_egress", "weft.egress=a.test"],
     [{ "weft.egress:a.test:443": "" }, "weft.egress:a.test:443", "weft.egress=a.test:443"],
     [{ "weft.egress ": " none" }, "weft.egress ", "weft.egress=none"],
+    [{ "com.weft.egress": "none" }, "com.weft.egress", "weft.egress=none"],
+    [{ '"weft.egress': "none" }, '"weft.egress', "weft.egress=none"],
     [{ "weft.egress.allow": "a.test" }, "weft.egress.allow", "weft.egress=a.test"],
   ])("is refused with the service and the correction, and attaches nothing: %j", async (labels, key, correction) => {
     create({ ...COMPOSE, ...HASH, ...labels }, {}, ID, NEW);
@@ -195,6 +197,11 @@ it("refuses a container whose only lists are in a damaged record, until Docker n
   create({}, {}, ID, { NetworkSettings: { Networks: { shop: { DriverOpts: { "weft.egress": "none" } } } } });
   await joinShop();
   expect(container()!.sandbox.egress).toEqual(["none"]);
+});
+
+it("corrects an endpoint's option that lacks its prefix", async () => {
+  const { Err } = await ask("NetworkDriver.CreateEndpoint", { ...ENDPOINT, Options: { egress: "none" } });
+  expect(Err).toBe('unknown option "egress"; did you mean "weft.egress"?');
 });
 
 it("names the service whose list is invalid", async () => {

@@ -126,7 +126,20 @@ it("tells a network's idle labels apart", async () => {
     .toEqual([
       expect.stringMatching(/weft\.domain .*move it to a container$/),
       expect.stringMatching(/weft\.egress=none, use the driver weft/),
+      expect.stringMatching(/^the option weft\.egress /),
     ]);
+});
+
+it.each([
+  ["weft.egress", "weft"],
+  ["weft.ingress", "weft:swarm"],
+  ["weft.egres", "weft"],
+])("reports the option %s of a network that lacks the driver, until it has %s", async (key, Driver) => {
+  await up({});
+  const Options = { [key]: "none", "com.docker.network.bridge.name": "br0" };
+  await listNetwork({ Driver: "bridge", Options });
+  const found = await expectRemedy("network-label-idle", warnings, () => listNetwork({ Driver, Options }), COMPOSE);
+  expect([found.text, found.remedy]).toEqual([expect.stringContaining(`option ${key} of`), expect.stringContaining("`driver: weft`")]);
 });
 
 const PORTS = { "com.docker.network.portmap": [{ Proto: 6, IP: "", Port: 80, HostIP: "", HostPort: 8005, HostPortEnd: 8005 }] };
