@@ -25,10 +25,16 @@ export interface Proxies {
   readonly cdns: readonly string[];
   /** Those single addresses, local or public, that aren't a host's or a container's. They have no requests of their own. */
   readonly dedicated: readonly string[];
+  /** The host's addresses, if the door has left port 80 or 443 to a web server. What comes from there is probably forwarded. */
+  readonly server: readonly string[];
 }
 
 /** `local`: all addresses that count as local. `own`: those of the hosts and of the door's networks. */
-export function proxiesOf(trust: readonly string[], local: readonly string[], own: readonly string[]): Omit<Proxies, "enclosures"> {
+export function proxiesOf(
+  trust: readonly string[],
+  local: readonly string[],
+  own: readonly string[],
+): Omit<Proxies, "enclosures" | "server"> {
   const within = (words: readonly string[]): ((one: Prefix) => boolean) => {
     const outer = prefixesIn(words);
     return (one) => outer.some((each) => containsPrefix(each, one));
@@ -110,13 +116,14 @@ const FORWARDING = [
  * Notes whether the client is hidden, once the request's service is known. `near`: the addresses that count as local, or may visit private
  * names. Any other proxy is a client like all strangers, so `from=` can list a CDN or an office's proxy.
  */
-export function hiddenRoutes({ enclosures, local, balancers, cdns, dedicated }: Proxies, near: readonly string[]): Route[] {
+export function hiddenRoutes({ enclosures, local, balancers, cdns, dedicated, server }: Proxies, near: readonly string[]): Route[] {
   const isReported = { vars: { reported: ["true"] } };
   const hasHeader = FORWARDING.map((name) => ({ header: { [name]: ["*"] } }));
   const nearby = [...local, ...enclosures.flatMap(({ subnets }) => subnets)];
   const endsAtProxy = [
     // With only `proxy_pass`, nginx adds no header, but forwards by HTTP/1.0. Hardly any client still uses that version.
     { ...at(nearby), protocol: "http/1.0", not: [isReported] },
+    { ...at(nearby), remote_ip: { ranges: server }, not: [isReported] },
     { ...at(near), not: [{ vars: { unread: [""] } }] },
     { ...at(near), not: [isReported, { not: hasHeader }] },
     { ...at(cdns), not: [isReported, at(near)] },

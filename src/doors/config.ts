@@ -14,7 +14,7 @@ import { addressRoutes, guardRoute } from "./guards.ts";
 import { GUESS_LOG, WRONG_PASSWORD } from "./guesses.ts";
 import { connectionPolicies, type Handshakes, loadedCertificates } from "./handshakes.ts";
 import { UNFORGED } from "./headers.ts";
-import { HIDDEN_LOG } from "./hidden-clients.ts";
+import { admittedFromServer, HIDDEN_LOG } from "./hidden-clients.ts";
 import { logging, UNLOGGED } from "./logs.ts";
 import { KEPT_BODIES, proxyRoutes } from "./proxies.ts";
 import { answer, type Route, UNAVAILABLE } from "./routes.ts";
@@ -164,6 +164,7 @@ export function doorConfig(settings: DoorSettings): Json {
       ...(hasPrivate ? [...LIST_ROUTES, ...privateRoutes(insiders)] : []),
       ...(narrowed === undefined ? [] : privateRoutes(narrowed.insiders, narrowed.services)),
       ...enclosures.map(enclosureRoute),
+      ...(hasPrivate && proxies.server.length > 0 ? [admittedFromServer(proxies.server)] : []),
       ...(ports === undefined ? [] : portRoutes(ports)),
       ...REDIRECTS,
       { match: [{ vars: { protocol: ["none"] } }], handle: [answer(503, UNAVAILABLE)] },

@@ -36,10 +36,24 @@ export const hiddenRefusal = (cause: Cause, status: number): Route => ({
   ],
 });
 
+/**
+ * A web server that adds no header, such as HAProxy in TCP mode, looks like any other program of the host. Unless the host is in
+ * `door.trust`, nothing says that there is such a server, so its requests pass, and are logged. This route follows the refusals.
+ */
+export const admittedFromServer = (ranges: readonly string[]): Route => ({
+  match: [{ remote_ip: { ranges }, vars: { private: ["true"], listed: ["true"] }, not: [{ vars: { reported: ["true"] } }] }],
+  handle: [
+    ...loggedAs(NAME),
+    logValue("site", "{http.vars.site}"),
+    logValue("cause", "server"),
+    logValue("proxy", "{http.request.remote.host}"),
+  ],
+});
+
 const refused = z.object({
   ts: z.number(),
   site: loggedSite,
-  cause: z.enum(CAUSES),
+  cause: z.enum([...CAUSES, "server"]),
   proxy: loggedAddress,
   trusted: z.unknown().optional(),
 });
@@ -69,9 +83,11 @@ const FOR_NGINX = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for";
 /** `insiders`: the setting `door.private`. A value without its default would lock the LAN out. */
 function warning({ site, cause, proxy, trusted }: Refused, trustsHost: boolean, insiders: readonly string[]): Diagnostic {
   const warn = diagnostic("door-client-hidden");
+  if (cause === "server")
+    return warn`${site} has admitted a request from this host in the last hour. If the web server at port 80 or 443 has forwarded it, all its visitors count as local: ${remedy`add "127.0.0.1" to the setting door.trust, restart the daemon, and make that server send X-Forwarded-For`}`;
   const what = `${site} has refused a request that ${proxy} forwarded in the last hour`;
   if (cause === "container")
-    return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, set door.private to ${JSON.stringify([...insiders, proxy])}, and restart the daemon. Fix that address with ipv4_address or ipv6_address, or it may change with the next \`up\``}`;
+    return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, set door.private to ${JSON.stringify([...insiders, proxy])}, and restart the daemon. The next \`up\` may change that address, unless its network has a subnet under ipam.config, and the container an ipv4_address or ipv6_address in it`}`;
   if (trusted === true)
     return warn`${what}, because that trusted proxy has named no client, or two different ones: ${remedy`make it append its client to X-Forwarded-For, in nginx with \`${FOR_NGINX}\`. If its machine also visits the site, list its subnet in door.trust`}`;
   const onHost = trustsHost ? "" : `. For a container, or a proxy that connects to loopback, add "127.0.0.1" instead`;

@@ -44,9 +44,11 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   const [service, network] = [controller.doors.service(isShared), controller.doors.network(isShared)];
   if (service === null || network === null) return null;
   const sites = sitesOf(kinds.servedBy(isShared), joined, config.door.private);
-  const atDoor = trustsLoopback(config.door.trust) ? controller.doors.attached(isShared).atDoor : null;
+  const { atDoor } = controller.doors.attached(isShared);
   // At the cluster's door, the host's programs get its own address, because the door may be on another host.
-  const trust = [...config.door.trust, ...(atDoor === null ? [] : [...atDoor, ...(isShared ? self.addresses : [])])];
+  const ofHost = atDoor === null ? [] : [...atDoor, ...(isShared ? self.addresses : [])];
+  const trustsHost = atDoor !== null && trustsLoopback(config.door.trust);
+  const trust = [...config.door.trust, ...(trustsHost ? ofHost : [])];
   const hostPort = (port: number): number => service.ports.find((one) => one.protocol === "tcp" && one.port === port)?.hostPort ?? port;
   const networks = [...sites.networks, network];
   const hasClusters = kinds.has(true) && kinds.hasKeys;
@@ -59,14 +61,15 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
           insiders: privateVisitors(config.door.private, surroundings(options, ownNetworks, false)),
         }
       : null;
-  const enclosures = atDoor === null ? [] : tunnelNetworks(kinds.servedBy(isShared), controller.doors.allNetworks(), config.door.private);
+  const enclosures = trustsHost ? tunnelNetworks(kinds.servedBy(isShared), controller.doors.allNetworks(), config.door.private) : [];
+  const isMoved = hostPort(HTTP_PORT) !== HTTP_PORT || hostPort(HTTPS_PORT) !== HTTPS_PORT;
   const settings: DoorSettings = {
     ...(trust.length > 0 && { placeholder: await placeholderOf(own) }),
     ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)],
     ...sites,
     ...certificatesOf(options, situation),
     trust: [...trust, ...enclosures.flatMap(({ subnets }) => subnets)],
-    proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), enclosures },
+    proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), enclosures, server: isMoved ? ofHost : [] },
     near: privateVisitors([LOCAL_VISITORS, ...config.door.private], around),
     insiders: privateVisitors(config.door.private, around),
     ...(narrowed && { narrowed }),

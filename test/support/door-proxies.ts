@@ -70,9 +70,10 @@ export function testProxies(caddy: () => Promise<string>): void {
       daemon.cli(["sandbox", "exec", name, "--", ...CURL, ...more, ...to(target), ...flags]);
   const warnings = async (): Promise<Shown[]> => fromStatus(await daemon.must("status", "--format", "json"));
 
-  async function restart(trust: readonly string[], insiders: readonly string[] = ["local"]): Promise<void> {
+  async function restart(trust: readonly string[], insiders: readonly string[] = ["local"], httpsPort = 443): Promise<void> {
     await daemon.sigterm();
-    await daemon.start(["--set", `door.trust=${JSON.stringify(trust)}`, "--set", `door.private=${JSON.stringify(insiders)}`]);
+    const settings = Object.entries({ trust, private: insiders, httpsPort });
+    await daemon.start(settings.flatMap(([key, value]) => ["--set", `door.${key}=${JSON.stringify(value)}`]));
     // A change of a domain returns when the door has the whole configuration.
     await daemon.must("service", "update", "--domain-add", "open.example.org,port=5000", "shop");
   }
@@ -281,5 +282,19 @@ export function testProxies(caddy: () => Promise<string>): void {
       await restart(["127.0.0.1"], [AT.lan]);
       expect([await statuses(from(AT.lan)), await statuses(inSandbox("plain-1", DOOR), forwarding(AT.lan))]).toEqual([OPEN, CLOSED]);
     });
+  });
+
+  it("reports a web server on the host that adds no header, and refuses its visitors once the host is trusted", async () => {
+    const server: Caller = (flags) => daemon.host.execute([...CURL, "--connect-to", "::127.0.0.1:8443", ...flags]);
+    const inLan: Caller = (flags) => outside.execute([...CURL, "--connect-to", `::${DOOR}:8443`, ...flags]);
+    await restart([], ["local"], 8443);
+    await expect.poll(() => statuses(inLan), { timeout: 30_000 }).toEqual(OPEN);
+    expect([(await ask(server, "open.example.org")).status, JSON.stringify(await warnings())]).toEqual([
+      200,
+      expect.not.stringContaining("admitted"),
+    ]);
+    expect((await ask(server, "lan.example.org")).status).toBe(200);
+    await expectRemedy("door-client-hidden", warnings, ({ remedy }) => restart([/add "(.*?)"/.exec(remedy)![1]!], ["local"], 8443));
+    expect([await statuses(server), await statuses(server, forwarding(AT.lan)), await statuses(inLan)]).toEqual([CLOSED, OPEN, OPEN]);
   });
 }

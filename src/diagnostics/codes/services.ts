@@ -28,7 +28,7 @@ export const SERVICES = {
   "door-failed": ["error", "host", "Weft can't start or configure the front door, or store its certificates."],
   "door-old-manager": ["error", "node", "Only one host answers for domains, because it has an earlier version of Weft."],
   "door-trust-ignored": ["error", "host", "The loopback address in the setting door.trust has no effect."],
-  "door-client-hidden": ["warning", "host", "A restricted site has refused a request, because a proxy hides its client."],
+  "door-client-hidden": ["warning", "host", "A proxy hides the clients of a restricted site, or may do so."],
   "door-outdated": ["warning", "node", "A front door of an earlier version may take the visitors of a proxy for local."],
   "door-blocked-by-network": ["warning", "network", "The allowlist of a network keeps the front door from a service with domains."],
   "door-blocked-by-member": ["warning", "sandbox", "An allowlist or a policy keeps the front door from a member."],
