@@ -7,6 +7,7 @@ import { formatPrefix } from "../../net/prefix.ts";
 import { withoutSecrets } from "../../net/secrets.ts";
 import { bareAddress } from "../../net/text.ts";
 import { isSameService, leftRestricted, referenceOf } from "../../projects/holds.ts";
+import { labelledDomains } from "../../projects/labels.ts";
 import { domainPorts, gapsAmong, hasDomains, reachedAmong, restrictionsOf } from "../../records/domains.ts";
 import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, HOST_DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import { ASLEEP_PORTS_MAX, type Id, type NetworkRecord, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
@@ -238,10 +239,10 @@ const gapsOf = ({ state }: Records, { id }: ServiceRecord): Diagnostic[] =>
   );
 
 /** Commands of earlier versions have accepted "/admin;from=lan" as a path. Such a label closes its site instead. */
-const optionsInPaths = ({ name, domains = [] }: ServiceRecord): Diagnostic[] =>
-  domains.flatMap((domain) => {
-    const corrected = correctedPath(domain);
-    if (corrected === null) return [];
+const optionsInPaths = (service: ServiceRecord): Diagnostic[] =>
+  (service.domains ?? []).flatMap((domain) => {
+    const [{ name }, corrected] = [service, correctedPath(domain)];
+    if (corrected === null || labelledDomains(service).includes(domain)) return [];
     const warn = diagnostic("domain-path-unprotected", name);
     return warn`the restriction in ${withoutSecrets(domainText(domain))} of service ${name} is a part of its path, and keeps nobody out: ${remedy`replace that domain with ${corrected}`}`;
   });

@@ -86,6 +86,8 @@ const ofMisspelt = (sandbox: SandboxRecord): Diagnostic[] =>
 /** In YAML's `{ }`, a comma ends an unquoted value, and the rest becomes a label like these. */
 const CUT_OFF = [
   [DOMAIN_LABEL, /^(port=\d{1,5}|h2c|https|strip|public|(redirect|strip|to|from|password|auth)=.+)$/],
+  ["weft.egress", /^(?=.*[a-z.])[\w*./-]+:\d{1,5}(-\d+)?(\/\w+)?$/i],
+  ["weft.ingress", /^(?=.*[a-z.])[\w./-]+:\d{1,5}(-\d+)?(\/\w+)?$/i],
   [SLEEP, /^pause$/],
   [PUBLISH, /^\d[\d.:-]{0,40}:[\d-]{1,11}(\/[a-z]{3,4})?$/],
 ] as const;

@@ -47,6 +47,7 @@ it.each([
   ],
   [{ "weft.sleep": "5m", pause: "" }, { labels: { "weft.sleep": "5m,pause" } }],
   [{ "weft.publish": "80:80", "443:443": "" }, { labels: { "weft.publish": "80:80,443:443" } }],
+  [{ "weft.egress": "a.test:443", "b.test:443": "" }, { labels: { "weft.egress": "a.test:443,b.test:443" } }],
   [{ weftbandwidth: "8mbit" }, { labels: { "weft.bandwidth": "8mbit" } }],
 ])("corrects the labels %j", async (labels, expected) => {
   await up(labels);
