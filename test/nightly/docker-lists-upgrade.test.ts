@@ -60,8 +60,8 @@ it("keeps starting a container with a misspelt list, and refuses a new one", { t
   await paths.serve("typo");
   expect(await isOpen("typo")).toBe(true);
   await expect(paths.start("again", ["shop"], "--label", "weft.egres=none")).rejects.toThrow("looks like weft.egress");
-  await expectRemedy("label-misspelt", status, async ({ severity, steps }) => {
-    expect(severity).toBe("error");
+  await expectRemedy("label-misspelt", status, async ({ steps }) => {
+    expect(await host.weft("status")).toMatch(/^error +the label weft\.egres of container typo/m);
     await host.command("rm", "-f", "typo");
     await paths.start("typo", ["shop"], ...steps[0]!.text.split(" "));
   });

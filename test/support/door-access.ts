@@ -126,8 +126,12 @@ export function testAccess(caddy: () => Promise<string>): void {
 
   it("judges the client of a trusted proxy, and tells strangers nothing about the host", async () => {
     const as = (from: string, client: string) => ask(from, "tv/", "-H", `X-Forwarded-For: ${client}`);
+    const asProxy = " If that is the site's own proxy, the operator can add it to Weft's setting door.trust.\n";
     const refused = { status: 403, body: `Your address ${FROM.stranger} isn't allowed to access this site.\n` };
-    expect([await as(FROM.proxy, FROM.stranger), await as(FROM.stranger, FROM.lan)]).toEqual([refused, refused]);
+    expect([await as(FROM.proxy, FROM.stranger), await as(FROM.stranger, FROM.lan)]).toEqual([
+      refused,
+      { ...refused, body: refused.body.replace("\n", asProxy) },
+    ]);
     expect((await as(FROM.proxy, FROM.lan)).status).toBe(200);
   });
 
