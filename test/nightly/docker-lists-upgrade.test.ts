@@ -61,7 +61,8 @@ it("keeps starting a container with a misspelt list, and refuses a new one", { t
   expect(await isOpen("typo")).toBe(true);
   await expect(paths.start("again", ["shop"], "--label", "weft.egres=none")).rejects.toThrow("looks like weft.egress");
   await expectRemedy("label-misspelt", status, async ({ steps }) => {
-    expect(await host.weft("status")).toMatch(/^error +the label weft\.egres of container typo/m);
+    const { Diagnostics } = JSON.parse(await host.weft("status", "--format", "json"));
+    expect(Diagnostics).toMatchObject([{ Code: "label-misspelt", Severity: "error" }]);
     await host.command("rm", "-f", "typo");
     await paths.start("typo", ["shop"], ...steps[0]!.text.split(" "));
   });

@@ -172,8 +172,9 @@ describe("a misspelt allowlist", () => {
       create(pasted(steps[0]!.text).labels as object, {}, ID, NEW);
       await joinShop();
     };
-    const found = await expectRemedy("label-misspelt", () => bench.controller.warnings(), correct, { syntax: "compose" });
-    expect([found.severity, container()!.sandbox.egress]).toEqual(["error", ["none"]]);
+    expect(bench.controller.warnings()).toMatchObject([{ code: "label-misspelt", severity: "error" }]);
+    await expectRemedy("label-misspelt", () => bench.controller.warnings(), correct, { syntax: "compose" });
+    expect(container()!.sandbox.egress).toEqual(["none"]);
   });
 
   it("lets the hook of such a container start, also after a restart of the daemon", async () => {

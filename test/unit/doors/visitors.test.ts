@@ -44,7 +44,7 @@ it("recognises a user's credentials in base64, and no other user's", () => {
 
 it("limits the time for headers, which Caddy 2.8 doesn't by itself", () => {
   const empty = { sites: [], guards: [], enclosures: [], certificates: [], trust: [], insiders: [] };
-  const proxies = { enclosures: [], local: [], balancers: [], cdns: [], dedicated: [] };
+  const proxies = { enclosures: [], local: [], balancers: [], cdns: [], dedicated: [], server: [] };
   const config = doorConfig({ ...empty, proxies, near: [], ready: new Set(), challenges: [], hasHttp3: false });
   expect(config).toHaveProperty("apps.http.servers.door.read_header_timeout", "1m");
 });
