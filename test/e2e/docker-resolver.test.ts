@@ -64,6 +64,10 @@ const ask = (from: Host, name: string): Promise<string> => from.must(["python3",
 const askInVain = (from: Host, ...ports: number[]): Promise<string> =>
   from.must(["python3", "-c", CLIENT, "secret.test", "0.5", ...ports.map(String)]);
 
+/** Docker's files don't exist here, so a container gets no answers until the API has described it. */
+const listsKnown = (container: Host): Promise<void> =>
+  expect.poll(() => askInVain(container, 53), { timeout: 45_000 }).toBe("unknown unknown");
+
 async function double(address: string, ...table: string[]): Promise<Background> {
   const server = lab.background(host, ["python3", join(ROOT, "test/support/dns-double.py"), address, ...table]);
   await server.until(/^ready$/m);
@@ -142,6 +146,7 @@ test("no other name leaves a container, from Join on, and also while the daemon 
   const { place, name } = await joinNetwork(LIMITED, container.path);
   expect(await container.must(["nft", "list", "tables"])).toContain("weft_dns_only");
   describe(place.EndpointID);
+  await listsKnown(container);
   expect(await ask(container, "allowed.test")).toBe("198.51.100.7 198.51.100.7");
   expect(await ask(container, "secret.test")).toBe("unknown unknown");
   expect(await askInVain(container, DOCKER_PORT)).toBe("- -");
@@ -167,6 +172,9 @@ test("the resolver is closed as soon as Docker mounts the namespace, as versions
   // The interface is still on the host, so the daemon hasn't noticed the container in any other way.
   await eventually("the table is there", async () => (await container.must(["nft", "list", "tables"])).includes("weft_dns_only"));
   await withDockersResolver(container);
+  expect(await askInVain(container, 53, DOCKER_PORT), "until its own lists are known").toBe("- - - -");
+  describe(place.EndpointID);
+  await listsKnown(container);
   expect([await ask(container, "secret.test"), await askInVain(container, DOCKER_PORT)]).toEqual(["unknown unknown", "- -"]);
   await driver("DeleteEndpoint", place);
 });
@@ -177,6 +185,7 @@ test("a container keeps its --dns, and gets no other names because of a second n
   const container = await lab.host("three");
   const { place } = await joinNetwork(LIMITED, container.path);
   describe(place.EndpointID, { Internal: false, Dns: ["198.51.100.53"] });
+  await listsKnown(container);
   expect([await ask(container, "allowed.test"), await ask(container, "other.test")]).toEqual([
     "198.51.100.8 198.51.100.8",
     "unknown unknown",
@@ -189,6 +198,12 @@ test("a container without a list gets Docker's answers and Weft's names, also wh
   const { place, name } = await joinNetwork(OPEN, container.path);
   await host.ip(`link set ${name} netns ${container.path}`);
   await container.ip(`link set ${name} name eth0`);
+  const { EndpointID } = place;
+  known[`/networks/${OPEN}`] = { Name: "open", Containers: { plain: { Name: "plain", EndpointID } } };
+  const NetworkSettings = { Networks: { open: { NetworkID: OPEN, EndpointID } } };
+  known["/containers/plain/json"] = { Name: "/plain", Config: { Hostname: "plain" }, NetworkSettings };
+  // Without Docker's files, it counts as having a list until the API has described it.
+  await eventually("it has no list", async () => (await container.must(["nft", "list", "tables"])).includes("weft_names"), 45_000);
   const network = (await daemon.must("network", "ls", "--format", "{{.Name}}")).match(/^docker-b+$/m)![0];
   await daemon.must("sandbox", "create", "--network", `${network},ip=10.75.0.200`, "box");
   const both = async (): Promise<string[]> => [await ask(container, "other.test"), await ask(container, "box")];

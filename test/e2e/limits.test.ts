@@ -320,7 +320,7 @@ test("what means nothing is refused, and changes nothing", async () => {
   expect(await refusal("--egress", "github.com:0")).toMatch(/egress "github.com:0": use a port from 1 to 65535/);
   expect(await refusal("--egress", "none,github.com")).toMatch(/"none" allows nothing, so it can't be combined with github.com/);
   expect(await refusal("--egress", "10.1.0.1/16")).toMatch(/it should be 10.1.0.0\/16, because host bits are set/);
-  expect(await refusal("--egress", "http://github.com/")).toMatch(/invalid egress "http:\/\/github.com\/": use a name/);
+  expect(await refusal("--egress", "http://github.com/a")).toMatch(/egress "http:\/\/github.com\/a": an allowlist can't restrict paths/);
   const onHost = await daemon.cli(["sandbox", "create", "--network", "host", "--egress", "github.com", "bad"]);
   expect(onHost.stderr).toMatch(/conflicting options: egress and the host's network/);
   for (const detach of [[], ["-d"]]) {
