@@ -111,9 +111,8 @@ export const networkLabelWarnings = ({ Name, Driver, Labels, Options }: NetworkA
 
 /** Docker's own drivers ignore options that they don't know. A swarm's plugin has a tag, and its template network the driver "null". */
 export function networkOptionWarnings({ Name, Driver, Options }: NetworkAnswer, driver: string): Diagnostic[] {
-  if ([driver, "null"].includes(Driver.replace(/:.*/, ""))) return [];
   const keys = [...LIMIT_OPTIONS.filter((key) => key in (Options ?? {})), ...misspeltLists(Options ?? {}).map(({ shown }) => shown)];
-  if (keys.length === 0) return [];
+  if (keys.length === 0 || [driver, "null"].includes(Driver.replace(/:.*/, ""))) return [];
   const warn = diagnostic("network-label-idle", Name);
   return [
     warn`the option ${keys.join(" and ")} of Docker's network ${Name} doesn't limit its containers, because it has the driver ${Driver}: ${remedy`set \`driver: ${driver}\`, and ${RECREATE}`}`,

@@ -72,8 +72,8 @@ export function testProxies(caddy: () => Promise<string>): void {
 
   async function restart(trust: readonly string[], insiders: readonly string[] = ["local"], httpsPort = 443): Promise<void> {
     await daemon.sigterm();
-    const settings = Object.entries({ trust, private: insiders, httpsPort });
-    await daemon.start(settings.flatMap(([key, value]) => ["--set", `door.${key}=${JSON.stringify(value)}`]));
+    const [proxies, visitors] = [trust, insiders].map((words) => JSON.stringify(words));
+    await daemon.start(["--set", `door.trust=${proxies}`, "--set", `door.private=${visitors}`, "--set", `door.httpsPort=${httpsPort}`]);
     // A change of a domain returns when the door has the whole configuration.
     await daemon.must("service", "update", "--domain-add", "open.example.org,port=5000", "shop");
   }

@@ -33,6 +33,7 @@ const IN_SHARED_CODE: readonly Allowed[] = [
   { settings: ["datapath.trustContainers"], files: ["forbidden"], reason: "it is about the fast path of sandboxes with --netns" },
   { settings: ["door.trust"], files: ["door-access"], reason: "one of its visitors is a trusted proxy" },
   { settings: ["door.trust", "door.private"], files: ["door-guards", "door-proxies"], reason: "it is about these settings" },
+  { settings: ["door.httpsPort"], files: ["door-proxies"], reason: "one of its proxies is a web server that keeps port 443" },
   { settings: ["door.trust"], files: ["door-balance"], reason: "affinity follows the visitors behind such a proxy" },
 ];
 
