@@ -5,8 +5,8 @@
 //
 // `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
 import { defineConfig } from "vitest/config";
-import { COMPILED, compiledSources } from "./test/support/compiled-sources.ts";
-import { LongestFirst } from "./test/support/longest-first.ts";
+import { COMPILED, compiledSources } from "./test/support/vitest/compiled-sources.ts";
+import { LongestFirst } from "./test/support/vitest/longest-first.ts";
 
 const LONG_TESTS = ["test/nightly/**/*.test.ts"];
 const HOST_TESTS = ["test/e2e/**/*.test.ts", "test/interop/**/*.test.ts", "test/compliance/**/*.test.ts", ...LONG_TESTS];
@@ -32,7 +32,7 @@ export default defineConfig({
           isolate: false,
           // Simulations create many short-lived objects.
           execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32"],
-          setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/setup-unit.ts"],
+          setupFiles: ["test/support/vitest/environment.ts", "test/support/vitest/equal-bytes.ts", "test/support/vitest/setup-unit.ts"],
           include: ["test/**/*.test.ts"],
           exclude: HOST_TESTS,
           testTimeout: 90_000,
@@ -43,7 +43,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: "host",
-          setupFiles: ["test/support/environment.ts", "test/support/equal-bytes.ts", "test/support/worlds/setup.ts"],
+          setupFiles: ["test/support/vitest/environment.ts", "test/support/vitest/equal-bytes.ts", "test/support/worlds/setup.ts"],
           include: HOST_TESTS,
           exclude: length === "short" ? LONG_TESTS : [],
           // Each look is a command for a daemon, which takes CPU time from it.

@@ -15,7 +15,7 @@ export default defineConfig({
       "test/unit/remote/marker.test.ts",
       ...(process.platform === "win32" ? [] : POSIX),
     ],
-    setupFiles: ["test/support/equal-bytes.ts", "test/support/setup-unit.ts"],
+    setupFiles: ["test/support/vitest/equal-bytes.ts", "test/support/vitest/setup-unit.ts"],
     env: { TZ: "UTC" },
     expect: { poll: { timeout: 10_000, interval: 20 } },
     testTimeout: 45_000,

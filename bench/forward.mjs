@@ -54,7 +54,7 @@ const get = async (port, path) =>
 /** @param {string} folder */
 async function connect(folder) {
   await Promise.all(["fh", "fl"].map(namespace));
-  const line = ["python3", join(ROOT, "test/support/delay-line.py"), "near", "far", String(ROUND_TRIP_MS / 2)];
+  const line = ["python3", join(ROOT, "test/support/topologies/delay-line.py"), "near", "far", String(ROUND_TRIP_MS / 2)];
   lab.start(lab.namespacePath("fh"), line, { log: join(folder, "line.log") });
   await soon(() => ip("fh", [`link set far netns ${lab.name}-fl`]));
   await ip("fh", ["link set near mtu 32000 txqueuelen 10000 up", `address add ${HOST}/24 dev near`]);
@@ -83,7 +83,7 @@ async function prepare() {
   await connect(folder);
   await Promise.all([startDaemon("fh", null), startSsh(folder)]);
   await weft("fh", ["network", "create", "--subnet", "10.231.1.0/24", "shop"]);
-  const app = [process.execPath, join(ROOT, "test/support/forward-app.mjs"), "web", "80"];
+  const app = [process.execPath, join(ROOT, "test/support/remote/forward-app.mjs"), "web", "80"];
   await weft("fh", ["run", "-d", "--name", "web", "--network", `shop,ip=${SANDBOX}`, "--", ...app]);
   const env = { PATH: `${folder}:${process.env.PATH}` };
   const forward = [join(ROOT, "bin/weft"), "-H", HOST, "--socket", socketOf("fh"), "forward", "shop", `${PORTS[FORWARD]}:web:80`];

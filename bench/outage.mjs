@@ -1,11 +1,11 @@
 // What do containers notice while their host's daemon is killed, hung, restarted, upgraded or replaced? The hosts are stock machines with
-// systemd, Docker and the packages. All clients run at the same time (test/support/outage-scene.ts), until the next daemon has settled.
+// systemd, Docker and the packages. All clients run at the same time (test/support/stock/outage-scene.ts), until the next daemon has settled.
 import { setTimeout as wait } from "node:timers/promises";
 import { dim } from "../scripts/steps.mjs";
 import { importSupport } from "../scripts/tests/import-support.mjs";
 
-/** @typedef {import("../test/support/outage-scene.ts").OutageScene} Scene */
-/** @typedef {import("../test/support/outage-scene.ts").Noticed} Noticed */
+/** @typedef {import("../test/support/stock/outage-scene.ts").OutageScene} Scene */
+/** @typedef {import("../test/support/stock/outage-scene.ts").Noticed} Noticed */
 
 const HANG_MS = 8000;
 /** A daemon does some of its start after it has reported that it is ready. */
@@ -95,10 +95,10 @@ let stage = null;
 let measured = 0;
 
 async function prepare() {
-  const [hosts, scenes] = await importSupport("hosts.ts", "outage-scene.ts");
+  const [hosts, scenes] = await importSupport("hosts.ts", "stock/outage-scene.ts");
   const { Lab } = /** @type {typeof import("../test/support/hosts.ts")} */ (hosts);
   const lab = new Lab();
-  return { lab, scene: /** @type {typeof import("../test/support/outage-scene.ts")} */ (scenes).OutageScene.start(lab) };
+  return { lab, scene: /** @type {typeof import("../test/support/stock/outage-scene.ts")} */ (scenes).OutageScene.start(lab) };
 }
 
 /** @param {string} subject @param {{ rounds: number }} options */

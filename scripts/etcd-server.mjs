@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { ROOT, run, StepError } from "./steps.mjs";
 
 const FOLDER = join(ROOT, "build/etcd");
-/** Started by test/support/etcd.ts. */
+/** Started by test/support/etcd/etcd.ts. */
 export const PROGRAM = join(FOLDER, "usr/bin/etcd");
 
 /** @returns {Promise<string | null>} null: it already exists */

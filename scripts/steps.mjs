@@ -10,7 +10,7 @@ export const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
 // Debian has ip, ethtool and sysctl in sbin folders, which may be missing from PATH.
 process.env.PATH = `${process.env.PATH ?? ""}:/usr/sbin:/sbin`;
 
-/** Has the user's settings for downloads, as JSON, while tests run without them (test/support/environment.ts). */
+/** Has the user's settings for downloads, as JSON, while tests run without them (test/support/vitest/environment.ts). */
 export const SET_ASIDE = "WEFT_TEST_SET_ASIDE";
 
 /** An expected failure, which is printed without a stack trace. `output`: the output of a failed program. */

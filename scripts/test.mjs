@@ -67,7 +67,7 @@ async function lintNative() {
   const warnings = ["--", "-D", "warnings"];
   await check("lint: rustfmt, addon", () => run(["cargo", "fmt", "--manifest-path", "native/Cargo.toml", "--check"]));
   await check("lint: rustfmt, generator", () => run(["cargo", "fmt", "--manifest-path", "bench/sender/Cargo.toml", "--check"]));
-  await check("lint: clang-format", () => run(["sh", "-c", "clang-format --dry-run --Werror native/bpf/*.[ch] test/support/*.c"]));
+  await check("lint: clang-format", () => run(["sh", "-c", "clang-format --dry-run --Werror native/bpf/*.[ch] test/support/*/*.c"]));
   await check("lint: clippy, addon", () =>
     run(["cargo", "clippy", "--quiet", "--release", "--locked", "--all-features", "--manifest-path", "native/Cargo.toml", ...warnings]),
   );

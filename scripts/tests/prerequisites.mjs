@@ -38,7 +38,12 @@ async function support(file, name, ...values) {
 const FIXED = [
   { use: /guest-(boot|kernel)\.mjs"/, name: "Debian's kernel", seconds: 20, make: () => guestKernel() },
   { use: /\boldestKernel\(/, name: "the oldest kernel", seconds: 20, make: oldestKernel },
-  { use: /\boldestNftables\(/, name: "the oldest nftables", seconds: 15, make: () => support("oldest-nftables.ts", "oldestNftables") },
+  {
+    use: /\boldestNftables\(/,
+    name: "the oldest nftables",
+    seconds: 15,
+    make: () => support("firewalls/oldest-nftables.ts", "oldestNftables"),
+  },
   { use: /\betcdServer\(|build\/etcd\b/, name: "etcd", seconds: 5, make: etcdServer },
   { use: /\bsshServer\(/, name: "OpenSSH's server", seconds: 10, make: sshServer },
   { use: /\boauth2Proxy\(/, name: "oauth2-proxy", seconds: 20, make: oauth2Proxy },
@@ -54,20 +59,20 @@ const FIXED = [
     name: "Weft's Debian package",
     seconds: 30,
     needsBuild: true,
-    make: () => support("debian-package.ts", "debianPackage"),
+    make: () => support("packages/debian-package.ts", "debianPackage"),
   },
   {
     use: /\bcaddy(Package|For)\(/,
     name: "the package weft-caddy (Go)",
     seconds: 240,
     alone: true,
-    make: () => support("installed-caddy.ts", "caddyPackage"),
+    make: () => support("packages/caddy-package.ts", "caddyPackage"),
   },
   {
     use: /\btutorialImages\(/,
     name: "the tutorial's images",
     seconds: 40,
-    make: () => support("tutorial-images.ts", "tutorialImages"),
+    make: () => support("apps/tutorial-images.ts", "tutorialImages"),
   },
   { use: /\bcniTool\(/, name: "cnitool (Go)", seconds: 20, make: cniTool },
   { use: /\bgvproxy\(\)/, name: "gvproxy (Go)", seconds: 90, make: gvproxy },
@@ -78,8 +83,13 @@ const FIXED = [
   { use: /\bkubernetesPrograms\(/, name: "Kubernetes (Go)", seconds: 1200, make: kubernetesPrograms },
   { use: /\bconformancePrograms\(/, name: "Kubernetes' own tests (Go)", seconds: 600, make: conformancePrograms },
   { use: /\bflannel\(\)/, name: "flannel (Go)", seconds: 240, make: flannel },
-  { use: /\breleaseOf\(/, name: "a release of the last commit", seconds: 600, make: () => support("release.ts", "releaseOf", ROOT) },
-  { use: /\bstartArm64\(/, name: "Debian for arm64", seconds: 600, make: () => support("arm64-guest.ts", "arm64Disk") },
+  {
+    use: /\breleaseOf\(/,
+    name: "a release of the last commit",
+    seconds: 600,
+    make: () => support("packages/release.ts", "releaseOf", ROOT),
+  },
+  { use: /\bstartArm64\(/, name: "Debian for arm64", seconds: 600, make: () => support("machines/arm64-guest.ts", "arm64Disk") },
 ];
 
 /** @type {Prerequisite} */
@@ -92,25 +102,25 @@ function earlierVersions(text) {
     name: `Weft ${commit}`,
     seconds: 60,
     needsBuild: true,
-    make: () => support("earlier.ts", "earlierWeft", commit),
+    make: () => support("packages/earlier.ts", "earlierWeft", commit),
   }));
 }
 
-/** See test/support/partners.ts. @param {string} text @param {string | undefined} chosen WEFT_PARTNERS @returns {Prerequisite[]} */
+/** See test/support/packages/partners.ts. @param {string} text @param {string | undefined} chosen WEFT_PARTNERS @returns {Prerequisite[]} */
 function partners(text, chosen) {
   return [...text.matchAll(/\b(?:unpack|with|chosen)Partner\("(\w+)"(, (?:"(\w+)")?)?/g)].flatMap(([, name = "", more, named]) => {
     const edition = named ?? chosen ?? (more === undefined ? undefined : "debian12");
     if (edition === undefined) return [];
-    return [{ name: `${name} (${edition})`, seconds: 30, make: () => support("partners.ts", "unpackPartner", name, edition) }];
+    return [{ name: `${name} (${edition})`, seconds: 30, make: () => support("packages/partners.ts", "unpackPartner", name, edition) }];
   });
 }
 
-/** See test/support/stock-systems.ts. @param {string} text @returns {Prerequisite[]} */
+/** See test/support/stock/stock-systems.ts. @param {string} text @returns {Prerequisite[]} */
 function stockSystems(text) {
   return [...text.matchAll(/\bstockSystem\("(\w+)"\)/g)].map(([, suite = ""]) => ({
     name: `a stock system (${suite})`,
     seconds: 60,
-    make: () => support("stock-systems.ts", "stockSystem", suite),
+    make: () => support("stock/stock-systems.ts", "stockSystem", suite),
   }));
 }
 

@@ -12,7 +12,9 @@ export const SLOW_FOLDER = join(ROOT, "build/slow");
 export const DURATIONS = "test/nightly/durations.json";
 
 /** vitest runs these before each test file. */
-const SETUP_FILES = ["environment", "equal-bytes", "setup-unit", "worlds/setup"].map((name) => `test/support/${name}.ts`);
+const SETUP_FILES = ["vitest/environment", "vitest/equal-bytes", "vitest/setup-unit", "worlds/setup"].map(
+  (name) => `test/support/${name}.ts`,
+);
 
 /**
  * @typedef {object} Result

@@ -1,5 +1,5 @@
 // Network namespaces and their configuration, as the controller needs them. native-namespaces.ts implements this interface; tests use
-// test/support/memory-namespaces.ts. A namespace is identified by the path of its nsfs file, or null for the daemon's own.
+// test/support/fakes/memory-namespaces.ts. A namespace is identified by the path of its nsfs file, or null for the daemon's own.
 import type {
   ClientPackets,
   InterfaceConfig,

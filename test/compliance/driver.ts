@@ -6,7 +6,7 @@ import type { Driver, DriverHost, EndpointDraft, NetworkDraft } from "../../src/
 import { sameAddress } from "../../src/net/address.ts";
 import { parseInterfaceAddress, tryParseInterfaceAddress } from "../../src/net/prefix.ts";
 import type { EndpointRecord, NetworkRecord } from "../../src/records/records.ts";
-import { countingBytes, startController } from "../support/controller.ts";
+import { countingBytes, startController } from "../support/fakes/controller.ts";
 
 export interface DriverCase {
   readonly make: () => Driver;

@@ -1,7 +1,7 @@
 // The rules for every IPAM driver (src/ipam/ipam.ts). test/unit/ipam/compliance.test.ts applies them to each.
 import { describe, expect, it } from "vitest";
 import { containsAddress, parseInterfaceAddress, parsePrefix } from "../../src/net/prefix.ts";
-import type { Bench } from "../support/controller.ts";
+import type { Bench } from "../support/fakes/controller.ts";
 
 export interface IpamCase {
   readonly driver: string;

@@ -28,8 +28,8 @@ import {
   u16,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, Engine } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine } from "../support/engine/wasm.ts";
 
 const [DB, WEB, GUEST, ROUTER, UNDERLAY, HOST] = [1, 2, 3, 4, 8, 9];
 /** Sandboxes of the other host. */

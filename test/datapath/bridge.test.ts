@@ -27,8 +27,8 @@ import {
   tcp,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, destinationOf, Engine, type Input, type Sent, type TapInput } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, destinationOf, Engine, type Input, type Sent, type TapInput } from "../support/engine/wasm.ts";
 
 const A = "02:00:00:00:00:0a";
 const B = "02:00:00:00:00:0b";

@@ -7,9 +7,9 @@ import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import { CONNECTION_RECORD_LENGTH, PORT_FLAG_HOST, RULE_LIST_CALLERS, RULE_LIST_UNREACHABLE } from "../../wasm/shared/abi.ts";
 import { ARGUMENTS, CONNECTION_LOG } from "../../wasm/shared/layout.ts";
-import { ACK, ethernet, ipv4, ipv6, type L4, pattern, SYN, type TcpFields, tcp, udp } from "../support/packet-builder.ts";
+import { ACK, ethernet, ipv4, ipv6, type L4, pattern, SYN, type TcpFields, tcp, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Sent } from "../support/engine/wasm.ts";
 import { random } from "../support/random.ts";
-import { BUILDS, type Build, Engine, type Sent } from "../support/wasm.ts";
 
 const [UDP, RST] = [17, 4];
 const FAMILIES = [4, 6] as const;

@@ -1,8 +1,8 @@
 // Congestion marks across tunnels: decapsulation by the table of RFC 6040, figure 4, and the outer header's field at encapsulation.
 import { describe, expect, it } from "vitest";
 import { VNET_FLAG_NEEDS_CHECKSUM, VNET_GSO_TCPV4 } from "../../wasm/shared/abi.ts";
-import { arp, checksumFault, ethernet, ipv4, ipv6, pattern, tcp, udp, vxlan } from "../support/packet-builder.ts";
-import { BUILDS, Engine } from "../support/wasm.ts";
+import { arp, checksumFault, ethernet, ipv4, ipv6, pattern, tcp, udp, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine } from "../support/engine/wasm.ts";
 
 const LOCAL = "02:00:00:00:00:0a";
 const REMOTE = "02:00:00:00:99:01";

@@ -22,10 +22,10 @@ import {
   TAP,
   TAPS,
   tcp,
-} from "../support/esp-engines.ts";
-import { nodeCipher } from "../support/node-cipher.ts";
-import { ACK, concat, cut, expand, frame, layout, PSH, pattern, type Segment } from "../support/oracle.ts";
-import { BUILDS, type Sent, type TapInput } from "../support/wasm.ts";
+} from "../support/engine/esp-engines.ts";
+import { nodeCipher } from "../support/engine/node-cipher.ts";
+import { ACK, concat, cut, expand, frame, layout, PSH, pattern, type Segment } from "../support/engine/oracle.ts";
+import { BUILDS, type Sent, type TapInput } from "../support/engine/wasm.ts";
 
 const RUNS = Number(process.env.WEFT_PROPERTY_RUNS ?? 60);
 const [UNDERSTANDS, UNFINISHED] = [1, 2];

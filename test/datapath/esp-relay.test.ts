@@ -4,9 +4,9 @@ import * as abi from "../../wasm/shared/abi.ts";
 import { CAPTURE_RING, ESP_EVENTS, RELAYS, TRACE_RING } from "../../wasm/shared/layout.ts";
 import { RELAY_MAX } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
-import { concat, pattern } from "../support/packet-builder.ts";
+import { concat, pattern } from "../support/engine/packet-builder.ts";
+import { BUILDS, destinationOf, Engine, type Sent, type UnderlayInput } from "../support/engine/wasm.ts";
 import { type Random, random } from "../support/random.ts";
-import { BUILDS, destinationOf, Engine, type Sent, type UnderlayInput } from "../support/wasm.ts";
 
 const [ESP, ESP6, RAW] = [2, 3, 4];
 /** Bytes in a millisecond: 5 Mbit/s. */

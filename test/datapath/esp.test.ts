@@ -7,9 +7,9 @@ import * as abi from "../../wasm/shared/abi.ts";
 import { ESP_EVENTS, SAD } from "../../wasm/shared/layout.ts";
 import { NOTE_BYTES_MAX, REPLAY_WINDOW } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
-import { type NodeKey, nodeCipher } from "../support/node-cipher.ts";
-import { concat, frame, pattern, vnetHeader } from "../support/oracle.ts";
-import { BUILDS, type Build, destinationOf, Engine, type SaOptions, type Sent, type UnderlayInput } from "../support/wasm.ts";
+import { type NodeKey, nodeCipher } from "../support/engine/node-cipher.ts";
+import { concat, frame, pattern, vnetHeader } from "../support/engine/oracle.ts";
+import { BUILDS, type Build, destinationOf, Engine, type SaOptions, type Sent, type UnderlayInput } from "../support/engine/wasm.ts";
 
 const DOMAIN = 1;
 const VNI = 4097;

@@ -2,10 +2,10 @@
 import { describe, expect, it } from "vitest";
 import { gatewayMac, VIP_MAC } from "../../src/datapath/declarations.ts";
 import * as abi from "../../wasm/shared/abi.ts";
-import { type FastFlow, takeKnown } from "../support/fast-path.ts";
-import { CLIENT, type Family, G, GATEWAY, hex, I, Mesh, MTU, memberAddress, memberMac, VIP } from "../support/mesh.ts";
-import { ACK, type L4, mappedAddress, pattern, SYN, tcp, udp } from "../support/packet-builder.ts";
-import { BUILDS, type Build } from "../support/wasm.ts";
+import { CLIENT, type Family, G, GATEWAY, hex, I, Mesh, MTU, memberAddress, memberMac, VIP } from "../support/engine/mesh.ts";
+import { ACK, type L4, mappedAddress, pattern, SYN, tcp, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build } from "../support/engine/wasm.ts";
+import { type FastFlow, takeKnown } from "../support/fast-path/fast-path.ts";
 
 const [UNDERLAY, MEMBER, RST] = [3, 10, 4];
 const call = (flags: number): L4 => tcp({ source: 40000, destination: 80, flags });

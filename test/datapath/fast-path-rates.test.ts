@@ -1,8 +1,8 @@
 // Flows with many datagrams return to the engine, which handles them in batches.
 import { expect, it } from "vitest";
-import { KernelPrograms } from "../support/kernel-programs.ts";
-import { ACK, ethernet, ipv4, type L4, pattern, tcp, udp } from "../support/packet-builder.ts";
-import { Engine, type TapInput } from "../support/wasm.ts";
+import { ACK, ethernet, ipv4, type L4, pattern, tcp, udp } from "../support/engine/packet-builder.ts";
+import { Engine, type TapInput } from "../support/engine/wasm.ts";
+import { KernelPrograms } from "../support/fast-path/kernel-programs.ts";
 
 const MACS = ["", "02:00:00:00:00:01", "02:00:00:00:00:02"];
 const datagram = udp({ source: 40000, destination: 53 }, pattern(64));

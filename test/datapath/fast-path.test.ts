@@ -5,7 +5,6 @@ import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import * as abi from "../../wasm/shared/abi.ts";
 import { DOMAINS, WATCHED_DOMAINS_LENGTH } from "../../wasm/shared/layout.ts";
 import { CONNECTION_DATAGRAM_S, CONNECTION_ENDED_S, FAST_LOG_MAX, FAST_MAX } from "../../wasm/shared/limits.ts";
-import { type FastFlow, takeKnown } from "../support/fast-path.ts";
 import {
   ACK,
   BROADCAST,
@@ -27,8 +26,9 @@ import {
   tcp,
   u32,
   udp,
-} from "../support/packet-builder.ts";
-import { BUILDS, Engine, type TapInput } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type TapInput } from "../support/engine/wasm.ts";
+import { type FastFlow, takeKnown } from "../support/fast-path/fast-path.ts";
 
 const [FIN, RST, PSH] = [1, 4, 8];
 const MACS = ["", "02:00:00:00:00:01", "02:00:00:00:00:02", "02:00:00:00:00:03"];

@@ -4,9 +4,9 @@ import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
 import * as counters from "../../wasm/shared/counters.ts";
 import { TX_RING } from "../../wasm/shared/layout.ts";
-import { Batch } from "../support/batch.ts";
-import { ACK, type Bytes, CWR, cut, expand, FIN, frame, PSH, pattern, type Segment, vnetHeader } from "../support/oracle.ts";
-import { BUILDS } from "../support/wasm.ts";
+import { Batch } from "../support/engine/batch.ts";
+import { ACK, type Bytes, CWR, cut, expand, FIN, frame, PSH, pattern, type Segment, vnetHeader } from "../support/engine/oracle.ts";
+import { BUILDS } from "../support/engine/wasm.ts";
 
 const ALL_PORTS = 65535;
 const ends = { sourceMac: 2, destinationMac: 3 };

@@ -17,8 +17,8 @@ import {
   tcp,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, destinationOf, Engine } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, destinationOf, Engine } from "../support/engine/wasm.ts";
 
 const VNI = 7;
 const UNDERLAY = 8;

@@ -18,8 +18,8 @@ import {
   rawL4,
   tcp,
   udp,
-} from "../support/packet-builder.ts";
-import { BUILDS, Engine } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine } from "../support/engine/wasm.ts";
 
 const UDP = 17;
 const MACS = ["", "02:00:00:00:00:01", "02:00:00:00:00:02", "02:00:00:00:00:03"];

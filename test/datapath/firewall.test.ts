@@ -30,8 +30,8 @@ import {
   tcp,
   u16,
   udp,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine } from "../support/engine/wasm.ts";
 
 const [TCP, UDP, ICMP, ICMPV6] = [6, 17, 1, 58];
 const [FIN, RST] = [1, 4];

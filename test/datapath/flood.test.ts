@@ -1,8 +1,8 @@
 // The flood queue: the order in which senders get a turn, the limits, and that frames are dropped with their port or network.
 import { describe, expect, it } from "vitest";
 import { FLOOD_COPIES, FLOODS_PER_SOURCE } from "../../wasm/shared/limits.ts";
-import { BROADCAST, ethernet, raw, vxlan } from "../support/packet-builder.ts";
-import { BUILDS, Engine, type Input, type Sent } from "../support/wasm.ts";
+import { BROADCAST, ethernet, raw, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type Input, type Sent } from "../support/engine/wasm.ts";
 
 const macOf = (port: number): string =>
   `02:00:00:00:${(port >> 8).toString(16).padStart(2, "0")}:${(port & 255).toString(16).padStart(2, "0")}`;

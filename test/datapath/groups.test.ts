@@ -7,8 +7,8 @@ import { describe, expect, it } from "vitest";
 import { RULE_ENTRY_LENGTH, RULE_LENGTH_GROUP, RULE_LIST_CALLERS, RULE_PORT_GROUPS } from "../../wasm/shared/abi.ts";
 import { ARGUMENTS } from "../../wasm/shared/layout.ts";
 import { GROUP_MAX } from "../../wasm/shared/limits.ts";
-import { ethernet, ipv4, SYN, tcp, udp } from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine } from "../support/wasm.ts";
+import { ethernet, ipv4, SYN, tcp, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine } from "../support/engine/wasm.ts";
 
 const [TCP, UDP] = [6, 17];
 const REFUSED_RANGE = 1;

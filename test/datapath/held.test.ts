@@ -9,8 +9,8 @@ import { waitingChanges } from "../../src/datapath/shard/shard-waiting.ts";
 import { CALL_CLIENT, CALL_LENGTH, CALL_PORT, CALL_PROTOCOL, CALL_VIP, VIP_HOLD_SHIFT, VNET_HEADER_LENGTH } from "../../wasm/shared/abi.ts";
 import { ARGUMENTS, CALLS } from "../../wasm/shared/layout.ts";
 import { HELD_MAX, HELD_PER_CLIENT } from "../../wasm/shared/limits.ts";
-import { ACK, ethernet, ipv4, ipv6, type L4, pattern, SYN, tcp, udp } from "../support/packet-builder.ts";
-import { BUILDS, Engine, type Sent } from "../support/wasm.ts";
+import { ACK, ethernet, ipv4, ipv6, type L4, pattern, SYN, tcp, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type Sent } from "../support/engine/wasm.ts";
 
 const HOLD_S = 5;
 const mac = (port: number): string => `02:00:00:00:00:0${port}`;

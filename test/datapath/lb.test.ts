@@ -30,8 +30,8 @@ import {
   u16,
   u32,
   udp,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Sent, type VnetHeader } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Sent, type VnetHeader } from "../support/engine/wasm.ts";
 
 const mac = (port: number): string => `02:00:00:00:00:0${port}`;
 const VIP = 100;

@@ -28,8 +28,8 @@ import {
   tcp,
   u16,
   udp,
-} from "../support/packet-builder.ts";
-import { BUILDS, Engine } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine } from "../support/engine/wasm.ts";
 
 const TCP = 6;
 const UDP = 17;

@@ -3,9 +3,9 @@
 //   domain 0:  port 1 (TAP, A)   port 2 (machine, M) ── 12 (its service)   port 3 (machine, N) ── 13 (its service)
 import { describe, expect, it } from "vitest";
 import { SERVICE_IPV4, SERVICE_MAC_HIGH, SERVICE_MAC_LOW, VNET_GSO_TCPV4, VNET_GSO_TCPV6, VNET_GSO_UDP_L4 } from "../../wasm/shared/abi.ts";
-import { cut, frame, pattern, type Segment, vnetHeader } from "../support/oracle.ts";
-import * as build from "../support/packet-builder.ts";
-import { BUILDS, Engine, type RunOptions, type Sent, type TapInput } from "../support/wasm.ts";
+import { cut, frame, pattern, type Segment, vnetHeader } from "../support/engine/oracle.ts";
+import * as build from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type RunOptions, type Sent, type TapInput } from "../support/engine/wasm.ts";
 
 const A = "02:00:00:00:00:01";
 const M = "02:00:00:00:00:02";

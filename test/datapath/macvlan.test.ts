@@ -6,8 +6,8 @@
 //   domain 3, no uplink:  10, 11 bridge  12 private
 import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
-import { BROADCAST, type EthernetFields, ethernet, ipv4, ipv6, type L4, pattern, raw, tcp, udp } from "../support/packet-builder.ts";
-import { BUILDS, Engine, type Sent, type TapInput, type VnetHeader } from "../support/wasm.ts";
+import { BROADCAST, type EthernetFields, ethernet, ipv4, ipv6, type L4, pattern, raw, tcp, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type Sent, type TapInput, type VnetHeader } from "../support/engine/wasm.ts";
 
 const PARENT = 20;
 const UNTAGGED = 21;

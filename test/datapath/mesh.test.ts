@@ -22,7 +22,7 @@ import {
   toBridge,
   toldMember,
   VIP,
-} from "../support/mesh.ts";
+} from "../support/engine/mesh.ts";
 import {
   ACK,
   type ChecksumKind,
@@ -42,8 +42,8 @@ import {
   u32,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, macWords, type VnetHeader } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, macWords, type VnetHeader } from "../support/engine/wasm.ts";
 
 const FIN = 1;
 const RST = 4;

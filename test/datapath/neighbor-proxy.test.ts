@@ -16,8 +16,8 @@ import {
   mac,
   neighborSolicitation,
   raw,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Input, type TapInput } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Input, type TapInput } from "../support/engine/wasm.ts";
 
 const ASKER = "02:00:00:00:00:0a";
 const OWNER = "02:00:00:00:00:0b";

@@ -5,7 +5,7 @@ import * as abi from "../../wasm/shared/abi.ts";
 import * as counters from "../../wasm/shared/counters.ts";
 import * as layout from "../../wasm/shared/layout.ts";
 import * as limits from "../../wasm/shared/limits.ts";
-import { Batch, DOMAIN, datagrams, type Sent, UNDERLAY, UNDERLAY6, vxlan } from "../support/batch.ts";
+import { Batch, DOMAIN, datagrams, type Sent, UNDERLAY, UNDERLAY6, vxlan } from "../support/engine/batch.ts";
 import {
   ACK,
   CWR,
@@ -20,8 +20,8 @@ import {
   type Segment,
   SYN,
   vnetHeader,
-} from "../support/oracle.ts";
-import { BUILDS } from "../support/wasm.ts";
+} from "../support/engine/oracle.ts";
+import { BUILDS } from "../support/engine/wasm.ts";
 
 const TIMESTAMPS = Uint8Array.from([1, 1, 8, 10, 0, 0, 1, 2, 0, 0, 3, 4]);
 /** Hop-by-hop with one PadN over its six bytes. */

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
 import { ESP_EVENTS, SAD, VTEPS } from "../../wasm/shared/layout.ts";
 import { PATH_MTU_AGE_S } from "../../wasm/shared/limits.ts";
-import { nodeCipher } from "../support/node-cipher.ts";
+import { nodeCipher } from "../support/engine/node-cipher.ts";
 import {
   ACK,
   checksumFault,
@@ -25,8 +25,8 @@ import {
   u32,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Sent } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Sent } from "../support/engine/wasm.ts";
 
 const DOMAIN = 1;
 const VNI = 4097;

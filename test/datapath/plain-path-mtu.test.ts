@@ -25,8 +25,8 @@ import {
   u32,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Sent } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Sent } from "../support/engine/wasm.ts";
 
 const DOMAIN = 1;
 const VNI = 4097;

@@ -26,8 +26,8 @@ import {
   u32,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type VnetHeader } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type VnetHeader } from "../support/engine/wasm.ts";
 
 const A = "02:00:00:00:00:0a";
 const B = "02:00:00:00:00:0b";

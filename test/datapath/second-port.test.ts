@@ -1,9 +1,9 @@
 // The second port: when an engine asks, what it answers, and which flows it sends there. The test plays the receiver's nftables rule.
 import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
-import { takeKnown } from "../support/fast-path.ts";
-import { ACK, ethernet, ipv4, type L4, pattern, tcp, udp, vxlan } from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Sent } from "../support/wasm.ts";
+import { ACK, ethernet, ipv4, type L4, pattern, tcp, udp, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Sent } from "../support/engine/wasm.ts";
+import { takeKnown } from "../support/fast-path/fast-path.ts";
 
 const [DOMAIN, VNI, UNDERLAY, TAP, COOKIE] = [1, 77, 1, 2, 0xabcdef];
 const ADDRESSES = ["192.0.2.1", "192.0.2.2"] as const;

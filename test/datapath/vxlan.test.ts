@@ -20,9 +20,9 @@ import {
   UNDERLAY6,
   VNI,
   vxlan,
-} from "../support/batch.ts";
-import { concat, type Flow, frame, pattern, vnetHeader } from "../support/oracle.ts";
-import { BUILDS } from "../support/wasm.ts";
+} from "../support/engine/batch.ts";
+import { concat, type Flow, frame, pattern, vnetHeader } from "../support/engine/oracle.ts";
+import { BUILDS } from "../support/engine/wasm.ts";
 
 const flow: Flow = { family: 4, protocol: "udp" };
 /** From a sandbox behind the peer to the one at port 2. */

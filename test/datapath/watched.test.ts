@@ -28,8 +28,8 @@ import {
   u16,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine } from "../support/wasm.ts";
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine } from "../support/engine/wasm.ts";
 
 const [TCP, UDP, ICMP, ICMPV6] = [6, 17, 1, 58];
 const [FIN, RST, PSH] = [1, 4, 8];

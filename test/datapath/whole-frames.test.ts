@@ -5,9 +5,9 @@ import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
 import { CAPTURE_DATAGRAM_HEADER_LENGTH } from "../../wasm/shared/abi.ts";
 import { CAPTURE_RING } from "../../wasm/shared/layout.ts";
-import { ACK, CWR, concat, cut, expand, FIN, frame, layout, PSH, pattern, type Segment, vnetHeader } from "../support/oracle.ts";
-import { icmp, ipv4, u16, udp } from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Sent, type TapInput, type UnderlayInput } from "../support/wasm.ts";
+import { ACK, CWR, concat, cut, expand, FIN, frame, layout, PSH, pattern, type Segment, vnetHeader } from "../support/engine/oracle.ts";
+import { icmp, ipv4, u16, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Sent, type TapInput, type UnderlayInput } from "../support/engine/wasm.ts";
 
 const RUNS = Number(process.env.WEFT_PROPERTY_RUNS ?? 60);
 const [DOMAIN, VNI] = [1, 0xabcdef];

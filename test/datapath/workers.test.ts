@@ -4,9 +4,9 @@ import { describe, expect, it } from "vitest";
 import { learnedMemory, ShardLearned } from "../../src/datapath/shard/shard-learned.ts";
 import * as abi from "../../wasm/shared/abi.ts";
 import { ARGUMENTS, ARGUMENTS_LENGTH, LEARNED_LOG_LENGTH } from "../../wasm/shared/layout.ts";
-import { frame as oracleFrame, type Segment, vnetHeader } from "../support/oracle.ts";
-import { concat, ethernet, ipv4, mappedAddress, pattern, udp, vxlan } from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Input, type TapInput } from "../support/wasm.ts";
+import { frame as oracleFrame, type Segment, vnetHeader } from "../support/engine/oracle.ts";
+import { concat, ethernet, ipv4, mappedAddress, pattern, udp, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Input, type TapInput } from "../support/engine/wasm.ts";
 
 const A = "02:00:00:00:00:0a";
 const B = "02:00:00:00:00:0b";

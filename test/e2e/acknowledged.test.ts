@@ -9,7 +9,7 @@ import { ApiClient } from "../../src/api/client.ts";
 import type { Sandbox__Output } from "../../src/api/generated/weft/v1/Sandbox.ts";
 import { Host, namespaceMounts } from "../support/hosts.ts";
 import { type Random, random } from "../support/random.ts";
-import { dual, type RoutedHost, routedHost } from "../support/routed-host.ts";
+import { dual, type RoutedHost, routedHost } from "../support/topologies/routed-host.ts";
 
 /** `npm run nightly` kills it more often. */
 const KILLS = Number(process.env.WEFT_KILLS ?? 3);

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { ask, echo } from "../support/routed-host.ts";
+import { ask, echo } from "../support/topologies/routed-host.ts";
 import { furnish } from "../support/worlds/choice.ts";
 
 const lab = new Lab();

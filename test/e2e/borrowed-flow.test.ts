@@ -1,9 +1,9 @@
 // A neighbour that takes an allowed client's address and port, while the kernel or the engine forwards that client's flow.
 // test/datapath/borrowed.test.ts has the other ways to try this.
 import { expect, onTestFinished, test } from "vitest";
-import { byKernel } from "../support/arrivals.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { byKernel } from "../support/traffic/arrivals.ts";
 
 const [DB, WEB, DB_MAC] = ["10.63.0.5", "10.63.0.6", "02:00:00:00:00:05"];
 const SERVER = `

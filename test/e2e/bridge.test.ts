@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab, namespaceMounts } from "../support/hosts.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let host: Host;

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { makeClientTarball } from "../../scripts/package-client.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { type ClientProject, installClient } from "../support/client-package.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { execute, Lab, must } from "../support/hosts.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { type ClientProject, installClient } from "../support/packages/client-package.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const EXAMPLE = join(ROOT, "examples/api/vitest/partition.test.ts");
 const lab = new Lab();
@@ -70,7 +70,7 @@ test("the example passes, tsc accepts it, and docs/api.md starts with it", async
     "shop",
     "--",
     process.execPath,
-    join(ROOT, "test/support/shop.mjs"),
+    join(ROOT, "test/support/manual/shop.mjs"),
     name,
   ];
   await Promise.all([daemon.must("run", "-d", ...shop("db")), daemon.must("run", "-d", "-p", "8080:8080", ...shop("web"))]);

@@ -1,10 +1,10 @@
 // The commands of docs/nat.md, on a cloud VM behind a 1:1 NAT, a server with a public address, and one behind a router with forwarded
 // ports. test/nightly/clouds*.test.ts have the other cases.
 import { afterAll, expect, it } from "vitest";
-import { inhabit, pageHost, pairsOf, readable, shown, talkers, way, whole } from "../support/cloud-steps.ts";
-import { CLUSTER_PORTS, Clouds } from "../support/clouds.ts";
 import { Lab } from "../support/hosts.ts";
-import { blocksOf, expectShown, run } from "../support/pages.ts";
+import { blocksOf, expectShown, run } from "../support/manual/pages.ts";
+import { inhabit, pageHost, pairsOf, readable, shown, talkers, way, whole } from "../support/topologies/cloud-steps.ts";
+import { CLUSTER_PORTS, Clouds } from "../support/topologies/clouds.ts";
 
 const PAGE = "docs/nat.md";
 const PUBLIC = ["198.51.100.7", "203.0.113.9", "203.0.113.20"] as const;

@@ -3,10 +3,10 @@ import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
 import { createNodeKey, issueCertificate } from "../../src/trust/authority.ts";
 import type { Identity } from "../../src/trust/credentials.ts";
-import { clusterForFile, placeOf } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { clusterForFile, placeOf } from "../support/topologies/cluster-hosts.ts";
 
-const STANDING = fileURLToPath(new URL("../support/standing.mjs", import.meta.url));
+const STANDING = fileURLToPath(new URL("../support/topologies/standing.mjs", import.meta.url));
 
 let [a, b]: Daemon[] = [];
 const cluster = clusterForFile(2, ({ daemons }) => {

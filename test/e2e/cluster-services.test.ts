@@ -1,9 +1,9 @@
 // Services whose members are on several hosts of a cluster.
 import { describe, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { answering } from "../support/members.ts";
-import { ask, echo } from "../support/routed-host.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { ask, echo } from "../support/topologies/routed-host.ts";
+import { answering } from "../support/traffic/members.ts";
 
 const NAME = 5000;
 const CLIENT = 5001;

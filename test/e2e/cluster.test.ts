@@ -1,11 +1,11 @@
 // Hosts that two commands join share networks, addresses, names and keys, and go on with them when others are away.
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { apartFrom, copyState, countEsp, warning } from "../support/clones.ts";
-import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join, placeOf } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
+import { apartFrom, copyState, countEsp, warning } from "../support/topologies/clones.ts";
+import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join, placeOf } from "../support/topologies/cluster-hosts.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 let lab: Lab;
 let cluster: ClusterHosts;

@@ -2,7 +2,7 @@
 import { existsSync, statSync, utimesSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { cniPaths } from "../../src/config/defaults.ts";
-import { CNI_PLUGIN, CniRuntime } from "../support/cni.ts";
+import { CNI_PLUGIN, CniRuntime } from "../support/containers/cni.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Host, Lab, must } from "../support/hosts.ts";
 

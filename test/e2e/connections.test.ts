@@ -3,9 +3,9 @@
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
-import { CLIENT, TALKER, WATCHING_SERVER } from "../support/echo-programs.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
-import { Watcher } from "../support/watched.ts";
+import { Watcher } from "../support/map/watched.ts";
+import { CLIENT, TALKER, WATCHING_SERVER } from "../support/traffic/echo-programs.ts";
 
 const lab = new Lab();
 let host: Host;
@@ -20,7 +20,7 @@ const FAMILIES = [4, 6] as const;
 beforeAll(async () => {
   [host, outside] = [await lab.host("h"), await lab.host("out")];
   await lab.wire([host, "eth0", "10.99.0.1/24", "2001:db8::1/64"], [outside, "eth0", `${OUTSIDE[4]}/24`, `${OUTSIDE[6]}/64`]);
-  const double = fileURLToPath(new URL("../support/dns-double.py", import.meta.url));
+  const double = fileURLToPath(new URL("../support/dns/dns-double.py", import.meta.url));
   await Promise.all([
     lab.background(outside, ["python3", "-c", WATCHING_SERVER, "443"]).until(/serving/),
     lab.background(outside, ["python3", double, OUTSIDE[4], `api.example=${OUTSIDE[4]}`]).until(/ready/),

@@ -17,7 +17,7 @@ import { IpamRegistry } from "../../src/ipam/registry.ts";
 import { nativeNamespaces } from "../../src/netns/native-namespaces.ts";
 import { native } from "../../src/ports/native.ts";
 import { openLmdbStore } from "../../src/store/lmdb.ts";
-import { countingBytes } from "../support/controller.ts";
+import { countingBytes } from "../support/fakes/controller.ts";
 import { testNamespaces } from "../support/namespaces.ts";
 
 const run = promisify(execFile);

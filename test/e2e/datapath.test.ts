@@ -10,8 +10,8 @@ import { ROOT } from "../../src/base/paths.ts";
 import { WeftDatapath } from "../../src/datapath/datapath.ts";
 import type { DatapathOptions, DatapathStats } from "../../src/datapath/datapath-api.ts";
 import type { Declaration, DomainDeclaration, TapPortDeclaration } from "../../src/datapath/declarations.ts";
-import { Namespaces } from "../support/ping-hosts.ts";
-import { tsharkFields } from "../support/tshark.ts";
+import { Namespaces } from "../support/topologies/ping-hosts.ts";
+import { tsharkFields } from "../support/traffic/tshark.ts";
 import { WORKERS } from "../support/workers.ts";
 
 const MAC = ["02:42:0a:00:00:02", "02:42:0a:00:00:03"] as const;
@@ -667,7 +667,7 @@ describe("failure", () => {
       ["e0", endpoint(0)],
       ["e1", endpoint(1)],
     ];
-    const child = fork(join(ROOT, "test", "support", "datapath-child.mjs"), { execArgv: [] });
+    const child = fork(join(ROOT, "test/support/engine/datapath-child.mjs"), { execArgv: [] });
     const died = new Promise((resolve) => child.on("exit", resolve));
     const ready = new Promise((resolve) => child.once("message", resolve));
     child.send({ stateDir, declarations });

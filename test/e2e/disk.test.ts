@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ordered } from "../../src/nat/nft.ts";
 import { Daemon } from "../support/daemon.ts";
-import { DiskDouble } from "../support/disk-double.ts";
+import { DiskDouble } from "../support/failures/disk-double.ts";
 import { type Host, Lab, must, namespaceMounts } from "../support/hosts.ts";
 
 const lab = new Lab();

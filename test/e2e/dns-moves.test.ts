@@ -17,7 +17,7 @@ test("in another network with the same name server, answers are fresh, and kept 
   writeFileSync(join(folder, "resolv.conf"), "nameserver 192.168.1.1\n");
   const move = async (to: Host, address: string, nas: string) => {
     await lab.wire([laptop, "wlan0", `${address}/24`], [to, "lan", "192.168.1.1/24"]);
-    const server = lab.background(to, ["python3", join(ROOT, "test/support/dns-double.py"), "192.168.1.1", `nas.example=${nas}`]);
+    const server = lab.background(to, ["python3", join(ROOT, "test/support/dns/dns-double.py"), "192.168.1.1", `nas.example=${nas}`]);
     await server.until(/^ready$/m);
     return server;
   };

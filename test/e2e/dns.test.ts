@@ -19,7 +19,7 @@ let first: Background;
 let second: Background;
 
 const double = async (where: Host, address: string, ...table: readonly string[]): Promise<Background> => {
-  const server = lab.background(where, ["python3", join(ROOT, "test/support/dns-double.py"), address, ...table]);
+  const server = lab.background(where, ["python3", join(ROOT, "test/support/dns/dns-double.py"), address, ...table]);
   await server.until(/^ready$/m);
   return server;
 };

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { CLOSED, DockerPaths, HOST, HOST_ADDRESS, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker-paths.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { CLOSED, DockerPaths, HOST, HOST_ADDRESS, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker/docker-paths.ts";
 
 let world: DockerHosts;
 let host: DockerHost;
@@ -23,7 +23,7 @@ beforeAll(async () => {
   await host.startWeft();
   await host.startDocker();
   host.machine.serveOutside(
-    ["python3", join(ROOT, "test/support/dns-double.py"), OUTSIDE_ADDRESS, `allowed.test=${FAR}`, `secret.test=${FAR}`],
+    ["python3", join(ROOT, "test/support/dns/dns-double.py"), OUTSIDE_ADDRESS, `allowed.test=${FAR}`, `secret.test=${FAR}`],
     "dns",
   );
   for (const address of [FAR, FARTHER]) await paths.run(OUTSIDE, "ip", "address", "add", address, "dev", "lo");

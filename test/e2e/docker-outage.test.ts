@@ -3,9 +3,9 @@
 import { mkdirSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { BUSYBOX } from "../support/compose-project.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { failedStarts, followAdvice, running, SOON } from "../support/docker-outage.ts";
+import { BUSYBOX } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { failedStarts, followAdvice, running, SOON } from "../support/docker/docker-outage.ts";
 
 const FAILING = ["wanted", "broken", "stopped", "plain", "new"];
 

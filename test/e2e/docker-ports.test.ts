@@ -5,9 +5,9 @@ import { createServer, request, type Server } from "node:http";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
-import { BUSYBOX } from "../support/compose-project.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { BUSYBOX } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const NEWEST = await unpackPartner("docker", "newest");
 const SOON = { timeout: 30_000, interval: 200 };

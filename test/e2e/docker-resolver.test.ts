@@ -69,7 +69,7 @@ const listsKnown = (container: Host): Promise<void> =>
   expect.poll(() => askInVain(container, 53), { timeout: 45_000 }).toBe("unknown unknown");
 
 async function double(address: string, ...table: string[]): Promise<Background> {
-  const server = lab.background(host, ["python3", join(ROOT, "test/support/dns-double.py"), address, ...table]);
+  const server = lab.background(host, ["python3", join(ROOT, "test/support/dns/dns-double.py"), address, ...table]);
   await server.until(/^ready$/m);
   return server;
 }

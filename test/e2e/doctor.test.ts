@@ -8,11 +8,11 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab, type Outcome } from "../support/hosts.ts";
-import { overlay } from "../support/two-hosts.ts";
+import { overlay } from "../support/topologies/two-hosts.ts";
 
 const A = ["10.9.0.1", "fd09::1"] as const;
 const B = ["10.9.1.1", "fd09:1::1"] as const;
-const DNS = fileURLToPath(new URL("../support/dns-double.py", import.meta.url));
+const DNS = fileURLToPath(new URL("../support/dns/dns-double.py", import.meta.url));
 
 const lab = new Lab();
 let [hostA, router, hostB]: Host[] = [];
@@ -86,7 +86,7 @@ describe("weft doctor", () => {
 
   it("checks the DNS servers that the daemon has got by --set", async () => {
     const { stdout } = await hostA!.execute([WEFT, "--socket", a.socket, "doctor", "--format", "json"]);
-    expect((JSON.parse(stdout) as Row[]).find(({ Check }) => Check === "DNS servers")!.Finding).toContain("test/support/resolv.conf");
+    expect((JSON.parse(stdout) as Row[]).find(({ Check }) => Check === "DNS servers")!.Finding).toContain("test/support/dns/resolv.conf");
   });
 
   it("says where to run it, and leaves the network out, in another namespace than the daemon's", async () => {

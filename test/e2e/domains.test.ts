@@ -4,11 +4,20 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, join as joinCluster } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
-import { DoorHosts, domainRow, pidOf, selfSigned, serving, startMember, startPicky, visitorAddress } from "../support/door-hosts.ts";
+import {
+  DoorHosts,
+  domainRow,
+  pidOf,
+  selfSigned,
+  serving,
+  startMember,
+  startPicky,
+  visitorAddress,
+} from "../support/domains/door-hosts.ts";
 import { type Background, Lab } from "../support/hosts.ts";
+import { addressOf, join as joinCluster } from "../support/topologies/cluster-hosts.ts";
 
 const SHOP = "https://shop.example.com";
 const [A, B, C] = [0, 1, 2].map(addressOf) as [string, string, string];

@@ -1,8 +1,8 @@
 // A front door's connections to a member end when the member's host is cut off. Those of other clients survive.
 import { expect, test } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { connect, serve } from "../support/talks.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { connect, serve } from "../support/traffic/talks.ts";
 
 const cluster = clusterForFile(2, () => {});
 

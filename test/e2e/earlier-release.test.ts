@@ -1,11 +1,11 @@
 // A host of the latest release and a host of this version in one cluster. The slow suite has older releases, upgrades and downgrades.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { clusterHosts, hostOnLink, join } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { answering } from "../support/members.ts";
-import { echo } from "../support/routed-host.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { clusterHosts, hostOnLink, join } from "../support/topologies/cluster-hosts.ts";
+import { echo } from "../support/topologies/routed-host.ts";
+import { answering } from "../support/traffic/members.ts";
 
 const RELEASED = earlierWeft("f6c00dad");
 const PORT = 5000;

@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { overlay } from "../support/two-hosts.ts";
+import { overlay } from "../support/topologies/two-hosts.ts";
 
 const lab = new Lab();
 let host: Host;

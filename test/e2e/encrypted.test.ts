@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { isSealedBy } from "../../src/keys/derived-keys.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { ADDRESSES, type EncryptedHosts, encryptedHosts, PLAIN_VNI, UNDERLAYS } from "../support/encrypted-hosts.ts";
+import { ADDRESSES, type EncryptedHosts, encryptedHosts, PLAIN_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
+import { formsOf, keysOf, type ShownAssociation } from "../support/encryption/key-forms.ts";
 import { Lab } from "../support/hosts.ts";
-import { formsOf, keysOf, type ShownAssociation } from "../support/key-forms.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 /** In the form of ping -p: "weft" in hexadecimal. */

@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { afterEach, expect, it, onTestFinished } from "vitest";
 import type { DatapathStats, EspEvent } from "../../src/datapath/datapath-api.ts";
-import { type End, RelayedEnds } from "../support/relayed-ends.ts";
+import { type End, RelayedEnds } from "../support/encryption/relayed-ends.ts";
 
-const STREAM = fileURLToPath(new URL("../support/stream.py", import.meta.url));
+const STREAM = fileURLToPath(new URL("../support/traffic/stream.py", import.meta.url));
 const BYTES = 40e6;
 
 let hosts: RelayedEnds;

@@ -1,7 +1,7 @@
 // `weft events`, while programs start and end.
 import { expect, it } from "vitest";
 import { WEFT } from "../support/daemon.ts";
-import { useRoutedHost } from "../support/routed-host.ts";
+import { useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const world = useRoutedHost("file");
 

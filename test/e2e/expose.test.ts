@@ -1,9 +1,9 @@
 // Exposed networks: machines without Weft reach all ports of their sandboxes by a route to the host, and others don't.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { ask, askBriefly, echo } from "../support/routed-host.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { ask, askBriefly, echo } from "../support/topologies/routed-host.ts";
 
 const CLIENT = ["10.79.0.99", "fd79::99"] as const;
 const STRANGER = ["10.79.0.98", "fd79::98"] as const;

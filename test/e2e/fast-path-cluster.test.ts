@@ -1,13 +1,13 @@
 // The fast path on the other paths of a cluster: routed networks inside VXLAN, the routing mesh, pings, and encrypted networks. What is
 // forbidden or secret stays so.
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { byKernel, NumberedFlow } from "../support/arrivals.ts";
-import { addressOf, type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { expectFastPath, forwarded, kernelForwards } from "../support/forwarded.ts";
+import { ethernet, ipv4, udp, vxlan } from "../support/engine/packet-builder.ts";
+import { expectFastPath, forwarded, kernelForwards } from "../support/fast-path/forwarded.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { ethernet, ipv4, udp, vxlan } from "../support/packet-builder.ts";
-import { servers, TCP_PORT, transfer } from "../support/traffic.ts";
+import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { byKernel, NumberedFlow } from "../support/traffic/arrivals.ts";
+import { servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 /** The engine keeps flows between hosts that reach each other by IPv6. */

@@ -4,10 +4,10 @@ import { existsSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { DockerTraffic, type Routes } from "../support/docker-traffic.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { DockerTraffic, type Routes } from "../support/docker/docker-traffic.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { TALKER_PORT } from "../support/talker.ts";
+import { TALKER_PORT } from "../support/traffic/talker.ts";
 
 const SOON = { timeout: 20_000, interval: 100 };
 const NETWORKS = ["local", "local6", "wide", "wide6"];

@@ -2,9 +2,9 @@
 // flow end them at once.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { byKernel, NumberedFlow } from "../support/arrivals.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { byKernel, NumberedFlow } from "../support/traffic/arrivals.ts";
 
 const PUBLISHED = 6000;
 

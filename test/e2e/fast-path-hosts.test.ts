@@ -1,11 +1,11 @@
 // With datapath.kernel, the kernel also forwards connections between hosts of a cluster: as VXLAN, so each host may be of another version.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { expectFastPath, forwarded } from "../support/forwarded.ts";
+import { expectFastPath, forwarded } from "../support/fast-path/forwarded.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { sequence, servers, transfer } from "../support/traffic.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { sequence, servers, transfer } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 /** Between hosts that reach each other by IPv6, the engine forwards everything. */

@@ -3,9 +3,9 @@
 //   a (10.9.0.1) ── ra, r, rb ── b (10.9.1.1)
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { expectFastPath } from "../support/forwarded.ts";
+import { expectFastPath } from "../support/fast-path/forwarded.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const NARROW = 1400;
 /** What VXLAN over IPv4 leaves of that. */

@@ -1,11 +1,11 @@
 // Traffic on real interfaces while the daemon doesn't work. The table of events (host-events.test.ts) covers each kind of network, and
 // test/property/fast-path-outage.test.ts the rules.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { NumberedFlow } from "../support/arrivals.ts";
-import { addressOf, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { TALKER_PORT, Talker } from "../support/talker.ts";
+import { addressOf, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
+import { NumberedFlow } from "../support/traffic/arrivals.ts";
+import { TALKER_PORT, Talker } from "../support/traffic/talker.ts";
 
 const lab = new Lab();
 let [here, there]: Daemon[] = [];

@@ -2,10 +2,10 @@
 // so that the rules apply to all of them, and `weft info` says why.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { addressOf, joined } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { sequence, servers } from "../support/traffic.ts";
+import { addressOf, joined } from "../support/topologies/cluster-hosts.ts";
+import { sequence, servers } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 const [OWN, PEER] = [addressOf(0), addressOf(1)];

@@ -1,12 +1,12 @@
 // With datapath.kernel, the kernel forwards connections to services: to the member that the engine has chosen, on this host or another one.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { NumberedFlow } from "../support/arrivals.ts";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
-import { Watcher } from "../support/watched.ts";
+import { Watcher } from "../support/map/watched.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { NumberedFlow } from "../support/traffic/arrivals.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 /** The engine keeps flows between hosts that reach each other by IPv6. */

@@ -2,10 +2,10 @@
 // after it was removed, and nothing is left afterwards.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { sequence, servers } from "../support/traffic.ts";
+import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
+import { sequence, servers } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 const SERVER = "10.84.0.12";

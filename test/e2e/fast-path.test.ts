@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually, WITHOUT_BPF } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { sequence, servers, TCP_PORT, transfer, UDP_PORT } from "../support/traffic.ts";
+import { sequence, servers, TCP_PORT, transfer, UDP_PORT } from "../support/traffic/traffic.ts";
 
 /** Uses each of its ports with two addresses in turn, over UDP and TCP, and prints how often the right one has answered. */
 const BY_TURNS = `

@@ -1,8 +1,8 @@
 // Faults between sandboxes of several hosts: a is the manager, b a worker, and c allows no faults.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { clusterHosts, join } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
+import { clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
 
 const lab = new Lab();
 let hosts: readonly Host[];

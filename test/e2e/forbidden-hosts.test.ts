@@ -1,10 +1,10 @@
 // The same as forbidden.test.ts between two hosts. Whichever of them forbids a connection, it has ended when the call returns.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { NumberedFlow } from "../support/arrivals.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { ADDRESSES, NETWORK, type TwoHosts, twoHosts, UNDERLAY } from "../support/two-hosts.ts";
+import { ADDRESSES, NETWORK, type TwoHosts, twoHosts, UNDERLAY } from "../support/topologies/two-hosts.ts";
+import { NumberedFlow } from "../support/traffic/arrivals.ts";
 import { world } from "../support/worlds/choice.ts";
 
 const TIMES = Number(process.env.WEFT_CHANGES ?? 10);

@@ -1,8 +1,8 @@
 // A connection that a call forbids has ended when the call returns, although the kernel forwards it without the engine.
 // test/nightly/forbidden.test.ts does this 1,000 times, and 10,000 times in `npm run nightly`.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { ForbiddenWorld } from "../support/forbidden.ts";
 import { Lab } from "../support/hosts.ts";
+import { ForbiddenWorld } from "../support/policies/forbidden.ts";
 
 const TIMES = 5;
 

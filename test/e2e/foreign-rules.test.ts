@@ -1,7 +1,7 @@
 // A firewall of another program blocks packets of sandboxes. The daemon names it, and the command that it shows opens it.
 import { expect, it } from "vitest";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
-import { ask, askBriefly, dual, echo, OUTSIDE4, routedHost } from "../support/routed-host.ts";
+import { ask, askBriefly, dual, echo, OUTSIDE4, routedHost } from "../support/topologies/routed-host.ts";
 
 it("names a firewall that stops networks, and how to open it", async () => {
   const { lab, host, outside, daemon } = await routedHost();

@@ -3,9 +3,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
-import { addressOfSandbox, curl, forward, grant, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { addressOfSandbox, curl, forward, grant, runApp, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const lab = new Lab();
 let daemon: Daemon;

@@ -9,7 +9,7 @@ import { afterEach, expect, it } from "vitest";
 import { Daemon, type DaemonOptions, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
-const OLD_KERNEL = { NODE_OPTIONS: `--require ${fileURLToPath(new URL("../support/linux-6.16.cjs", import.meta.url))}` };
+const OLD_KERNEL = { NODE_OPTIONS: `--require ${fileURLToPath(new URL("../support/failures/linux-6.16.cjs", import.meta.url))}` };
 const FAR = ["198.51.100.2", "2001:db8:1::2"] as const;
 const ON = "1";
 /** Otherwise the host goes on forwarding for the fast path (fast-path-host-side.test.ts). */

@@ -8,8 +8,8 @@ import { PassThrough, type Readable, type Writable } from "node:stream";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Framing, Reframe } from "../../src/gvproxy/frames.ts";
 import { eventually } from "../support/daemon.ts";
-import { Gvproxy } from "../support/gvproxy.ts";
 import { Lab } from "../support/hosts.ts";
+import { Gvproxy } from "../support/machines/gvproxy.ts";
 import { User } from "../support/rootless.ts";
 
 const lab = new Lab();

@@ -8,7 +8,7 @@ import { History } from "../../src/history/history.ts";
 import { Daemon } from "../support/daemon.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { Lab } from "../support/hosts.ts";
-import { call } from "../support/sightings.ts";
+import { call } from "../support/map/sightings.ts";
 
 const lab = new Lab();
 let daemon: Daemon;

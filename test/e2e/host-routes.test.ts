@@ -1,6 +1,6 @@
 // The host's routes to containers on overlays, among a thousand routes of other programs. `ip monitor` tells what the daemon changes.
 import { afterAll, expect, test } from "vitest";
-import { CniRuntime } from "../support/cni.ts";
+import { CniRuntime } from "../support/containers/cni.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 

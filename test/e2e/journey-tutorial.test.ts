@@ -1,4 +1,4 @@
-// Follows docs/tutorial.md on stock Debian 13 (test/support/tutorial-scene.ts). The commands and files are read from the page, and each
+// Follows docs/tutorial.md on stock Debian 13 (test/support/manual/tutorial-scene.ts). The commands and files are read from the page, and each
 // test checks what the prose of its section promises. What the reader does in Miniflux's pages is done through its API.
 //
 // The option -u writes new output into the page. WEFT_SCREENSHOT=docs/map.png saves the map that the laptop shows.
@@ -8,14 +8,14 @@ import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { parse, stringify } from "yaml";
 import { ROOT } from "../../src/base/paths.ts";
+import { POSTGRES, pull, tutorialImages } from "../support/apps/tutorial-images.ts";
 import { type Background, Host, Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { openMap } from "../support/map-browser.ts";
-import { blocksOf, codeOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/pages.ts";
-import type { StockMachine } from "../support/stock-machine.ts";
-import { browserOn } from "../support/stock-store.ts";
-import { POSTGRES, pull, tutorialImages } from "../support/tutorial-images.ts";
-import { DOMAIN, FEED_TITLE, type Scene, startScene } from "../support/tutorial-scene.ts";
+import { blocksOf, codeOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/manual/pages.ts";
+import { DOMAIN, FEED_TITLE, type Scene, startScene } from "../support/manual/tutorial-scene.ts";
+import { openMap } from "../support/map/map-browser.ts";
+import type { StockMachine } from "../support/stock/stock-machine.ts";
+import { browserOn } from "../support/stock/stock-store.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 

@@ -1,16 +1,16 @@
-// A new user's way from the installation to the purge, on stock Debian 13 with its own Docker (test/support/stock-machine.ts). The user has
+// A new user's way from the installation to the purge, on stock Debian 13 with its own Docker (test/support/stock/stock-machine.ts). The user has
 // sudo, and is in the group docker. Only the ACME directory and the images are replaced. Each test continues where the last one ended.
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import type { pastDocument } from "../../src/cli/connections/past.ts";
 import { Host, Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { openMap } from "../support/map-browser.ts";
-import { codeOf, isComposeFile } from "../support/pages.ts";
-import { INTERNET, ROUTER, StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
-import { StockMap } from "../support/stock-map.ts";
-import { expectSite } from "../support/stock-shop.ts";
-import { browserOn, expectOrder, forgeAnswer, PAYMENTS, removeStore, STRANGER, startStore } from "../support/stock-store.ts";
+import { codeOf, isComposeFile } from "../support/manual/pages.ts";
+import { openMap } from "../support/map/map-browser.ts";
+import { INTERNET, ROUTER, StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
+import { StockMap } from "../support/stock/stock-map.ts";
+import { expectSite } from "../support/stock/stock-shop.ts";
+import { browserOn, expectOrder, forgeAnswer, PAYMENTS, removeStore, STRANGER, startStore } from "../support/stock/stock-store.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 240_000 });
 

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { parse } from "yaml";
 import { ROOT } from "../../src/base/paths.ts";
-import { addressOf, type ClusterHosts, clusterHosts } from "../support/cluster-hosts.ts";
-import { CniRuntime } from "../support/cni.ts";
+import { CniRuntime } from "../support/containers/cni.ts";
 import { eventually } from "../support/daemon.ts";
+import { exposureOf, ONE_TAP, ONE_VETH } from "../support/fast-path/net-admin.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { KubernetesApi } from "../support/kubernetes-api.ts";
-import { exposureOf, ONE_TAP, ONE_VETH } from "../support/net-admin.ts";
+import { KubernetesApi } from "../support/kubernetes/kubernetes-api.ts";
+import { addressOf, type ClusterHosts, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 import { hasBpf } from "../support/worlds/choice.ts";
 
 const PORT = 16443;
@@ -58,7 +58,7 @@ beforeAll(async () => {
     return Object.entries(settings).flatMap(([name, value]) => ["--set", `kubernetes.${name}=${value}`]);
   });
   for (const host of cluster.hosts)
-    await lab.background(host, ["python3", join(ROOT, "test/support/to-socket.py"), `127.0.0.1:${PORT}`, path]).until(/ready/);
+    await lab.background(host, ["python3", join(ROOT, "test/support/traffic/to-socket.py"), `127.0.0.1:${PORT}`, path]).until(/ready/);
 });
 afterAll(() => lab.dispose());
 

@@ -2,7 +2,7 @@
 import { afterAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { hostOnLan } from "../support/lan.ts";
+import { hostOnLan } from "../support/topologies/lan.ts";
 
 const PYTHON = ["/usr/bin/python3", "-uc"];
 const OPEN = `import socket, sys

@@ -2,11 +2,11 @@
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
-import { Stations } from "../support/groups.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { DhcpServer, hostOnLan, LAN, LAN6 } from "../support/lan.ts";
+import { DhcpServer, hostOnLan, LAN, LAN6 } from "../support/topologies/lan.ts";
+import { Stations } from "../support/traffic/groups.ts";
 
-const SSDP = ["/usr/bin/python3", fileURLToPath(new URL("../support/ssdp.py", import.meta.url))];
+const SSDP = ["/usr/bin/python3", fileURLToPath(new URL("../support/traffic/ssdp.py", import.meta.url))];
 const SOON = { timeout: 20_000, interval: 200 };
 const lab = new Lab();
 let host: Host;

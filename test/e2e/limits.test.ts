@@ -6,9 +6,9 @@ import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { CLIENT, SERVER, WATCHING_SERVER } from "../support/echo-programs.ts";
 import { type Background, type Host, Lab, type Outcome } from "../support/hosts.ts";
-import { connect } from "../support/talks.ts";
+import { CLIENT, SERVER, WATCHING_SERVER } from "../support/traffic/echo-programs.ts";
+import { connect } from "../support/traffic/talks.ts";
 
 const lab = new Lab();
 let host: Host;
@@ -31,7 +31,7 @@ beforeAll(async () => {
   const resolvConf = join(folder, "resolv.conf");
   writeFileSync(resolvConf, "nameserver 127.0.0.53\noptions timeout:1\n");
   const names = [`github.com=${GITHUB}`, `evil.example=${OTHER}`, `*.example.com=${EXAMPLE}`];
-  dns = lab.background(host, ["python3", join(ROOT, "test/support/dns-double.py"), "127.0.0.53", ...names]);
+  dns = lab.background(host, ["python3", join(ROOT, "test/support/dns/dns-double.py"), "127.0.0.53", ...names]);
   await dns.until(/^ready$/m);
   daemon = await Daemon.start(lab, host, { args: ["--set", `resolvConf=${resolvConf}`] });
   await daemon.must("network", "create", "--subnet", "10.81.0.0/24", "--ipv6", "--subnet", "fd81::/64", "lab");
@@ -264,7 +264,7 @@ test("neither can those that are started there later, unless their user says so"
 });
 
 test("names of another server count, if that may be asked", async () => {
-  const server = lab.background(outside, ["python3", join(ROOT, "test/support/dns-double.py"), LAN, `corp.example=${OTHER}`]);
+  const server = lab.background(outside, ["python3", join(ROOT, "test/support/dns/dns-double.py"), LAN, `corp.example=${OTHER}`]);
   await server.until(/^ready$/m);
   const ask = async (egress: string): Promise<string> =>
     (

@@ -5,8 +5,8 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let host: Host;

@@ -7,11 +7,11 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
-import { expertWarnings, fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { expertWarnings, fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 import { furnish } from "../support/worlds/choice.ts";
 
-const VLAN_PEER = fileURLToPath(new URL("../support/vlan-peer.py", import.meta.url));
+const VLAN_PEER = fileURLToPath(new URL("../support/topologies/vlan-peer.py", import.meta.url));
 const PEERS = [
   { tap: "v0", vid: 0, parent: "eth0", net: "plain", octet: 70 },
   { tap: "v100", vid: 100, parent: "eth0.100", net: "red", octet: 71 },

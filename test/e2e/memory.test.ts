@@ -1,9 +1,9 @@
 // The daemon under a memory limit, and what keeps it small. bench/footprint.mjs measures how small.
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Cgroup } from "../support/cgroups.ts";
 import { Daemon } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
+import { Cgroup } from "../support/failures/cgroups.ts";
 import { Lab } from "../support/hosts.ts";
 
 const MINIMUM_MB = Number(/a limit below (\d+) MB/.exec(readFileSync("docs/host.md", "utf8").replaceAll("\n", " "))![1]);

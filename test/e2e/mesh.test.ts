@@ -1,10 +1,10 @@
 // Published ports of the cluster's services: open on every host, with the client's address kept.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { answering } from "../support/members.ts";
-import { ask, echo, type Kind, PYTHON } from "../support/routed-host.ts";
+import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { ask, echo, type Kind, PYTHON } from "../support/topologies/routed-host.ts";
+import { answering } from "../support/traffic/members.ts";
 
 const NAME = 5000;
 const CLIENT = 5001;

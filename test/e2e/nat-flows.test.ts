@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import type { Background } from "../support/hosts.ts";
-import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, useRoutedHost } from "../support/routed-host.ts";
+import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const routed = useRoutedHost("test");
 beforeEach(async () => {

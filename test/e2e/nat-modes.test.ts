@@ -1,6 +1,6 @@
 // How bridge networks are connected to the outside: gateway modes and other options that change the host's rules, for both families.
 import { expect, it } from "vitest";
-import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, useRoutedHost } from "../support/routed-host.ts";
+import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const routed = useRoutedHost("file");
 

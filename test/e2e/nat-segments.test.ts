@@ -3,10 +3,10 @@
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
 import type { Host } from "../support/hosts.ts";
-import { dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import { dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const routed = useRoutedHost("file");
-const STRAY = fileURLToPath(new URL("../support/stray.py", import.meta.url));
+const STRAY = fileURLToPath(new URL("../support/traffic/stray.py", import.meta.url));
 const BYTES = 200_000;
 const NARROW = 1400;
 

@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { WEFT } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
+import { REJECTION, rejectingLibrary } from "../support/firewalls/rulesets.ts";
 import type { Host } from "../support/hosts.ts";
-import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, routedHost } from "../support/routed-host.ts";
-import { REJECTION, rejectingLibrary } from "../support/rulesets.ts";
+import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, routedHost } from "../support/topologies/routed-host.ts";
 
 /** Not a library, but the daemon finds it first under that name. */
 const RUBBISH = "not a library\n";

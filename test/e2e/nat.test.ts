@@ -13,7 +13,7 @@ import {
   OUTSIDE6,
   PYTHON,
   useRoutedHost,
-} from "../support/routed-host.ts";
+} from "../support/topologies/routed-host.ts";
 
 const routed = useRoutedHost("file");
 

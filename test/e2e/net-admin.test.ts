@@ -2,11 +2,11 @@
 // test/nightly/docker-net-admin.test.ts has Docker's containers, and kubernetes.test.ts has pods.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { vethsPath } from "../../src/config/defaults.ts";
-import { CniRuntime } from "../support/cni.ts";
+import { CniRuntime } from "../support/containers/cni.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
+import { type Exposure, exposureOf, ONE_TAP, ONE_VETH } from "../support/fast-path/net-admin.ts";
 import { Host, Lab } from "../support/hosts.ts";
-import { type Exposure, exposureOf, ONE_TAP, ONE_VETH } from "../support/net-admin.ts";
 
 const lab = new Lab();
 let daemon: Daemon;

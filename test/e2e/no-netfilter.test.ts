@@ -7,7 +7,7 @@ import { Daemon, WEFT } from "../support/daemon.ts";
 import { execute, type Host, Lab, must } from "../support/hosts.ts";
 import { furnish } from "../support/worlds/choice.ts";
 
-const WITHOUT = ["/usr/bin/python3", "-IS", join(ROOT, "test/support/without.py"), "netfilter"];
+const WITHOUT = ["/usr/bin/python3", "-IS", join(ROOT, "test/support/failures/without.py"), "netfilter"];
 const UNDERLAY = "192.0.2.1";
 const REASON = /cannot use nftables: .*NETLINK_NETFILTER.*EPROTONOSUPPORT.* \(`modprobe nf_tables`\)/;
 const LOGGED = { timeout: 20_000 };

@@ -11,10 +11,10 @@ import type { ManualAssociation, PeerSecret } from "../../src/keys/key-service.t
 import { Keys } from "../../src/keys/service.ts";
 import { DEFAULT_ALGORITHM } from "../../src/keys/stored.ts";
 import { eventually } from "../support/daemon.ts";
-import { EspPair, INNER, OUTER, SPI } from "../support/esp-pair.ts";
+import { EspPair, INNER, OUTER, SPI } from "../support/encryption/esp-pair.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { Host, Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 const [OWN, PEER] = OUTER.ipv4;
 const OWN6 = OUTER.ipv6[0];

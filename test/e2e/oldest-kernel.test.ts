@@ -4,11 +4,11 @@ import { afterAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { oldestHost } from "../support/oldest-host.ts";
-import { SLOW_MS } from "../support/system-guest.ts";
-import { servers, TCP_PORT, transfer } from "../support/traffic.ts";
+import { oldestHost } from "../support/machines/oldest-host.ts";
+import { SLOW_MS } from "../support/machines/system-guest.ts";
+import { servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";
 
-const STREAM = `python3 -I -S ${ROOT}/test/support/stream.py`;
+const STREAM = `python3 -I -S ${ROOT}/test/support/traffic/stream.py`;
 const BYTES = 3_000_000;
 /** The emulated machine shares the CPUs with other tests. On a slow host, it has taken nine minutes. */
 const TEST_MS = 2 * SLOW_MS;

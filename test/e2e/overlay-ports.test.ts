@@ -1,10 +1,10 @@
 // Published ports of sandboxes on overlays with IPv4 alone, for IPv6 clients. Such a sandbox has IPv6 only to get out, and its program may know nothing
 // of IPv6.
 import { expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import type { Daemon } from "../support/daemon.ts";
 import type { Host } from "../support/hosts.ts";
-import { ask, echo, PYTHON } from "../support/routed-host.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { ask, echo, PYTHON } from "../support/topologies/routed-host.ts";
 
 const HOST = "fd70::1";
 const OUTSIDE = "fd70::2";

@@ -1,5 +1,5 @@
 // README.md, docs/sandboxes.md and docs/recipes.md show what their commands print. Each page is run here on hosts of its own
-// (test/support/pages.ts). After a change, `npm test -- test/e2e/pages.test.ts -u` writes new output into the pages.
+// (test/support/manual/pages.ts). After a change, `npm test -- test/e2e/pages.test.ts -u` writes new output into the pages.
 // test/nightly/pages.test.ts runs the others.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { afterAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { blocksOf, expectShown, type PageHost, run } from "../support/pages.ts";
+import { blocksOf, expectShown, type PageHost, run } from "../support/manual/pages.ts";
 
 const lab = new Lab();
 const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-pages-`));

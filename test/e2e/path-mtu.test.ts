@@ -6,10 +6,19 @@
 // Linux's router reports packets that are too long, and scapy builds forged reports. The numbers in this test are those in ICMP.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { declared, drops, type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
+import { declared, drops, type TestAssociation, testAssociation } from "../support/encryption/esp-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { expectInnerMtu, forgetPaths, INNER, NARROW, type NarrowPath, narrowPath, OUTER, passesWhole } from "../support/narrow-path.ts";
-import { transfer } from "../support/traffic.ts";
+import {
+  expectInnerMtu,
+  forgetPaths,
+  INNER,
+  NARROW,
+  type NarrowPath,
+  narrowPath,
+  OUTER,
+  passesWhole,
+} from "../support/topologies/narrow-path.ts";
+import { transfer } from "../support/traffic/traffic.ts";
 
 const MTU = 1388; // fits 1500 with IPv6 and UDP
 const VARIANTS = [

@@ -9,10 +9,19 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
-import { drops, ESP_VNI } from "../support/esp-hosts.ts";
+import { drops, ESP_VNI } from "../support/encryption/esp-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { expectInnerMtu, forgetPaths, INNER, NARROW, type NarrowPath, narrowPath, OUTER, passesWhole } from "../support/narrow-path.ts";
-import { transfer } from "../support/traffic.ts";
+import {
+  expectInnerMtu,
+  forgetPaths,
+  INNER,
+  NARROW,
+  type NarrowPath,
+  narrowPath,
+  OUTER,
+  passesWhole,
+} from "../support/topologies/narrow-path.ts";
+import { transfer } from "../support/traffic/traffic.ts";
 
 const MTU = 1430; // fits 1500 with IPv6
 const FAMILIES = ["ipv4", "ipv6"] as const;

@@ -1,8 +1,8 @@
 // `weft policy` on an overlay of two hosts: both have the policies, and know each other's labels.
 import { beforeEach, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { CLIENT, SERVER } from "../support/echo-programs.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { CLIENT, SERVER } from "../support/traffic/echo-programs.ts";
 
 let [a, b]: Daemon[] = [];
 const cluster = clusterForFile(2, async ({ daemons }) => {

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { CLIENT, SERVER } from "../support/echo-programs.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { CLIENT, SERVER } from "../support/traffic/echo-programs.ts";
 
 const lab = new Lab();
 let host: Host;

@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { openNamesPath } from "../../src/config/defaults.ts";
 import { eventually, WEFT } from "../support/daemon.ts";
+import { ask, GREETER, type NameWorld, nameWorld, OPEN_PORT, visit, visitBy } from "../support/dns/name-world.ts";
 import { Lab } from "../support/hosts.ts";
-import { ask, GREETER, type NameWorld, nameWorld, OPEN_PORT, visit, visitBy } from "../support/name-world.ts";
 
 const lab = new Lab();
 let world: NameWorld;
@@ -117,7 +117,7 @@ print("done")`;
 test("a name server with ever new addresses takes no room from other sandboxes, and ends no connection", async () => {
   const { daemon, outside } = world;
   await outside.ip("address add 10.99.0.3/24 dev eth0");
-  const double = fileURLToPath(new URL("../support/dns-double.py", import.meta.url));
+  const double = fileURLToPath(new URL("../support/dns/dns-double.py", import.meta.url));
   const server = lab.background(outside, ["python3", double, "10.99.0.3", "*=new"]);
   await server.until(/ready/);
   const lists = ["--dns", "10.99.0.3", "--egress", "10.99.0.3:53/udp,*.example.com"];

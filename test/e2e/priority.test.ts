@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startShim } from "../../src/netns/shim.ts";
-import { Cgroup } from "../support/cgroups.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
+import { Cgroup } from "../support/failures/cgroups.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
 
 const WEIGHT = 3000;

@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, routedHost } from "../support/routed-host.ts";
+import { dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, routedHost } from "../support/topologies/routed-host.ts";
 
 /** Prints the sender and the port of each SCTP packet of one family. */
 const listener = (family: 4 | 6): string => `

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { Fate } from "../support/fate.ts";
+import { Fate } from "../support/failures/fate.ts";
 import { type Host, Lab, namespaceMounts } from "../support/hosts.ts";
 import { furnish } from "../support/worlds/choice.ts";
 

@@ -2,11 +2,11 @@
 // as their NATs allow it. test/nightly/relay-*.test.ts have all kinds of NATs, what happens when something fails, and for how long.
 import { readFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { LinkCapture } from "../support/link-capture.ts";
-import { answeredAfter, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/roaming-pairs.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { answeredAfter, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/topologies/roaming-pairs.ts";
+import { LinkCapture } from "../support/traffic/link-capture.ts";
 
 /** What a busy machine needs. */
 const SOON_MS = 10_000;

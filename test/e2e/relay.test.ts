@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import type { Host, Lab } from "../support/hosts.ts";
-import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, PYTHON, useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const routed = useRoutedHost("file");
 let lab: Lab;

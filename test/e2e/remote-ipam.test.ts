@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { IpamPluginFolder, type TestIpamPlugin } from "../support/ipam-plugin.ts";
+import { IpamPluginFolder, type TestIpamPlugin } from "../support/ipam/ipam-plugin.ts";
 
 const lab = new Lab();
 const plugins = new IpamPluginFolder();

@@ -4,9 +4,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
-import { curl, forward, runApp, sessions } from "../support/forwarding.ts";
 import { Lab, must } from "../support/hosts.ts";
-import { runAdvice, SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { curl, forward, runApp, sessions } from "../support/remote/forwarding.ts";
+import { runAdvice, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const lab = new Lab();
 let daemon: Daemon;

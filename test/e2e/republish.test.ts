@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { Daemon } from "../support/daemon.ts";
 import type { Background, Host, Lab } from "../support/hosts.ts";
-import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, routedHost } from "../support/routed-host.ts";
+import { ask, askBriefly, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, routedHost } from "../support/topologies/routed-host.ts";
 
 let lab: Lab;
 let host: Host;

@@ -1,8 +1,8 @@
 // Routed networks: each host of a cluster has a range to itself, and sandboxes of all hosts reach each other by the kernels' routes.
 import { beforeAll, describe, expect, it } from "vitest";
-import { addressOf, clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
+import { addressOf, clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 let [a, b, c]: Daemon[] = [];
 const cluster = clusterForFile(3, () => {

@@ -3,7 +3,7 @@
 // do (rp_filter=1).
 import { expect, it } from "vitest";
 import type { Background, Host } from "../support/hosts.ts";
-import { ask, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import { ask, dual, echo, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const routed = useRoutedHost("file");
 

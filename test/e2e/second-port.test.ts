@@ -1,12 +1,12 @@
 // The second UDP port between two hosts whose NICs segment nothing and merge what they receive. It is only for speed: whatever happens to
 // it, data arrives, and nothing gets in by it.
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { addressOf, type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { kernelForwards } from "../support/forwarded.ts";
+import { ethernet, ipv4, udp, vxlan } from "../support/engine/packet-builder.ts";
+import { kernelForwards } from "../support/fast-path/forwarded.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { ethernet, ipv4, udp, vxlan } from "../support/packet-builder.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 const BY_KERNEL = world().underlay !== "ipv6";

@@ -2,7 +2,6 @@
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { Host } from "../support/hosts.ts";
-import { answering } from "../support/members.ts";
 import {
   allowPeers,
   ask,
@@ -15,11 +14,12 @@ import {
   OUTSIDE6,
   PYTHON,
   useRoutedHost,
-} from "../support/routed-host.ts";
+} from "../support/topologies/routed-host.ts";
+import { answering } from "../support/traffic/members.ts";
 
 const world = useRoutedHost("file");
 
-const STREAM = ["/usr/bin/python3", fileURLToPath(new URL("../support/stream.py", import.meta.url))];
+const STREAM = ["/usr/bin/python3", fileURLToPath(new URL("../support/traffic/stream.py", import.meta.url))];
 
 /** The port at which a member says its name, and the one at which it says the client's address. */
 const NAME = 5000;

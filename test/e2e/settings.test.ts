@@ -9,7 +9,7 @@ import { EmbeddedDns } from "../../src/dns/dns.ts";
 import { native } from "../../src/ports/native.ts";
 import { Daemon } from "../support/daemon.ts";
 import { expectRemedy, sentence } from "../support/diagnostics.ts";
-import { endpoint, membersOf, network, sandbox } from "../support/dns-world.ts";
+import { endpoint, membersOf, network, sandbox } from "../support/fakes/dns-world.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
 const lab = new Lab();

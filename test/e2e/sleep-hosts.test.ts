@@ -1,8 +1,8 @@
 // A service sleeps on hosts b and c of a cluster, and clients on all hosts call it.
 import { expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { answersLike, call, fallenAsleep, membersOf, startMember } from "../support/sleepers.ts";
+import { answersLike, call, fallenAsleep, membersOf, startMember } from "../support/sleep/sleepers.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
 
 const NAMES = ["wiki-b", "wiki-c"] as const;
 const VIP = "10.83.0.100";

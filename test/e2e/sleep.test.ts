@@ -6,8 +6,8 @@ import { flowsPath, waitingPath } from "../../src/config/defaults.ts";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import { eventually } from "../support/daemon.ts";
 import type { Host } from "../support/hosts.ts";
-import { askBriefly, dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/routed-host.ts";
-import { answersLike, call, fallenAsleep, membersOf, PORT, startMember } from "../support/sleepers.ts";
+import { answersLike, call, fallenAsleep, membersOf, PORT, startMember } from "../support/sleep/sleepers.ts";
+import { askBriefly, dual, HOST4, HOST6, OUTSIDE4, OUTSIDE6, PYTHON, useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const world = useRoutedHost("file");
 const [VIP4, VIP6] = ["10.80.1.100", "fd00:80:1::100"];

@@ -4,10 +4,10 @@ import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { byKernel } from "../support/arrivals.ts";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { byKernel } from "../support/traffic/arrivals.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let host: Host;

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { expertWarnings, fieldsOf } from "../support/link-capture.ts";
-import { Scapy } from "../support/scapy.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
-import { ADDRESSES, NETWORK, OVERLAY_VNI, overlay, twoHosts, UNDERLAY } from "../support/two-hosts.ts";
+import { ADDRESSES, NETWORK, OVERLAY_VNI, overlay, twoHosts, UNDERLAY } from "../support/topologies/two-hosts.ts";
+import { expertWarnings, fieldsOf } from "../support/traffic/link-capture.ts";
+import { Scapy } from "../support/traffic/scapy.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 const folder = mkdtempSync(join(tmpdir(), "weft-captures-"));

@@ -2,10 +2,10 @@
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
-import { serverImage } from "../support/compose-project.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { adviceFor, answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls.ts";
+import { serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { adviceFor, answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls/firewalls.ts";
 
 const SOON = { timeout: 20_000, interval: 100 };
 const [PUBLISHED, OF_HOST] = [8090, 8091];

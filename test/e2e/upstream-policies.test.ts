@@ -1,6 +1,6 @@
 // Some of Kubernetes' own cases for NetworkPolicy, on one host. test/nightly/upstream-policies.test.ts has all.
-import { UPSTREAM_CASES } from "../support/pod-matrix.ts";
-import { upstreamPolicies } from "../support/upstream-policies.ts";
+import { UPSTREAM_CASES } from "../support/policies/pod-matrix.ts";
+import { upstreamPolicies } from "../support/policies/upstream-policies.ts";
 
 const SOME = [
   "should allow egress access on one named port",

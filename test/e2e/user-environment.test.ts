@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { fallenAsleep } from "../support/sleepers.ts";
+import { fallenAsleep } from "../support/sleep/sleepers.ts";
 
 const lab = new Lab();
 let host: Host;

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { vethsPath } from "../../src/config/defaults.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Host, Lab, must } from "../support/hosts.ts";
-import { sequence, servers } from "../support/traffic.ts";
+import { sequence, servers } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let daemon: Daemon;

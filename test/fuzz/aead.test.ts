@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import * as aead from "../../wasm/shared/aead.ts";
 import { AEAD_STATE, AEAD_STATE_LENGTH, MEMORY_LENGTH, OPEN_OPS, RX_ARENA, SEAL_OPS } from "../../wasm/shared/layout.ts";
-import { material, nativeRig, wasmRig } from "../support/aead.ts";
+import { material, nativeRig, wasmRig } from "../support/engine/aead.ts";
 import { type Random, random } from "../support/random.ts";
 
 const BATCH = 40;

@@ -21,10 +21,10 @@ import {
   AEAD_STATUS,
 } from "../../wasm/shared/aead.ts";
 import { ESP_EVENTS, ESP_EVENTS_LENGTH, SAD } from "../../wasm/shared/layout.ts";
-import { copyPayload } from "../support/node-cipher.ts";
-import { concat, ethernet, icmp, icmpv6, ipv4, ipv6, pattern, raw, rawL4, u16, u32, udp, vxlan } from "../support/packet-builder.ts";
+import { copyPayload } from "../support/engine/node-cipher.ts";
+import { concat, ethernet, icmp, icmpv6, ipv4, ipv6, pattern, raw, rawL4, u16, u32, udp, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Cipher, Engine, type Input } from "../support/engine/wasm.ts";
 import { type Random, random } from "../support/random.ts";
-import { BUILDS, type Cipher, Engine, type Input } from "../support/wasm.ts";
 import { A, B, mutate, REMOTE, TEMPLATES, VNI, vnet } from "./templates.ts";
 
 const FRAMES = Number(process.env.WEFT_FUZZ ?? 100_000);

@@ -9,10 +9,10 @@ import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
 import { AEAD_DONE, AEAD_KIND, AEAD_OP_LENGTH, AEAD_SEAL, AEAD_STATUS } from "../../wasm/shared/aead.ts";
 import { VTEPS } from "../../wasm/shared/layout.ts";
-import { copyPayload } from "../support/node-cipher.ts";
-import { BROADCAST, checksumFault, ethernet, ipv4, ipv6, pattern, tcp, udp } from "../support/packet-builder.ts";
+import { copyPayload } from "../support/engine/node-cipher.ts";
+import { BROADCAST, checksumFault, ethernet, ipv4, ipv6, pattern, tcp, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, destinationOf, Engine, type Sent, type TapInput } from "../support/engine/wasm.ts";
 import { type Random, random } from "../support/random.ts";
-import { BUILDS, destinationOf, Engine, type Sent, type TapInput } from "../support/wasm.ts";
 
 const ROUNDS = Math.max(10, Math.ceil(Number(process.env.WEFT_FUZZ ?? 100_000) / 50_000));
 const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);

@@ -8,9 +8,9 @@ import * as abi from "../../wasm/shared/abi.ts";
 import { CAPTURE_RING_LENGTH } from "../../wasm/shared/layout.ts";
 import { NODE_COUNT } from "../../wasm/shared/nodes.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
-import { concat, icmp, ipv4, mac, vxlan } from "../support/packet-builder.ts";
+import { concat, icmp, ipv4, mac, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type Input } from "../support/engine/wasm.ts";
 import { type Random, random } from "../support/random.ts";
-import { BUILDS, Engine, type Input } from "../support/wasm.ts";
 import { A, B, mutate, REMOTE, sourceOf, TEMPLATES, targetOf, VNI, vnet } from "./templates.ts";
 
 const FRAMES = Number(process.env.WEFT_FUZZ ?? 100_000);

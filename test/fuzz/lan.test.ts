@@ -8,9 +8,19 @@ import { MDNS } from "../../src/discovery/mdns.ts";
 import { readClaim } from "../../src/ipam/probe/frames.ts";
 import { TYPE } from "../../src/net/dhcp.ts";
 import { HEARD_MESSAGE } from "../../wasm/shared/abi.ts";
-import { address, arpRequest, concat, ethernet, extension, icmpv6, ipv6, mac, neighborSolicitation } from "../support/packet-builder.ts";
+import {
+  address,
+  arpRequest,
+  concat,
+  ethernet,
+  extension,
+  icmpv6,
+  ipv6,
+  mac,
+  neighborSolicitation,
+} from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, macWords } from "../support/engine/wasm.ts";
 import { type Random, random } from "../support/random.ts";
-import { BUILDS, Engine, macWords } from "../support/wasm.ts";
 
 const INPUTS = Number(process.env.WEFT_FUZZ ?? 100_000);
 const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);

@@ -5,8 +5,8 @@
 import { expect, it } from "vitest";
 import { answersTo } from "../../src/machines/answer.ts";
 import { parseLease } from "../../src/machines/lease.ts";
-import { LEASE, RECORDED } from "../support/machine-frames.ts";
-import { checksumFault } from "../support/packet-builder.ts";
+import { checksumFault } from "../support/engine/packet-builder.ts";
+import { LEASE, RECORDED } from "../support/machines/machine-frames.ts";
 import { type Random, random } from "../support/random.ts";
 import { mutate } from "./templates.ts";
 

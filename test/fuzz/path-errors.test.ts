@@ -3,9 +3,9 @@
 import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
 import { VTEPS } from "../../wasm/shared/layout.ts";
-import { concat, ethernet, icmp, icmpv6, ipv4, ipv6, tcp, u16, u32, udp } from "../support/packet-builder.ts";
+import { concat, ethernet, icmp, icmpv6, ipv4, ipv6, tcp, u16, u32, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type Input, type Sent } from "../support/engine/wasm.ts";
 import { type Random, random } from "../support/random.ts";
-import { BUILDS, Engine, type Input, type Sent } from "../support/wasm.ts";
 import { mutate } from "./templates.ts";
 
 const ERRORS = Number(process.env.WEFT_FUZZ ?? 100_000) / 20;

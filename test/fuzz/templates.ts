@@ -21,9 +21,9 @@ import {
   tcp,
   udp,
   vxlan,
-} from "../support/packet-builder.ts";
+} from "../support/engine/packet-builder.ts";
+import type { VnetHeader } from "../support/engine/wasm.ts";
 import type { Random } from "../support/random.ts";
-import type { VnetHeader } from "../support/wasm.ts";
 
 export const A = "02:00:00:00:00:0a";
 export const B = "02:00:00:00:00:0b";

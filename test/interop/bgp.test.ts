@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { Bird, Frr, GoBgp, type Speaker } from "../support/routers.ts";
+import { Bird, Frr, GoBgp, type Speaker } from "../support/topologies/routers.ts";
 
 const MODES = ["ipv4", "ipv6"].flatMap((family) => ["-o", `com.docker.network.bridge.gateway_mode_${family}=routed`]);
 /** The links to the routers. The host is .1, and the router .254. */

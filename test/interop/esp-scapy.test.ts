@@ -6,9 +6,9 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { REPLAY_WINDOW } from "../../wasm/shared/limits.ts";
 import { eventually } from "../support/daemon.ts";
-import { declared, drops, ESP_VNI, type EspEnd, espEnd, type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
+import { declared, drops, ESP_VNI, type EspEnd, espEnd, type TestAssociation, testAssociation } from "../support/encryption/esp-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { Scapy } from "../support/scapy.ts";
+import { Scapy } from "../support/traffic/scapy.ts";
 
 const [OURS, THEIRS] = ["10.9.0.1", "10.9.0.2"];
 const OUR_MAC = "02:42:0a:2d:00:02";

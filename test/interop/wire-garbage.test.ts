@@ -5,7 +5,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { Scapy } from "../support/scapy.ts";
+import { Scapy } from "../support/traffic/scapy.ts";
 
 const VNI = 1234;
 const PORT = 4789;

@@ -3,11 +3,11 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { inArm64, startArm64 } from "../support/arm64-guest.ts";
 import { Lab } from "../support/hosts.ts";
-import { blocksOf, expectShown, run } from "../support/pages.ts";
-import { releaseOf, VERSION } from "../support/release.ts";
-import type { SystemGuest } from "../support/system-guest.ts";
+import { inArm64, startArm64 } from "../support/machines/arm64-guest.ts";
+import type { SystemGuest } from "../support/machines/system-guest.ts";
+import { blocksOf, expectShown, run } from "../support/manual/pages.ts";
+import { releaseOf, VERSION } from "../support/packages/release.ts";
 
 // The release and the machine's disk are made if they aren't there.
 vi.setConfig({ testTimeout: 3_600_000, hookTimeout: 3_600_000 });

@@ -1,8 +1,8 @@
 // Sandboxes that are called by those whom `--ingress` names, and by nobody else: by their addresses, and by published ports.
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { CLIENT, SERVER } from "../support/echo-programs.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { CLIENT, SERVER } from "../support/traffic/echo-programs.ts";
 
 const lab = new Lab();
 let host: Host;

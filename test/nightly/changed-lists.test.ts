@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually, TRAPS } from "../support/daemon.ts";
-import { CLIENT } from "../support/echo-programs.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { connect as connectFrom, hears, isReset as isResetOn, serve as serveOn, type Talk } from "../support/talks.ts";
+import { CLIENT } from "../support/traffic/echo-programs.ts";
+import { connect as connectFrom, hears, isReset as isResetOn, serve as serveOn, type Talk } from "../support/traffic/talks.ts";
 
 const lab = new Lab();
 let host: Host;
@@ -23,7 +23,7 @@ beforeAll(async () => {
   const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-lists-`));
   lab.defer(() => rmSync(folder, { recursive: true }));
   fate = join(folder, "fate");
-  const env = { WEFT_NATIVE: join(ROOT, "test", "support", "fatal-store.cjs"), WEFT_TEST_FATE: fate };
+  const env = { WEFT_NATIVE: join(ROOT, "test/support/failures/fatal-store.cjs"), WEFT_TEST_FATE: fate };
   daemon = await Daemon.start(lab, host, { env, args: TRAPS });
   await daemon.must("network", "create", "--subnet", "10.85.0.0/24", "--ipv6", "--subnet", "fd85::/64", "lab");
   for (const name of ["db", "cache"]) await serve(name);

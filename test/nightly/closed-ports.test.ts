@@ -1,7 +1,7 @@
 // A firewall between two workers, as of a cloud, that lets each of them talk to the manager alone. It is made after they have joined.
 import { expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
 
 const cluster = clusterForFile(3, async ({ daemons: [a, b, c] }) => {
   await a!.must("network", "create", "-d", "overlay", "plain");

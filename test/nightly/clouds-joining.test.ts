@@ -1,8 +1,8 @@
 // Creating and joining a cluster through public addresses and DNS names, and what hosts say when ports are closed.
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { init, join, shop, shown, shows, typeOn, way } from "../support/cloud-steps.ts";
-import { CLUSTER_PORTS, Clouds, type Machine, type Port } from "../support/clouds.ts";
 import { Lab } from "../support/hosts.ts";
+import { init, join, shop, shown, shows, typeOn, way } from "../support/topologies/cloud-steps.ts";
+import { CLUSTER_PORTS, Clouds, type Machine, type Port } from "../support/topologies/clouds.ts";
 
 vi.setConfig({ testTimeout: 240_000 });
 

@@ -2,10 +2,10 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
-import { CLUSTER_PORTS, Clouds, ETCD_PORTS, type Machine } from "../support/clouds.ts";
 import { eventually } from "../support/daemon.ts";
+import { askEtcd, cutPower, endEtcd, logsOf, voters, withEtcd } from "../support/etcd/managed-etcd.ts";
 import { Lab } from "../support/hosts.ts";
-import { askEtcd, cutPower, endEtcd, logsOf, voters, withEtcd } from "../support/managed-etcd.ts";
+import { CLUSTER_PORTS, Clouds, ETCD_PORTS, type Machine } from "../support/topologies/clouds.ts";
 
 const PUBLIC = { aws: "198.51.100.7", gcp: "198.51.100.130", gcp2: "198.51.100.131", azure: "198.51.100.194", moved: "198.51.100.195" };
 const MINUTE_MS = 60_000;

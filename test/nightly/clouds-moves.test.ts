@@ -1,9 +1,9 @@
 // Public addresses that change: VMs that are stopped and started, and a router at home with dynamic DNS. Nobody types anything, and `whole`
 // waits for the minute that docs/nat.md promises.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { init, join, shop, shown, shows, whole } from "../support/cloud-steps.ts";
-import { CLUSTER_PORTS, Clouds, type Machine, type SITES } from "../support/clouds.ts";
 import { Lab } from "../support/hosts.ts";
+import { init, join, shop, shown, shows, whole } from "../support/topologies/cloud-steps.ts";
+import { CLUSTER_PORTS, Clouds, type Machine, type SITES } from "../support/topologies/clouds.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 

@@ -1,10 +1,23 @@
 // Which path each pair of hosts takes, in two clouds and two LANs that have the same private addresses.
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
-import { answers, inhabit, init, join, pairsOf, readable, shop, shown, shows, talkers, way, whole } from "../support/cloud-steps.ts";
-import { CLUSTER_PORTS, Clouds, type Machine } from "../support/clouds.ts";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import type { LinkCapture } from "../support/link-capture.ts";
+import {
+  answers,
+  inhabit,
+  init,
+  join,
+  pairsOf,
+  readable,
+  shop,
+  shown,
+  shows,
+  talkers,
+  way,
+  whole,
+} from "../support/topologies/cloud-steps.ts";
+import { CLUSTER_PORTS, Clouds, type Machine } from "../support/topologies/clouds.ts";
+import type { LinkCapture } from "../support/traffic/link-capture.ts";
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 300_000 });
 

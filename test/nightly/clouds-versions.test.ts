@@ -1,10 +1,10 @@
 // Hosts of released versions, which don't know public addresses, in clusters that span clouds.
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { inhabit, init, join, shop, shown, shows, whole } from "../support/cloud-steps.ts";
-import { Clouds, type Machine } from "../support/clouds.ts";
 import { WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { inhabit, init, join, shop, shown, shows, whole } from "../support/topologies/cloud-steps.ts";
+import { Clouds, type Machine } from "../support/topologies/clouds.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 

@@ -2,13 +2,13 @@
 import { writeFileSync } from "node:fs";
 import { join as joinPath } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { apartFrom, copyState, countEsp, diagnosticsOf, warning } from "../support/clones.ts";
-import { answers, init, join, shop, whole } from "../support/cloud-steps.ts";
-import { Clouds, type Machine } from "../support/clouds.ts";
 import { eventually } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { Lab } from "../support/hosts.ts";
-import { fieldsOf } from "../support/link-capture.ts";
+import { apartFrom, copyState, countEsp, diagnosticsOf, warning } from "../support/topologies/clones.ts";
+import { answers, init, join, shop, whole } from "../support/topologies/cloud-steps.ts";
+import { Clouds, type Machine } from "../support/topologies/clouds.ts";
+import { fieldsOf } from "../support/traffic/link-capture.ts";
 
 vi.setConfig({ testTimeout: 400_000 });
 

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join as path } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
 let cluster: ClusterHosts;
@@ -17,7 +17,7 @@ const [MANAGER, WORKER] = [0, 1];
 
 beforeAll(async () => {
   lab = new Lab();
-  const env = (host: number) => ({ WEFT_NATIVE: path(ROOT, "test", "support", "fatal-store.cjs"), WEFT_TEST_FATE: fateOf(host) });
+  const env = (host: number) => ({ WEFT_NATIVE: path(ROOT, "test/support/failures/fatal-store.cjs"), WEFT_TEST_FATE: fateOf(host) });
   cluster = await clusterHosts(lab, 4, [], env);
   await join(cluster);
   await cluster.daemons[MANAGER]!.must("network", "create", "-d", "overlay", "--subnet", "10.81.0.0/24", "calm");

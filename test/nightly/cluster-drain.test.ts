@@ -1,11 +1,11 @@
 // Members of a service and whole hosts leave a cluster's services, while clients on all hosts count each request that fails.
 import { fileURLToPath } from "node:url";
 import { afterEach, describe, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import type { Background } from "../support/hosts.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
 
-const HTTP = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/http-load.py", import.meta.url))];
+const HTTP = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/traffic/http-load.py", import.meta.url))];
 const PORT = 5000;
 /** Requests a second of each client: on each host one has a connection for each request, and one for ten. */
 const RATE = 40;

@@ -1,11 +1,11 @@
 // The cluster's rows are in etcd, and two managers serve them at the same time. Each may die, and etcd may be away for a while.
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { hostsWithEtcd } from "../support/cluster-etcd.ts";
-import { addressOf, placeOf } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import type { EtcdServer } from "../support/etcd.ts";
+import { hostsWithEtcd } from "../support/etcd/cluster-etcd.ts";
+import type { EtcdServer } from "../support/etcd/etcd.ts";
 import { Lab } from "../support/hosts.ts";
+import { addressOf, placeOf } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
 let etcd: EtcdServer;

@@ -1,8 +1,8 @@
 // Hosts with IPv4, with IPv6, and with both share a cluster. On encrypted networks all of them reach each other, and on others those with a family in common.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { clusterHosts } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 const lab = new Lab();
 let link: Host;

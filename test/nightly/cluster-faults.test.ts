@@ -1,8 +1,8 @@
 // Hosts of a cluster that can't hear each other for a while, stand still, or start together: what isn't concerned goes on, and nothing is lost.
 import { setTimeout as pause } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { addressOf, clusterForFile, deafen } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
+import { addressOf, clusterForFile, deafen } from "../support/topologies/cluster-hosts.ts";
 
 let [a, b, c]: Daemon[] = [];
 const cluster = clusterForFile(3, async (cluster) => {

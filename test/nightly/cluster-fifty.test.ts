@@ -5,10 +5,10 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { bareAddress } from "../../src/net/text.ts";
-import type { ClusterHosts } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { cutOff, inLanes, manyHosts, nameOf, startAndJoin } from "../support/many-hosts.ts";
+import type { ClusterHosts } from "../support/topologies/cluster-hosts.ts";
+import { cutOff, inLanes, manyHosts, nameOf, startAndJoin } from "../support/topologies/many-hosts.ts";
 
 const HOSTS = Number(process.env.WEFT_TEST_HOSTS ?? 50);
 const ALL = Array.from({ length: HOSTS }, (_, index) => index);

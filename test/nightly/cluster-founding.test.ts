@@ -1,9 +1,9 @@
 // A host that has overlays and sandboxes founds a cluster: both become the cluster's, before anybody can join.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, clusterHosts } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { ask, echo } from "../support/routed-host.ts";
+import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
+import { ask, echo } from "../support/topologies/routed-host.ts";
 
 /** The first host has overlays before it has a cluster, as with static peers. */
 const withUnderlay = (index: number): string[] => (index === 0 ? ["--underlay-address", addressOf(0)] : []);

@@ -1,8 +1,8 @@
 // A host that can't exchange the traffic of overlays with a manager is told so before it joins, and nothing has changed then.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { addressOf, clusterHosts } from "../support/cluster-hosts.ts";
 import type { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
 let hosts: readonly Host[];

@@ -1,7 +1,7 @@
 // Hosts find out which others are alive, and say so. A host that is down keeps its networks, addresses and names.
 import { describe, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
 
 let [a, b, c]: Daemon[] = [];
 const cluster = clusterForFile(3, ({ daemons }) => {

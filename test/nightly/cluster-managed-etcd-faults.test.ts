@@ -3,10 +3,10 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, clusterHosts } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { askEtcd, cutPower, endEtcd, etcdOf, voters, withSmallEtcd } from "../support/etcd/managed-etcd.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { askEtcd, cutPower, endEtcd, etcdOf, voters, withSmallEtcd } from "../support/managed-etcd.ts";
+import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 const FULL_BYTES = 16 * 1024 * 1024;
 let lab: Lab;

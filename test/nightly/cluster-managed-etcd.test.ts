@@ -2,10 +2,10 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, clusterHosts, init } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { cutPower, endEtcd, voters, withEtcd } from "../support/etcd/managed-etcd.ts";
 import { Lab } from "../support/hosts.ts";
-import { cutPower, endEtcd, voters, withEtcd } from "../support/managed-etcd.ts";
+import { addressOf, clusterHosts, init } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
 let [a, b, c]: Daemon[] = [];

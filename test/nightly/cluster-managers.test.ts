@@ -1,7 +1,7 @@
 // A second manager stands by with a whole copy, takes over from the first one when that is lost, and gives the cluster nothing less than it had.
 import { describe, expect, it } from "vitest";
-import { addressOf, clusterForFile, deafen } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { addressOf, clusterForFile, deafen } from "../support/topologies/cluster-hosts.ts";
 
 let [a, b, c]: Daemon[] = [];
 const cluster = clusterForFile(3, ({ daemons }) => {

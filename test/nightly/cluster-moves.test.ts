@@ -1,8 +1,8 @@
 // Hosts of a cluster that get another address or another name: the others follow, and their sandboxes stay connected.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { addressOf, clusterHosts } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
 let hosts: readonly Host[];

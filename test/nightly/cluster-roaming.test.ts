@@ -1,9 +1,9 @@
 // Laptops in a cluster: hosts that call the others from behind a NAT, and that nobody can call.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { LAPTOP_ADDRESS, Laptop } from "../support/laptops.ts";
+import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { LAPTOP_ADDRESS, Laptop } from "../support/topologies/laptops.ts";
 
 const STATUS = "{{.Hostname}} {{.Status}}";
 

@@ -3,11 +3,11 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type EtcdHosts, hostsWithEtcd } from "../support/cluster-etcd.ts";
-import { addressOf, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import type { EtcdServer } from "../support/etcd.ts";
+import { type EtcdHosts, hostsWithEtcd } from "../support/etcd/cluster-etcd.ts";
+import type { EtcdServer } from "../support/etcd/etcd.ts";
 import { Lab } from "../support/hosts.ts";
+import { addressOf, init } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
 let etcd: EtcdServer;

@@ -2,8 +2,8 @@
 import { resolve } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
-import { type DockerHost, dockerHosts } from "../support/docker-hosts.ts";
-import { installUfw, shell } from "../support/firewalls.ts";
+import { type DockerHost, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { installUfw, shell } from "../support/firewalls/firewalls.ts";
 
 const ALL = "closes the cluster's ports (TCP 7946, UDP 7946, UDP 4500, UDP 4789): run `ufw allow 7946/tcp && ";
 const WITHOUT_VXLAN = "closes the cluster's ports (TCP 7946, UDP 7946, UDP 4500): run `ufw allow 7946/tcp && ";

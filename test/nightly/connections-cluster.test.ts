@@ -1,10 +1,10 @@
 // Who talks to whom on all hosts of a cluster, as its manager shows it, beside what the programs themselves have sent.
 import { beforeEach, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, WEFT } from "../support/daemon.ts";
-import { CLIENT } from "../support/echo-programs.ts";
 import type { Background } from "../support/hosts.ts";
-import { Watcher } from "../support/watched.ts";
+import { Watcher } from "../support/map/watched.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { CLIENT } from "../support/traffic/echo-programs.ts";
 
 const SINK = `
 import socketserver, sys

@@ -1,8 +1,8 @@
 // `weft connections --cluster` on a manager of a cluster that also has a host of an earlier version, and one behind a NAT.
 import { afterAll, expect, it, vi } from "vitest";
-import { TALKER, WATCHING_SERVER } from "../support/echo-programs.ts";
 import { Lab } from "../support/hosts.ts";
-import { mixedCluster } from "../support/mixed-cluster.ts";
+import { mixedCluster } from "../support/packages/mixed-cluster.ts";
+import { TALKER, WATCHING_SERVER } from "../support/traffic/echo-programs.ts";
 
 // The first run builds the earlier version.
 vi.setConfig({ testTimeout: 1_800_000 });

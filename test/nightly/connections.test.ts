@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { Watcher } from "../support/watched.ts";
+import { Watcher } from "../support/map/watched.ts";
 
 const PER_SECOND = 10_000;
 const SECONDS = 5;

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Daemon, eventually, TRAPS } from "../support/daemon.ts";
 import { type Host, Lab, namespaceMounts } from "../support/hosts.ts";
-import { sequence, servers, transfer } from "../support/traffic.ts";
-import { ADDRESSES, NETWORK, twoHosts } from "../support/two-hosts.ts";
+import { ADDRESSES, NETWORK, twoHosts } from "../support/topologies/two-hosts.ts";
+import { sequence, servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let a: Daemon;

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ApiClient } from "../../src/api/client.ts";
 import { eventually } from "../support/daemon.ts";
 import { namespaceMounts } from "../support/hosts.ts";
-import { dual, type RoutedHost, routedHost } from "../support/routed-host.ts";
+import { dual, type RoutedHost, routedHost } from "../support/topologies/routed-host.ts";
 
 const CLIENTS = 20;
 const EACH = 10;

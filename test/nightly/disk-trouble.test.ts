@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { DiskDouble } from "../support/disk-double.ts";
+import { DiskDouble } from "../support/failures/disk-double.ts";
 import { type Host, Lab, must, namespaceMounts } from "../support/hosts.ts";
 
 const lab = new Lab();

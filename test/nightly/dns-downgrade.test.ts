@@ -2,8 +2,8 @@
 import { afterAll, expect, test } from "vitest";
 import { findHelpers } from "../../src/dns/helper/processes.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
 
 const RELEASED = earlierWeft("f6c00dad");
 

@@ -7,7 +7,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { findHelpers } from "../../src/dns/helper/processes.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
-import { PYTHON } from "../support/routed-host.ts";
+import { PYTHON } from "../support/topologies/routed-host.ts";
 
 const lab = new Lab();
 let host: Host;

@@ -1,7 +1,7 @@
 // What a newcomer types: networks of Docker alone, what Docker's user reads if that fails, and containers as members of services.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 let world: DockerHosts;
 let [a, b]: DockerHost[] = [];

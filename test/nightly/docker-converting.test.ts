@@ -2,10 +2,10 @@
 // Each test continues where the last one ended.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
-import { exampleOf, isComposeFile, run } from "../support/pages.ts";
-import { StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
-import { compose, DOMAIN, expectSite, protect, WAITING } from "../support/stock-shop.ts";
+import { exampleOf, isComposeFile, run } from "../support/manual/pages.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
+import { compose, DOMAIN, expectSite, protect, WAITING } from "../support/stock/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 300_000 });
 

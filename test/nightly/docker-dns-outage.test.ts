@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Host } from "../support/hosts.ts";
 
 const SOON = { timeout: 40_000, interval: 300 };
@@ -22,7 +22,7 @@ beforeAll(async () => {
   const [a, b] = world.hosts as [DockerHost, DockerHost];
   for (const host of world.hosts) {
     await host.machine.do(["sh", "-c", "echo nameserver 127.0.0.53 > /etc/resolv.conf"]);
-    const argv = ["python3", join(ROOT, "test/support/dns-double.py"), "127.0.0.53", `*.example=${OUTSIDE_ADDRESS}`, "*=nxdomain"];
+    const argv = ["python3", join(ROOT, "test/support/dns/dns-double.py"), "127.0.0.53", `*.example=${OUTSIDE_ADDRESS}`, "*=nxdomain"];
     host.machine.serve(argv, `stub-${host.machine.short}`);
   }
   await Promise.all([a, b].flatMap((host) => [host.startWeft(), host.startDocker()]));
@@ -102,7 +102,7 @@ it.each([
     };
     const printed = printedBy(host).length;
     for (const [event, happen] of Object.entries(events)) {
-      const client = app.background(["python3", join(ROOT, "test/support/steady-lookups.py"), ...Object.keys(expected)]);
+      const client = app.background(["python3", join(ROOT, "test/support/dns/steady-lookups.py"), ...Object.keys(expected)]);
       await client.until(/asking/);
       await happen();
       await someMore();

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { composeProgram } from "../support/compose.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { composeProgram } from "../support/docker/compose.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 const IMAGE = "weft-oracle:busybox";
 const OTHER_ANSWER = "198.51.100.8";
@@ -19,7 +19,7 @@ let compose: string;
 const printedBy = (server: string): string => readFileSync(join(host.machine.lab.folder, `${server}.log`), "utf8");
 
 async function serve(name: string, address: string, answer: string): Promise<void> {
-  host.machine.serve(["python3", join(ROOT, "test/support/dns-double.py"), address, `*=${answer}`], name);
+  host.machine.serve(["python3", join(ROOT, "test/support/dns/dns-double.py"), address, `*=${answer}`], name);
   await eventually(`${name} listens`, () => printedBy(name).includes("ready"));
 }
 

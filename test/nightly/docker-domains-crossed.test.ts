@@ -3,13 +3,13 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
+import { killServed, peerAddress } from "../support/containers/engine-hosts.ts";
 import { WEFT } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import type { DomainRow } from "../support/door-hosts.ts";
-import { killServed, peerAddress } from "../support/engine-hosts.ts";
-import { APP } from "../support/forwarding.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import type { DomainRow } from "../support/domains/door-hosts.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
+import { APP } from "../support/remote/forwarding.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl";

@@ -4,15 +4,15 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { socketIoFolder } from "../../scripts/tests/socket-io.mjs";
-import { ComposeProject } from "../support/compose-project.ts";
-import { countedService, requestLog } from "../support/counted-project.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { peerAddress } from "../support/engine-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { peerAddress } from "../support/containers/engine-hosts.ts";
+import { ComposeProject } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { countedService, requestLog } from "../support/domains/counted-project.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOCKET_IO = await socketIoFolder();
-const script = (name: string): string[] => [process.execPath, fileURLToPath(new URL(`../support/${name}.mjs`, import.meta.url))];
+const script = (name: string): string[] => [process.execPath, fileURLToPath(new URL(`../support/domains/${name}.mjs`, import.meta.url))];
 const SOON = { timeout: 25_000, interval: 200 };
 /** With Docker's default interval of 30 s. */
 const HEALTHCHECK = { healthcheck: { test: ["CMD", "/bin/busybox", "wget", "-qO-", "http://127.0.0.1:5000/health"] } };

@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 import { ROOT } from "../../src/base/paths.ts";
-import { BUSYBOX, ComposeProject } from "../support/compose-project.ts";
 import { expectRemedy, fromStatus, pasted } from "../support/diagnostics.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { selfSigned } from "../support/door-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { BUSYBOX, ComposeProject } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { selfSigned } from "../support/domains/door-hosts.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const NGINX = await unpackPartner("nginx", "debian12");

@@ -4,11 +4,11 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { composeProgram } from "../support/compose.ts";
-import { ComposeProject } from "../support/compose-project.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { composeProgram } from "../support/docker/compose.ts";
+import { ComposeProject } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const EXAMPLE = readFileSync(join(ROOT, "examples/domain.yml"), "utf8");
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

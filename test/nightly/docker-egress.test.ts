@@ -1,7 +1,7 @@
 // Docker's containers on a network with the option weft.egress: they reach what it names, and nothing else, from their first packet.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 let world: DockerHosts;
 let host: DockerHost;

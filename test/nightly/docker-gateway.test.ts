@@ -1,7 +1,7 @@
 // Docker's containers on a network with the option weft.gateway: they leave by their host's address on the overlay, and Weft publishes their ports.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 let world: DockerHosts;
 let [a, b]: DockerHost[] = [];

@@ -2,9 +2,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 

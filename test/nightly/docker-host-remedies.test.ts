@@ -3,11 +3,11 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { stringify } from "yaml";
-import { serverImage } from "../support/compose-project.ts";
 import { expectRemedy, fromStatus, pasted, type Shown } from "../support/diagnostics.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { shell } from "../support/firewalls.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { shell } from "../support/firewalls/firewalls.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const DOCKER = await unpackPartner("docker", "newest");
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

@@ -3,10 +3,10 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { BUSYBOX, ComposeProject } from "../support/compose-project.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { DockerPaths, HOST, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker-paths.ts";
+import { BUSYBOX, ComposeProject } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { DockerPaths, HOST, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker/docker-paths.ts";
 
 let world: DockerHosts;
 let host: DockerHost;

@@ -4,12 +4,12 @@ import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { BUSYBOX, ComposeProject, serverImage } from "../support/compose-project.ts";
+import { killServed } from "../support/containers/engine-hosts.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { selfSigned } from "../support/door-hosts.ts";
-import { killServed } from "../support/engine-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { BUSYBOX, ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { selfSigned } from "../support/domains/door-hosts.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 40_000, interval: 300 };

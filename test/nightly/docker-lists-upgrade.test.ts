@@ -3,12 +3,12 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
+import { killServed } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { CLOSED, DockerPaths, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker-paths.ts";
-import { earlierWeft } from "../support/earlier.ts";
-import { killServed } from "../support/engine-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { CLOSED, DockerPaths, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker/docker-paths.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
 
 const RELEASED = earlierWeft("6a45e6b1");
 const CURRENT = join(ROOT, "bin/weft");

@@ -3,9 +3,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { BUSYBOX, ComposeProject } from "../support/compose-project.ts";
 import { WEFT } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { BUSYBOX, ComposeProject } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 const SOON = { timeout: 30_000, interval: 200 };
 const SHARED = "{ external: true, name: shared }";

@@ -2,12 +2,12 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { composeProgram } from "../support/compose.ts";
+import { succeeded } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { succeeded } from "../support/engine-hosts.ts";
-import { type Exposure, exposureOf, ONE_TAP, ONE_VETH } from "../support/net-admin.ts";
-import { EDITION } from "../support/partners.ts";
+import { composeProgram } from "../support/docker/compose.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { type Exposure, exposureOf, ONE_TAP, ONE_VETH } from "../support/fast-path/net-admin.ts";
+import { EDITION } from "../support/packages/partners.ts";
 
 const IMAGE = "weft-oracle:busybox";
 const SLEEP = ["/bin/busybox", "sleep", "100000"];

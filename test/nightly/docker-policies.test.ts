@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { CLOSED, DockerPaths, HOST, HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker-paths.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { CLOSED, DockerPaths, HOST, HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker/docker-paths.ts";
 
 let world: DockerHosts;
 let host: DockerHost;
@@ -117,7 +117,7 @@ it("shows outbound connections and the clients of ports, and applies the setting
   await paths.start("web", ["shop 10.81.0.2"], "-p", "8080:80", "--label", "weft.egress-address=192.0.2.9");
   await paths.named("web");
   await eventually("the address is used", async () => (await paths.call("web", FAR)) === "192.0.2.9");
-  const ssdp = ["python3", join(ROOT, "test/support/ssdp.py")];
+  const ssdp = ["python3", join(ROOT, "test/support/traffic/ssdp.py")];
   host.machine.serveOutside([...ssdp, "device", OUTSIDE_ADDRESS, LOCATION], "device");
   await eventually("the device is found", async () => (await paths.run("web", ...ssdp, "search", "10.81.0.2")).includes(LOCATION));
 
@@ -287,7 +287,7 @@ it("confines a container on an internal bridge from its first packet", async () 
 }, 180_000);
 
 it("keeps an allowlist beside an internal Weft network, and warns of one that leads outside", async () => {
-  host.machine.serveOutside(["python3", join(ROOT, "test/support/dns-double.py"), OUTSIDE_ADDRESS, `*=${FAR}`], "dns");
+  host.machine.serveOutside(["python3", join(ROOT, "test/support/dns/dns-double.py"), OUTSIDE_ADDRESS, `*=${FAR}`], "dns");
   await network("cell", 81, "-o", "weft.egress=allowed.test");
   await network("back", 82, "--internal");
   await network("open", 83);

@@ -1,7 +1,7 @@
 // One Compose file with `ipam: { driver: weft }` on two hosts with a real Docker. Host a is alone at first, and host b joins as a worker.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 const SOON = { timeout: 20_000, interval: 300 };
 const MTU = "com.docker.network.driver.mtu";

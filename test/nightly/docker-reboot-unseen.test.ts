@@ -1,11 +1,11 @@
 // A worker reboots while no manager answers, so a third host only knows the addresses that its containers had before.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { run } from "../../scripts/steps.mjs";
+import { peerAddress } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { fromStatus, type Shown } from "../support/diagnostics.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { running, SOON } from "../support/docker-outage.ts";
-import { peerAddress } from "../support/engine-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { running, SOON } from "../support/docker/docker-outage.ts";
 
 const NAMES = ["db", "web"];
 let world: DockerHosts;

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 /** Debian 12's has no default-network-opts. */
 const DOCKER = await unpackPartner("docker", "newest");

@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { EDITION } from "../support/partners.ts";
+import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { EDITION } from "../support/packages/partners.ts";
 
 const SOON = { timeout: 40_000, interval: 300 };
 const shared = (services: string): string => `services:\n${services}\nnetworks:\n  default: { external: true, name: shop }\n`;

@@ -3,8 +3,8 @@ import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { composeProgram } from "../support/compose.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { composeProgram } from "../support/docker/compose.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 const WHILE_HELD = "while [ -e /wiki/held ]; do /bin/busybox sleep 1; done";
 const IF_BROKEN = "[ ! -e /wiki/broken ] || exit";

@@ -1,16 +1,16 @@
-// A host with real Docker, Compose and Caddy under a seeded sequence of events (test/support/soak-host.ts). Everything must work after each
+// A host with real Docker, Compose and Caddy under a seeded sequence of events (test/support/docker/soak-host.ts). Everything must work after each
 // of them, and nothing may have grown when the host is back in the state in which it began.
 //
 // WEFT_SOAK_S is the time for the random events. Each kind of event happens at least once, however short it is.
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { serverImage } from "../support/compose-project.ts";
-import { type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { growth, type Heap, heapsOf, probeEnvironment } from "../support/heaps.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { CALM, CHURN, type Event, OUTAGES, SoakHost } from "../support/docker/soak-host.ts";
+import { growth, type Heap, heapsOf, probeEnvironment } from "../support/failures/heaps.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 import { random } from "../support/random.ts";
-import { CALM, CHURN, type Event, OUTAGES, SoakHost } from "../support/soak-host.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOAK_MS = Number(process.env.WEFT_SOAK_S ?? 60) * 1000;

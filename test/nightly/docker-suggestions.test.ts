@@ -6,10 +6,10 @@ import { parse } from "yaml";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { historyPath, writeHistory } from "../../src/history/file.ts";
 import { History } from "../../src/history/history.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { ListedProjects } from "../support/listed-projects.ts";
-import { unpackPartner } from "../support/partners.ts";
-import { call, visit } from "../support/sightings.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { ListedProjects } from "../support/docker/listed-projects.ts";
+import { call, visit } from "../support/map/sightings.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const DOCKERS = { newest: await unpackPartner("docker", "newest"), debian12: await unpackPartner("docker", "debian12") };
 

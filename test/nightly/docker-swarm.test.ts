@@ -1,7 +1,7 @@
 // Services of a real Docker swarm on a network of Weft, with tasks on two nodes and sandboxes beside them.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts, SWARM_PLUGIN } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts, SWARM_PLUGIN } from "../support/docker/docker-hosts.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 

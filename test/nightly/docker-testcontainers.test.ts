@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { testcontainersFolder } from "../../scripts/tests/api-clients.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { installClient } from "../support/client-package.ts";
-import { type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { installClient } from "../support/packages/client-package.ts";
 
 const lab = new Lab();
 let world: DockerHosts | undefined;

@@ -3,11 +3,11 @@ import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { adviceFor, answers, fetches, installUfw, shell } from "../support/firewalls.ts";
-import { unpackPartner } from "../support/partners.ts";
-import { UFW_DOCKER, ufwDockerBlock } from "../support/ufw-docker.ts";
+import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { adviceFor, answers, fetches, installUfw, shell } from "../support/firewalls/firewalls.ts";
+import { UFW_DOCKER, ufwDockerBlock } from "../support/firewalls/ufw-docker.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 40_000, interval: 300 };

@@ -2,10 +2,10 @@
 // only once, so Weft names those for which it had no address, and starts the ones that waited for a manager when it is back.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { OracleLab } from "../../scripts/oracle/world.mjs";
+import { connectMachines } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { crash, failedStarts, followAdvice, running, SOON } from "../support/docker-outage.ts";
-import { connectMachines } from "../support/engine-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { crash, failedStarts, followAdvice, running, SOON } from "../support/docker/docker-outage.ts";
 
 const LONG = { timeout: 300_000 };
 const SITES = ["one", "three", "two"];

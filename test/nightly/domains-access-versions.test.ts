@@ -1,10 +1,10 @@
 // Weft 0.3.0 has front doors, but ignores who may visit a domain. It must never get to serve a restricted one.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, hostOnLink } from "../support/cluster-hosts.ts";
 import { Daemon } from "../support/daemon.ts";
-import { DoorHosts, startMember, visitorAddress } from "../support/door-hosts.ts";
-import { earlierWeft } from "../support/earlier.ts";
+import { DoorHosts, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { execute, Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
 const RELEASED = earlierWeft("16d71a77");
 const RESTRICTED = "shop.example.com,port=5000,from=203.0.113.0/24";

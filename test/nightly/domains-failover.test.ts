@@ -1,11 +1,11 @@
 // A host dies that has a door, a member and the issuer. The three managers have their own etcd, so the other two can change the cluster.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, join } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, domainRow, openShop } from "../support/door-hosts.ts";
+import { DoorHosts, domainRow, openShop } from "../support/domains/door-hosts.ts";
+import { cutPower, endEtcd, voters } from "../support/etcd/managed-etcd.ts";
 import { Lab } from "../support/hosts.ts";
-import { cutPower, endEtcd, voters } from "../support/managed-etcd.ts";
+import { addressOf, join } from "../support/topologies/cluster-hosts.ts";
 
 const NAME = "shop.example.com";
 const SHOP = `https://${NAME}`;

@@ -6,13 +6,13 @@ import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { bracketed } from "../../src/net/text.ts";
-import { addressOf, placeOf } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, domainRow, pidOf, SITE, selfSigned, serving, startMember, visitorAddress } from "../support/door-hosts.ts";
+import { DoorHosts, domainRow, pidOf, SITE, selfSigned, serving, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab, must } from "../support/hosts.ts";
-import { unpackPartner, withPartner } from "../support/partners.ts";
+import { unpackPartner, withPartner } from "../support/packages/partners.ts";
+import { addressOf, placeOf } from "../support/topologies/cluster-hosts.ts";
 
-const GRPC = fileURLToPath(new URL("../support/grpc-site.mjs", import.meta.url));
+const GRPC = fileURLToPath(new URL("../support/domains/grpc-site.mjs", import.meta.url));
 const NAME = "shop.example.com";
 const SHOP = `https://${NAME}`;
 const WIKI = "https://wiki.internal";

@@ -4,10 +4,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, join as joinCluster } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, openShop, pidOf, serving, startMember, type Visits } from "../support/door-hosts.ts";
+import { DoorHosts, openShop, pidOf, serving, startMember, type Visits } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { addressOf, join as joinCluster } from "../support/topologies/cluster-hosts.ts";
 
 const NAME = "shop.example.com";
 const SHOP = `https://${NAME}`;

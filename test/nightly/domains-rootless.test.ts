@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 import { User } from "../support/rootless.ts";
 
 const lab = new Lab();
@@ -21,7 +21,7 @@ it("leads a private name to a service", async () => {
   expect((await user.try("weft/bin/weft", ...create)).stderr).toContain("ip_unprivileged_port_start");
   await host.must(["sysctl", "net.ipv4.ip_unprivileged_port_start=80"]);
   await user.weft(...create);
-  await user.weft("run", "-d", "--service", "wiki", "--", "node", "weft/test/support/site.mjs", "wiki-1", "5000");
+  await user.weft("run", "-d", "--service", "wiki", "--", "node", "weft/test/support/domains/site.mjs", "wiki-1", "5000");
   const root = join(user.home, "weft.crt");
   writeFileSync(root, await user.weft("domain", "ca"));
   const curl = ["curl", "-sf", "--noproxy", "*", "--cacert", root, "https://wiki.localhost/"];

@@ -3,10 +3,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { bracketed } from "../../src/net/text.ts";
-import { addressOf, join as joinCluster } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, domainRow, SITE, selfSigned, serving, startMember, startPicky, visitorAddress } from "../support/door-hosts.ts";
+import { DoorHosts, domainRow, SITE, selfSigned, serving, startMember, startPicky, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { addressOf, join as joinCluster } from "../support/topologies/cluster-hosts.ts";
 
 const [A, B] = [0, 1].map(addressOf) as [string, string];
 

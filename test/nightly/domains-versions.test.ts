@@ -1,10 +1,10 @@
 // Domains in a cluster that also has hosts of the released versions, which know nothing of them.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, hostOnLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, startMember, visitorAddress } from "../support/door-hosts.ts";
-import { earlierWeft } from "../support/earlier.ts";
+import { DoorHosts, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
 const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
 const SHOP = "https://shop.example.com";

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { describe } from "vitest";
 import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
-import { testAccess } from "../support/door-access.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { testAccess } from "../support/domains/door-access.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const oldest = await oldestCaddy();
 

@@ -1,6 +1,6 @@
 // Balancing and holding of requests, with the oldest Caddy that Weft accepts.
 import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
-import { testBalance } from "../support/door-balance.ts";
+import { testBalance } from "../support/domains/door-balance.ts";
 
 const caddy = await oldestCaddy();
 

@@ -2,10 +2,10 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { composeProgram } from "../support/compose.ts";
-import { type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { exampleOf } from "../support/pages.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { composeProgram } from "../support/docker/compose.ts";
+import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { exampleOf } from "../support/manual/pages.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const EXAMPLE = exampleOf("certificates.md", "Certificates for containers")[0]!.text;
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

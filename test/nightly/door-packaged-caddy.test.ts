@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { debianArchitecture } from "../../scripts/package.mjs";
 import { caddyFor } from "../../scripts/release/caddy.mjs";
-import { addressOf } from "../support/cluster-hosts.ts";
-import { testGuards } from "../support/door-guards.ts";
-import { DoorHosts, domainRow, startMember } from "../support/door-hosts.ts";
+import { testGuards } from "../support/domains/door-guards.ts";
+import { DoorHosts, domainRow, startMember } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { addressOf } from "../support/topologies/cluster-hosts.ts";
 
 const programs = await caddyFor(debianArchitecture());
 const caddy = join(programs, "caddy");

@@ -1,6 +1,6 @@
 // Who counts as the client behind proxies, with the oldest Caddy that Weft accepts.
 import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
-import { testProxies } from "../support/door-proxies.ts";
+import { testProxies } from "../support/domains/door-proxies.ts";
 
 const caddy = await oldestCaddy();
 

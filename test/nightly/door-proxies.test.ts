@@ -1,6 +1,6 @@
 // Who counts as the client behind proxies, with the newest Caddy. door-proxies-oldest.test.ts does the same with the oldest.
 import { join } from "node:path";
-import { testProxies } from "../support/door-proxies.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { testProxies } from "../support/domains/door-proxies.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 testProxies(async () => join(await unpackPartner("door", "newest"), "bin/caddy"));

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { debianPackages } from "../../scripts/setup.mjs";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { pidOf, serving, startMember } from "../support/door-hosts.ts";
-import { earlierWeft } from "../support/earlier.ts";
+import { pidOf, serving, startMember } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 await debianPackages({ "apache2-utils": "ab" });
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

@@ -2,11 +2,11 @@
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { bracketed } from "../../src/net/text.ts";
-import { addressOf, hostOnLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, serving, startMember, visitorAddress } from "../support/door-hosts.ts";
-import { earlierWeft } from "../support/earlier.ts";
+import { DoorHosts, serving, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
 const weft = earlierWeft("16d71a77");
 const lab = new Lab();

@@ -2,9 +2,9 @@
 // without encryption.
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { ADDRESSES, type EncryptedHosts, encryptedHosts, SAFE_VNI, UNDERLAYS } from "../support/encrypted-hosts.ts";
+import { ADDRESSES, type EncryptedHosts, encryptedHosts, SAFE_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 const lab = new Lab();
 /** In the form of ping -p: "weft" in hexadecimal. */

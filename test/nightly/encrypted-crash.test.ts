@@ -11,14 +11,14 @@ import { afterAll, expect, test } from "vitest";
 import { decodeSpi } from "../../src/keys/derived-keys.ts";
 import { STORE_FILE } from "../../src/store/lmdb.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { ADDRESSES, encryptedHosts, SAFE_VNI, UNDERLAYS } from "../support/encrypted-hosts.ts";
+import { ADDRESSES, encryptedHosts, SAFE_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { overlay } from "../support/two-hosts.ts";
+import { overlay } from "../support/topologies/two-hosts.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 const KILLS = Number(process.env.WEFT_KILLS ?? 4);
 const RESUME_MS = 15_000;
-const REPLAY = ["/usr/bin/python3", fileURLToPath(new URL("../support/replay.py", import.meta.url))];
+const REPLAY = ["/usr/bin/python3", fileURLToPath(new URL("../support/encryption/replay.py", import.meta.url))];
 /** The reasons under which replayed datagrams may be dropped. */
 const REFUSALS = ["esp-unknown-spi", "esp-replayed", "esp-late", "esp-forged"];
 

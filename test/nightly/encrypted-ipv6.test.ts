@@ -5,10 +5,10 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { BLOCK } from "../../src/keys/manual-peer.ts";
 import { LMDB_OPTIONS, STORE_FILE } from "../../src/store/lmdb.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { ADDRESSES, type EncryptedHosts, encryptedHosts, PLAIN_VNI, UNDERLAYS } from "../support/encrypted-hosts.ts";
+import { ADDRESSES, type EncryptedHosts, encryptedHosts, PLAIN_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let all: EncryptedHosts;

@@ -9,7 +9,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { ADDRESSES, type EncryptedHosts, encryptedHosts } from "../support/encrypted-hosts.ts";
+import { ADDRESSES, type EncryptedHosts, encryptedHosts } from "../support/encryption/encrypted-hosts.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
 
 const SECONDS = Number(process.env.WEFT_ROTATION_S ?? 5);

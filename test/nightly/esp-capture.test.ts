@@ -1,7 +1,7 @@
 // Captures of the underlay with an encrypted network: ESP, bare or in UDP, as tshark decodes it, or the frames inside.
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { EspPair, INNER, OUTER, SPI, type Variant } from "../support/esp-pair.ts";
-import { tsharkFields } from "../support/tshark.ts";
+import { EspPair, INNER, OUTER, SPI, type Variant } from "../support/encryption/esp-pair.ts";
+import { tsharkFields } from "../support/traffic/tshark.ts";
 
 let hosts: EspPair;
 

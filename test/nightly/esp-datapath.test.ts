@@ -4,7 +4,7 @@ import type { WeftDatapath } from "../../src/datapath/datapath.ts";
 import type { DatapathStats, EspEvent } from "../../src/datapath/datapath-api.ts";
 import type { AssociationDeclaration } from "../../src/datapath/declarations.ts";
 import { KeyMaterial } from "../../src/datapath/key-material.ts";
-import { association, EspPair, INNER, OUTER, type Variant } from "../support/esp-pair.ts";
+import { association, EspPair, INNER, OUTER, type Variant } from "../support/encryption/esp-pair.ts";
 
 let hosts: EspPair;
 

@@ -4,12 +4,12 @@ import { chmodSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
-import { type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
+import { type TestAssociation, testAssociation } from "../support/encryption/esp-hosts.ts";
+import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Variant } from "../support/encryption/kernel-esp.ts";
+import { formsOf } from "../support/encryption/key-forms.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Variant } from "../support/kernel-esp.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { formsOf } from "../support/key-forms.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const VNI = 4097;
 

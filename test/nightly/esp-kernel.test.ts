@@ -4,13 +4,13 @@
 //
 // The other side uses no code of this project: neither for ESP, nor the cipher, VXLAN or TCP.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { declared, drops, ESP_VNI, type EspEnd, espEnd, type TestAssociation, testAssociation } from "../support/esp-hosts.ts";
+import { declared, drops, ESP_VNI, type EspEnd, espEnd, type TestAssociation, testAssociation } from "../support/encryption/esp-hosts.ts";
+import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Variant } from "../support/encryption/kernel-esp.ts";
+import { type EspKey, espFields } from "../support/encryption/tshark-esp.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { INNER, kernelEnd, kernelErrors, kernelSide, OUTER, STREAM, type Variant } from "../support/kernel-esp.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { LinkCapture } from "../support/link-capture.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
-import { type EspKey, espFields } from "../support/tshark-esp.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { LinkCapture } from "../support/traffic/link-capture.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const MTU = 1380;
 

@@ -3,13 +3,13 @@
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { ADDRESSES } from "../support/encrypted-hosts.ts";
+import { ADDRESSES } from "../support/encryption/encrypted-hosts.ts";
+import { keysOf, type ShownAssociation } from "../support/encryption/key-forms.ts";
+import { espFields } from "../support/encryption/tshark-esp.ts";
 import { Lab } from "../support/hosts.ts";
-import { keysOf, type ShownAssociation } from "../support/key-forms.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { NAT_UNDERLAYS, type NatHosts, natHosts } from "../support/nat-hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
-import { espFields } from "../support/tshark-esp.ts";
+import { NAT_UNDERLAYS, type NatHosts, natHosts } from "../support/topologies/nat-hosts.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const PORT = 61001;
 /** The default of keys.keepaliveS. */

@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { setTimeout as wait } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { type End, RelayedEnds } from "../support/relayed-ends.ts";
+import { type End, RelayedEnds } from "../support/encryption/relayed-ends.ts";
 
-const STREAM = fileURLToPath(new URL("../support/stream.py", import.meta.url));
+const STREAM = fileURLToPath(new URL("../support/traffic/stream.py", import.meta.url));
 const MBIT = 50;
 /** TCP has found its rate after some seconds. */
 const [WARM_MS, MEASURED_MS] = [3000, 15_000];

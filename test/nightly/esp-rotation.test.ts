@@ -5,15 +5,15 @@
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { AssociationDeclaration } from "../../src/datapath/declarations.ts";
-import { declared, drops, type EspEnd, espEnd, testAssociation } from "../support/esp-hosts.ts";
+import { declared, drops, type EspEnd, espEnd, testAssociation } from "../support/encryption/esp-hosts.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const SECONDS = Number(process.env.WEFT_ROTATION_S ?? 5);
 const TURN_MS = SECONDS > 10 ? 1000 : 100;
 const OUTER = ["10.9.0.1", "10.9.0.2"] as const;
 const INNER = ["10.46.0.2", "10.46.0.3"] as const;
-const PROGRAM = ["/usr/bin/python3", fileURLToPath(new URL("../support/numbered.py", import.meta.url))];
+const PROGRAM = ["/usr/bin/python3", fileURLToPath(new URL("../support/traffic/numbered.py", import.meta.url))];
 
 const lab = new Lab();
 let ends: [EspEnd, EspEnd];

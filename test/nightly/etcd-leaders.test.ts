@@ -6,7 +6,7 @@ import { openEtcdStore } from "../../src/store/etcd/etcd.ts";
 import { askMembers } from "../../src/store/etcd/members.ts";
 import type { Change } from "../../src/store/store.ts";
 import { eventually } from "../support/daemon.ts";
-import { EtcdServer } from "../support/etcd.ts";
+import { EtcdServer } from "../support/etcd/etcd.ts";
 
 /** `npm run nightly` kills 20 leaders in five minutes. */
 const KILLS = Number(process.env.WEFT_KILLS ?? 2);

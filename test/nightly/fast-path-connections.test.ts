@@ -3,8 +3,8 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import type { Connection__Output } from "../../src/api/generated/weft/v1/Connection.ts";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { datagramSizes, sequence, servers, TCP_PORT, UDP_PORT } from "../support/traffic.ts";
-import { Watcher } from "../support/watched.ts";
+import { Watcher } from "../support/map/watched.ts";
+import { datagramSizes, sequence, servers, TCP_PORT, UDP_PORT } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 const ADDRESSES = { 4: "10.84.0.12", 6: "fd84::12" } as const;

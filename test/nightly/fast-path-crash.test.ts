@@ -1,9 +1,9 @@
 // Known flows don't notice that the daemon is killed or replaced, or that it loses its engine. Afterwards, changes still end them.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { NumberedFlow } from "../support/arrivals.ts";
 import { Daemon, TRAPS } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { NumberedFlow } from "../support/traffic/arrivals.ts";
 
 const lab = new Lab();
 const VARIANTS = [

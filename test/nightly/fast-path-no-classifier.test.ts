@@ -2,8 +2,8 @@
 import { afterAll, expect, test } from "vitest";
 import { OLDEST } from "../../scripts/guest-boot.mjs";
 import { Lab } from "../support/hosts.ts";
-import { oldestHost } from "../support/oldest-host.ts";
-import { SLOW_MS } from "../support/system-guest.ts";
+import { oldestHost } from "../support/machines/oldest-host.ts";
+import { SLOW_MS } from "../support/machines/system-guest.ts";
 
 const lab = new Lab();
 afterAll(() => lab.dispose());

@@ -1,12 +1,12 @@
 // Hosts of f6c00dad, the first release with the fast path, beside hosts of this version; and one that is upgraded and downgraded while its
 // sandboxes keep their veths.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { byKernel } from "../support/arrivals.ts";
-import { addressOf, hostOnLink, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
+import { byKernel } from "../support/traffic/arrivals.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 const RELEASED = earlierWeft("f6c00dad");

@@ -1,10 +1,10 @@
 // Known flows for longer than a minute, after which the engine judges each one again, and while they change their path ten times a second.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { NumberedFlow } from "../support/arrivals.ts";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { NumberedFlow } from "../support/traffic/arrivals.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 const ADDRESSES = { a: "10.84.0.11", b: "10.84.0.12", c: "10.84.0.13", d: "10.84.0.14" } as const;

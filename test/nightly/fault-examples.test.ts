@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
-import { ETCD } from "../support/etcd.ts";
+import { ETCD } from "../support/etcd/etcd.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 
 const FOLDER = join(ROOT, "examples/faults");

@@ -1,8 +1,8 @@
 // Faults between hosts of a cluster: on all kinds of networks that hosts share, and when hosts or the ways between them fail.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { clusterHosts, deafen, join } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
+import { clusterHosts, deafen, join } from "../support/topologies/cluster-hosts.ts";
 
 const KILLS = 20;
 const lab = new Lab();

@@ -2,7 +2,7 @@
 import { afterAll, expect, it, vi } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { mixedCluster } from "../support/mixed-cluster.ts";
+import { mixedCluster } from "../support/packages/mixed-cluster.ts";
 
 // The first run builds the earlier version.
 vi.setConfig({ testTimeout: 1_800_000 });

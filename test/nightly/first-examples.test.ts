@@ -7,11 +7,11 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
+import { type Block, exampleOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/manual/pages.ts";
 import { SETUPS } from "../support/manual/setups/all.ts";
 import type { Example, Machines } from "../support/manual/setups/setup.ts";
-import { type Block, exampleOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/pages.ts";
-import { StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
 
 vi.setConfig({ testTimeout: 400_000 });
 

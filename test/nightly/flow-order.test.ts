@@ -3,9 +3,9 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { ADDRESSES, twoHosts } from "../support/two-hosts.ts";
+import { ADDRESSES, twoHosts } from "../support/topologies/two-hosts.ts";
 
-const PROGRAM = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/order.py", import.meta.url))];
+const PROGRAM = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/traffic/order.py", import.meta.url))];
 const FLOWS = 100;
 const COUNT = Number(process.env.WEFT_DATAGRAMS ?? 200_000);
 const MINUTE = 60_000;

@@ -1,9 +1,9 @@
 // Many changes that forbid a connection which the kernel forwards, with TCP at full speed beside it: no datagram arrives after a call that
 // forbids it. test/e2e/forbidden.test.ts does this a few times. WEFT_CHANGES sets the number of changes: 10,000 in `npm run nightly`.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { ForbiddenWorld } from "../support/forbidden.ts";
 import { Lab } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { ForbiddenWorld } from "../support/policies/forbidden.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const COUNT = Number(process.env.WEFT_CHANGES ?? 1000);
 /** Creating sandboxes takes ten times as long as the other changes. */

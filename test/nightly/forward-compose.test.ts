@@ -3,12 +3,12 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { HOST_ADDRESS, HOST_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
-import { BUSYBOX, ComposeProject, serverImage } from "../support/compose-project.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
-import { DockerLaptop, type Running } from "../support/docker-laptop.ts";
-import { APP } from "../support/forwarding.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { BUSYBOX, ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { DockerLaptop, type Running } from "../support/docker/docker-laptop.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
+import { APP } from "../support/remote/forwarding.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const NGINX = await unpackPartner("nginx", "debian12");

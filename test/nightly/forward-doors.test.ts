@@ -1,12 +1,12 @@
 // A grant and the front doors on its network, in a cluster where one door is on the session's host and one on another.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { bareAddress, bracketed } from "../../src/net/text.ts";
-import { join } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, serving, startMember } from "../support/door-hosts.ts";
-import { curl, forward, grant, sessions } from "../support/forwarding.ts";
+import { DoorHosts, serving, startMember } from "../support/domains/door-hosts.ts";
 import { type Background, Lab } from "../support/hosts.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { curl, forward, grant, sessions } from "../support/remote/forwarding.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
+import { join } from "../support/topologies/cluster-hosts.ts";
 
 const lab = new Lab();
 let a: Daemon;

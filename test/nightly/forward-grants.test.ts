@@ -3,11 +3,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { bareAddress, bracketed } from "../../src/net/text.ts";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import type { Daemon } from "../support/daemon.ts";
-import { curl, ends, forward, grant, runApp, runEcho, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { type Background, Lab } from "../support/hosts.ts";
-import { type LaptopOptions, SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { curl, ends, forward, grant, runApp, runEcho, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
+import { type LaptopOptions, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
 
 const lab = new Lab();
 let cluster: ClusterHosts;

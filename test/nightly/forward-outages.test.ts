@@ -3,11 +3,11 @@ import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
-import { curl, forward, grant, runApp, runEcho, sessions, startApp } from "../support/forwarding.ts";
 import { type Background, Lab, must } from "../support/hosts.ts";
-import { withPartner } from "../support/partners.ts";
-import { PASSWORD, SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { withPartner } from "../support/packages/partners.ts";
+import { curl, forward, grant, runApp, runEcho, sessions, startApp } from "../support/remote/forwarding.ts";
+import { PASSWORD, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const RELEASED = earlierWeft("16d71a77");
 const WITH_IPTABLES = await withPartner("docker", "debian12");

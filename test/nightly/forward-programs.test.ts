@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
-import { installClient } from "../support/client-package.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { APP, curl, ends, forward, runApp, runEcho, sessions, startApp } from "../support/forwarding.ts";
 import { type Background, Lab, must } from "../support/hosts.ts";
-import { EDITION, unpackPartner, withPartner } from "../support/partners.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { installClient } from "../support/packages/client-package.ts";
+import { EDITION, unpackPartner, withPartner } from "../support/packages/partners.ts";
+import { APP, curl, ends, forward, runApp, runEcho, sessions, startApp } from "../support/remote/forwarding.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"];
 const ANNA = { env: { SUDO_USER: "anna" } };

@@ -1,13 +1,13 @@
 // `weft forward --serve` in a cluster of two hosts, each with a member and a front door.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { addressOf, join, placeOf } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { DoorHosts, serving } from "../support/door-hosts.ts";
-import { addressOfSandbox, countAnswers, curl, ends, forward, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
+import { DoorHosts, serving } from "../support/domains/door-hosts.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
-import { fallenAsleep } from "../support/sleepers.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { addressOfSandbox, countAnswers, curl, ends, forward, runApp, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
+import { fallenAsleep } from "../support/sleep/sleepers.ts";
+import { addressOf, join, placeOf } from "../support/topologies/cluster-hosts.ts";
 
 const SERVING = "new connections to web:5000 come to localhost:3000";
 const SOON = { timeout: 60_000 };

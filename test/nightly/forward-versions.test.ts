@@ -2,10 +2,10 @@
 // --serve works between the two versions.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
-import { addressOfSandbox, curl, forward, grant, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOfSandbox, curl, forward, grant, runApp, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const RELEASED = earlierWeft("22e6c77f");
 

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
-import { curl, runApp, startApp } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
-import { EDITION, withPartner } from "../support/partners.ts";
-import { shareMounts } from "../support/ssh-hosts.ts";
+import { EDITION, withPartner } from "../support/packages/partners.ts";
+import { curl, runApp, startApp } from "../support/remote/forwarding.ts";
+import { shareMounts } from "../support/remote/ssh-hosts.ts";
 
 const lab = new Lab();
 afterAll(() => lab.dispose());

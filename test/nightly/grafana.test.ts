@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { QUERIES } from "../support/dashboard.ts";
-import { CLIENT, SERVER } from "../support/echo-programs.ts";
 import { removeFolders, temporaryFolder } from "../support/folders.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { withPartner } from "../support/partners.ts";
+import { QUERIES } from "../support/map/dashboard.ts";
+import { withPartner } from "../support/packages/partners.ts";
+import { CLIENT, SERVER } from "../support/traffic/echo-programs.ts";
 
 const lab = new Lab();
 let host: Host;

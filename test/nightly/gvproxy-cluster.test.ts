@@ -5,11 +5,11 @@ import { readdirSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { Gvproxy } from "../support/gvproxy.ts";
 import { Lab } from "../support/hosts.ts";
+import { Gvproxy } from "../support/machines/gvproxy.ts";
 import { User } from "../support/rootless.ts";
+import { addressOf, joined } from "../support/topologies/cluster-hosts.ts";
 
 const PLACE = 20;
 

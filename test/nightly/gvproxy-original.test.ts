@@ -1,10 +1,10 @@
 // `weft gvproxy` against gvproxy itself: the same flags, requests and machine, and what both answer.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { gvproxy } from "../../scripts/gvproxy.mjs";
-import { Gvproxy, type Program } from "../support/gvproxy.ts";
 import { Lab } from "../support/hosts.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { askForAddresses } from "../support/machines.ts";
+import { Gvproxy, type Program } from "../support/machines/gvproxy.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { askForAddresses } from "../support/machines/machines.ts";
 import { User } from "../support/rootless.ts";
 
 const EXPOSE = "/services/forwarder/expose";

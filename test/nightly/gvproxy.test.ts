@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
-import { Gvproxy } from "../support/gvproxy.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { askForAddresses } from "../support/machines.ts";
+import { Gvproxy } from "../support/machines/gvproxy.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { askForAddresses } from "../support/machines/machines.ts";
 import { User } from "../support/rootless.ts";
 
 const lab = new Lab();
@@ -92,7 +92,7 @@ test("its ports are reached at the host's, at once", async () => {
 
 test("its sockets are reached at the host's, as soon as it has an SSH server", async () => {
   const asked = user.background("curl", "-s", "--unix-socket", gvproxyPath("podman"), "http://podman/");
-  const sshd = `/usr/bin/python3 -W ignore ${ROOT}/test/support/sshd.py 0.0.0.0 22 ${user.home}/run/key.pub`;
+  const sshd = `/usr/bin/python3 -W ignore ${ROOT}/test/support/remote/sshd.py 0.0.0.0 22 ${user.home}/run/key.pub`;
   await machine.run(`python3 -c '${SOCKET_SERVER}' > /run/podman.log 2>&1 & ${sshd} > /run/sshd.log 2>&1 &`);
   expect(await asked.ended).toBe(0);
   expect(asked.stdout).toBe("from the machine");

@@ -1,8 +1,8 @@
 // Hosts of a cluster whose address and name change while their daemons run, as by DHCP and cloud-init.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, join, onLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { addressOf, type ClusterHosts, clusterHosts, join, onLink } from "../support/topologies/cluster-hosts.ts";
 import { HostName, readdress } from "../support/worlds/changes.ts";
 
 const lab = new Lab();

@@ -1,8 +1,8 @@
 // A host whose administrator has disabled IPv6 by sysctl, in a cluster with one that has it.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, clusterHosts, hostOnLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
 const SETTINGS = ["all", "default", "lo"].map((name) => `net.ipv6.conf.${name}.disable_ipv6`);
 

@@ -1,9 +1,9 @@
 // One stock server with README.md's project becomes two. Each test continues where the last one ended.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
-import { codeOf, isComposeFile } from "../support/pages.ts";
-import { StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
+import { codeOf, isComposeFile } from "../support/manual/pages.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 

@@ -2,8 +2,8 @@
 // Ubuntu's snap, and the removal. Each test continues where the last one ended.
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
-import { StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 

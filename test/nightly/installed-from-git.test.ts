@@ -7,7 +7,7 @@ import { afterAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weft-t"));
 const lab = new Lab();

@@ -1,9 +1,9 @@
 // README.md from top to bottom, with one project on two stock servers. Each test continues where the last one ended.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
-import { codeOf, isComposeFile } from "../support/pages.ts";
-import { INTERNET, StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
+import { codeOf, isComposeFile } from "../support/manual/pages.ts";
+import { INTERNET, StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 

@@ -4,14 +4,14 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { debianArchitecture } from "../../scripts/package.mjs";
 import { Lab } from "../support/hosts.ts";
-import { codeOf } from "../support/pages.ts";
-import { tamper } from "../support/publishing.ts";
-import { VERSION } from "../support/release.ts";
-import { StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
-import { DOWNLOAD, EARLIER, INSTALL, StockRepository } from "../support/stock-repository.ts";
-import { stockSystem } from "../support/stock-systems.ts";
-import { SystemdHost } from "../support/systemd-host.ts";
+import { codeOf } from "../support/manual/pages.ts";
+import { tamper } from "../support/packages/publishing.ts";
+import { VERSION } from "../support/packages/release.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
+import { DOWNLOAD, EARLIER, INSTALL, StockRepository } from "../support/stock/stock-repository.ts";
+import { stockSystem } from "../support/stock/stock-systems.ts";
+import { SystemdHost } from "../support/stock/systemd-host.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
 

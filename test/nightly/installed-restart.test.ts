@@ -2,7 +2,7 @@
 // outage` times the same. Each test continues where the last one ended.
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
-import { type Noticed, OutageScene } from "../support/outage-scene.ts";
+import { type Noticed, OutageScene } from "../support/stock/outage-scene.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
 

@@ -7,15 +7,15 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { type Background, Host, Lab } from "../support/hosts.ts";
-import { VERSION } from "../support/release.ts";
-import { ACME_DIRECTORY, INTERNET, StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
-import { EARLIER, INSTALL, StockRepository } from "../support/stock-repository.ts";
+import { VERSION } from "../support/packages/release.ts";
+import { ACME_DIRECTORY, INTERNET, StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
+import { EARLIER, INSTALL, StockRepository } from "../support/stock/stock-repository.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 900_000 });
 
 const SOON = { timeout: 90_000, interval: 500 };
-const HOLDER = fileURLToPath(new URL("../support/held-connections.mjs", import.meta.url));
+const HOLDER = fileURLToPath(new URL("../support/traffic/held-connections.mjs", import.meta.url));
 const [SHOP, LIVE] = ["shop.example.com", "live.example.com"];
 
 /** 0.3.0 needs another subnet for each project of a cluster. */

@@ -5,9 +5,9 @@ import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
-import { debianPackage, npmPackage } from "../support/debian-package.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
-import { type Outcome, SystemdHost } from "../support/systemd-host.ts";
+import { debianPackage, npmPackage } from "../support/packages/debian-package.ts";
+import { type Outcome, SystemdHost } from "../support/stock/systemd-host.ts";
 
 // A test installs packages several times, each of which takes ten seconds on a busy machine.
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });

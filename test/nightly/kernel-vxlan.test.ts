@@ -4,10 +4,10 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { GUEST_DEVICE, type KernelVtepOptions, kernelVtep, replaceVxlanDevice } from "../support/kernel-vxlan.ts";
-import { expertWarnings, fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { Scapy } from "../support/scapy.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { GUEST_DEVICE, type KernelVtepOptions, kernelVtep, replaceVxlanDevice } from "../support/topologies/kernel-vxlan.ts";
+import { expertWarnings, fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { Scapy } from "../support/traffic/scapy.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 import { hasBpf } from "../support/worlds/choice.ts";
 
 const VNI = 4242;

@@ -7,10 +7,10 @@ import { type Job, job } from "../../src/base/jobs.ts";
 import { KeyMaterial } from "../../src/datapath/key-material.ts";
 import type { PeerSecret } from "../../src/keys/key-service.ts";
 import { Keys } from "../../src/keys/service.ts";
-import { EspPair, INNER, OUTER, type Variant } from "../support/esp-pair.ts";
+import { EspPair, INNER, OUTER, type Variant } from "../support/encryption/esp-pair.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { Host, Lab } from "../support/hosts.ts";
-import { LinkCapture } from "../support/link-capture.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { LinkCapture } from "../support/traffic/link-capture.ts";
 
 const SEED = randomBytes(32);
 const VARIANT: Variant = { family: "ipv4", transport: "udp" };

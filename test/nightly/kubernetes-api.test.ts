@@ -5,10 +5,10 @@ import { systemTimers } from "../../src/base/clock.ts";
 import { readKubeconfig } from "../../src/kubernetes/access.ts";
 import { KubernetesClient, type WatchEvent } from "../../src/kubernetes/client.ts";
 import { KubernetesWatch } from "../../src/kubernetes/watch.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { removeFolders, temporaryFolder } from "../support/folders.ts";
-import { KubernetesApi, type RawObject } from "../support/kubernetes-api.ts";
-import { KubernetesServer } from "../support/kubernetes-server.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { KubernetesApi, type RawObject } from "../support/kubernetes/kubernetes-api.ts";
+import { KubernetesServer } from "../support/kubernetes/kubernetes-server.ts";
 
 interface Server {
   /** Kubeconfig files of an administrator and of somebody without rights. */

@@ -1,10 +1,10 @@
 // What holds in a Kubernetes cluster with Weft's network while policies, nodes and programs come and go.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { IMAGE } from "../support/containerd-hosts.ts";
+import { IMAGE } from "../support/containers/containerd-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { type KubernetesCluster, type KubernetesNode, STATIC_PODS } from "../support/kubernetes-cluster.ts";
-import { podRanges, runningCluster, startWeft } from "../support/kubernetes-network.ts";
-import { askFrom, deployment, readyPods, type WebPod } from "../support/kubernetes-pods.ts";
+import { type KubernetesCluster, type KubernetesNode, STATIC_PODS } from "../support/kubernetes/kubernetes-cluster.ts";
+import { podRanges, runningCluster, startWeft } from "../support/kubernetes/kubernetes-network.ts";
+import { askFrom, deployment, readyPods, type WebPod } from "../support/kubernetes/kubernetes-pods.ts";
 
 const CHANGE_MS = 60_000;
 

@@ -1,9 +1,9 @@
 // The network of a whole Kubernetes cluster of real programs: three nodes with kubelet and kube-proxy, and pods that the scheduler places.
 // WEFT_TEST_NETWORK=reference runs the same with CNI's reference plugins, which shows that the tests demand what Kubernetes does.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { KubernetesCluster, KubernetesNode, ProxyMode } from "../support/kubernetes-cluster.ts";
-import { runningCluster } from "../support/kubernetes-network.ts";
-import { type Answer, ask, askFrom, deployment, readyPods, service, type WebPod } from "../support/kubernetes-pods.ts";
+import type { KubernetesCluster, KubernetesNode, ProxyMode } from "../support/kubernetes/kubernetes-cluster.ts";
+import { runningCluster } from "../support/kubernetes/kubernetes-network.ts";
+import { type Answer, ask, askFrom, deployment, readyPods, service, type WebPod } from "../support/kubernetes/kubernetes-pods.ts";
 
 const NETWORK = process.env.WEFT_TEST_NETWORK === "reference" ? "reference" : "weft";
 const PODS = 30;

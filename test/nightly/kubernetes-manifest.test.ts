@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { makeTarball, OUTPUT, packImage } from "../../scripts/package.mjs";
 import { run } from "../../scripts/steps.mjs";
 import { eventually } from "../support/daemon.ts";
-import { KubernetesCluster, PODS } from "../support/kubernetes-cluster.ts";
-import { askFrom, deployment, readyPods, service } from "../support/kubernetes-pods.ts";
+import { KubernetesCluster, PODS } from "../support/kubernetes/kubernetes-cluster.ts";
+import { askFrom, deployment, readyPods, service } from "../support/kubernetes/kubernetes-pods.ts";
 
 const IMAGE = "docker.io/library/weft:0.4.0";
 let cluster: KubernetesCluster;

@@ -1,7 +1,13 @@
 // What Kubernetes does on a node, with a real containerd: pods on an encrypted overlay of two hosts, beside sandboxes and services of Weft.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { programPath } from "../../scripts/oracle/packages.mjs";
-import { type ContainerdHost, type ContainerdHosts, containerdHosts, type Pod, type PodOptions } from "../support/containerd-hosts.ts";
+import {
+  type ContainerdHost,
+  type ContainerdHosts,
+  containerdHosts,
+  type Pod,
+  type PodOptions,
+} from "../support/containers/containerd-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import type { Outcome } from "../support/hosts.ts";
 

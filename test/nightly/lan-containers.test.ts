@@ -1,11 +1,11 @@
 // Containers of Docker and podman on the LAN. The machine's uplink leads to 192.0.2.2.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/containers/podman-hosts.ts";
+import { list, WEFT } from "../support/containers/podman-steps.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Host, Lab } from "../support/hosts.ts";
-import { DhcpServer } from "../support/lan.ts";
-import { EDITION } from "../support/partners.ts";
-import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/podman-hosts.ts";
-import { list, WEFT } from "../support/podman-steps.ts";
+import { EDITION } from "../support/packages/partners.ts";
+import { DhcpServer } from "../support/topologies/lan.ts";
 
 const SOON = { timeout: 30_000, interval: 200 };
 const PING = ["ping", "-c", "1", "-W", "3", "192.0.2.2"];

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { DhcpServer, hostOnLan } from "../support/lan.ts";
+import { DhcpServer, hostOnLan } from "../support/topologies/lan.ts";
 
 const SOON = { timeout: 30_000, interval: 200 };
 const RANGE = "10.70.0.100,10.70.0.120";

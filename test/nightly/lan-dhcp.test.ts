@@ -4,9 +4,9 @@ import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, describe, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { DhcpServer, hostOnLan, LAN } from "../support/lan.ts";
+import { DhcpServer, hostOnLan, LAN } from "../support/topologies/lan.ts";
 
-const VLAN_PEER = fileURLToPath(new URL("../support/vlan-peer.py", import.meta.url));
+const VLAN_PEER = fileURLToPath(new URL("../support/topologies/vlan-peer.py", import.meta.url));
 const SOON = { timeout: 30_000, interval: 200 };
 
 describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {

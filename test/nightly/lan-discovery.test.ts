@@ -3,11 +3,11 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Background, type Host, Lab, must } from "../support/hosts.ts";
-import { hostOnLan } from "../support/lan.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { EDITION, withPartner } from "../support/partners.ts";
+import { EDITION, withPartner } from "../support/packages/partners.ts";
+import { hostOnLan } from "../support/topologies/lan.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
-const SSDP = ["/usr/bin/python3", fileURLToPath(new URL("../support/ssdp.py", import.meta.url))];
+const SSDP = ["/usr/bin/python3", fileURLToPath(new URL("../support/traffic/ssdp.py", import.meta.url))];
 const WITH_AVAHI = await withPartner("avahi", EDITION ?? "debian12");
 const SOON = { timeout: 30_000, interval: 200 };
 const BUS = `<busconfig><listen>unix:path=/run/dbus/system_bus_socket</listen><policy context="default">

@@ -1,15 +1,15 @@
 // The ipvlan driver, on a switch port that admits one MAC, as clouds and Wi-Fi have them. The kernel's ipvlan runs in a virtual machine.
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { CniRuntime } from "../support/cni.ts";
+import { CniRuntime } from "../support/containers/cni.ts";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { KernelGuest } from "../support/kernel-guest.ts";
-import { hostOnLan, LAN, LAN6 } from "../support/lan.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { hostOnLan, LAN, LAN6 } from "../support/topologies/lan.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
-const VLAN_PEER = fileURLToPath(new URL("../support/vlan-peer.py", import.meta.url));
+const VLAN_PEER = fileURLToPath(new URL("../support/topologies/vlan-peer.py", import.meta.url));
 const SOON = { timeout: 20_000, interval: 200 };
 const lab = new Lab();
 let host: Host;

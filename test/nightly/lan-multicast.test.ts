@@ -1,11 +1,11 @@
 // Multicast snooping, side by side with the kernel's bridge. Members are real kernels, which speak IGMPv2 and v3, and MLDv1 and v2.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Daemon, TRAPS } from "../support/daemon.ts";
-import { Stations } from "../support/groups.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { hostOnLan, LAN, LAN6 } from "../support/lan.ts";
-import { expertWarnings, fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { NETWORK, type TwoHosts, twoHosts } from "../support/two-hosts.ts";
+import { hostOnLan, LAN, LAN6 } from "../support/topologies/lan.ts";
+import { NETWORK, type TwoHosts, twoHosts } from "../support/topologies/two-hosts.ts";
+import { Stations } from "../support/traffic/groups.ts";
+import { expertWarnings, fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 const SOON = { timeout: 20_000, interval: 200 };
 const [FILM, RADIO, UNWANTED] = [

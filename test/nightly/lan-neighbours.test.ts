@@ -3,9 +3,9 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { hostOnLan, LAN, LAN6 } from "../support/lan.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { hostOnLan, LAN, LAN6 } from "../support/topologies/lan.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const SOON = { timeout: 30_000, interval: 200 };
 const lab = new Lab();

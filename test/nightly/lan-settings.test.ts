@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { hostOnLan } from "../support/lan.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { hostOnLan } from "../support/topologies/lan.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const SOON = { timeout: 20_000, interval: 200 };
 const lab = new Lab();

@@ -1,10 +1,10 @@
 // Hosts of the released versions don't snoop. Their members must get their groups from a host that does, on encrypted networks too.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, clusterHosts, hostOnLink, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
-import { Stations } from "../support/groups.ts";
 import { Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, clusterHosts, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
+import { Stations } from "../support/traffic/groups.ts";
 
 const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
 const SOON = { timeout: 20_000, interval: 200 };

@@ -2,12 +2,12 @@
 import { statSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { addressOf, type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { debianPackage } from "../support/debian-package.ts";
 import { Lab } from "../support/hosts.ts";
-import { Laptop } from "../support/laptops.ts";
-import { SLOW_MS, SystemGuest } from "../support/system-guest.ts";
+import { SLOW_MS, SystemGuest } from "../support/machines/system-guest.ts";
+import { debianPackage } from "../support/packages/debian-package.ts";
+import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { Laptop } from "../support/topologies/laptops.ts";
 
 /** Some dozens of the largest packets. */
 const FILE = "/usr/share/common-licenses/GPL-3";

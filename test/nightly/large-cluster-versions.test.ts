@@ -7,10 +7,10 @@ import { CLUSTER_KEY, NODE_PREFIX, nodeKey, readCluster, readNode } from "../../
 import { openLmdbStore, STORE_FILE } from "../../src/store/lmdb.ts";
 import { partOf } from "../../src/store/part.ts";
 import type { Json } from "../../src/store/store.ts";
-import { addressOf, clusterHosts, hostOnLink, init } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, clusterHosts, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
 
 const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
 /** They fill two pages and a part of a third. */

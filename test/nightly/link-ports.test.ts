@@ -4,10 +4,10 @@
 //   app ──link──> db (TCP 5001 and 5011, UDP 5002, 5012 and 5099, SCTP 5003)         other: no link
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { byKernel, NumberedFlow } from "../support/arrivals.ts";
 import { Daemon, eventually, TRAPS } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic.ts";
+import { byKernel, NumberedFlow } from "../support/traffic/arrivals.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
 
 const SETTINGS = ["bridge.ipv4=10.93.0.1/24", "bridge.ipv6=fd93::1/64", "bridge.icc=false"];
 const EXPOSED = ["5001", "5011", "5002/udp", "5012/udp", "5003/sctp", "5099/udp"];

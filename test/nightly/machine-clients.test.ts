@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../../src/net/service-addresses.ts";
 import { Lab } from "../support/hosts.ts";
-import { BEYOND, MachineLink } from "../support/machine-link.ts";
+import { BEYOND, MachineLink } from "../support/machines/machine-link.ts";
 
 let lab: Lab;
 let link: MachineLink;

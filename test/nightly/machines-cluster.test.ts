@@ -1,11 +1,11 @@
 // A virtual machine on an overlay of a cluster. Its host has an address there, by which the machine leaves, and published ports lead to it.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { askForAddresses, askForIpv6, bootMachine } from "../support/machines.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { askForAddresses, askForIpv6, bootMachine } from "../support/machines/machines.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
 
 const lab = new Lab();
 let cluster: ClusterHosts;

@@ -2,10 +2,10 @@
 // way out of the host, and published ports lead to it.
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
-import { type EncryptedHosts, encryptedHosts } from "../support/encrypted-hosts.ts";
+import { type EncryptedHosts, encryptedHosts } from "../support/encryption/encrypted-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { askForAddresses, askForIpv6, bootMachine } from "../support/machines.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { askForAddresses, askForIpv6, bootMachine } from "../support/machines/machines.ts";
 
 const lab = new Lab();
 let all: EncryptedHosts;

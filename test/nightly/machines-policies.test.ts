@@ -3,8 +3,8 @@ import { chmodSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { askForAddresses, bootMachine } from "../support/machines.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { askForAddresses, bootMachine } from "../support/machines/machines.ts";
 
 const lab = new Lab();
 let machine: KernelGuest;

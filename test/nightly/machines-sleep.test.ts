@@ -5,10 +5,10 @@ import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { askForAddresses, bootMachine, type MachineDocument } from "../support/machines.ts";
-import { PYTHON } from "../support/routed-host.ts";
-import { fallenAsleep, membersOf } from "../support/sleepers.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { askForAddresses, bootMachine, type MachineDocument } from "../support/machines/machines.ts";
+import { fallenAsleep, membersOf } from "../support/sleep/sleepers.ts";
+import { PYTHON } from "../support/topologies/routed-host.ts";
 
 // Two tests include a boot.
 vi.setConfig({ testTimeout: 240_000 });

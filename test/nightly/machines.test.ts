@@ -6,8 +6,8 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import type { KernelGuest } from "../support/kernel-guest.ts";
-import { askForAddresses, bootMachine, type MachineDocument } from "../support/machines.ts";
+import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { askForAddresses, bootMachine, type MachineDocument } from "../support/machines/machines.ts";
 
 const lab = new Lab();
 let host: Host;

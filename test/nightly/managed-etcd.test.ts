@@ -2,10 +2,10 @@
 import { closeSync, cpSync, fstatSync, openSync, readdirSync, readSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, it } from "vitest";
-import { addressOf, clusterHosts } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { cutPower, endEtcd, voters, withEtcd } from "../support/etcd/managed-etcd.ts";
 import { Lab } from "../support/hosts.ts";
-import { cutPower, endEtcd, voters, withEtcd } from "../support/managed-etcd.ts";
+import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
 let [a, b, c]: Daemon[] = [];

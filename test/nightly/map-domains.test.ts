@@ -2,11 +2,11 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { cli } from "../support/cli.ts";
-import { addressOf, join as joinCluster } from "../support/cluster-hosts.ts";
 import type { Daemon } from "../support/daemon.ts";
-import { DoorHosts, startMember, visitorAddress } from "../support/door-hosts.ts";
+import { DoorHosts, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { openMap, startBrowser } from "../support/map-browser.ts";
+import { openMap, startBrowser } from "../support/map/map-browser.ts";
+import { addressOf, join as joinCluster } from "../support/topologies/cluster-hosts.ts";
 
 const lab = new Lab();
 const stop = new AbortController();

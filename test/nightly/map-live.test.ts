@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { cli } from "../support/cli.ts";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { openMap, startBrowser } from "../support/map-browser.ts";
+import { openMap, startBrowser } from "../support/map/map-browser.ts";
 
 const lab = new Lab();
 const SANDBOXES = ["web", "api", "db", "cache", "stranger"] as const;

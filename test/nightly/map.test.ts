@@ -2,8 +2,8 @@
 import axe from "axe-core";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { openMap, serveScene, startBrowser } from "../support/map-browser.ts";
-import { company, crowd, MapScene, shop, shopOnHosts, sites } from "../support/map-scenes.ts";
+import { openMap, serveScene, startBrowser } from "../support/map/map-browser.ts";
+import { company, crowd, MapScene, shop, shopOnHosts, sites } from "../support/map/map-scenes.ts";
 
 const SCENES: Readonly<Record<string, () => MapScene>> = {
   nothing: () => new MapScene(),

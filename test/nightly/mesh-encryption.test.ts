@@ -1,14 +1,14 @@
 // The network `ingress` becomes encrypted while clients use it, when a host behind a NAT joins: with current hosts, and with released ones.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join, onLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { DoorHosts, startMember } from "../support/door-hosts.ts";
-import { earlierWeft } from "../support/earlier.ts";
-import { SERVER, TALKER } from "../support/echo-programs.ts";
+import { DoorHosts, startMember } from "../support/domains/door-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { LAPTOP_ADDRESS, Laptop } from "../support/laptops.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { askBriefly, echo, PYTHON } from "../support/routed-host.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join, onLink } from "../support/topologies/cluster-hosts.ts";
+import { LAPTOP_ADDRESS, Laptop } from "../support/topologies/laptops.ts";
+import { askBriefly, echo, PYTHON } from "../support/topologies/routed-host.ts";
+import { SERVER, TALKER } from "../support/traffic/echo-programs.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 let lab: Lab;
 beforeEach(() => {

@@ -2,11 +2,11 @@
 // clients outside ask by the published port of each host. Only requests that were open on what died may fail.
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, deafen, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
+import { addressOf, type ClusterHosts, deafen, joined } from "../support/topologies/cluster-hosts.ts";
 
-const HTTP = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/http-load.py", import.meta.url))];
+const HTTP = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/traffic/http-load.py", import.meta.url))];
 const PORT = 5000;
 const HOSTS = [0, 1, 2, 3, 4];
 /** Requests a second at each host. */

@@ -1,10 +1,10 @@
 // A host whose link carries shorter packets than those of the others, as with PPPoE, a VPN or a cloud's own network. Its switch drops what is too long
 // and reports nothing, so senders hear of it from Weft, in each family, on plain and on encrypted overlays.
 import { describe, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import type { Host } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const LESS = 100;
 const NETWORKS = ["plain", "secret"] as const;

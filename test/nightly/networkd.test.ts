@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { installedHosts } from "../support/installed-hosts.ts";
-import type { SystemdHost } from "../support/systemd-host.ts";
+import { installedHosts } from "../support/packages/installed-hosts.ts";
+import type { SystemdHost } from "../support/stock/systemd-host.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 

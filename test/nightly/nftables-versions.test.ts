@@ -15,13 +15,13 @@ import { strictlyClosed } from "../../src/nat/strict-ports.ts";
 import type { GatewayMode, NatNetwork, NatPlan, Publication } from "../../src/nat/types.ts";
 import type { LinkInfo } from "../../src/ports/native.ts";
 import { findLeftovers } from "../../src/purge/leftovers.ts";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
 import { WEFT } from "../support/daemon.ts";
-import { dockerHosts } from "../support/docker-hosts.ts";
+import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { dockerHosts } from "../support/docker/docker-hosts.ts";
+import { oldestNftables } from "../support/firewalls/oldest-nftables.ts";
+import { allRulesets, REJECTION, rejectingLibrary } from "../support/firewalls/rulesets.ts";
 import { testNamespaces } from "../support/namespaces.ts";
-import { oldestNftables } from "../support/oldest-nftables.ts";
-import { unpackPartner, withPartner } from "../support/partners.ts";
-import { allRulesets, REJECTION, rejectingLibrary } from "../support/rulesets.ts";
+import { unpackPartner, withPartner } from "../support/packages/partners.ts";
 
 const [OLDEST, NEWEST] = [await oldestNftables(), await unpackPartner("nftables", "newest")];
 const DOCKER = await unpackPartner("docker", "newest");

@@ -4,12 +4,12 @@ import { afterAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import type { Row } from "../../src/cli/connections/listing.ts";
 import { eventually } from "../support/daemon.ts";
+import { containerId } from "../support/docker/observed-docker.ts";
 import { Lab } from "../support/hosts.ts";
-import { containerId } from "../support/observed-docker.ts";
-import { oldestHost } from "../support/oldest-host.ts";
-import { SLOW_MS } from "../support/system-guest.ts";
+import { oldestHost } from "../support/machines/oldest-host.ts";
+import { SLOW_MS } from "../support/machines/system-guest.ts";
 
-const CALLS = `${ROOT}/test/support/observed-calls.py`;
+const CALLS = `${ROOT}/test/support/map/observed-calls.py`;
 const SLICE = "/sys/fs/cgroup/system.slice";
 const SCOPE = `${SLICE}/docker-${containerId(1)}.scope`;
 const CONTAINERS = [{ Id: containerId(1), Names: ["/app"], State: "running", NetworkSettings: { Networks: { host: { NetworkID: "h" } } } }];
@@ -31,7 +31,7 @@ test("connections, names and failures are seen, and the programs end with the da
   const { host, run, weft, startDaemon } = await oldestHost(lab);
   await host.ip("route add local 198.51.100.0/24 dev lo\nroute add blackhole 203.0.113.0/24");
   await lab.background(host, ["python3", CALLS, "serve", "443"]).until(/ready/);
-  await lab.background(host, ["python3", `${ROOT}/test/support/dns-double.py`, "10.97.0.1", "api.example=198.51.100.7"]).until(/ready/);
+  await lab.background(host, ["python3", `${ROOT}/test/support/dns/dns-double.py`, "10.97.0.1", "api.example=198.51.100.7"]).until(/ready/);
   await run(`ip route add default via 10.97.0.1; mount -t cgroup2 none /sys/fs/cgroup; mkdir -p ${SCOPE}/inner /run/systemd/system`);
   await run(`echo ${Buffer.from(DOCKER).toString("base64")} | base64 -d >/run/docker.py`);
   await run("python3 -I -S /run/docker.py >/run/docker.log 2>&1 &");

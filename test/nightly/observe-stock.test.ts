@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Row } from "../../src/cli/connections/listing.ts";
 import { Lab } from "../support/hosts.ts";
-import { ROUTER, StockLan } from "../support/stock-lan.ts";
-import { StockMachine } from "../support/stock-machine.ts";
+import { ROUTER, StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
 
 const SETUP_MS = 900_000;
 const POLL = { timeout: 120_000 };

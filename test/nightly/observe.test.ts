@@ -6,11 +6,11 @@ import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs"
 import { ROOT } from "../../src/base/paths.ts";
 import type { Row } from "../../src/cli/connections/listing.ts";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Background } from "../support/hosts.ts";
-import { openMap, startBrowser } from "../support/map-browser.ts";
+import { openMap, startBrowser } from "../support/map/map-browser.ts";
 
-const CALLS = ["python3", join(ROOT, "test/support/observed-calls.py")];
+const CALLS = ["python3", join(ROOT, "test/support/map/observed-calls.py")];
 const IMAGE = "weft-oracle:busybox";
 const POLL = { timeout: 60_000 };
 const LONG = { timeout: 600_000 };
@@ -58,7 +58,7 @@ beforeAll(async () => {
   await machine.outside(["sh", "-c", "ip route add local 198.51.100.0/24 dev lo; ip route add blackhole 203.0.113.0/24"]);
   machine.serveOutside([...CALLS, "serve", "443"], "servers");
   const names = [`${API}=198.51.100.7`, "jobs.example=198.51.100.8", `office.example=${HOST_ADDRESS}`, "*=nxdomain"];
-  machine.serveOutside(["python3", join(ROOT, "test/support/dns-double.py"), OUTSIDE_ADDRESS, ...names], "names");
+  machine.serveOutside(["python3", join(ROOT, "test/support/dns/dns-double.py"), OUTSIDE_ADDRESS, ...names], "names");
   await machine.do(["mount", "-t", "cgroup2", "none", "/sys/fs/cgroup"]);
   // As on a host that gets Docker later.
   await host.startWeft();

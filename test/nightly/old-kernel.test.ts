@@ -5,9 +5,9 @@ import { BARE } from "../../scripts/guest-boot.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { KernelGuest } from "../support/kernel-guest.ts";
-import { SLOW_MS } from "../support/system-guest.ts";
-import { servers, TCP_PORT, transfer } from "../support/traffic.ts";
+import { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { SLOW_MS } from "../support/machines/system-guest.ts";
+import { servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";
 
 const MAC = "02:42:0a:00:00:05";
 const TAGGED = `
@@ -42,7 +42,7 @@ const node = (script: string, ...args: readonly string[]): string => `node ${ROO
 
 test("macvlan: a card that drops frames of VLANs that it was not told of lets them in", async () => {
   expect(await guest.run("ethtool -k eth0")).toContain("rx-vlan-filter: on");
-  await guest.run(`${node("vlan-card.mjs", MAC)} >/run/heard 2>&1 &`);
+  await guest.run(`${node("topologies/vlan-card.mjs", MAC)} >/run/heard 2>&1 &`);
   await guest.run("until grep -q listening /run/heard; do sleep 0.1; done");
   await host.must(["/usr/bin/python3", "-c", TAGGED]);
   expect(await guest.run("for i in $(seq 300); do grep -q tagged /run/heard && break; sleep 0.1; done; cat /run/heard")).toContain(
@@ -55,7 +55,7 @@ test("trains of datagrams that the kernel refuses go singly, in their order, by 
   const receiver = lab.background(host, ["/usr/bin/python3", "-c", RECEIVE]);
   await receiver.until(/ready/);
   const variants = ["10.97.0.2", "00000000000000000000ffff0a610001", "fd97::2", "fd970000000000000000000000000001"];
-  expect((await guest.run(node("trains.mjs", ...variants))).match(/refused 0, errors {}/g)).toHaveLength(2);
+  expect((await guest.run(node("engine/trains.mjs", ...variants))).match(/refused 0, errors {}/g)).toHaveLength(2);
   await receiver.until(/f601[\s\S]*f601/);
   const sent = ["a1000", "b1000", "c500", "d1000", "e1000", "f601"];
   expect(receiver.stdout.trim().split(/\s+/)).toEqual(["ready", ...sent, ...sent]);
@@ -78,7 +78,7 @@ test("the kernel forwards known flows, between its sandboxes and to another host
   expect(await weft("info")).toMatch(/^known flows +in the kernel\r?$/m);
   await weft(`cluster join --token ${await newer.must("cluster", "token", "worker", "-q")} 10.97.0.1`);
   for (const [i, name] of ["one", "two"].entries()) await weft(`sandbox create --network lab,ip=10.84.0.1${i + 1} ${name}`);
-  const stream = `python3 ${ROOT}/test/support/stream.py`;
+  const stream = `python3 ${ROOT}/test/support/traffic/stream.py`;
   await weft(`exec two ${stream} serve 4 ${TCP_PORT} >/run/served 2>&1 &`);
   await guest.run("until grep -q listening /run/served; do sleep 1; done", SLOW_MS);
 

@@ -1,9 +1,9 @@
 // Hosts on overlays: their own programs reach all sandboxes, new sandboxes leave by them, and sandboxes of other hosts open no connection to them.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { ask, askBriefly, echo, PYTHON } from "../support/routed-host.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { ask, askBriefly, echo, PYTHON } from "../support/topologies/routed-host.ts";
 
 const OUTSIDE = ["10.79.0.99", "fd79::99"] as const;
 const NETWORKS = ["plain", "secret"] as const;

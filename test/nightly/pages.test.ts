@@ -1,4 +1,4 @@
-// Runs the commands of the guides on hosts with Weft's package (test/support/pages.ts), and expects what the pages show. The gate runs the
+// Runs the commands of the guides on hosts with Weft's package (test/support/manual/pages.ts), and expects what the pages show. The gate runs the
 // remaining pages, in pages.test.ts, clouds.test.ts and journey-tutorial.test.ts of test/e2e.
 // `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
 import { readdirSync } from "node:fs";
@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
-import { clear, installedHosts } from "../support/installed-hosts.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
+import { blocksOf, expectShown, type PageHost, run, type Step, typed } from "../support/manual/pages.ts";
 import { SETUPS } from "../support/manual/setups/all.ts";
-import { blocksOf, expectShown, type PageHost, run, type Step, typed } from "../support/pages.ts";
-import type { SystemdHost } from "../support/systemd-host.ts";
+import { clear, installedHosts } from "../support/packages/installed-hosts.ts";
+import type { SystemdHost } from "../support/stock/systemd-host.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 100_000 });
 

@@ -1,8 +1,8 @@
 // Routers that drop large packets and send no ICMP error: the hosts measure the path, and large transfers work in both directions.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { inhabit, init, join, typeOn, whole } from "../support/cloud-steps.ts";
-import { Clouds, type Machine } from "../support/clouds.ts";
 import { Lab } from "../support/hosts.ts";
+import { inhabit, init, join, typeOn, whole } from "../support/topologies/cloud-steps.ts";
+import { Clouds, type Machine } from "../support/topologies/clouds.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 

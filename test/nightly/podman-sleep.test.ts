@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { EDITION } from "../support/partners.ts";
-import { type PodmanHost, type PodmanHosts, podmanHosts, ROOTFS } from "../support/podman-hosts.ts";
-import { list, WEFT } from "../support/podman-steps.ts";
+import { type PodmanHost, type PodmanHosts, podmanHosts, ROOTFS } from "../support/containers/podman-hosts.ts";
+import { list, WEFT } from "../support/containers/podman-steps.ts";
+import { EDITION } from "../support/packages/partners.ts";
 
 const edition = EDITION ?? "debian12";
 /** It listens only after some seconds, as real servers do, and not while /held exists. */

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { cniTool } from "../../scripts/tests/go-programs.mjs";
-import { exposureOf, ONE_TAP } from "../support/net-admin.ts";
-import { EDITION } from "../support/partners.ts";
-import { list, podmanSteps, WEFT } from "../support/podman-steps.ts";
+import { list, podmanSteps, WEFT } from "../support/containers/podman-steps.ts";
+import { exposureOf, ONE_TAP } from "../support/fast-path/net-admin.ts";
+import { EDITION } from "../support/packages/partners.ts";
 
 const edition = EDITION ?? "debian12";
 const hosts = podmanSteps(edition);

@@ -1,9 +1,9 @@
 // `--egress` and `--ingress` between sandboxes of two hosts, on an encrypted overlay: names lead to addresses that other hosts' sandboxes have.
 import { beforeEach, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { CLIENT, SERVER } from "../support/echo-programs.ts";
-import { connect, isReset, serve as serveTalks } from "../support/talks.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
+import { CLIENT, SERVER } from "../support/traffic/echo-programs.ts";
+import { connect, isReset, serve as serveTalks } from "../support/traffic/talks.ts";
 
 let [a, b]: Daemon[] = [];
 const cluster = clusterForFile(2, async ({ daemons }) => {

@@ -3,7 +3,7 @@
 //
 // WEFT_KILLS sets how often one of these happens: 20 in `npm run nightly`. WEFT_SEED repeats the same ones.
 import { afterAll, expect, test } from "vitest";
-import { GuardedBoxes } from "../support/guarded-boxes.ts";
+import { GuardedBoxes } from "../support/policies/guarded-boxes.ts";
 import { random } from "../support/random.ts";
 
 const EVENTS = Number(process.env.WEFT_KILLS ?? 24);

@@ -4,8 +4,8 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { openNamesPath } from "../../src/config/defaults.ts";
 import { RULE_MAX } from "../../wasm/shared/limits.ts";
 import { eventually } from "../support/daemon.ts";
+import { ask, type NameWorld, nameWorld, visit, visitBy } from "../support/dns/name-world.ts";
 import { Lab } from "../support/hosts.ts";
-import { ask, type NameWorld, nameWorld, visit, visitBy } from "../support/name-world.ts";
 
 const NAMES = Number(process.env.WEFT_NAMES ?? 1000);
 

@@ -4,8 +4,8 @@ import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { policyOracle } from "../../scripts/tests/go-programs.mjs";
-import { clusterPolicyCase, clusterWorldOf } from "../support/cluster-policy-cases.ts";
-import { decided, forwarded, type PolicyCase, policyCase, worldOf } from "../support/policy-cases.ts";
+import { clusterPolicyCase, clusterWorldOf } from "../support/policies/cluster-policy-cases.ts";
+import { decided, forwarded, type PolicyCase, policyCase, worldOf } from "../support/policies/policy-cases.ts";
 
 const PROGRAM = await policyOracle();
 const RECORDED = 25;

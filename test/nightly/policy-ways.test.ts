@@ -2,10 +2,10 @@
 // has left. test/nightly/docker-egress.test.ts is about the way by Docker's own bridge.
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { SERVER } from "../support/echo-programs.ts";
+import { type NameWorld, nameWorld, OPEN_PORT } from "../support/dns/name-world.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
-import { type NameWorld, nameWorld, OPEN_PORT } from "../support/name-world.ts";
-import { Scapy } from "../support/scapy.ts";
+import { SERVER } from "../support/traffic/echo-programs.ts";
+import { Scapy } from "../support/traffic/scapy.ts";
 
 const FAMILIES = [4, 6] as const;
 type Family = (typeof FAMILIES)[number];

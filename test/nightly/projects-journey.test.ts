@@ -2,8 +2,8 @@
 // After each step, the project goes down and up, and still has its password and its policy. Each test continues where the last one ended.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
-import { StockLan } from "../support/stock-lan.ts";
-import type { StockMachine } from "../support/stock-machine.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import type { StockMachine } from "../support/stock/stock-machine.ts";
 import {
   CLUSTER,
   compose,
@@ -16,7 +16,7 @@ import {
   shopFile,
   shopMachine,
   WAITING,
-} from "../support/stock-shop.ts";
+} from "../support/stock/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 

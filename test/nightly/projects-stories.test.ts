@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { random } from "../support/random.ts";
-import { StockLan } from "../support/stock-lan.ts";
-import type { StockMachine } from "../support/stock-machine.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import type { StockMachine } from "../support/stock/stock-machine.ts";
 import {
   CLUSTER,
   compose,
@@ -16,7 +16,7 @@ import {
   shopFile,
   shopMachine,
   WAITING,
-} from "../support/stock-shop.ts";
+} from "../support/stock/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 400_000 });
 

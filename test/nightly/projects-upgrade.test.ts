@@ -2,12 +2,12 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { ComposeProject, serverImage } from "../support/compose-project.ts";
+import { killServed, succeeded } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { dockerHosts } from "../support/docker-hosts.ts";
-import { earlierWeft } from "../support/earlier.ts";
-import { killServed, succeeded } from "../support/engine-hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
+import { dockerHosts } from "../support/docker/docker-hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
 
 const RELEASED = earlierWeft("16d71a77");
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

@@ -1,9 +1,9 @@
 // Kills the daemon before each call by which it publishes, moves and withdraws a port on the real kernel. The next daemon must find the
 // state of before or of after, with the rules, switches and interfaces of that state.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { Fate } from "../support/fate.ts";
+import { Fate } from "../support/failures/fate.ts";
 import { namespaceMounts } from "../support/hosts.ts";
-import { dual, HOST4, type RoutedHost, routedHost } from "../support/routed-host.ts";
+import { dual, HOST4, type RoutedHost, routedHost } from "../support/topologies/routed-host.ts";
 
 const fate = new Fate();
 /** unit/controller/crash.test.ts tests all other steps, where a restart costs nothing. */

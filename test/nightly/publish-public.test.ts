@@ -4,17 +4,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { CLUSTER_PORTS, Clouds, type Machine } from "../support/clouds.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { domainRow } from "../support/door-hosts.ts";
+import { domainRow } from "../support/domains/door-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { fieldsOf } from "../support/link-capture.ts";
-import { unpackPartner } from "../support/partners.ts";
-import { askBriefly, echo } from "../support/routed-host.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
+import { CLUSTER_PORTS, Clouds, type Machine } from "../support/topologies/clouds.ts";
+import { askBriefly, echo } from "../support/topologies/routed-host.ts";
+import { fieldsOf } from "../support/traffic/link-capture.ts";
 
 const [AWS, GCP, RENUMBERED] = ["198.51.100.5", "198.51.100.130", "198.51.100.131"];
 const VISITOR = "192.0.2.99";
-const DNS = fileURLToPath(new URL("../support/dns-double.py", import.meta.url));
+const DNS = fileURLToPath(new URL("../support/dns/dns-double.py", import.meta.url));
 const open = [...CLUSTER_PORTS, "tcp/8000", "tcp/8080", "tcp/8081"] as const;
 
 let lab: Lab;

@@ -1,13 +1,13 @@
 // No datagram is lost when two laptops leave a far manager for the direct path, although those on the old path arrive much later than those on the new one.
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { answeredAfter, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/roaming-pairs.ts";
-import { slowDown } from "../support/slow-link.ts";
+import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
+import { answeredAfter, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/topologies/roaming-pairs.ts";
+import { slowDown } from "../support/topologies/slow-link.ts";
 
-const NUMBERED = ["/usr/bin/python3", fileURLToPath(new URL("../support/numbered.py", import.meta.url))];
+const NUMBERED = ["/usr/bin/python3", fileURLToPath(new URL("../support/traffic/numbered.py", import.meta.url))];
 const PORT = "5009";
 /** On a slow machine, the search for a direct path can end while that is blocked. The next one starts 60 s later. */
 const DIRECT_MS = 90_000;

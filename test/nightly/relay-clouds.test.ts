@@ -1,10 +1,10 @@
 // Hosts of a cluster of which some can't reach each other although others reach them all: two clouds with a host in the middle, and hosts that have only one of
 // IPv4 and IPv6.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type ClusterHosts, clusterHosts, deafen, join } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { inhabit, type Member, NETWORK, pathTo } from "../support/roaming-pairs.ts";
+import { type ClusterHosts, clusterHosts, deafen, join } from "../support/topologies/cluster-hosts.ts";
+import { inhabit, type Member, NETWORK, pathTo } from "../support/topologies/roaming-pairs.ts";
 
 const FAMILIES = ["IPAddress", "GlobalIPv6Address"] as const;
 

@@ -1,11 +1,11 @@
 // What laptops behind NATs notice when something between them fails: the host that passes on what they say, one direction of their way, a router.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { Flow, NETWORK, pathTo, type RoamingMember, reaches, roamingMembers } from "../support/roaming-pairs.ts";
-import { servers } from "../support/traffic.ts";
+import { addressOf, type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
+import { Flow, NETWORK, pathTo, type RoamingMember, reaches, roamingMembers } from "../support/topologies/roaming-pairs.ts";
+import { servers } from "../support/traffic/traffic.ts";
 
 /** Three pings a second apart, and what a busy machine needs. */
 const NOTICED_MS = 5000;

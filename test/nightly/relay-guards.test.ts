@@ -3,13 +3,13 @@ import { readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
-import { addressOf, type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { answeredAfter, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/roaming-pairs.ts";
+import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { answeredAfter, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/topologies/roaming-pairs.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
-const SENDER = ["/usr/bin/python3", fileURLToPath(new URL("../support/from-esp-port.py", import.meta.url))];
+const SENDER = ["/usr/bin/python3", fileURLToPath(new URL("../support/encryption/from-esp-port.py", import.meta.url))];
 const ESP_PORT = "4500";
 const FORGED = 10_000;
 /** Of datagrams that no other traffic here has. */

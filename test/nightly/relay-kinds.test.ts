@@ -1,13 +1,13 @@
 // Laptops behind routers of all kinds (nat-kinds.ts) reach each other: directly wherever ICE finds a direct path, and by a manager otherwise.
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type ClusterHosts, joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { Laptop } from "../support/laptops.ts";
-import { NAT_KINDS, type NatKind, type NatKindName } from "../support/nat-kinds.ts";
-import { answeredAfter, memberOn, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/roaming-pairs.ts";
-import { iceFindsPath, kindSeenFrom, stunServer } from "../support/traversal.ts";
+import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
+import { Laptop } from "../support/topologies/laptops.ts";
+import { NAT_KINDS, type NatKind, type NatKindName } from "../support/topologies/nat-kinds.ts";
+import { answeredAfter, memberOn, NETWORK, pathTo, type RoamingMember, roamingMembers } from "../support/topologies/roaming-pairs.ts";
+import { iceFindsPath, kindSeenFrom, stunServer } from "../support/topologies/traversal.ts";
 
 const KINDS = Object.entries(NAT_KINDS) as [NatKindName, NatKind][];
 /** Those with which a host can join. */

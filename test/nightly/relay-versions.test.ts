@@ -1,12 +1,12 @@
 // Hosts of the first version with clusters beside such that find paths by relays: whoever could reach whom before still can, whichever of them is the
 // manager, and an earlier version is named where it is in the way.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { addressOf, clusterHosts, hostOnLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { Laptop } from "../support/laptops.ts";
-import { inhabit, type Member, NETWORK, pathTo, reaches } from "../support/roaming-pairs.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
+import { Laptop } from "../support/topologies/laptops.ts";
+import { inhabit, type Member, NETWORK, pathTo, reaches } from "../support/topologies/roaming-pairs.ts";
 
 // The first run builds the earlier version.
 vi.setConfig({ hookTimeout: 1_800_000, testTimeout: 300_000 });

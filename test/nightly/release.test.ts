@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { CADDY } from "../../scripts/release/caddy.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { unpackPartner } from "../support/partners.ts";
-import { releaseOf, VERSION } from "../support/release.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
+import { releaseOf, VERSION } from "../support/packages/release.ts";
 
 // Each release compiles everything for both architectures.
 vi.setConfig({ testTimeout: 3_600_000, hookTimeout: 3_600_000 });

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { pythonGrpcFolder } from "../../scripts/tests/api-clients.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { type ClientProject, installClient } from "../support/client-package.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { type ClientProject, installClient } from "../support/packages/client-package.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const PAGE = readFileSync(join(ROOT, "docs/api.md"), "utf8");
 const lab = new Lab();
@@ -57,7 +57,7 @@ test("the examples of version 0.3.0 pass, and tsc accepts them", async () => {
     expect(await laptop.execute(inProject(process.execPath, "create.mjs"))).toEqual({ code: 0, stdout: "", stderr: "" });
 
   for (const [name, ...flags] of [["db"], ["web", "-p", "8080:8080"]] as const) {
-    const shop = [process.execPath, join(ROOT, "test/support/shop.mjs"), name];
+    const shop = [process.execPath, join(ROOT, "test/support/manual/shop.mjs"), name];
     await daemon.must("run", "-d", "--name", name, "--network", "shop", ...flags, "--", ...shop);
     await eventually(`${name} listens`, async () => (await daemon.must("logs", name)).includes("listening"));
   }

@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
-import { curl, forward, runApp, sessions } from "../support/forwarding.ts";
 import { Lab, must } from "../support/hosts.ts";
-import { PASSWORD, runAdvice, SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { curl, forward, runApp, sessions } from "../support/remote/forwarding.ts";
+import { PASSWORD, runAdvice, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const lab = new Lab();
 let daemon: Daemon;

@@ -3,12 +3,12 @@ import { appendFileSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writ
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { installClient } from "../support/client-package.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
-import { curl } from "../support/forwarding.ts";
 import { execute, Lab, must } from "../support/hosts.ts";
-import { type Account, PASSWORD, SshLaptop, SshServer } from "../support/ssh-hosts.ts";
+import { installClient } from "../support/packages/client-package.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { curl } from "../support/remote/forwarding.ts";
+import { type Account, PASSWORD, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
 const RELEASED = earlierWeft("f6c00dad");
 const NETWORKS = ["network", "ls", "--format", "{{.Name}}", "--filter", "name=shop"];

@@ -6,14 +6,14 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { EDITION } from "../support/partners.ts";
+import { EDITION } from "../support/packages/partners.ts";
 import { User } from "../support/rootless.ts";
 
 const lab = new Lab();
 let out: Host;
 let [ann, bob]: User[] = [];
 
-const DNS = (address: string): string[] => ["/usr/bin/python3", "test/support/dns-double.py", address];
+const DNS = (address: string): string[] => ["/usr/bin/python3", "test/support/dns/dns-double.py", address];
 const ANN = (): string[] => ["--node-name", "ann", "--set", `resolvConf=${join(ann!.home, "resolv.conf")}`];
 const SERVER = ["/usr/bin/python3", "-m", "http.server", "80"];
 const fetched = async (from: Host, url: string): Promise<string> =>

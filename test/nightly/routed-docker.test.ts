@@ -2,7 +2,7 @@
 // alone. `weft status` names the commands that open it.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 
 let world: DockerHosts;
 let [a, b]: DockerHost[] = [];

@@ -1,11 +1,11 @@
 // How packets of routed networks travel between hosts: directly where plain ones arrive, and otherwise inside VXLAN. The kernels of the first two
 // hosts drop what comes by another interface than the answer would take, which a direct route would be at first.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { fieldsOf, LinkCapture } from "../support/link-capture.ts";
-import { RoutedBoxes } from "../support/routed-boxes.ts";
+import { type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
+import { RoutedBoxes } from "../support/topologies/routed-boxes.ts";
+import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
 const lab = new Lab();
 let cluster: ClusterHosts;

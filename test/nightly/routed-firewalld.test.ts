@@ -4,11 +4,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { joined } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { BUS } from "../support/firewalld.ts";
+import { BUS } from "../support/firewalls/firewalld.ts";
 import { type Background, type Host, Lab, must } from "../support/hosts.ts";
-import { unpackPartner } from "../support/partners.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
+import { joined } from "../support/topologies/cluster-hosts.ts";
 
 // $1: its programs, $2: a folder for what it writes.
 const START = `mount -t overlay -o "lowerdir=$1:/usr" overlay /usr

@@ -1,10 +1,10 @@
 // How long sandboxes of two hosts are without a connection, where hosts or their link drop plain packets. Each pair of hosts has its own
 // trouble. WEFT_LOSS_S sets the duration: ten minutes in `npm run nightly`.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { RoutedBoxes } from "../support/routed-boxes.ts";
+import { type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
+import { RoutedBoxes } from "../support/topologies/routed-boxes.ts";
 
 /** A trial without success slows down after 24 s, to a ping every 10 s (src/routes/trial.ts). A minute includes both rates. */
 const SECONDS = Number(process.env.WEFT_LOSS_S ?? 60);

@@ -1,10 +1,10 @@
 // Routed networks on four hosts: three on one link, and one behind a router.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type ClusterHosts, clusterHosts, join } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/routed-boxes.ts";
-import { servers, transfer } from "../support/traffic.ts";
+import { type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
+import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/topologies/routed-boxes.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let cluster: ClusterHosts;

@@ -1,10 +1,10 @@
 // Routed networks over many restarts, without a manager, and beside hosts whose version knows no direct routes.
 import { afterAll, expect, it } from "vitest";
-import { clusterHosts, join, joined } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
-import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/routed-boxes.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { clusterHosts, join, joined } from "../support/topologies/cluster-hosts.ts";
+import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/topologies/routed-boxes.ts";
 
 const RESTARTS = Number(process.env.WEFT_RESTARTS ?? 10);
 

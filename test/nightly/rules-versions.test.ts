@@ -4,9 +4,9 @@ import { ordered } from "../../src/nat/nft.ts";
 import type { LinkInfo } from "../../src/ports/native.ts";
 import { findLeftovers } from "../../src/purge/leftovers.ts";
 import { Daemon, WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
-import { ask, echo, HOST4, OUTSIDE4 } from "../support/routed-host.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { ask, echo, HOST4, OUTSIDE4 } from "../support/topologies/routed-host.ts";
 
 const RELEASED = earlierWeft("6a45e6b1");
 

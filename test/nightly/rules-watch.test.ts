@@ -14,7 +14,7 @@ import {
   PYTHON,
   type RoutedHost,
   routedHost,
-} from "../support/routed-host.ts";
+} from "../support/topologies/routed-host.ts";
 
 let routed: RoutedHost;
 beforeEach(async () => {

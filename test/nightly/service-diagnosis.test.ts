@@ -5,10 +5,10 @@ import { GraphMaker } from "../../src/map/page/graph.ts";
 import { Traffic } from "../../src/map/page/traffic.ts";
 import type { Cause } from "../../src/net/diagnosis.ts";
 import { cli } from "../support/cli.ts";
-import { addressOf } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { DoorHosts, pidOf, visitorAddress } from "../support/door-hosts.ts";
+import { DoorHosts, pidOf, visitorAddress } from "../support/domains/door-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { addressOf } from "../support/topologies/cluster-hosts.ts";
 
 /** Answers HTTP at ADDRESS PORT, and answers datagrams there. */
 const SERVER = `

@@ -3,11 +3,11 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import type { Background, Host } from "../support/hosts.ts";
-import { dual, PYTHON, useRoutedHost } from "../support/routed-host.ts";
+import { dual, PYTHON, useRoutedHost } from "../support/topologies/routed-host.ts";
 
 const world = useRoutedHost("file");
 
-const HTTP = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/http-load.py", import.meta.url))];
+const HTTP = ["/usr/bin/python3", "-I", "-S", fileURLToPath(new URL("../support/traffic/http-load.py", import.meta.url))];
 const PORT = 5000;
 
 interface Counts {

@@ -1,6 +1,6 @@
 // Every page of the site in Chromium. The gate does this for a few (test/unit/repository/site.test.ts).
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { DESKTOP, overflowPx, PHONE, type ShownSite, showSite, violationsOf } from "../support/manual-site.ts";
+import { DESKTOP, overflowPx, PHONE, type ShownSite, showSite, violationsOf } from "../support/manual/manual-site.ts";
 
 let site: ShownSite;
 beforeAll(async () => {

@@ -1,10 +1,10 @@
 // A site sleeps on host b of a cluster. Visitors come from the internet through host a, to its domain and to its published port.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { addressOf, join } from "../support/cluster-hosts.ts";
 import { eventually } from "../support/daemon.ts";
-import { DoorHosts, SITE, startMember, visitorAddress } from "../support/door-hosts.ts";
+import { DoorHosts, SITE, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { fallenAsleep } from "../support/sleepers.ts";
+import { fallenAsleep } from "../support/sleep/sleepers.ts";
+import { addressOf, join } from "../support/topologies/cluster-hosts.ts";
 
 const NAME = "wiki.example.com";
 /** Longer than a door waits for a member that doesn't sleep. */

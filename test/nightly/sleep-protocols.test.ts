@@ -7,14 +7,14 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab, must } from "../support/hosts.ts";
-import { EDITION, unpackPartner, withPartner } from "../support/partners.ts";
-import { fallenAsleep, lateServer } from "../support/sleepers.ts";
+import { EDITION, unpackPartner, withPartner } from "../support/packages/partners.ts";
+import { fallenAsleep, lateServer } from "../support/sleep/sleepers.ts";
 
 const EACH = 200;
 const KINDS = ["tcp", "udp", "tls", "redis", "postgres"] as const;
 /** Long enough to end the daemon while the clients wait. */
 const START_S = 4;
-const CLIENTS = fileURLToPath(new URL("../support/first-clients.py", import.meta.url));
+const CLIENTS = fileURLToPath(new URL("../support/sleep/first-clients.py", import.meta.url));
 const HTTPS = `const [key, cert] = process.argv.slice(1).map((path) => require("fs").readFileSync(path));
 require("https").createServer({ key, cert }, (_, answer) => answer.end()).listen(443);`;
 const NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"];

@@ -1,9 +1,9 @@
 // Hosts of the released versions can't hold packets for a sleeping service, so they would refuse its clients.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { addressOf, clusterHosts, hostOnLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
 const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
 

@@ -1,7 +1,7 @@
 // The package on stock Debian. stock-ubuntu.test.ts has Ubuntu, which comes from another archive.
 import { describe } from "vitest";
-import { packageSteps } from "../support/stock-package-steps.ts";
-import { stockSystem } from "../support/stock-systems.ts";
+import { packageSteps } from "../support/stock/stock-package-steps.ts";
+import { stockSystem } from "../support/stock/stock-systems.ts";
 
 describe("bookworm", () => packageSteps(() => stockSystem("bookworm")));
 describe("trixie", () => packageSteps(() => stockSystem("trixie")));

@@ -1,6 +1,6 @@
 // The package on the oldest Ubuntu that Weft supports.
 import { describe } from "vitest";
-import { packageSteps } from "../support/stock-package-steps.ts";
-import { stockSystem } from "../support/stock-systems.ts";
+import { packageSteps } from "../support/stock/stock-package-steps.ts";
+import { stockSystem } from "../support/stock/stock-systems.ts";
 
 describe("jammy", () => packageSteps(() => stockSystem("jammy")));

@@ -1,9 +1,9 @@
 // A VPN client adds routes that cover sandboxes: to a part of a network's subnet or to all of it, by a gateway or by an interface. The host's traffic to
 // sandboxes then goes there, until the VPN ends.
 import { beforeAll, expect, it } from "vitest";
-import { clusterForFile } from "../support/cluster-hosts.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import type { Host } from "../support/hosts.ts";
+import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
 
 let host: Host;
 let daemon: Daemon;

@@ -1,9 +1,9 @@
 // Hosts with the first released version of clusters beside hosts with this one: what they share, what they are kept out of, and the way back.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { addressOf, init, onLink } from "../support/cluster-hosts.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
-import { earlierWeft } from "../support/earlier.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { addressOf, init, onLink } from "../support/topologies/cluster-hosts.ts";
 
 // The first run builds the earlier version.
 vi.setConfig({ hookTimeout: 900_000 });

@@ -3,8 +3,8 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { servers, transfer } from "../support/traffic.ts";
-import { ADDRESSES, twoHosts } from "../support/two-hosts.ts";
+import { ADDRESSES, twoHosts } from "../support/topologies/two-hosts.ts";
+import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let a: Daemon;

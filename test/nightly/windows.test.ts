@@ -1,12 +1,12 @@
-// weft-cli with Windows' Node under wine. test/support/windows.ts says how that differs from Windows.
+// weft-cli with Windows' Node under wine. test/support/remote/windows.ts says how that differs from Windows.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
-import { countAnswers, curl, forward, runApp, sessions, startApp, vipOf } from "../support/forwarding.ts";
 import { Lab } from "../support/hosts.ts";
-import { SshLaptop, SshServer } from "../support/ssh-hosts.ts";
-import { useWindows, type Windows, windowsPath } from "../support/windows.ts";
+import { countAnswers, curl, forward, runApp, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
+import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
+import { useWindows, type Windows, windowsPath } from "../support/remote/windows.ts";
 
 const lab = new Lab();
 let daemon: Daemon;

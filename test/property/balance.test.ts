@@ -4,9 +4,9 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import { FLOW_DATAGRAM_S, FLOW_ENDED_S, FLOW_UNANSWERED_S } from "../../wasm/shared/limits.ts";
-import { Mesh } from "../support/mesh.ts";
-import { ACK, ethernet, ipv4, type L4, pattern, SYN, tcp, udp } from "../support/packet-builder.ts";
-import { BUILDS, type Build, Engine, type Input } from "../support/wasm.ts";
+import { Mesh } from "../support/engine/mesh.ts";
+import { ACK, ethernet, ipv4, type L4, pattern, SYN, tcp, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Build, Engine, type Input } from "../support/engine/wasm.ts";
 
 const VIP = "10.0.0.100";
 const FIN = 1;

@@ -7,7 +7,7 @@ import { Manager } from "../../src/cluster/manager/manager.ts";
 import { Replica } from "../../src/cluster/replica.ts";
 import type { NodeId, NodeRow } from "../../src/cluster/rows.ts";
 import type { Change, CommitResult, Store, Transaction } from "../../src/store/store.ts";
-import { endpointRow, Following, overlayRecord, TestCluster } from "../support/cluster.ts";
+import { endpointRow, Following, overlayRecord, TestCluster } from "../support/fakes/cluster.ts";
 
 /** The same store as another manager sees it: changes of others arrive some turns of the event loop late. */
 function lateView(store: Store, turns: () => number): Store {

@@ -20,7 +20,7 @@ import { TABLES } from "../../src/datapath/tables/all.ts";
 import { domains } from "../../src/datapath/tables/domains.ts";
 import { NOTHING_CAPTURED } from "../../src/datapath/tables/table.ts";
 import { linkRule } from "../../src/policy/rules.ts";
-import { desiredState, underlayPort } from "../support/shard.ts";
+import { desiredState, underlayPort } from "../support/engine/shard.ts";
 
 const OWNERS = ["a", "b", "c", "d"];
 const pick = <T>(...values: T[]): fc.Arbitrary<T> => fc.constantFrom(...values);

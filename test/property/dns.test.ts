@@ -3,7 +3,7 @@
 import packet from "dns-packet";
 import { expect, it } from "vitest";
 import type { EndpointRecord, SandboxRecord } from "../../src/records/records.ts";
-import { ask, dataOf, decode, endpoint, network, rcode, resolverOf, sandbox, type World } from "../support/dns-world.ts";
+import { ask, dataOf, decode, endpoint, network, rcode, resolverOf, sandbox, type World } from "../support/fakes/dns-world.ts";
 import { type Random, random } from "../support/random.ts";
 
 const SEED = Number(process.env.WEFT_DNS_SEED ?? 1);

@@ -5,9 +5,9 @@ import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import { PORT_LENGTH } from "../../wasm/shared/abi.ts";
 import { PORTS } from "../../wasm/shared/layout.ts";
-import { DOMAIN, greet, Host, input, macOf, TAP, TAPS, tcp } from "../support/esp-engines.ts";
-import { ACK, ECE, PSH, pattern, type Segment, SYN } from "../support/oracle.ts";
-import { BUILDS, type Build, type Sent, type TapInput } from "../support/wasm.ts";
+import { DOMAIN, greet, Host, input, macOf, TAP, TAPS, tcp } from "../support/engine/esp-engines.ts";
+import { ACK, ECE, PSH, pattern, type Segment, SYN } from "../support/engine/oracle.ts";
+import { BUILDS, type Build, type Sent, type TapInput } from "../support/engine/wasm.ts";
 
 const RUNS = Number(process.env.WEFT_PROPERTY_RUNS ?? 60);
 const VIP = 9;

@@ -3,10 +3,20 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Declaration } from "../../src/datapath/declarations.ts";
-import { addressOf, type Flow, type Frame, flows, frames, inputOf, macOf, ODDITIES, PORTS } from "../support/fast-path-stories.ts";
-import { OUTAGE_S, OutageHost } from "../support/outage-host.ts";
-import { ACK, arpRequest, checksumFault, ethernet, icmp, ipv4, neighborSolicitation, SYN } from "../support/packet-builder.ts";
-import { Engine, type TapInput } from "../support/wasm.ts";
+import { ACK, arpRequest, checksumFault, ethernet, icmp, ipv4, neighborSolicitation, SYN } from "../support/engine/packet-builder.ts";
+import { Engine, type TapInput } from "../support/engine/wasm.ts";
+import {
+  addressOf,
+  type Flow,
+  type Frame,
+  flows,
+  frames,
+  inputOf,
+  macOf,
+  ODDITIES,
+  PORTS,
+} from "../support/fast-path/fast-path-stories.ts";
+import { OUTAGE_S, OutageHost } from "../support/fast-path/outage-host.ts";
 
 const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 150), 3000);
 const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);

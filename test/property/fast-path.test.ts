@@ -6,12 +6,21 @@ import { POLLER_LAYOUT } from "../../src/datapath/memory.ts";
 import { native } from "../../src/ports/native.ts";
 import { prepareVeths } from "../../src/ports/veths.ts";
 import { PORT_MAX } from "../../wasm/shared/limits.ts";
-import { type Forwarded, Hosts, type Kernel } from "../support/fast-path-hosts.ts";
-import { type Flow, type Frame, inputOf, meshStories, PORTS, prepare, serviceStories, stories } from "../support/fast-path-stories.ts";
-import { KernelPrograms } from "../support/kernel-programs.ts";
+import { ACK, ethernet, ipv6, pattern, SYN, udp } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type TapInput } from "../support/engine/wasm.ts";
+import { type Forwarded, Hosts, type Kernel } from "../support/fast-path/fast-path-hosts.ts";
+import {
+  type Flow,
+  type Frame,
+  inputOf,
+  meshStories,
+  PORTS,
+  prepare,
+  serviceStories,
+  stories,
+} from "../support/fast-path/fast-path-stories.ts";
+import { KernelPrograms } from "../support/fast-path/kernel-programs.ts";
 import { testNamespaces } from "../support/namespaces.ts";
-import { ACK, ethernet, ipv6, pattern, SYN, udp } from "../support/packet-builder.ts";
-import { BUILDS, Engine, type TapInput } from "../support/wasm.ts";
 
 /** The nightly run has more than 100,000 frames. */
 const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 40), 1300);

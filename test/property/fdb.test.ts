@@ -7,8 +7,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FDB_AGE_S, FDB_ENTRY_LENGTH, FDB_FLAG_STATIC, FDB_FLAGS, FDB_KEY, FDB_PORT, FDB_VTEP } from "../../wasm/shared/abi.ts";
 import { DOMAINS } from "../../wasm/shared/layout.ts";
-import { BROADCAST, ethernet, pattern, raw, vxlan } from "../support/packet-builder.ts";
-import { BUILDS, Engine, type Input, instantiateTesting, macWords } from "../support/wasm.ts";
+import { BROADCAST, ethernet, pattern, raw, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, Engine, type Input, instantiateTesting, macWords } from "../support/engine/wasm.ts";
 
 const SLOTS = 64;
 const LEARNED_MAX = (SLOTS / 16) * 13;

@@ -7,9 +7,9 @@
 // checksum equals the finished one.
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Batch, datagrams, vxlan } from "../support/batch.ts";
-import { ACK, concat, cut, ECE, expand, FIN, frame, PSH, pattern, type Segment, vnetHeader } from "../support/oracle.ts";
-import { BUILDS } from "../support/wasm.ts";
+import { Batch, datagrams, vxlan } from "../support/engine/batch.ts";
+import { ACK, concat, cut, ECE, expand, FIN, frame, PSH, pattern, type Segment, vnetHeader } from "../support/engine/oracle.ts";
+import { BUILDS } from "../support/engine/wasm.ts";
 
 const RUNS = Number(process.env.WEFT_PROPERTY_RUNS ?? 60);
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");

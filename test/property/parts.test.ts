@@ -6,8 +6,8 @@ import { StoredCopy } from "../../src/cluster/member/copy.ts";
 import { BEAT_MS, type ManagerLink } from "../../src/cluster/protocol.ts";
 import { Replica } from "../../src/cluster/replica.ts";
 import type { EndpointRow, NodeRow } from "../../src/cluster/rows.ts";
-import { endpointRow, idOf, nothingKnown, overlayRecord, TestCluster } from "../support/cluster.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { endpointRow, idOf, nothingKnown, overlayRecord, TestCluster } from "../support/fakes/cluster.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { random } from "../support/random.ts";
 
 const NETWORKS = [1, 2, 3, 4, 5].map((n) => overlayRecord(`n${n}`, [`10.${n}.0.0/24`], 4096 + n));

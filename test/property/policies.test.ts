@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
-import { clusterWorldOf } from "../support/cluster-policy-cases.ts";
-import { decided, forwarded, type PolicyCase, worldOf } from "../support/policy-cases.ts";
-import { BUILDS } from "../support/wasm.ts";
+import { BUILDS } from "../support/engine/wasm.ts";
+import { clusterWorldOf } from "../support/policies/cluster-policy-cases.ts";
+import { decided, forwarded, type PolicyCase, worldOf } from "../support/policies/policy-cases.ts";
 
 describe.each([
   { of: "hosts", file: "policies.json", world: worldOf },

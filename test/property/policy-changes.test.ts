@@ -3,10 +3,10 @@
 import { expect, it } from "vitest";
 import type { NewPolicy } from "../../src/controller/types.ts";
 import type { Selector } from "../../src/records/policies.ts";
-import { startController } from "../support/controller.ts";
-import type { MemoryDatapath } from "../support/memory-datapath.ts";
-import { MemoryNat } from "../support/memory-nat.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { startController } from "../support/fakes/controller.ts";
+import type { MemoryDatapath } from "../support/fakes/memory-datapath.ts";
+import { MemoryNat } from "../support/fakes/memory-nat.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { random } from "../support/random.ts";
 
 const NETWORKS = ["a", "b"];

@@ -1,8 +1,8 @@
 // An ambiguous name never selects something. Random projects with few names are compared with a model of what each word may mean.
 import { expect, it } from "vitest";
 import { meantBy } from "../../src/policy/meant.ts";
-import { projectNetwork, projectService, startContainer } from "../support/compose-containers.ts";
-import { startController } from "../support/controller.ts";
+import { projectNetwork, projectService, startContainer } from "../support/fakes/compose-containers.ts";
+import { startController } from "../support/fakes/controller.ts";
 import { random } from "../support/random.ts";
 
 const FIRST_SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);

@@ -2,11 +2,11 @@
 // operation computes outlives what another one removes meanwhile.
 import { expect, it } from "vitest";
 import type { Store } from "../../src/store/store.ts";
-import { ControlledCluster, startControlled } from "../support/cluster-controllers.ts";
-import { countingBytes, startController } from "../support/controller.ts";
-import type { MemoryDatapath } from "../support/memory-datapath.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { countingBytes, startController } from "../support/fakes/controller.ts";
+import type { MemoryDatapath } from "../support/fakes/memory-datapath.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { type Random, random } from "../support/random.ts";
+import { ControlledCluster, startControlled } from "../support/sim/cluster-controllers.ts";
 
 /** Lets others do up to a dozen steps. */
 async function pause(dice: Random): Promise<void> {

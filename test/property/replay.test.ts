@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { REPLAY_WINDOW } from "../../wasm/shared/limits.ts";
-import { BUILDS, instantiateTesting } from "../support/wasm.ts";
+import { BUILDS, instantiateTesting } from "../support/engine/wasm.ts";
 
 interface Testing {
   replayOffer(newest: bigint, sequence: bigint): number;

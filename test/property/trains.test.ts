@@ -6,9 +6,9 @@ import { describe, expect, it } from "vitest";
 import { gatewayMac } from "../../src/datapath/declarations.ts";
 import { BACKEND_LENGTH, PORT_LENGTH } from "../../wasm/shared/abi.ts";
 import { BACKENDS, PORTS } from "../../wasm/shared/layout.ts";
-import { CLIENT, type Family, GATEWAY, I, Mesh, memberAddress, memberMac, packet, VIP } from "../support/mesh.ts";
-import { ACK, ethernet, pattern, SYN, tcp, udp, vxlan } from "../support/packet-builder.ts";
-import { BUILDS, type Engine, type Input, type Sent } from "../support/wasm.ts";
+import { CLIENT, type Family, GATEWAY, I, Mesh, memberAddress, memberMac, packet, VIP } from "../support/engine/mesh.ts";
+import { ACK, ethernet, pattern, SYN, tcp, udp, vxlan } from "../support/engine/packet-builder.ts";
+import { BUILDS, type Engine, type Input, type Sent } from "../support/engine/wasm.ts";
 
 const RUNS = Number(process.env.WEFT_PROPERTY_RUNS ?? 60);
 const [FIN, RST, PSH, ECE] = [1, 4, 8, 64];

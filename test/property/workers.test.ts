@@ -4,8 +4,8 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { learnedMemory, ShardLearned } from "../../src/datapath/shard/shard-learned.ts";
 import { ARGUMENTS, ARGUMENTS_LENGTH } from "../../wasm/shared/layout.ts";
-import { BROADCAST, ethernet, pattern, raw, vxlan } from "../support/packet-builder.ts";
-import { Engine, type Input, type Sent } from "../support/wasm.ts";
+import { BROADCAST, ethernet, pattern, raw, vxlan } from "../support/engine/packet-builder.ts";
+import { Engine, type Input, type Sent } from "../support/engine/wasm.ts";
 
 const VNI = 100;
 const PORTS = [1, 2, 3, 4, 5];

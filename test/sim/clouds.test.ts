@@ -3,8 +3,8 @@
 import { writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { isSameSite } from "../../src/cluster/sites.ts";
-import { Story } from "../support/cluster-steps.ts";
-import { SimClouds, type SimVm } from "../support/sim-clouds.ts";
+import { Story } from "../support/sim/cluster-steps.ts";
+import { SimClouds, type SimVm } from "../support/sim/sim-clouds.ts";
 
 /** As in cluster.test.ts. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);

@@ -4,10 +4,10 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { StoredSelf } from "../../src/cluster/member/identity.ts";
 import { CLUSTER_SELF_KEY } from "../../src/store/keys.ts";
 import type { Json } from "../../src/store/store.ts";
-import { SimHost, World } from "../support/cluster-world.ts";
 import { sentences } from "../support/diagnostics.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { random } from "../support/random.ts";
+import { SimHost, World } from "../support/sim/cluster-world.ts";
 
 const CARD = "203.0.113.";
 let world: World;

@@ -2,7 +2,7 @@
 // lost or there twice, and all hosts agree in the end.
 import { writeFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { Story } from "../support/cluster-steps.ts";
+import { Story } from "../support/sim/cluster-steps.ts";
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);

@@ -2,10 +2,10 @@
 // everything works again, all hosts agree with the manager's rows, and these with what the hosts have.
 import { writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { Story } from "../support/cluster-steps.ts";
-import { SimHost } from "../support/cluster-world.ts";
 import { sentences } from "../support/diagnostics.ts";
-import { MemoryStore } from "../support/memory-store.ts";
+import { MemoryStore } from "../support/fakes/memory-store.ts";
+import { Story } from "../support/sim/cluster-steps.ts";
+import { SimHost } from "../support/sim/cluster-world.ts";
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);

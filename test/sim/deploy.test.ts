@@ -9,11 +9,11 @@ import type { ManagerLink } from "../../src/cluster/protocol.ts";
 import { Replica } from "../../src/cluster/replica.ts";
 import type { EndpointRow, NodeRow } from "../../src/cluster/rows.ts";
 import type { ServiceRecord } from "../../src/records/records.ts";
-import { endpointRow, hostRequest, overlayRecord, TestCluster } from "../support/cluster.ts";
-import { World } from "../support/cluster-world.ts";
-import { memberOf, serviceRow, site, WITHOUT_DEPLOY } from "../support/deploy-cluster.ts";
+import { endpointRow, hostRequest, overlayRecord, TestCluster } from "../support/fakes/cluster.ts";
+import { memberOf, serviceRow, site, WITHOUT_DEPLOY } from "../support/fakes/deploy-cluster.ts";
 import { random } from "../support/random.ts";
-import { SimProcess } from "../support/sim-process.ts";
+import { World } from "../support/sim/cluster-world.ts";
+import { SimProcess } from "../support/sim/sim-process.ts";
 
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);
 const SEEDS = Array.from({ length: Number(process.env.WEFT_SIMULATIONS ?? 4) }, (_, n) => FIRST + n);

@@ -9,8 +9,8 @@
 // The nightly run, known by its WEFT_PROPERTY_RUNS, has a cluster of 10,000 hosts too. It needs some minutes and 1 GB.
 import { describe, expect, it } from "vitest";
 import type { Tuning } from "../../src/gossip/tuning.ts";
-import { GossipWorld, ringAt, type WorldOptions } from "../support/gossip-world.ts";
 import { random } from "../support/random.ts";
+import { GossipWorld, ringAt, type WorldOptions } from "../support/sim/gossip-world.ts";
 
 const IS_NIGHTLY = Number(process.env.WEFT_PROPERTY_RUNS ?? 0) >= 10_000;
 const NEWS_ROUND_MS = 200;

@@ -4,8 +4,8 @@
 //   no container gets an address that is kept for another name
 import { expect, it } from "vitest";
 import { bareAddress } from "../../src/net/text.ts";
-import { DAY_MS, type EngineHost, KeptCluster } from "../support/kept-hosts.ts";
 import { type Random, random } from "../support/random.ts";
+import { DAY_MS, type EngineHost, KeptCluster } from "../support/sim/kept-hosts.ts";
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);

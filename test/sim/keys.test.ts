@@ -2,8 +2,8 @@
 // before it is stored, and hosts that reach each other again communicate again.
 import { describe, expect, it } from "vitest";
 import { ESP_EPOCH_KEY } from "../../src/store/keys.ts";
-import { type Sent, SimHost, seedSecret, World } from "../support/key-world.ts";
 import { random } from "../support/random.ts";
+import { type Sent, SimHost, seedSecret, World } from "../support/sim/key-world.ts";
 
 const ADDRESSES = ["10.9.0.1", "10.9.0.2", "10.9.0.3"];
 const SEEDS = Array.from({ length: Math.ceil(Number(process.env.WEFT_SIMULATIONS ?? 4) / 4) }, (_, n) => n + 1);

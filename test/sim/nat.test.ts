@@ -1,8 +1,8 @@
 // Peers whose addresses and ports a NAT changes, with key services on a simulated network: which peers are found, and what misleads them.
 import { describe, expect, it } from "vitest";
 import { roamingAddress } from "../../src/net/roaming-address.ts";
-import { type Sent, SimHost, seedSecret, World } from "../support/key-world.ts";
 import { random } from "../support/random.ts";
+import { type Sent, SimHost, seedSecret, World } from "../support/sim/key-world.ts";
 
 const OUTSIDE = "10.9.0.2";
 const NAT = "198.51.100.7";

@@ -3,9 +3,9 @@
 import { describe, expect, it } from "vitest";
 import type { PeerAbility, PeerPath } from "../../src/keys/key-service.ts";
 import { roamingAddress } from "../../src/net/roaming-address.ts";
-import { SimHost, seedSecret, World } from "../support/key-world.ts";
 import { random } from "../support/random.ts";
-import { type NatKind, SimRouter } from "../support/sim-router.ts";
+import { SimHost, seedSecret, World } from "../support/sim/key-world.ts";
+import { type NatKind, SimRouter } from "../support/sim/sim-router.ts";
 
 interface Member {
   readonly host: SimHost;

@@ -11,10 +11,10 @@ import { expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
 import { isGuarded } from "../../src/records/domains.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../src/records/records.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../support/cluster-controllers.ts";
-import { SimHost } from "../support/cluster-world.ts";
 import { type Random, random } from "../support/random.ts";
-import { type ComposeServices, SimCompose, SPANNING } from "../support/sim-compose.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../support/sim/cluster-controllers.ts";
+import { SimHost } from "../support/sim/cluster-world.ts";
+import { type ComposeServices, SimCompose, SPANNING } from "../support/sim/sim-compose.ts";
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);

@@ -2,7 +2,7 @@
 // one host of the cluster, which knows it, and to a network that exists.
 import { writeFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { RangeStory } from "../support/range-steps.ts";
+import { RangeStory } from "../support/sim/range-steps.ts";
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */
 const FIRST = Number(process.env.WEFT_FUZZ_SEED ?? 1);

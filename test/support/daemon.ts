@@ -19,10 +19,10 @@ import { furnish, hasBpf, world } from "./worlds/choice.ts";
 export const WEFT = join(ROOT, "bin", "weft");
 
 /** The machine's own may name a search domain, or a server on loopback. Worlds and tests can set another. */
-const RESOLV_CONF = join(ROOT, "test/support/resolv.conf");
+const RESOLV_CONF = join(ROOT, "test/support/dns/resolv.conf");
 
 /** Runs a program as on a kernel without BPF, where the engine forwards every packet. */
-export const WITHOUT_BPF: readonly string[] = ["/usr/bin/python3", "-IS", join(ROOT, "test/support/without.py"), "bpf"];
+export const WITHOUT_BPF: readonly string[] = ["/usr/bin/python3", "-IS", join(ROOT, "test/support/failures/without.py"), "bpf"];
 
 /** Arguments that let a test crash the daemon's engine. */
 export const TRAPS = ["--set", "datapath.trapOnSignal=true"];

@@ -23,7 +23,7 @@ export interface ExecuteOptions {
 }
 
 const TIMEOUT_MS = 30_000;
-const PING = fileURLToPath(new URL("ping.py", import.meta.url));
+const PING = fileURLToPath(new URL("traffic/ping.py", import.meta.url));
 
 /** Runs a program until it ends. Rejects only if the program can't be started or takes too long. */
 export function execute(argv: readonly string[], options: ExecuteOptions = {}): Promise<Outcome> {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "./daemon.ts";
 import type { Background, Host, Lab, Outcome } from "./hosts.ts";
-import { withPartner } from "./partners.ts";
+import { withPartner } from "./packages/partners.ts";
 
 const UID = 1000;
 

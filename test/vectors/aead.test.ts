@@ -10,8 +10,8 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import * as aead from "../../wasm/shared/aead.ts";
 import { ARGUMENTS, RX_ARENA } from "../../wasm/shared/layout.ts";
-import { type Message, perform, RIGS } from "../support/aead.ts";
-import { BUILDS, instantiateTesting } from "../support/wasm.ts";
+import { type Message, perform, RIGS } from "../support/engine/aead.ts";
+import { BUILDS, instantiateTesting } from "../support/engine/wasm.ts";
 import { CHACHA20_POLY1305, ESP_DRAFT, GCM_SPECIFICATION, HKDF_SHA256 } from "./published.ts";
 
 interface Wycheproof {

@@ -1,5 +1,5 @@
 // Vectors as printed in the documents, each with algorithm, key, nonce, AAD, plaintext, ciphertext and ICV.
-import type { Message } from "../support/aead.ts";
+import type { Message } from "../support/engine/aead.ts";
 
 const hex = (text: string): Uint8Array => Buffer.from(text, "hex");
 const message = (algorithm: number, key: string, nonce: string, aad: string, plain: string, sealed: string): Message => ({

@@ -8,7 +8,7 @@ import { EmbeddedDns } from "../../../src/dns/dns.ts";
 import { type Native, native } from "../../../src/ports/native.ts";
 import type { EngineView } from "../../../src/records/engine-names.ts";
 import { expectRemedy, pasted } from "../../support/diagnostics.ts";
-import { sandbox } from "../../support/dns-world.ts";
+import { sandbox } from "../../support/fakes/dns-world.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 import { testNamespaces } from "../../support/namespaces.ts";
 

@@ -4,7 +4,7 @@ import { changeSet, reduced } from "../../../src/nat/change-set.ts";
 import { ordered } from "../../../src/nat/nft.ts";
 import { NO_RULES, replacement, rulesOf } from "../../../src/nat/rules.ts";
 import type { GatewayMode, NatNetwork, NatPlan, Opened, Publication } from "../../../src/nat/types.ts";
-import { nftForFile } from "../../support/nft.ts";
+import { nftForFile } from "../../support/firewalls/nft.ts";
 
 const OPENED: Opened = { ipv4: ["eth0"], ipv6: [], bridges: [] };
 const nft = nftForFile();

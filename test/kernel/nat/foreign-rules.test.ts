@@ -7,7 +7,7 @@ import { parseFilter } from "../../../src/nat/iptables.ts";
 import { withLegacy } from "../../../src/nat/legacy-rules.ts";
 import type { NatNetwork } from "../../../src/nat/types.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
-import { nftForFile } from "../../support/nft.ts";
+import { nftForFile } from "../../support/firewalls/nft.ts";
 
 const nft = nftForFile();
 

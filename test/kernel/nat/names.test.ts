@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { chain } from "../../../src/nat/table.ts";
-import { allRulesets } from "../../support/rulesets.ts";
+import { allRulesets } from "../../support/firewalls/rulesets.ts";
 
 const SOURCES = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })
   .filter((path) => path.endsWith(".ts"))
@@ -32,7 +32,7 @@ it("these rulesets have every chain, set and map in the source", () => {
 
 it("no other file writes rules", () => {
   const writing = SOURCES.filter(({ text }) => /\.runNftables\(|[nN]ft\.apply\(/.test(text)).map(({ path }) => path);
-  expect(writing.sort(), "add its ruleset to test/support/rulesets.ts").toEqual([
+  expect(writing.sort(), "add its ruleset to test/support/firewalls/rulesets.ts").toEqual([
     "daemon/rootless.ts",
     "gvproxy/network.ts",
     "nat/bridge-guard.ts",

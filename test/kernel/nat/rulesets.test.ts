@@ -10,8 +10,8 @@ import type { PeerSecret } from "../../../src/keys/key-service.ts";
 import { replacement, rulesOf } from "../../../src/nat/rules.ts";
 import type { NatPlan, Opened } from "../../../src/nat/types.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
-import { countingBytes, startController } from "../../support/controller.ts";
-import { MemoryNat } from "../../support/memory-nat.ts";
+import { countingBytes, startController } from "../../support/fakes/controller.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
 
 /** Rules that older kernels lack are in the files. */
 const LINUX_6_12 = 6_012_000;

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { shutPort } from "../../../src/nat/shut-port.ts";
-import { nftForFile } from "../../support/nft.ts";
+import { nftForFile } from "../../support/firewalls/nft.ts";
 
 const nft = nftForFile();
 

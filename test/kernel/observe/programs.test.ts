@@ -10,10 +10,10 @@ import { CGROUP_ROOT, Cgroups, hasCgroupV2 } from "../../../src/observe/cgroups.
 import { IDLE_MS } from "../../../src/observe/edges.ts";
 import { native } from "../../../src/ports/native.ts";
 import type { Observed } from "../../../src/ports/observed.ts";
+import { containerId, ObservedDocker } from "../../support/docker/observed-docker.ts";
 import { type Background, type Host, Lab, must } from "../../support/hosts.ts";
-import { containerId, ObservedDocker } from "../../support/observed-docker.ts";
 
-const CALLS = ["python3", "-I", "-S", join(ROOT, "test/support/observed-calls.py")];
+const CALLS = ["python3", "-I", "-S", join(ROOT, "test/support/map/observed-calls.py")];
 const [APP, DB, JOB, STRANGER] = [1, 2, 3, 4].map((number) => `docker-${containerId(number)}.scope`) as [string, string, string, string];
 const FOLDERS = [APP, `${APP}/init.scope`, DB, STRANGER, "ssh.service"];
 
@@ -73,7 +73,7 @@ beforeAll(async () => {
     lab.background(db, inCgroup(DB, "serve", "5432", "50000")),
     lab.background(db, [...CALLS, "serve", "443"]),
     lab.background(app, inCgroup(APP, "serve", "8000")),
-    lab.background(db, ["python3", join(ROOT, "test/support/dns-double.py"), "198.51.100.53", ...names]),
+    lab.background(db, ["python3", join(ROOT, "test/support/dns/dns-double.py"), "198.51.100.53", ...names]),
   ];
   await Promise.all(servers.map((one) => one.until(/ready/)));
 });

@@ -2,9 +2,9 @@
 import { closeSync, readSync, writeSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { native } from "../../../src/ports/native.ts";
-import { ASKS_FOR_DNS, dhcpv4, dhcpv6, RECORDED, routerSolicitation } from "../../support/machine-frames.ts";
+import { concat, ethernet, extension, icmpv6, ipv4, ipv6, udp } from "../../support/engine/packet-builder.ts";
+import { ASKS_FOR_DNS, dhcpv4, dhcpv6, RECORDED, routerSolicitation } from "../../support/machines/machine-frames.ts";
 import { testNamespaces } from "../../support/namespaces.ts";
-import { concat, ethernet, extension, icmpv6, ipv4, ipv6, udp } from "../../support/packet-builder.ts";
 
 const VNET_HEADER = Buffer.alloc(10);
 const MACS = { source: "02:42:0a:02:00:05", destination: "0a:57:53:56:43:00" };

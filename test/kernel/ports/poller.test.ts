@@ -10,9 +10,9 @@ import { ADDON_PATH } from "../../../src/base/paths.ts";
 import type { UdpOptions } from "../../../src/ports/native.ts";
 import { native } from "../../../src/ports/native.ts";
 import * as abi from "../../../wasm/shared/abi.ts";
+import type { Received } from "../../support/engine/poller-rig.ts";
+import { PollerRig, RIG_LAYOUT } from "../../support/engine/poller-rig.ts";
 import { testNamespaces } from "../../support/namespaces.ts";
-import type { Received } from "../../support/poller-rig.ts";
-import { PollerRig, RIG_LAYOUT } from "../../support/poller-rig.ts";
 
 const { EAGAIN, EAFNOSUPPORT, EFAULT, EINVAL, EIO, EMSGSIZE, ENODEV, ENXIO } = constants.errno;
 

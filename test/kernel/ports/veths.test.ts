@@ -6,8 +6,8 @@ import { native } from "../../../src/ports/native.ts";
 import { closeFds } from "../../../src/ports/port.ts";
 import { findVeth, openVeth, openVeths, prepareVeths, type Veths } from "../../../src/ports/veths.ts";
 import * as abi from "../../../wasm/shared/abi.ts";
+import { PollerRig, RIG_LAYOUT } from "../../support/engine/poller-rig.ts";
 import { testNamespaces } from "../../support/namespaces.ts";
-import { PollerRig, RIG_LAYOUT } from "../../support/poller-rig.ts";
 
 const namespaces = testNamespaces();
 const fds: number[] = [];

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { ROOT } from "../../../src/base/paths.ts";
-import { EDITION } from "../partners.ts";
+import { EDITION } from "../packages/partners.ts";
 
 export const IMAGE = "probe";
 export const GROUPS = ["apps", "host", "options", "routers", "daemon", "defaults"] as const;

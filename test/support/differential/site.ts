@@ -8,8 +8,8 @@ import { dirname, join } from "node:path";
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../../../scripts/oracle/machine.mjs";
 import { programPath } from "../../../scripts/oracle/packages.mjs";
 import { run } from "../../../scripts/steps.mjs";
-import { type DockerHost, type DockerHosts, dockerHosts } from "../docker-hosts.ts";
-import { succeeded } from "../engine-hosts.ts";
+import { succeeded } from "../containers/engine-hosts.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../docker/docker-hosts.ts";
 import { IMAGE } from "./corpus.ts";
 
 export const PROJECT = "case";

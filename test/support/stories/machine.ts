@@ -7,16 +7,16 @@ import { builtinDrivers, DriverRegistry } from "../../../src/drivers/registry.ts
 import type { Fault } from "../../../src/faults/faults.ts";
 import type { StationReader } from "../../../src/netns/stations.ts";
 import { OpenNames } from "../../../src/policy/open-names.ts";
-import { type ControlledHost, startControlled } from "../cluster-controllers.ts";
-import type { SimHost } from "../cluster-world.ts";
-import { Engines } from "../engines.ts";
+import { Engines } from "../fakes/engines.ts";
+import { MemoryDatapath } from "../fakes/memory-datapath.ts";
+import { MemoryKeys } from "../fakes/memory-keys.ts";
+import { MemoryNamespaces } from "../fakes/memory-namespaces.ts";
+import { MemoryNat } from "../fakes/memory-nat.ts";
+import { MemoryPrograms } from "../fakes/memory-programs.ts";
+import { DEFAULT_BRIDGE } from "../fakes/settled.ts";
 import { temporaryFolder } from "../folders.ts";
-import { MemoryDatapath } from "../memory-datapath.ts";
-import { MemoryKeys } from "../memory-keys.ts";
-import { MemoryNamespaces } from "../memory-namespaces.ts";
-import { MemoryNat } from "../memory-nat.ts";
-import { MemoryPrograms } from "../memory-programs.ts";
-import { DEFAULT_BRIDGE } from "../settled.ts";
+import { type ControlledHost, startControlled } from "../sim/cluster-controllers.ts";
+import type { SimHost } from "../sim/cluster-world.ts";
 import { ROLES, SERVICES } from "./cast.ts";
 import { openObserved } from "./plan.ts";
 

@@ -12,8 +12,8 @@ import { yieldsToOthers } from "../../../src/controller/upkeep/cluster/host-drai
 import { openPools } from "../../../src/controller/upkeep/pools.ts";
 import { createRangeRoutes } from "../../../src/controller/upkeep/ranges.ts";
 import { endpointKey, networkKey, serviceKey } from "../../../src/store/keys.ts";
-import type { ControlledHost } from "../cluster-controllers.ts";
-import { compared, linesOf } from "../settled.ts";
+import { compared, linesOf } from "../fakes/settled.ts";
+import type { ControlledHost } from "../sim/cluster-controllers.ts";
 
 const contexts = new WeakMap<CnmController, Context>();
 

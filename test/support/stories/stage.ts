@@ -3,9 +3,9 @@
 // The comparison follows a step within a second. Later, the cluster's round of each minute would repair what a host has missed.
 import { vi } from "vitest";
 import type { NodeRole } from "../../../src/cluster/rows.ts";
-import { SimHost, World } from "../cluster-world.ts";
+import { compared, declaredBy } from "../fakes/settled.ts";
 import { type Random, random } from "../random.ts";
-import { compared, declaredBy } from "../settled.ts";
+import { SimHost, World } from "../sim/cluster-world.ts";
 import { type Daemon, Machine } from "./machine.ts";
 import { appliedLines, staleLines } from "./plan.ts";
 

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Host, Lab } from "../hosts.ts";
 
-const SERVER = fileURLToPath(new URL("../dns-double.py", import.meta.url));
+const SERVER = fileURLToPath(new URL("../dns/dns-double.py", import.meta.url));
 
 /** A host on which a daemon is about to start. */
 export interface WorldHost {

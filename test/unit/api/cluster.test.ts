@@ -5,8 +5,8 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { SERVICE_NAMES } from "../../../src/api/proto.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { findNode } from "../../../src/cluster/find-node.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
-import { SECRET } from "../../support/fake-cluster.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { SECRET } from "../../support/fakes/fake-cluster.ts";
 
 let api: ServedApi;
 

@@ -1,7 +1,7 @@
 // ListHistory, over a real socket.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type ServedApi, serveApi } from "../../support/api.ts";
-import { call, visit } from "../../support/sightings.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { call, visit } from "../../support/map/sightings.ts";
 
 describe("ListHistory", () => {
   let api: ServedApi;

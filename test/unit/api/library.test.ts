@@ -5,7 +5,7 @@ import type * as Declared from "../../../src/api/generated/library.ts";
 import { connect, type Weft, WeftError } from "../../../src/api/library.ts";
 import { type MethodsOf, type ResponseOutOf, SERVICES, type Services } from "../../../src/api/proto.ts";
 import { sandboxesOf } from "../../../src/daemon/fault-hosts.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 let weft: Weft;

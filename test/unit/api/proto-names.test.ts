@@ -8,7 +8,7 @@ import { SERVICES } from "../../../src/api/proto.ts";
 import { ipamEntries } from "../../../src/cli/network-create.ts";
 import { pairs } from "../../../src/cli/values.ts";
 import { openLmdbStore } from "../../../src/store/lmdb.ts";
-import { startController } from "../../support/controller.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const NAMES = ["__proto__", "constructor", "toString", "hasOwnProperty"];
 const VALUES = Object.fromEntries(NAMES.map((name, at) => [name, `v${at}`]));

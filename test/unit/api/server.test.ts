@@ -24,7 +24,7 @@ import { ERROR_CODES, WeftError } from "../../../src/base/errors.ts";
 import { createLogger } from "../../../src/base/log.ts";
 import { metricsRegistry, serveMetrics } from "../../../src/base/metrics.ts";
 import { ROOT } from "../../../src/base/paths.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 const require = createRequire(import.meta.url);
 let api: ServedApi;

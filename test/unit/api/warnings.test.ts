@@ -3,8 +3,8 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { showAll } from "../../../src/api/warnings.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 

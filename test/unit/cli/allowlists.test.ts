@@ -5,9 +5,9 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import type { LayoutNetwork, LayoutService } from "../../../src/controller/state/engines.ts";
 import type { Sighting } from "../../../src/history/types.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { type CliResult, cli } from "../../support/cli.ts";
-import { call, failed, visit } from "../../support/sightings.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { call, failed, visit } from "../../support/map/sightings.ts";
 
 let api: ServedApi;
 let services: LayoutService[];

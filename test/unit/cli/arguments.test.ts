@@ -3,8 +3,8 @@ import { Command } from "commander";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { withPlainOptions } from "../../../src/cli/arguments.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 beforeEach(async () => {

@@ -7,10 +7,10 @@ import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from "vites
 import { forbidden } from "../../../src/base/errors.ts";
 import type { NodeDrain } from "../../../src/cluster/rows.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { replaceBuiltin } from "../../support/builtin.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
-import { SECRET } from "../../support/fake-cluster.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { SECRET } from "../../support/fakes/fake-cluster.ts";
 
 let api: ServedApi;
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));

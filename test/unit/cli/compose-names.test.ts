@@ -1,9 +1,9 @@
 // Commands with Compose's names, on a host with two projects that have the same services.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { NetworkRecord } from "../../../src/records/records.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
-import { type Container, projectNetwork, projectService, startContainer } from "../../support/compose-containers.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { type Container, projectNetwork, projectService, startContainer } from "../../support/fakes/compose-containers.ts";
 
 let api: ServedApi;
 let shop: NetworkRecord;

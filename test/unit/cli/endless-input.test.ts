@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { consumeUpTo, readUpTo } from "../../../src/base/limited-input.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { loadConfig } from "../../../src/config/load.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 beforeAll(async () => {

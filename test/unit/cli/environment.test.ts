@@ -8,8 +8,8 @@ import type { Sandbox__Output } from "../../../src/api/generated/weft/v1/Sandbox
 import { ROOT } from "../../../src/base/paths.ts";
 import { environment, parseEnvFile, sandboxEnvironment } from "../../../src/cli/environment.ts";
 import { checkEnvironment } from "../../../src/controller/checks/sandbox-settings.ts";
-import { serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { serveApi } from "../../support/fakes/api.ts";
 
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -2,7 +2,7 @@
 import { createServer } from "node:net";
 import { expect, it } from "vitest";
 import { cli } from "../../support/cli.ts";
-import { listening } from "../../support/forward-rig.ts";
+import { listening } from "../../support/remote/forward-rig.ts";
 
 it.each([
   ["forward db:5432", 'invalid network "db:5432": its name comes before the ports'],

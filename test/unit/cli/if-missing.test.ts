@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { unavailable } from "../../../src/base/errors.ts";
 import { formatToken } from "../../../src/trust/token.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 beforeEach(async () => {

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { AssociationView } from "../../../src/keys/key-service.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));

@@ -1,7 +1,7 @@
 // The command line for predefined, configuration-only and ingress networks, gateway priorities and prune, with fakes.
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 beforeEach(async () => {

@@ -1,7 +1,7 @@
 // weft route with fakes. test/interop/bgp.test.ts gives its lines to bird and FRR.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
 beforeEach(async () => {

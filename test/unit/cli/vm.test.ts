@@ -1,8 +1,8 @@
 // `weft vm` with fakes. test/nightly/machines.test.ts starts machines by what it prints.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
-import { projectNetwork } from "../../support/compose-containers.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { projectNetwork } from "../../support/fakes/compose-containers.ts";
 
 let api: ServedApi;
 beforeEach(async () => {

@@ -2,9 +2,9 @@
 // die in between.
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ClusterAuthority } from "../../../src/cluster/admin.ts";
-import { SimHost, World } from "../../support/cluster-world.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, World } from "../../support/sim/cluster-world.ts";
 
 /** Hosts find the manager within this time, and copies are on their disks. */
 const SETTLED_MS = 10_000;

@@ -4,7 +4,7 @@ import { unavailable } from "../../../src/base/errors.ts";
 import { type Backup, bringBack, readBackup } from "../../../src/cluster/backup.ts";
 import { networkKey } from "../../../src/cluster/rows.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
-import { overlayRecord, TestCluster } from "../../support/cluster.ts";
+import { overlayRecord, TestCluster } from "../../support/fakes/cluster.ts";
 
 const backupOf = (...networks: readonly NetworkRecord[]): Backup => ({
   kind: "weft-cluster-backup",

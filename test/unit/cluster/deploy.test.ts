@@ -4,11 +4,11 @@ import { describe, expect, it } from "vitest";
 import { FEATURES } from "../../../src/cluster/features.ts";
 import type { NodeUpdate } from "../../../src/cluster/protocol.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../support/cluster-controllers.ts";
-import { SimHost } from "../../support/cluster-world.ts";
-import { countingBytes } from "../../support/controller.ts";
-import { WITHOUT_DEPLOY } from "../../support/deploy-cluster.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
+import { countingBytes } from "../../support/fakes/controller.ts";
+import { WITHOUT_DEPLOY } from "../../support/fakes/deploy-cluster.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../support/sim/cluster-controllers.ts";
+import { SimHost } from "../../support/sim/cluster-world.ts";
 
 const ON_SHOP = { networks: [{ network: "shop" }] };
 const GUARDED = { domains: parseDomains("shop.example.com"), auth: "http://login" };

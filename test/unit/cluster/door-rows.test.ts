@@ -1,8 +1,8 @@
 // Rows that only src/doors reads, on hosts with virtual time and real keys: host a leads, host b stands by, and host c is a worker.
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Json } from "../../../src/store/store.ts";
-import { SimHost, World } from "../../support/cluster-world.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, World } from "../../support/sim/cluster-world.ts";
 
 const ROW = "certificate/shop.example.com";
 const SECRET = "secret/certificate/shop.example.com";

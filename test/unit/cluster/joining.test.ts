@@ -1,8 +1,8 @@
 // A host that fails to join after a manager has let it in.
 import { expect, it } from "vitest";
 import { addressInUse } from "../../../src/base/errors.ts";
-import { SimHost, World } from "../../support/cluster-world.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, World } from "../../support/sim/cluster-world.ts";
 
 it("tries again by the same token, which allows one host", async () => {
   const world = new World(random(1));

@@ -5,9 +5,9 @@ import { type EndpointRow, endpointKey, type NodeRow } from "../../../src/cluste
 import { unreadableRows } from "../../../src/cluster/status.ts";
 import type { ClusterView } from "../../../src/cluster/view.ts";
 import type { Json } from "../../../src/store/store.ts";
-import { endpointRow, overlayRecord, TestCluster } from "../../support/cluster.ts";
-import { startController } from "../../support/controller.ts";
 import { sentences } from "../../support/diagnostics.ts";
+import { endpointRow, overlayRecord, TestCluster } from "../../support/fakes/cluster.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const web = { ...overlayRecord("web", ["10.1.0.0/24"]), cluster: true };
 const b = { id: "b", name: "b", number: 2, addresses: ["192.0.2.2"], vxlanPort: 4789, joinedAt: "" } as unknown as NodeRow;

@@ -1,7 +1,7 @@
 // What two hosts of a cluster choose at the same time: each has asked the other before, and the manager decides.
 import { beforeEach, expect, it } from "vitest";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let [a, b]: ControlledHost[] = [];

@@ -3,9 +3,9 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { relayNames } from "../../../src/api/trace.ts";
 import { pathNotes, pathWarnings, TOO_OLD } from "../../../src/cluster/host-path.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
-import type { SimHost } from "../../support/cluster-world.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
+import type { SimHost } from "../../support/sim/cluster-world.ts";
 
 /** The manager, and two laptops behind NATs, which have the numbers 2 and 3. */
 let cluster: ControlledCluster;

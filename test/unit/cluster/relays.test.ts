@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { FEATURES, RELAY } from "../../../src/cluster/features.ts";
 import { peerAddress } from "../../../src/cluster/node-places.ts";
 import type { NodeRow } from "../../../src/cluster/rows.ts";
-import { SimHost, World } from "../../support/cluster-world.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, World } from "../../support/sim/cluster-world.ts";
 
 async function started(...settings: readonly (number | null)[]): Promise<{ world: World; hosts: SimHost[]; relaying: () => string[] }> {
   const world = new World(random(1));

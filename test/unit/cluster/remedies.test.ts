@@ -3,10 +3,10 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { faultNotes } from "../../../src/api/fault.ts";
 import { ANY_PORTS } from "../../../src/faults/request.ts";
 import type { NetworkNamespaces } from "../../../src/netns/namespaces.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../support/cluster-controllers.ts";
-import { countingBytes } from "../../support/controller.ts";
 import { expectRemedy } from "../../support/diagnostics.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { countingBytes } from "../../support/fakes/controller.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let [a, b] = [] as unknown as [ControlledHost, ControlledHost];

@@ -3,7 +3,7 @@ import { RING_KEY } from "../../../src/cluster/rows.ts";
 import { withSealedRing } from "../../../src/cluster/sealed-store.ts";
 import type { Change } from "../../../src/store/store.ts";
 import { storeCompliance } from "../../compliance/store.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 storeCompliance("with a sealed ring", async () => withSealedRing(new MemoryStore(), "authority"));
 

@@ -1,8 +1,8 @@
 // What a host says of itself when another one has the name of its settings.
 import { beforeAll, expect, it } from "vitest";
 import { nameWarnings } from "../../../src/cluster/status.ts";
-import { TestCluster } from "../../support/cluster.ts";
 import { sentences } from "../../support/diagnostics.ts";
+import { TestCluster } from "../../support/fakes/cluster.ts";
 
 let cluster: TestCluster;
 beforeAll(async () => {

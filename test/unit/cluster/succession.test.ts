@@ -1,10 +1,10 @@
 // Which manager serves, on hosts with virtual time and stores in memory: one is lost, another takes over, and all agree in the end.
 import { beforeEach, describe, expect, it } from "vitest";
 import { generationOf, isNewerStore, nextStoreId, stampOf } from "../../../src/cluster/store-id.ts";
-import { overlayRecord } from "../../support/cluster.ts";
-import { SimHost, World } from "../../support/cluster-world.ts";
 import { sentences } from "../../support/diagnostics.ts";
+import { overlayRecord } from "../../support/fakes/cluster.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, World } from "../../support/sim/cluster-world.ts";
 
 describe("ids of stores", () => {
   const bytes = (count: number) => new Uint8Array(count).fill(7);

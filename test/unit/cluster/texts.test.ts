@@ -3,8 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { HostFacts, ManagerLink } from "../../../src/cluster/protocol.ts";
 import type { NodeRow } from "../../../src/cluster/rows.ts";
 import { nameWarnings } from "../../../src/cluster/status.ts";
-import { endpointRow, hostRequest, overlayRecord, TestCluster } from "../../support/cluster.ts";
 import { sentences } from "../../support/diagnostics.ts";
+import { endpointRow, hostRequest, overlayRecord, TestCluster } from "../../support/fakes/cluster.ts";
 
 const LONG = "n".repeat(3_000_000);
 const LINES = "a\nroot\u001b[2J; rm -rf";

@@ -9,7 +9,7 @@ import { Containers } from "../../../src/cni/containers.ts";
 import { NetavarkPlugin } from "../../../src/cni/netavark.ts";
 import { Networks } from "../../../src/cni/networks.ts";
 import { replaceBuiltin } from "../../support/builtin.ts";
-import { type Bench, startController } from "../../support/controller.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
 
 // The plugin looks whether the container's path is a namespace.
 const restore = replaceBuiltin(fs, "statfsSync", (() => ({ type: 0x6e736673 })) as never);

@@ -2,7 +2,7 @@
 // `npm test -- test/unit/config/docs.test.ts -u`.
 import { it } from "vitest";
 import { SETTINGS } from "../../../src/config/schema.ts";
-import { code, expectSections, table } from "../../support/made-sections.ts";
+import { code, expectSections, table } from "../../support/manual/made-sections.ts";
 
 it("has all settings with their defaults", () => {
   const rows = SETTINGS.map(({ path, doc, defaultText }) => [code(path), defaultText, doc]);

@@ -1,6 +1,6 @@
 // When the interfaces of sandboxes are announced to their neighbours. The test advances the clock.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { startController } from "../../support/controller.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const TIMES = "com.docker.network.advertise_addr_nmsgs";
 const INTERVAL_MS = "com.docker.network.advertise_addr_ms";

@@ -3,8 +3,8 @@ import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { unavailable } from "../../../src/base/errors.ts";
 import type { CnmController } from "../../../src/controller/controller.ts";
-import { startController } from "../../support/controller.ts";
-import { MemoryNat } from "../../support/memory-nat.ts";
+import { startController } from "../../support/fakes/controller.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
 
 describe("a bridge network", () => {
   it("declares a domain and its gateway, and gives the gateway's interface its address", async () => {

@@ -7,11 +7,11 @@ import { KeyMaterial } from "../../../src/datapath/key-material.ts";
 import type { PeerSecret } from "../../../src/keys/key-service.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import type { Store } from "../../../src/store/store.ts";
-import { type Bench, STATE_DIR, startController } from "../../support/controller.ts";
-import { MemoryKeys } from "../../support/memory-keys.ts";
-import { MemoryNamespaces } from "../../support/memory-namespaces.ts";
-import { MemoryNat } from "../../support/memory-nat.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { type Bench, STATE_DIR, startController } from "../../support/fakes/controller.ts";
+import { MemoryKeys } from "../../support/fakes/memory-keys.ts";
+import { MemoryNamespaces } from "../../support/fakes/memory-namespaces.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const FOREIGN = "/run/netns/mine";
 

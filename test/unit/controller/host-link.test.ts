@@ -10,9 +10,9 @@ import { builtinDrivers, DriverRegistry } from "../../../src/drivers/registry.ts
 import { TrackedUnderlay } from "../../../src/drivers/underlay.ts";
 import { lastingBeside, sourceTowards } from "../../../src/host/addresses.ts";
 import type { Store } from "../../../src/store/store.ts";
-import { type Bench, startController } from "../../support/controller.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
-import { MemoryNamespaces } from "../../support/memory-namespaces.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
+import { MemoryNamespaces } from "../../support/fakes/memory-namespaces.ts";
 
 type LinkedBench = Bench & { underlay: { mtuBytes: number }; clock: { now: string } };
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { attachment } from "../../../src/cli/values.ts";
 import { schema } from "../../../src/config/schema.ts";
-import { startController } from "../../support/controller.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const REFUSED: [given: string[], message: string][] = [
   [["10.1.0.9"], "invalid link-local IP address: 10.1.0.9"],

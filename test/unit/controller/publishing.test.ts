@@ -2,9 +2,9 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { parseExposed, parsePortSpec } from "../../../src/net/port-spec.ts";
-import { type Bench, startController } from "../../support/controller.ts";
 import { sentences } from "../../support/diagnostics.ts";
-import { MemoryNat } from "../../support/memory-nat.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
 
 let bench: Bench;
 let nat: MemoryNat;

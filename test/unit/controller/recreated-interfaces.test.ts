@@ -1,6 +1,6 @@
 // Interfaces that were deleted by another program and created again by the data path: the controller configures them again.
 import { describe, expect, it } from "vitest";
-import { type Bench, startController } from "../../support/controller.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
 
 async function bench(): Promise<Bench> {
   const made = await startController();

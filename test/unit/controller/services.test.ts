@@ -4,10 +4,10 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { BackendEntry } from "../../../src/datapath/datapath-api.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import type { HealthProbe } from "../../../src/netns/health-probe.ts";
-import { type Bench, startController } from "../../support/controller.ts";
 import { sentences } from "../../support/diagnostics.ts";
-import { MemoryNat } from "../../support/memory-nat.ts";
-import { MemoryPrograms } from "../../support/memory-programs.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
+import { MemoryPrograms } from "../../support/fakes/memory-programs.ts";
 
 let bench: Bench;
 /** Whether health checks fail. */

@@ -3,7 +3,7 @@ import { beforeEach, expect, it } from "vitest";
 import type { CnmController } from "../../../src/controller/controller.ts";
 import type { NewPolicy } from "../../../src/controller/types.ts";
 import { ANY_PORTS } from "../../../src/faults/request.ts";
-import { differences, type Running, startAnew } from "../../support/settled.ts";
+import { differences, type Running, startAnew } from "../../support/fakes/settled.ts";
 
 let running: Running;
 let controller: CnmController;

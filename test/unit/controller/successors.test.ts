@@ -2,8 +2,8 @@
 // name, because it doesn't hold that lock.
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { startController } from "../../support/controller.ts";
-import { MemoryNat } from "../../support/memory-nat.ts";
+import { startController } from "../../support/fakes/controller.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
 
 function gate(): { readonly opened: Promise<void>; open(): void } {
   let open = (): void => {};

@@ -7,7 +7,7 @@ import { ROOT } from "../../../src/base/paths.ts";
 import { BRIDGED_COUNTER, KERNEL_COUNTER } from "../../../src/datapath/stats.ts";
 import { DROP_BAD_CHECKSUM } from "../../../wasm/shared/counters.ts";
 import { COUNTER_ROWS, DROP_ROWS, NODE_NAMES, NODE_ROWS } from "../../../wasm/shared/names.ts";
-import { code, expectSections, table } from "../../support/made-sections.ts";
+import { code, expectSections, table } from "../../support/manual/made-sections.ts";
 
 const SOURCE = "wasm/shared/names.ts";
 const TEST = "test/unit/datapath/docs.test.ts";

@@ -6,7 +6,7 @@ import type { IsInUse, Leased } from "../../../src/dhcp/types.ts";
 import { LanProber } from "../../../src/ipam/probe/prober.ts";
 import { optionsOf, TYPE } from "../../../src/net/dhcp.ts";
 import type { LinkInfo } from "../../../src/ports/native.ts";
-import { address, arpRequest, mac } from "../../support/packet-builder.ts";
+import { address, arpRequest, mac } from "../../support/engine/packet-builder.ts";
 
 const [PARENT, LOWER, HIGHER] = ["02:00:00:00:00:05", "02:00:00:00:00:01", "02:00:00:00:00:09"];
 

@@ -8,8 +8,8 @@ import { type Diagnostic, diagnostic } from "../../../src/diagnostics/diagnostic
 import { JobWatch } from "../../../src/diagnostics/failing-jobs.ts";
 import { Monitor } from "../../../src/diagnostics/monitor.ts";
 import { type Names, show } from "../../../src/diagnostics/shown.ts";
-import { serveApi } from "../../support/api.ts";
 import { expectRemedy, type Shown } from "../../support/diagnostics.ts";
+import { serveApi } from "../../support/fakes/api.ts";
 
 const NAMES: Names = { syntaxOf: () => "weft", shown: (text) => text };
 afterEach(() => void vi.useRealTimers());

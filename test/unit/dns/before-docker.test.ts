@@ -7,7 +7,7 @@ import { parseQuery, type Query, RCODE, TYPE } from "../../../src/dns/message.ts
 import { Resolver, type ResolverOptions } from "../../../src/dns/resolver.ts";
 import { type Member, type NamedService, type NetworkNames, networkNames, seenFrom } from "../../../src/dns/zone.ts";
 import type { EngineView } from "../../../src/records/engine-names.ts";
-import { dataOf, decode, encodeQuery, rcode } from "../../support/dns-world.ts";
+import { dataOf, decode, encodeQuery, rcode } from "../../support/fakes/dns-world.ts";
 
 const member = (last: number, name: string, aliases: string[], more: Partial<Member> = {}, sandbox: object = {}): Member => ({
   endpoint: { name, aliases, interfaceName: null, ipv4: `10.0.0.${last}/24`, ipv6: null },

@@ -8,10 +8,10 @@ import { findHosts } from "../../../src/dns/zone.ts";
 import { ANY_PORTS, type FaultRequest } from "../../../src/faults/request.ts";
 import { withComposeLabels } from "../../../src/records/compose-references.ts";
 import type { EngineView } from "../../../src/records/engine-names.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
-import { type Container, projectNetwork, startContainer } from "../../support/compose-containers.ts";
 import { sentences } from "../../support/diagnostics.ts";
-import { dataOf, decode, encodeQuery, rcode } from "../../support/dns-world.ts";
+import { type Container, projectNetwork, startContainer } from "../../support/fakes/compose-containers.ts";
+import { dataOf, decode, encodeQuery, rcode } from "../../support/fakes/dns-world.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let a: ControlledHost;

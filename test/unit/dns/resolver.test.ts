@@ -18,7 +18,7 @@ import {
   sandbox,
   type Upstream,
   type World,
-} from "../../support/dns-world.ts";
+} from "../../support/fakes/dns-world.ts";
 
 const web = network("web");
 const back = network("back.office");

@@ -11,7 +11,7 @@ import { formatResolvConf, HostConf, parseResolvConf, patienceMs } from "../../.
 import { upstreamServers } from "../../../src/dns/upstream.ts";
 import { native } from "../../../src/ports/native.ts";
 import { hasIpv6 } from "../../../src/records/ipv6.ts";
-import { sandbox } from "../../support/dns-world.ts";
+import { sandbox } from "../../support/fakes/dns-world.ts";
 import { random } from "../../support/random.ts";
 
 describe("resolv.conf", () => {

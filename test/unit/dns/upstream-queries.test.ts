@@ -5,7 +5,7 @@ import type { Query } from "../../../src/dns/message.ts";
 import { parseQuery } from "../../../src/dns/message.ts";
 import type { Exchange } from "../../../src/dns/upstream.ts";
 import { UpstreamQueries } from "../../../src/dns/upstream-queries.ts";
-import { decode, encodeQuery } from "../../support/dns-world.ts";
+import { decode, encodeQuery } from "../../support/fakes/dns-world.ts";
 
 /** "silent", an errno, or after how many milliseconds it answers. */
 type Behaviour = "silent" | "ENETUNREACH" | number;

@@ -3,7 +3,7 @@ import packet, { type Answer } from "dns-packet";
 import { expect, it } from "vitest";
 import { targetsIn } from "../../../src/dns/allowlists.ts";
 import { whereTo } from "../../../src/dns/where-to.ts";
-import { ask, decode, resolverOf, sandbox, type Upstream } from "../../support/dns-world.ts";
+import { ask, decode, resolverOf, sandbox, type Upstream } from "../../support/fakes/dns-world.ts";
 
 const answer = (name: string, ...answers: Answer[]): Buffer =>
   packet.encode({ type: "response", id: 7, questions: [{ type: "A", name }], answers });

@@ -12,10 +12,10 @@ import { type NetworkClaim, PROJECT_NETWORK_LABEL } from "../../../src/records/n
 import type { PolicyRecord } from "../../../src/records/policies.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../support/cluster-controllers.ts";
-import { SimHost } from "../../support/cluster-world.ts";
-import { countingBytes } from "../../support/controller.ts";
-import { keptWithoutApi } from "../../support/docker-places.ts";
+import { keptWithoutApi } from "../../support/docker/docker-places.ts";
+import { countingBytes } from "../../support/fakes/controller.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../support/sim/cluster-controllers.ts";
+import { SimHost } from "../../support/sim/cluster-world.ts";
 
 const MTU = "com.docker.network.driver.mtu";
 

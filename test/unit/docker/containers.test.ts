@@ -18,7 +18,7 @@ import {
   start,
   tell,
   useDocker,
-} from "../../support/docker-double.ts";
+} from "../../support/docker/docker-double.ts";
 
 useDocker();
 

@@ -10,9 +10,9 @@ import { DockerRecords } from "../../../src/docker/records.ts";
 import { networkWarnings } from "../../../src/docker/warnings.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
-import { type Bench, startController } from "../../support/controller.ts";
 import { expectRemedy, pasted, type Shown } from "../../support/diagnostics.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 /** What every Docker chooses for its first project. */
 const FIRST = "172.18.0.0/16";

@@ -3,9 +3,22 @@ import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { forbidden } from "../../../src/base/errors.ts";
-import { networkStore } from "../../support/bolt.ts";
 import { expectRemedy, pasted, type Shown } from "../../support/diagnostics.ts";
-import { ask, bench, ENDPOINT, folder, held, known, POOL, plugin, SHOP, sandboxes, start, useDocker } from "../../support/docker-double.ts";
+import { networkStore } from "../../support/docker/bolt.ts";
+import {
+  ask,
+  bench,
+  ENDPOINT,
+  folder,
+  held,
+  known,
+  POOL,
+  plugin,
+  SHOP,
+  sandboxes,
+  start,
+  useDocker,
+} from "../../support/docker/docker-double.ts";
 
 useDocker(true);
 

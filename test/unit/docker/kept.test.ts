@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { FEATURES, KEPT_ADDRESSES } from "../../../src/cluster/features.ts";
 import { refusalIn } from "../../../src/diagnostics/sentences.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
-import { DAY_MS, type EngineHost, type EngineKind, KeptCluster } from "../../support/kept-hosts.ts";
+import { DAY_MS, type EngineHost, type EngineKind, KeptCluster } from "../../support/sim/kept-hosts.ts";
 
 async function begin(kind: EngineKind, subnet?: string): Promise<[KeptCluster, EngineHost]> {
   const site = await KeptCluster.of([kind], subnet);

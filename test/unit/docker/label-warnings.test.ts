@@ -16,7 +16,7 @@ import {
   SHOP,
   sandboxes,
   useDocker,
-} from "../../support/docker-double.ts";
+} from "../../support/docker/docker-double.ts";
 
 useDocker();
 

@@ -6,8 +6,8 @@ import { LanRanges } from "../../../src/docker/lan-ranges.ts";
 import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { type Bench, startController } from "../../support/controller.ts";
 import { sentences } from "../../support/diagnostics.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
 
 const ID = "a".repeat(64);
 const LAN = "docker-aaaaaaaaaaaa";

@@ -17,7 +17,7 @@ import {
   sandboxes,
   start,
   useDocker,
-} from "../../support/docker-double.ts";
+} from "../../support/docker/docker-double.ts";
 
 useDocker();
 

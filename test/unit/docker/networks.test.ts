@@ -8,8 +8,8 @@ import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { DOOR_LABELS } from "../../../src/records/doors.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { type Bench, startController } from "../../support/controller.ts";
-import { gatewaysWithoutFiles, keptWithoutApi } from "../../support/docker-places.ts";
+import { gatewaysWithoutFiles, keptWithoutApi } from "../../support/docker/docker-places.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
 
 let bench: Bench;
 let networks: DockerNetworks;

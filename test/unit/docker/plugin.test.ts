@@ -27,7 +27,7 @@ import {
   start,
   twice,
   useDocker,
-} from "../../support/docker-double.ts";
+} from "../../support/docker/docker-double.ts";
 
 useDocker();
 

@@ -16,9 +16,9 @@ import { DockerNetworks } from "../../../src/docker/networks.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { DEFAULT_SETTINGS, type DockerSettings, settingsOf, translatedFamilies } from "../../../src/docker/settings.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { startController } from "../../support/controller.ts";
 import { sentences } from "../../support/diagnostics.ts";
-import { gatewaysWithoutFiles } from "../../support/docker-places.ts";
+import { gatewaysWithoutFiles } from "../../support/docker/docker-places.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const ICC = "com.docker.network.bridge.enable_icc";

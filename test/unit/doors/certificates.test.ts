@@ -11,7 +11,7 @@ import { certificateId, readWindow } from "../../../src/doors/renewal-info.ts";
 import { removeOwn, renew, storeOwn } from "../../../src/doors/requests.ts";
 import { FIRST_PRIVATE_ENDINGS, PRIVATE_ENDINGS } from "../../../src/net/domain.ts";
 import { createSiteAuthority, issueForSite, widened } from "../../../src/trust/site-authority.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const DAY_MS = 86_400_000;
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-certificates-`));

@@ -9,7 +9,7 @@ import { HostRows } from "../../../src/doors/host-rows.ts";
 import { Issuer, type IssuerOptions } from "../../../src/doors/issuer.ts";
 import { portRemedy } from "../../../src/doors/orders.ts";
 import { createSiteAuthority, issueForSite } from "../../../src/trust/site-authority.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const NAME = "shop.example.com";
 const START_MS = Date.parse("2027-01-01T00:00:00Z");

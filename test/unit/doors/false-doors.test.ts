@@ -3,7 +3,7 @@ import { beforeEach, expect, it } from "vitest";
 import type { CreateSandboxRequest } from "../../../src/controller/types.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
 import { bareAddress } from "../../../src/net/text.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let [a, b] = [] as unknown as [ControlledHost, ControlledHost];

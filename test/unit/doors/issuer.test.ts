@@ -12,7 +12,7 @@ import { type KnownHost, type Reply, whyUnreachableIn } from "../../../src/doors
 import { renew } from "../../../src/doors/requests.ts";
 import { FIRST_PRIVATE_ENDINGS } from "../../../src/net/domain.ts";
 import { createSiteAuthority, issueForSite, permits } from "../../../src/trust/site-authority.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const NAME = "shop.example.com";
 const NAMES = new Set([NAME]);

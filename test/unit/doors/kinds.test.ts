@@ -7,8 +7,8 @@ import { DomainKinds } from "../../../src/doors/kinds.ts";
 import { shareCertificates } from "../../../src/doors/sharing.ts";
 import { sitesOf } from "../../../src/doors/sites.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 /** The worker has the site wiki on a bridge, and the cluster has shop. */
 async function twoSites(shop = "shop.example.com", subnet = "10.71.0.0/24"): Promise<[ControlledCluster, ControlledHost, ControlledHost]> {

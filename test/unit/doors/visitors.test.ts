@@ -1,4 +1,4 @@
-// Which addresses and credentials a door's configuration lets pass. test/support/door-guards.ts tries it with Caddy.
+// Which addresses and credentials a door's configuration lets pass. test/support/domains/door-guards.ts tries it with Caddy.
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { doorConfig } from "../../../src/doors/config.ts";

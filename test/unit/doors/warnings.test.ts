@@ -17,11 +17,11 @@ import { parseDomains, parseStoredDomains } from "../../../src/net/domain.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import { DOOR, DOOR_LABELS } from "../../../src/records/doors.ts";
 import { TestAuthority } from "../../support/certificates.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
-import { startController } from "../../support/controller.ts";
 import { expectRemedy, pasted, type Shown, sentences } from "../../support/diagnostics.ts";
-import { MemoryNat } from "../../support/memory-nat.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { startController } from "../../support/fakes/controller.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 const PASSWORD = { ann: `$2b$04$${"a".repeat(53)}` };
 

@@ -5,8 +5,8 @@ import type { CreateNetworkRequest } from "../../../src/controller/types.ts";
 import { overlayMtu } from "../../../src/drivers/overlay/overlay.ts";
 import { parseAddress } from "../../../src/net/address.ts";
 import { macFromAddress } from "../../../src/net/mac.ts";
-import { startController } from "../../support/controller.ts";
 import { sentences } from "../../support/diagnostics.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const MTU = "com.docker.network.driver.mtu";
 const NAME = "com.docker.network.bridge.name";

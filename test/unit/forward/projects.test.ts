@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { listSites, withNetworkName } from "../../../src/forward/laptop/sites.ts";
 import { refuseAmbiguous, withoutProject } from "../../../src/forward/projects.ts";
-import { nameOf } from "../../support/forward-rig.ts";
+import { nameOf } from "../../support/remote/forward-rig.ts";
 
 it("takes PROJECT/SERVICE on the project's own networks", () => {
   expect(withoutProject("15432:shop/db:5432", ["shop"])).toBe("15432:db:5432");

@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { buffer, text } from "node:stream/consumers";
 import { describe, expect, it } from "vitest";
 import { SshError } from "../../../src/remote/errors.ts";
-import { ForwardRig, tcpServer } from "../../support/forward-rig.ts";
+import { ForwardRig, tcpServer } from "../../support/remote/forward-rig.ts";
 
 const open = (port: number): Socket => connect({ host: "127.0.0.1", port, allowHalfOpen: true }).on("error", () => {});
 const echo = (socket: Socket): void => void socket.pipe(socket);

@@ -4,7 +4,7 @@ import { lookupWithin } from "../../../src/forward/forwarder/dial.ts";
 import { grantedRequest, grantLine } from "../../../src/forward/grant.ts";
 import { grantedEgress } from "../../../src/forward/host/sandbox.ts";
 import { parseTarget, portsText, visibleNames } from "../../../src/forward/targets.ts";
-import { ForwardRig, nameOf, tcpServer } from "../../support/forward-rig.ts";
+import { ForwardRig, nameOf, tcpServer } from "../../support/remote/forward-rig.ts";
 
 const targets = (...words: readonly string[]) => words.map(parseTarget);
 

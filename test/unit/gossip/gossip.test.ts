@@ -5,8 +5,8 @@ import { DROPS } from "../../../src/gossip/datagrams.ts";
 import type { GossipMember } from "../../../src/gossip/members.ts";
 import { Seal } from "../../../src/gossip/seal.ts";
 import { encodeMessage } from "../../../src/gossip/wire.ts";
-import { addressOf, GossipWorld, ringAt, type Sent, type WorldOptions } from "../../support/gossip-world.ts";
 import { random } from "../../support/random.ts";
+import { addressOf, GossipWorld, ringAt, type Sent, type WorldOptions } from "../../support/sim/gossip-world.ts";
 
 async function settled(size: number, options: WorldOptions = {}): Promise<GossipWorld> {
   const world = new GossipWorld(random(size), size, options);

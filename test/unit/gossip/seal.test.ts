@@ -2,8 +2,8 @@
 import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { Seal, senderOf } from "../../../src/gossip/seal.ts";
-import { ringAt } from "../../support/gossip-world.ts";
 import { random } from "../../support/random.ts";
+import { ringAt } from "../../support/sim/gossip-world.ts";
 
 const SENDER = 0x01020304;
 const TEXT = Buffer.from("who is alive");

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { deleteHistory, historyPath, readHistory, writeHistory } from "../../../src/history/file.ts";
 import { DAY_MS, History } from "../../../src/history/history.ts";
 import { DAILY_BYTES, Saver } from "../../../src/history/saver.ts";
-import { call, visit } from "../../support/sightings.ts";
+import { call, visit } from "../../support/map/sightings.ts";
 
 describe("the file", () => {
   let [folder, path] = ["", ""];

@@ -5,7 +5,7 @@ import { DAY_MS, History, HOST_ROWS, SERVICE_ROWS, SERVICES_MAX } from "../../..
 import { refusedName, worded } from "../../../src/history/names.ts";
 import { select } from "../../../src/history/select.ts";
 import { noticeText } from "../../../src/history/words.ts";
-import { call, failed, visit } from "../../support/sightings.ts";
+import { call, failed, visit } from "../../support/map/sightings.ts";
 
 function start(): { history: History; clock: { ms: number }; told: string[] } {
   const clock = { ms: Date.parse("2026-03-01T00:00:00Z") };

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { DAY_MS, History } from "../../../src/history/history.ts";
 import { Notifier, post } from "../../../src/history/notifier.ts";
 import { expectRemedy } from "../../support/diagnostics.ts";
-import { call, failed, visit } from "../../support/sightings.ts";
+import { call, failed, visit } from "../../support/map/sightings.ts";
 
 let server: Server;
 let received: { url: string; headers: IncomingHttpHeaders; text: string }[];

@@ -4,9 +4,9 @@ import { NullIpam } from "../../../src/ipam/null.ts";
 import { IpamRegistry } from "../../../src/ipam/registry.ts";
 import { PluginIpams } from "../../../src/ipam/remote/plugins.ts";
 import { ipamCompliance } from "../../compliance/ipam.ts";
-import { startController } from "../../support/controller.ts";
-import { IpamPluginFolder, type TestIpamPlugin } from "../../support/ipam-plugin.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { startController } from "../../support/fakes/controller.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
+import { IpamPluginFolder, type TestIpamPlugin } from "../../support/ipam/ipam-plugin.ts";
 
 const plugins = new IpamPluginFolder();
 let plugin: TestIpamPlugin;

@@ -13,8 +13,8 @@ import { IpamRegistry } from "../../../src/ipam/registry.ts";
 import { formatAddress, parseAddress } from "../../../src/net/address.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
 import { openLmdbStore } from "../../../src/store/lmdb.ts";
-import { startController } from "../../support/controller.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { startController } from "../../support/fakes/controller.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const CONFIG = { subnet: "10.0.0.0/12", ipRange: null, gateway: "10.0.0.1", auxAddresses: { a: "10.0.0.9" } };
 

@@ -1,6 +1,6 @@
 // IPAM drivers by name, and networks without address management.
 import { describe, expect, it } from "vitest";
-import { startController } from "../../support/controller.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const NULL_IPAM = { ipamDriver: "null" } as const;
 

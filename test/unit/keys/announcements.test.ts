@@ -1,8 +1,8 @@
 // The controller's plan asks the key service which peers have keys. test/property/settled.test.ts has a fake in its place.
 import { expect, it } from "vitest";
 import { Reader } from "../../../src/base/tracked.ts";
-import { SimHost, seedSecret, World } from "../../support/key-world.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, seedSecret, World } from "../../support/sim/key-world.ts";
 
 it("announces when a peer gets or loses its keys, and only to readers of that peer", async () => {
   const host = new SimHost(new World(random(1)), "10.9.0.1");

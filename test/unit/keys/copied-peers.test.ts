@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { WeftError } from "../../../src/base/errors.ts";
 import { CopiedPeers } from "../../../src/keys/copied-peers.ts";
 import { ESP_MACHINE_KEY } from "../../../src/store/keys.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const PEER = "192.0.2.2";
 

@@ -4,8 +4,8 @@ import { KeyMaterial } from "../../../src/datapath/key-material.ts";
 import type { ManualAssociation, PeerSecret } from "../../../src/keys/key-service.ts";
 import { secretJson } from "../../../src/keys/stored.ts";
 import { peerSecretKey } from "../../../src/store/keys.ts";
-import { SimHost, seedSecret, World } from "../../support/key-world.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, seedSecret, World } from "../../support/sim/key-world.ts";
 
 const [OWN, FIRST, SECOND] = ["10.9.0.1", "10.9.0.2", "10.9.0.3"] as const;
 const SEED = new Uint8Array(Buffer.from("a seed of thirty-two bytes or more"));

@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { KeyMaterial } from "../../../src/datapath/key-material.ts";
 import type { ManualAssociation, ManualSecret } from "../../../src/keys/key-service.ts";
 import { BLOCK } from "../../../src/keys/manual-peer.ts";
-import { SimHost, seedSecret, World } from "../../support/key-world.ts";
 import { random } from "../../support/random.ts";
+import { SimHost, seedSecret, World } from "../../support/sim/key-world.ts";
 
 const PEER = "10.9.0.2";
 

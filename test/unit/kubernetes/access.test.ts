@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { awaitKubeconfig, readKubeconfig, readServiceAccount } from "../../../src/kubernetes/access.ts";
 import { KubernetesClient } from "../../../src/kubernetes/client.ts";
 import { temporaryFolder } from "../../support/folders.ts";
-import { KubernetesApi } from "../../support/kubernetes-api.ts";
+import { KubernetesApi } from "../../support/kubernetes/kubernetes-api.ts";
 
 const READY = { type: "Ready", status: "True" };
 let folder: string;

@@ -10,9 +10,9 @@ import { KubernetesNode } from "../../../src/kubernetes/node.ts";
 import { KubernetesView } from "../../../src/kubernetes/view.ts";
 import { KubernetesWatch } from "../../../src/kubernetes/watch.ts";
 import { expectRemedy } from "../../support/diagnostics.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 import { temporaryFolder } from "../../support/folders.ts";
-import { KubernetesApi } from "../../support/kubernetes-api.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { KubernetesApi } from "../../support/kubernetes/kubernetes-api.ts";
 
 const log = pino({ level: "silent" });
 /** Retries come sooner. */

@@ -5,9 +5,9 @@ import { systemTimers } from "../../../src/base/clock.ts";
 import { readKubeconfig } from "../../../src/kubernetes/access.ts";
 import { policiesOf } from "../../../src/kubernetes/policies.ts";
 import { KubernetesWatch } from "../../../src/kubernetes/watch.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 import { temporaryFolder } from "../../support/folders.ts";
-import { KubernetesApi, type RawObject } from "../../support/kubernetes-api.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { KubernetesApi, type RawObject } from "../../support/kubernetes/kubernetes-api.ts";
 
 const [NODES, PODS, POLICIES, NAMESPACES] = [1000, 10_000, 1000, 100];
 const store = new MemoryStore();

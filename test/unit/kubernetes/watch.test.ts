@@ -7,9 +7,9 @@ import { KINDS, type Kind } from "../../../src/kubernetes/objects.ts";
 import { readPolicySpec } from "../../../src/kubernetes/policy-spec.ts";
 import { KubernetesWatch } from "../../../src/kubernetes/watch.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { DamagedStore } from "../../support/damaged-store.ts";
+import { DamagedStore } from "../../support/fakes/damaged-store.ts";
 import { temporaryFolder } from "../../support/folders.ts";
-import { KubernetesApi, type RawObject } from "../../support/kubernetes-api.ts";
+import { KubernetesApi, type RawObject } from "../../support/kubernetes/kubernetes-api.ts";
 
 const warnings: string[] = [];
 const log = pino({ level: "warn" }, { write: (line) => void warnings.push((JSON.parse(line) as { msg: string }).msg) });

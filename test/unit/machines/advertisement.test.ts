@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { advertisements } from "../../../src/machines/advertisement.ts";
 import { type MachineLease, parseLease } from "../../../src/machines/lease.ts";
 import { SERVICE_RESOLVER_IPV6 } from "../../../src/net/service-addresses.ts";
-import { answersFor, decodeAll } from "../../support/machine-cases.ts";
-import { LEASE, routerSolicitation } from "../../support/machine-frames.ts";
+import { answersFor, decodeAll } from "../../support/machines/machine-cases.ts";
+import { LEASE, routerSolicitation } from "../../support/machines/machine-frames.ts";
 
 const ROUTER = { address: "fe80::42:aff:fe02:1", mac: "02:42:0a:02:00:01" };
 const FIELDS = {

@@ -2,9 +2,9 @@
 import * as packet from "dns-packet";
 import { describe, expect, it } from "vitest";
 import { SERVICE_IPV4 } from "../../../src/net/service-addresses.ts";
-import { answersFor, type Case, decodeAll, outcomes } from "../../support/machine-cases.ts";
-import { dhcpv4, GUEST_MAC, OTHER_SERVER, text } from "../../support/machine-frames.ts";
-import { address, concat, mac, u16 } from "../../support/packet-builder.ts";
+import { address, concat, mac, u16 } from "../../support/engine/packet-builder.ts";
+import { answersFor, type Case, decodeAll, outcomes } from "../../support/machines/machine-cases.ts";
+import { dhcpv4, GUEST_MAC, OTHER_SERVER, text } from "../../support/machines/machine-frames.ts";
 
 /** dns-packet's types leave it out. */
 const { name } = packet as unknown as { name: { decode: { (bytes: Buffer, at: number): string; bytes: number } } };

@@ -1,6 +1,7 @@
 // DHCPv6's answers, by the client's message (RFC 8415 section 18.3), as Wireshark reads them.
 import { describe, expect, it } from "vitest";
-import { answersFor, type Case, decodeAll, outcomes } from "../../support/machine-cases.ts";
+import { mac, u32 } from "../../support/engine/packet-builder.ts";
+import { answersFor, type Case, decodeAll, outcomes } from "../../support/machines/machine-cases.ts";
 import {
   ASKS_FOR_DNS,
   CLIENT_ID,
@@ -11,8 +12,7 @@ import {
   iaNa,
   option6,
   SERVER_ID,
-} from "../../support/machine-frames.ts";
-import { mac, u32 } from "../../support/packet-builder.ts";
+} from "../../support/machines/machine-frames.ts";
 
 const [SOLICIT, REQUEST, CONFIRM, RENEW, REBIND, RELEASE, DECLINE, INFORMATION_REQUEST, RELAY] = [1, 3, 4, 5, 6, 8, 9, 11, 12] as const;
 const NAMES: Readonly<Record<string, string>> = { 2: "ADVERTISE", 7: "REPLY" };

@@ -4,8 +4,8 @@ import { ServedMachines } from "../../../src/machines/host.ts";
 import type { MachineLease } from "../../../src/machines/lease.ts";
 import { MachineServices } from "../../../src/machines/machines.ts";
 import { expectRemedy } from "../../support/diagnostics.ts";
-import { dhcpv4, LEASE } from "../../support/machine-frames.ts";
-import { SimTime } from "../../support/sim-time.ts";
+import { dhcpv4, LEASE } from "../../support/machines/machine-frames.ts";
+import { SimTime } from "../../support/sim/sim-time.ts";
 
 const DISCOVER = Buffer.from(dhcpv4([[53, Uint8Array.of(1)]]));
 const DECLINE = Buffer.from(dhcpv4([[53, Uint8Array.of(4)]]));

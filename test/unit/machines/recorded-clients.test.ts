@@ -1,7 +1,7 @@
 // What clients really send, and what Wireshark reads in the answers: each client gets the machine's address.
 import { expect, it } from "vitest";
-import { answersFor, type Case, outcomes } from "../../support/machine-cases.ts";
-import { RECORDED } from "../../support/machine-frames.ts";
+import { answersFor, type Case, outcomes } from "../../support/machines/machine-cases.ts";
+import { RECORDED } from "../../support/machines/machine-frames.ts";
 
 const LEASED = "10.2.0.5 by 169.254.53.53";
 const ANSWERS: Readonly<Record<string, string>> = {

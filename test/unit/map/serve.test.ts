@@ -9,8 +9,8 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { SERVICES } from "../../../src/api/proto.ts";
 import { browserOf } from "../../../src/map/browser.ts";
 import { type MapServer, serveMap } from "../../../src/map/serve.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 const PAGE = "<style>b{}</style><script>1</script>";
 

@@ -5,7 +5,7 @@ import { parseFilter } from "../../../src/nat/iptables.ts";
 import { layoutOf } from "../../../src/nat/iptables-rules.ts";
 import type { Blocked, Publication } from "../../../src/nat/types.ts";
 import { sentence } from "../../support/diagnostics.ts";
-import { UFW_DOCKER } from "../../support/ufw-docker.ts";
+import { UFW_DOCKER } from "../../support/firewalls/ufw-docker.ts";
 
 const PORT: Publication = {
   ...{ protocol: "tcp", family: 4, hostAddress: "0.0.0.0", hostPort: 9000, count: 1 },

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { compareSync } from "bcryptjs";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { parseDomains } from "../../../src/net/domain.ts";
-import { type ServedApi, serveApi } from "../../support/api.ts";
 import { cli } from "../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 describe("the value of --domain", () => {
   const PLAIN = { path: "", port: null, protocol: "http", redirect: null };

@@ -16,7 +16,7 @@ import { parentOf } from "../../../src/observe/cgroups.ts";
 import type { Engine } from "../../../src/observe/peers.ts";
 import { serviceOf } from "../../../src/observe/services.ts";
 import type { ObservedEdge } from "../../../src/ports/observed.ts";
-import { containerId, HOST_ADDRESS, ObservedDocker } from "../../support/observed-docker.ts";
+import { containerId, HOST_ADDRESS, ObservedDocker } from "../../support/docker/observed-docker.ts";
 
 const NOTHING = { isInbound: false, isPrivate: false, sentBytes: 0, receivedBytes: 0, attempts: 0, connections: 0, resets: 0 };
 const WORKED = { attempts: 1, connections: 1, sentBytes: 10, receivedBytes: 20 };

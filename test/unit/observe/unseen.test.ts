@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { type Machine, Observer } from "../../../src/observe/observer.ts";
 import type { Observing } from "../../../src/ports/observed.ts";
-import { serveApi } from "../../support/api.ts";
 import { type CliResult, cli } from "../../support/cli.ts";
-import { containerId, NO_ENGINE } from "../../support/observed-docker.ts";
+import { containerId, NO_ENGINE } from "../../support/docker/observed-docker.ts";
+import { serveApi } from "../../support/fakes/api.ts";
 
 const POLL = { timeout: 60_000 };
 const LONG = { timeout: 120_000 };

@@ -10,9 +10,9 @@ import { PluginIpams } from "../../../src/ipam/remote/plugins.ts";
 import { findPlugin } from "../../../src/plugins/discovery.ts";
 import { Plugin } from "../../../src/plugins/plugin.ts";
 import { type Certificate, TestAuthority } from "../../support/certificates.ts";
-import { startController } from "../../support/controller.ts";
-import { IpamPluginFolder, type TestIpamPlugin } from "../../support/ipam-plugin.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { startController } from "../../support/fakes/controller.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
+import { IpamPluginFolder, type TestIpamPlugin } from "../../support/ipam/ipam-plugin.ts";
 
 const LOCAL = "DNS:localhost,IP:127.0.0.1";
 const RETRY_MS = 60_000; // if a refusal were tried again, the test would time out

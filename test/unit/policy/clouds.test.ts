@@ -1,8 +1,8 @@
 // Which allowlists open the addresses of the clouds' own services. The engine evaluates the controller's rules in this process, so no
 // packet leaves it.
 import { expect, it } from "vitest";
-import { type Bench, startController } from "../../support/controller.ts";
-import { connects } from "../../support/engine-verdict.ts";
+import { connects } from "../../support/engine/engine-verdict.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
 
 const AZURE = "168.63.129.16";
 const SERVICES = [

@@ -6,7 +6,6 @@ import { closingInDoubt } from "../../../src/policy/doubts.ts";
 import { policiesOn } from "../../../src/policy/policies.ts";
 import type { Station } from "../../../src/policy/stations.ts";
 import { OPERATORS, type PolicyRecord, type Selector } from "../../../src/records/policies.ts";
-import { ControlledCluster } from "../../support/cluster-controllers.ts";
 import { sentences } from "../../support/diagnostics.ts";
 import {
   ask,
@@ -20,7 +19,8 @@ import {
   sandboxes,
   start,
   useDocker,
-} from "../../support/docker-double.ts";
+} from "../../support/docker/docker-double.ts";
+import { ControlledCluster } from "../../support/sim/cluster-controllers.ts";
 
 type Labels = Record<string, string>;
 

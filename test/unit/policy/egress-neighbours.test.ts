@@ -1,7 +1,7 @@
 // Sandboxes and services that an egress list names are open without a lookup, and nothing else is.
 import { expect, it } from "vitest";
 import { bareAddress } from "../../../src/net/text.ts";
-import { type Bench, startController } from "../../support/controller.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
 
 async function world(options: Record<string, string> = {}): Promise<Bench> {
   const bench = await startController();

@@ -1,7 +1,7 @@
 // `weft policy explain` and the verdicts of `weft connections`, for names outside. The oracle is the engine, with the controller's rules.
 import { expect, it } from "vitest";
-import { startController } from "../../support/controller.ts";
-import { connects } from "../../support/engine-verdict.ts";
+import { connects } from "../../support/engine/engine-verdict.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const ZONE: Readonly<Record<string, string>> = {
   ...{ "pay.example": "93.184.0.7", "nas.example": "192.168.50.1", "rebound.example": "10.1.0.1" },

@@ -10,8 +10,8 @@ import { OpenNames } from "../../../src/policy/open-names.ts";
 import { addressRule } from "../../../src/policy/rules.ts";
 import { ANY_PORT } from "../../../src/policy/words.ts";
 import { RULE_MAX } from "../../../wasm/shared/limits.ts";
-import { type Bench, startController } from "../../support/controller.ts";
 import { sentences } from "../../support/diagnostics.ts";
+import { type Bench, startController } from "../../support/fakes/controller.ts";
 
 const HOUR_MS = 3600_000;
 let nowMs = 0;

@@ -1,7 +1,7 @@
 // What a host of a simulated cluster says about Compose containers on other hosts.
 import { beforeEach, expect, it } from "vitest";
-import { ControlledCluster, type ControlledHost } from "../../support/cluster-controllers.ts";
-import { type Container, startContainer } from "../../support/compose-containers.ts";
+import { type Container, startContainer } from "../../support/fakes/compose-containers.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let a: ControlledHost;

@@ -6,8 +6,8 @@ import type { Station, StationNetwork } from "../../../src/policy/stations.ts";
 import type { PolicyPeer, PolicyRecord, Selector } from "../../../src/records/policies.ts";
 import { networkKey } from "../../../src/store/keys.ts";
 import { GROUP_MAX, RULE_MAX } from "../../../wasm/shared/limits.ts";
-import { startController } from "../../support/controller.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const NAMESPACE = "namespace";
 const station = (namespace: string, number: number): Station => ({

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { listWords } from "../../../src/base/text.ts";
 import type { NewPolicy } from "../../../src/controller/types.ts";
 import { readEgress, readIngress, requestedWords } from "../../../src/policy/words.ts";
-import { startController } from "../../support/controller.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 describe("a list in one text", () => {
   it.each([

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { readRecord, storedForm } from "../../../src/records/read.ts";
 import type { NetworkRecord, SandboxRecord } from "../../../src/records/records.ts";
-import { network, sandbox } from "../../support/dns-world.ts";
+import { network, sandbox } from "../../support/fakes/dns-world.ts";
 
 const OTHER = "b".repeat(64);
 

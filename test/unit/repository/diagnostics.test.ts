@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { CODES } from "../../../src/diagnostics/diagnostic.ts";
-import { code, expectSections, table } from "../../support/made-sections.ts";
+import { code, expectSections, table } from "../../support/manual/made-sections.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const filesBelow = (folder: string): string[] =>

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { OMISSIONS } from "../../support/manual/not-run/all.ts";
-import { blocksOf } from "../../support/pages.ts";
+import { blocksOf } from "../../support/manual/pages.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 

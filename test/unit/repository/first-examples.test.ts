@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { OMISSIONS } from "../../support/manual/not-run/all.ts";
-import { exampleOf } from "../../support/pages.ts";
+import { exampleOf } from "../../support/manual/pages.ts";
 
 const PAGES = readdirSync(join(ROOT, "docs")).filter((name) => name.endsWith(".md"));
 const CANNOT_RUN = PAGES.flatMap((page) => {

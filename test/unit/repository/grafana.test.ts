@@ -1,7 +1,7 @@
 // The dashboard for Grafana asks for metrics and labels that the daemon serves. test/nightly/grafana.test.ts has Prometheus answer.
 import { expect, it } from "vitest";
 import { metricsRegistry } from "../../../src/base/metrics.ts";
-import { DASHBOARD, QUERIES } from "../../support/dashboard.ts";
+import { DASHBOARD, QUERIES } from "../../support/map/dashboard.ts";
 
 const registry = metricsRegistry({
   stats: () => Promise.reject(new Error("nothing is scraped here")),

@@ -8,9 +8,9 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
-import { filesOf } from "../../support/folder-server.mjs";
-import { newKey, PUBLISH_FILES, releaseWith, tamper } from "../../support/publishing.ts";
-import { VERSION } from "../../support/release.ts";
+import { filesOf } from "../../support/manual/folder-server.mjs";
+import { newKey, PUBLISH_FILES, releaseWith, tamper } from "../../support/packages/publishing.ts";
+import { VERSION } from "../../support/packages/release.ts";
 
 interface Outcome {
   readonly isOk: boolean;

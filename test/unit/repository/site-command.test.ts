@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseOptions } from "../../../scripts/site/options.mjs";
 import { writeOutput } from "../../../scripts/site/output.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
-import { runSite, smallCheckout, writeFiles } from "../../support/manual-site.ts";
+import { runSite, smallCheckout, writeFiles } from "../../support/manual/manual-site.ts";
 
 const FILES = {
   "README.md": '# Weft\n\n<img src="docs/map.png" alt="A map">\n\n[Install](docs/install.md#steps), [the manual](docs/)\n',

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
-import { DESKTOP, overflowPx, PHONE, type ShownSite, showSite, violationsOf } from "../../support/manual-site.ts";
+import { DESKTOP, overflowPx, PHONE, type ShownSite, showSite, violationsOf } from "../../support/manual/manual-site.ts";
 
 let site: ShownSite;
 let desktop: Page;

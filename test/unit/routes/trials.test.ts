@@ -3,7 +3,7 @@ import { afterEach, expect, it } from "vitest";
 import type { Pair } from "../../../src/routes/range-routes.ts";
 import { isRefused } from "../../../src/routes/trial.ts";
 import { Trials } from "../../../src/routes/trials.ts";
-import { SimTime } from "../../support/sim-time.ts";
+import { SimTime } from "../../support/sim/sim-time.ts";
 
 const pair: Pair = {
   id: "n 1 2",

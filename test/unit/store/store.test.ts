@@ -25,7 +25,7 @@ import { lmdbFailure } from "../../../src/store/lmdb-failures.ts";
 import { probeLmdb } from "../../../src/store/lmdb-probe.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { storeCompliance } from "../../compliance/store.ts";
-import { MemoryStore } from "../../support/memory-store.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-store-`));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

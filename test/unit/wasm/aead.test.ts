@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import * as aead from "../../../wasm/shared/aead.ts";
 import { MEMORY_LENGTH, RX_ARENA, SCRATCH, SEAL_OPS } from "../../../wasm/shared/layout.ts";
-import { ALGORITHMS, material, opensslSeal, perform, RIGS, statusOf, writeOperation } from "../../support/aead.ts";
+import { ALGORITHMS, material, opensslSeal, perform, RIGS, statusOf, writeOperation } from "../../support/engine/aead.ts";
 import { random } from "../../support/random.ts";
 
 describe.each(RIGS)("%s", (_name, open) => {

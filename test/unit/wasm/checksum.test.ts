@@ -1,8 +1,8 @@
 // The checksum with SIMD, compared with RFC 1071's algorithm, for every length up to 2000 and at odd addresses.
 import { beforeAll, describe, expect, it } from "vitest";
 import * as layout from "../../../wasm/shared/layout.ts";
-import { instantiate } from "../../support/batch.ts";
-import { pattern } from "../../support/oracle.ts";
+import { instantiate } from "../../support/engine/batch.ts";
+import { pattern } from "../../support/engine/oracle.ts";
 
 interface Exports {
   checksumInitialise(): void;

@@ -18,9 +18,9 @@ import {
   rawL4,
   tcp,
   udp,
-} from "../../support/packet-builder.ts";
+} from "../../support/engine/packet-builder.ts";
+import { BUILDS, type Build, instantiateTesting } from "../../support/engine/wasm.ts";
 import { random } from "../../support/random.ts";
-import { BUILDS, type Build, instantiateTesting } from "../../support/wasm.ts";
 
 const FRAGMENT = 64;
 

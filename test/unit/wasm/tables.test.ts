@@ -4,9 +4,9 @@ import { REFUSED_FULL, REFUSED_RANGE, REFUSED_TAKEN, REFUSED_UNKNOWN } from "../
 import * as abi from "../../../wasm/shared/abi.ts";
 import { DOMAINS } from "../../../wasm/shared/layout.ts";
 import { DOMAIN_MAX, MEMBER_MAX, PORT_MAX, VTEP_MAX } from "../../../wasm/shared/limits.ts";
-import { BROADCAST, ethernet, mappedAddress, pattern, raw, vxlan } from "../../support/packet-builder.ts";
+import { BROADCAST, ethernet, mappedAddress, pattern, raw, vxlan } from "../../support/engine/packet-builder.ts";
+import { BUILDS, Engine } from "../../support/engine/wasm.ts";
 import { random } from "../../support/random.ts";
-import { BUILDS, Engine } from "../../support/wasm.ts";
 
 const MAC = [0x0200, 0x0000000a] as const;
 

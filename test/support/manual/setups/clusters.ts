@@ -1,7 +1,7 @@
 // What tests prepare for the pages on several hosts.
 import { join } from "node:path";
 import { expect } from "vitest";
-import { unpackPartner } from "../../partners.ts";
+import { unpackPartner } from "../../packages/partners.ts";
 import { CLUSTER, cluster, onEach, pointed, WAITING, WORKERS } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 

@@ -1,10 +1,10 @@
 // What tests prepare for the pages on containers and their networks.
 import { expect } from "vitest";
-import { addCaddy } from "../../installed-caddy.ts";
-import { addDocker, composeUp, SHOP_PAGES } from "../../installed-docker.ts";
-import { exampleOf } from "../../pages.ts";
-import { importImages } from "../../stock-images.ts";
-import { INTERNET } from "../../stock-lan.ts";
+import { addCaddy } from "../../packages/caddy-package.ts";
+import { addDocker, composeUp, SHOP_PAGES } from "../../packages/installed-docker.ts";
+import { importImages } from "../../stock/stock-images.ts";
+import { INTERNET } from "../../stock/stock-lan.ts";
+import { exampleOf } from "../pages.ts";
 import { CLUSTER, pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 

@@ -1,7 +1,7 @@
 // What tests prepare for the pages on installing and upgrading.
 import { expect } from "vitest";
-import { earlierPackage, earlierWeft } from "../../earlier.ts";
-import { VERSION } from "../../release.ts";
+import { earlierPackage, earlierWeft } from "../../packages/earlier.ts";
+import { VERSION } from "../../packages/release.ts";
 import { CLUSTER } from "./preparations.ts";
 import type { Setups } from "./setup.ts";
 

@@ -1,8 +1,8 @@
 // Preparations and checks that pages of several parts of the manual share.
 import { expect } from "vitest";
-import { exampleOf } from "../../pages.ts";
-import { StockMachine, USER } from "../../stock-machine.ts";
-import { StockMap } from "../../stock-map.ts";
+import { StockMachine, USER } from "../../stock/stock-machine.ts";
+import { StockMap } from "../../stock/stock-map.ts";
+import { exampleOf } from "../pages.ts";
 import type { Action, Machines } from "./setup.ts";
 
 export const CLUSTER = `

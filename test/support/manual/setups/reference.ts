@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import { must } from "../../hosts.ts";
-import { addDocker } from "../../installed-docker.ts";
-import { INTERNET } from "../../stock-lan.ts";
+import { addDocker } from "../../packages/installed-docker.ts";
+import { INTERNET } from "../../stock/stock-lan.ts";
 import { remoteHost, serves, settingsOf, showMap, WAITING, WORKERS } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 

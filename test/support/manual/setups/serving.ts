@@ -1,10 +1,10 @@
 // What tests prepare for the pages on ports, services and domains.
 import { expect } from "vitest";
-import { addCaddy } from "../../installed-caddy.ts";
-import { addDocker, composeUp, SHOP_PAGES } from "../../installed-docker.ts";
-import { exampleOf } from "../../pages.ts";
-import { INTERNET } from "../../stock-lan.ts";
-import type { StockMachine } from "../../stock-machine.ts";
+import { addCaddy } from "../../packages/caddy-package.ts";
+import { addDocker, composeUp, SHOP_PAGES } from "../../packages/installed-docker.ts";
+import { INTERNET } from "../../stock/stock-lan.ts";
+import type { StockMachine } from "../../stock/stock-machine.ts";
+import { exampleOf } from "../pages.ts";
 import { pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 

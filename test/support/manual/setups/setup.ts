@@ -2,8 +2,8 @@
 //
 // test/nightly/first-examples.test.ts runs each page's first example on stock machines. Each preparation for that quotes the words of the
 // page that ask for it, and the test checks the quotation. test/nightly/pages.test.ts runs all commands, on prepared hosts.
-import type { StockMachine } from "../../stock-machine.ts";
-import type { SystemdHost } from "../../systemd-host.ts";
+import type { StockMachine } from "../../stock/stock-machine.ts";
+import type { SystemdHost } from "../../stock/systemd-host.ts";
 
 /** The hosts a, b and c, as far as the example has them. */
 export type Machines = readonly [StockMachine, ...StockMachine[]];

@@ -1,6 +1,6 @@
 // What tests prepare for the pages on allowlists, the map and troubleshooting.
 import { expect } from "vitest";
-import { addDocker, composeUp } from "../../installed-docker.ts";
+import { addDocker, composeUp } from "../../packages/installed-docker.ts";
 import { CLUSTER, cluster, remoteHost, showMap, WAITING } from "./preparations.ts";
 import type { Setups } from "./setup.ts";
 

@@ -1,8 +1,8 @@
 // What `weft connections NAME` selects on a host with Compose projects.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { selectionOf } from "../../../../src/api/connections/selection.ts";
-import { type ServedApi, serveApi } from "../../../support/api.ts";
-import { projectNetwork, startContainer } from "../../../support/compose-containers.ts";
+import { type ServedApi, serveApi } from "../../../support/fakes/api.ts";
+import { projectNetwork, startContainer } from "../../../support/fakes/compose-containers.ts";
 
 /** The containers of each network. */
 const NETWORKS = {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { refusal } from "../../../../src/api/hosts/guard.ts";
 import { BETWEEN } from "../../../../src/api/hosts/services.ts";
-import { idOf, TestCluster } from "../../../support/cluster.ts";
+import { idOf, TestCluster } from "../../../support/fakes/cluster.ts";
 
 const METHODS = Object.entries(BETWEEN).flatMap(([service, methods]) =>
   Object.entries(methods).map(([method, { path }]) => ({ name: `${service}.${method}`, path })),

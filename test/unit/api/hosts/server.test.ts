@@ -20,7 +20,7 @@ import type { Json } from "../../../../src/store/store.ts";
 import { createAuthority, createNodeKey, fingerprint, issueCertificate } from "../../../../src/trust/authority.ts";
 import { channelCredentials, type Identity } from "../../../../src/trust/credentials.ts";
 import { fetchAuthority } from "../../../../src/trust/fetch-authority.ts";
-import { endpointRow, Following, hostRequest, nothingKnown, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+import { endpointRow, Following, hostRequest, nothingKnown, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 
 const web = overlayRecord("web", ["10.1.0.0/16", "fd00:1::/64"]);
 const any = { networkId: web.id, ipv4: null, ipv6: null };

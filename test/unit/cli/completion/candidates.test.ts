@@ -11,8 +11,8 @@ import { readIpvlanOptions } from "../../../../src/drivers/ipvlan/options.ts";
 import { readMacvlanOptions } from "../../../../src/drivers/macvlan/options.ts";
 import { readOverlayOptions } from "../../../../src/drivers/overlay/options.ts";
 import { readRoutedOptions } from "../../../../src/drivers/routed/options.ts";
-import { type ServedApi, serveApi } from "../../../support/api.ts";
 import { cli } from "../../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../../support/fakes/api.ts";
 
 let api: ServedApi;
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 // `weft connections` with readings that the test makes up.
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { WatchedConnection, WatchedDrop } from "../../../../src/datapath/datapath-api.ts";
-import { type ServedApi, serveApi } from "../../../support/api.ts";
 import { type CliSetting, cli } from "../../../support/cli.ts";
+import { type ServedApi, serveApi } from "../../../support/fakes/api.ts";
 
 const BEGIN_MS = Date.parse("2026-03-01T12:00:00Z");
 const TCP = 6;

@@ -1,8 +1,8 @@
 // `weft connections --since`, and the notices in `weft status`.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type ServedApi, serveApi } from "../../../support/api.ts";
 import { type CliResult, cli } from "../../../support/cli.ts";
-import { call, failed, visit } from "../../../support/sightings.ts";
+import { type ServedApi, serveApi } from "../../../support/fakes/api.ts";
+import { call, failed, visit } from "../../../support/map/sightings.ts";
 
 let api: ServedApi;
 const weft = (...argv: string[]): Promise<CliResult> => cli(argv, { socketPath: api.socketPath });

@@ -8,7 +8,7 @@ import { HOST_CHECKS } from "../../../../src/cli/doctor/host-checks.ts";
 import { PEER_CHECKS } from "../../../../src/cli/doctor/peer-checks.ts";
 import { innerLength, outerLength } from "../../../../src/net/tunnel-length.ts";
 import type { EchoOutcome } from "../../../../src/ports/native.ts";
-import { serveApi } from "../../../support/api.ts";
+import { serveApi } from "../../../support/fakes/api.ts";
 
 const NOW = Date.parse("2026-05-01T12:00:00Z");
 const ABSENT = unreachable("/run/weft/none.sock", "ENOENT");

@@ -14,8 +14,8 @@ import type { NodeRow, SharedStore } from "../../../../src/cluster/rows.ts";
 import { MembersClient } from "../../../../src/store/etcd-server/members.ts";
 import { type EtcdPorts, EtcdServer } from "../../../../src/store/etcd-server/server.ts";
 import { createAuthority } from "../../../../src/trust/authority.ts";
-import { freePorts } from "../../../support/etcd.ts";
-import { withEtcd } from "../../../support/managed-etcd.ts";
+import { freePorts } from "../../../support/etcd/etcd.ts";
+import { withEtcd } from "../../../support/etcd/managed-etcd.ts";
 
 interface Manager {
   readonly id: string;

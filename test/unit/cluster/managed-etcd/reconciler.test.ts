@@ -17,8 +17,8 @@ import { EtcdServer, endLeftMember } from "../../../../src/store/etcd-server/ser
 import { unreachedMembers } from "../../../../src/store/etcd-server/shut-ports.ts";
 import { createAuthority, createNodeKey, issueCertificate } from "../../../../src/trust/authority.ts";
 import { expectRemedy, sentence } from "../../../support/diagnostics.ts";
-import { freePorts } from "../../../support/etcd.ts";
-import { withEtcd } from "../../../support/managed-etcd.ts";
+import { freePorts } from "../../../support/etcd/etcd.ts";
+import { withEtcd } from "../../../support/etcd/managed-etcd.ts";
 
 const stateDir = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-managed-`));
 const common = {

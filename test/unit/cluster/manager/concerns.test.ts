@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { concernedBy } from "../../../../src/cluster/manager/concerns.ts";
 import { type Batch, BEAT_MS, type ManagerLink, newsMs } from "../../../../src/cluster/protocol.ts";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
-import { endpointRow, idOf, nothingKnown, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+import { endpointRow, idOf, nothingKnown, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 
 const [web, db] = [overlayRecord("web", ["10.1.0.0/24"]), overlayRecord("db", ["10.2.0.0/24"], 4097)];
 const HOSTS = 30;

@@ -4,8 +4,8 @@ import { Replica } from "../../../../src/cluster/replica.ts";
 import { addressKey, DEPLOY_KEY, NEEDS_KEY, networkClaimsKey, networkKey, nodeKey, serviceKey } from "../../../../src/cluster/rows.ts";
 import { PROJECT_NETWORK_LABEL } from "../../../../src/records/network-claims.ts";
 import type { Json } from "../../../../src/store/store.ts";
-import { Following, hostRequest, idOf, overlayRecord, TestCluster } from "../../../support/cluster.ts";
-import { DamagedStore } from "../../../support/damaged-store.ts";
+import { Following, hostRequest, idOf, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
+import { DamagedStore } from "../../../support/fakes/damaged-store.ts";
 
 const NETWORK = { ...overlayRecord("shop_default"), composeName: "shop_default", labels: { [PROJECT_NETWORK_LABEL]: "true" } };
 const PROJECT = { networks: [{ name: "shop_default", createdAt: "2026-01-01T00:00:00.000Z", policies: [] }], services: [] };

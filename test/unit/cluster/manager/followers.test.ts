@@ -5,8 +5,8 @@ import { StoredCopy } from "../../../../src/cluster/member/copy.ts";
 import { BEAT_MS, type ManagerLink } from "../../../../src/cluster/protocol.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
-import { endpointRow, Following, overlayRecord, TestCluster } from "../../../support/cluster.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
+import { endpointRow, Following, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 const web = overlayRecord("web", ["10.1.0.0/16"]);
 const any = { networkId: web.id, ipv4: null, ipv6: null };

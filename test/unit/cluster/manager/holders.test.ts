@@ -4,8 +4,8 @@ import { holderOf, placesOf } from "../../../../src/cluster/node-places.ts";
 import type { JoinRequest } from "../../../../src/cluster/protocol.ts";
 import type { NodeId, NodeRow } from "../../../../src/cluster/rows.ts";
 import { addressWarnings } from "../../../../src/cluster/status.ts";
-import { Following, hostRequest, TestCluster } from "../../../support/cluster.ts";
 import { sentences } from "../../../support/diagnostics.ts";
+import { Following, hostRequest, TestCluster } from "../../../support/fakes/cluster.ts";
 
 /** Who answers at each place. */
 const answering = new Map<string, NodeId>();

@@ -4,7 +4,7 @@ import { batchesOf, batchMessages } from "../../../../src/api/hosts/messages.ts"
 import { BETWEEN } from "../../../../src/api/hosts/services.ts";
 import { HostPages } from "../../../../src/cluster/manager/host-pages.ts";
 import type { Batch } from "../../../../src/cluster/protocol.ts";
-import { ControlledCluster } from "../../../support/cluster-controllers.ts";
+import { ControlledCluster } from "../../../support/sim/cluster-controllers.ts";
 
 const { responseSerialize, responseDeserialize } = BETWEEN.manager.Follow;
 

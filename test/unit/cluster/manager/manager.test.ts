@@ -4,7 +4,7 @@ import { exhausted } from "../../../../src/base/errors.ts";
 import { Manager } from "../../../../src/cluster/manager/manager.ts";
 import type { ManagerLink } from "../../../../src/cluster/protocol.ts";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
-import { endpointRow, idOf, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+import { endpointRow, idOf, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 
 const web = overlayRecord("web");
 const small = overlayRecord("small", ["10.2.0.0/29"], 5000);

@@ -4,7 +4,7 @@ import { Manager } from "../../../../src/cluster/manager/manager.ts";
 import { type JoinRequest, signedPart } from "../../../../src/cluster/protocol.ts";
 import { addressKey } from "../../../../src/cluster/rows.ts";
 import { createNodeKey, signText } from "../../../../src/trust/authority.ts";
-import { endpointRow, Following, hostRequest, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+import { endpointRow, Following, hostRequest, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 
 const web = overlayRecord("web");
 const HOUR_MS = 3600_000;
@@ -28,7 +28,7 @@ describe("a new cluster", () => {
 
   it("takes over what its host has", async () => {
     const { options } = await TestCluster.found();
-    const store = new (await import("../../../support/memory-store.ts")).MemoryStore();
+    const store = new (await import("../../../support/fakes/memory-store.ts")).MemoryStore();
     const { node: _, ...row } = endpointRow(cluster.first, web, "one", "10.1.0.1/24", null);
     const first = { node: hostRequest("a", 1), authority: "x", networks: [web], addresses: [{ networkId: web.id, address: "10.1.0.1" }] };
     const { manager, node } = await Manager.found({ ...options, store }, { ...first, endpoints: [row] });

@@ -4,10 +4,10 @@ import type { Feature } from "../../../../src/cluster/features.ts";
 import { CLUSTER_KEY, networkKey, nodeKey } from "../../../../src/cluster/rows.ts";
 import type { NetworkRecord } from "../../../../src/records/records.ts";
 import type { Json } from "../../../../src/store/store.ts";
-import { overlayRecord } from "../../../support/cluster.ts";
-import { SimHost, World } from "../../../support/cluster-world.ts";
 import { sentences } from "../../../support/diagnostics.ts";
+import { overlayRecord } from "../../../support/fakes/cluster.ts";
 import { random } from "../../../support/random.ts";
+import { SimHost, World } from "../../../support/sim/cluster-world.ts";
 
 const FLYING: Feature = {
   ...{ name: "flying", what: "networks that fly" },

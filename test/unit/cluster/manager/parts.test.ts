@@ -6,9 +6,9 @@ import { ROWS } from "../../../../src/cluster/member/options.ts";
 import { CLUSTER_KEY, nodeKey } from "../../../../src/cluster/rows.ts";
 import { Inputs } from "../../../../src/controller/state/inputs.ts";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../../support/cluster-controllers.ts";
-import { countingBytes } from "../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
+import { countingBytes } from "../../../support/fakes/controller.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let [a, b, c, d]: ControlledHost[] = [];

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { type Backup, bringBack } from "../../../../src/cluster/backup.ts";
 import type { ManagerLink } from "../../../../src/cluster/protocol.ts";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
-import { TestCluster } from "../../../support/cluster.ts";
+import { TestCluster } from "../../../support/fakes/cluster.ts";
 
 const PROJECT = { networks: [{ name: "shop_default", createdAt: "2026-01-01T00:00:00.000Z", policies: [] }], services: [] };
 

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import type { ManagerLink } from "../../../../src/cluster/protocol.ts";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
 import type { NetworkRecord } from "../../../../src/records/records.ts";
-import { endpointRow, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+import { endpointRow, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 
 function routed(name: string, ...divisions: readonly (readonly [subnet: string, length: number])[]): NetworkRecord {
   const subnets = divisions.map(([subnet]) => subnet);

@@ -5,9 +5,9 @@ import { Replica } from "../../../../src/cluster/replica.ts";
 import { endpointKey, networkKey, nodeKey } from "../../../../src/cluster/rows.ts";
 import type { PortsRequest } from "../../../../src/cluster/wire.ts";
 import type { Json } from "../../../../src/store/store.ts";
-import { endpointRow, hostRequest, idOf, overlayRecord } from "../../../support/cluster.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
-import { SimTime } from "../../../support/sim-time.ts";
+import { endpointRow, hostRequest, idOf, overlayRecord } from "../../../support/fakes/cluster.ts";
+import { SimTime } from "../../../support/sim/sim-time.ts";
 
 const HOSTS = 30;
 const plain = overlayRecord("plain");

@@ -2,9 +2,9 @@
 import { expect, it } from "vitest";
 import { StoredCopy } from "../../../../src/cluster/member/copy.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
-import { Following, TestCluster } from "../../../support/cluster.ts";
-import { DamagedStore } from "../../../support/damaged-store.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
+import { Following, TestCluster } from "../../../support/fakes/cluster.ts";
+import { DamagedStore } from "../../../support/fakes/damaged-store.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 const batch = (revision: number) => ({
   ...{ store: "s", revision, complete: false, ring: null },

@@ -1,8 +1,8 @@
 // A host that follows a manager of an earlier version, which hears what a host is only when it begins to follow.
 import { expect, it } from "vitest";
 import { unavailable } from "../../../../src/base/errors.ts";
-import { SimHost, World } from "../../../support/cluster-world.ts";
 import { random } from "../../../support/random.ts";
+import { SimHost, World } from "../../../support/sim/cluster-world.ts";
 
 it("stays with it when its subnets change, which that manager doesn't store", async () => {
   const world = new World(random(1));

@@ -5,8 +5,8 @@ import { PLACE_KEY, StoredCopy } from "../../../../src/cluster/member/copy.ts";
 import { Session } from "../../../../src/cluster/member/session.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
 import type { Connection } from "../../../../src/cluster/wire.ts";
-import { endpointRow, Following, nothingKnown, overlayRecord, TestCluster } from "../../../support/cluster.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
+import { endpointRow, Following, nothingKnown, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 const web = overlayRecord("web");
 

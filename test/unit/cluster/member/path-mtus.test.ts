@@ -5,8 +5,8 @@ import { Replica } from "../../../../src/cluster/replica.ts";
 import { endpointKey, networkKey, nodeKey } from "../../../../src/cluster/rows.ts";
 import type { LengthsRequest } from "../../../../src/cluster/wire.ts";
 import type { Json } from "../../../../src/store/store.ts";
-import { endpointRow, hostRequest, idOf, overlayRecord } from "../../../support/cluster.ts";
-import { SimTime } from "../../../support/sim-time.ts";
+import { endpointRow, hostRequest, idOf, overlayRecord } from "../../../support/fakes/cluster.ts";
+import { SimTime } from "../../../support/sim/sim-time.ts";
 
 const idOfHost = (number: number): string => idOf(`host ${number}`).slice(0, 32);
 const OTHER = idOfHost(2);

@@ -4,7 +4,7 @@ import { addressesOf, ClusterPools } from "../../../../src/cluster/member/pools.
 import type { NetworkAddress } from "../../../../src/cluster/protocol.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
 import { bareAddress } from "../../../../src/net/text.ts";
-import { endpointRow, overlayRecord, TestCluster } from "../../../support/cluster.ts";
+import { endpointRow, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 
 const web = overlayRecord("web", ["10.1.0.0/24", "fd00:1::/64"]);
 const any = { networkId: web.id, ipv4: null, ipv6: null };

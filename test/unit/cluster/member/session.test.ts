@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { systemTimers } from "../../../../src/base/clock.ts";
 import { Session } from "../../../../src/cluster/member/session.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
-import { nothingKnown, TestCluster } from "../../../support/cluster.ts";
+import { nothingKnown, TestCluster } from "../../../support/fakes/cluster.ts";
 
 it("lets a stopping session take answers that come soon, and gives up the other requests", async () => {
   const cluster = await TestCluster.found();

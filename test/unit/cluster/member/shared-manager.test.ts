@@ -9,7 +9,7 @@ import { isNewerStore } from "../../../../src/cluster/store-id.ts";
 import { type Diagnostic, diagnostic } from "../../../../src/diagnostics/diagnostic.ts";
 import { partOf } from "../../../../src/store/part.ts";
 import type { Store } from "../../../../src/store/store.ts";
-import { TestCluster } from "../../../support/cluster.ts";
+import { TestCluster } from "../../../support/fakes/cluster.ts";
 
 let cluster: TestCluster;
 let shared: SharedManager;

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import type { RuleDeclaration } from "../../../../src/datapath/declarations.ts";
 import type { TcpConnection } from "../../../../src/netns/tcp-table.ts";
-import { startController } from "../../../support/controller.ts";
+import { startController } from "../../../support/fakes/controller.ts";
 
 it("are told to the engine for all sandboxes at once, before any rule counts", async () => {
   const { controller, datapath, namespaces } = await startController();

@@ -2,7 +2,7 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { Inputs } from "../../../../src/controller/state/inputs.ts";
 import { MemberEvents } from "../../../../src/controller/state/member-events.ts";
-import { startController } from "../../../support/controller.ts";
+import { startController } from "../../../support/fakes/controller.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 

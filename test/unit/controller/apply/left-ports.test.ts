@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { leftPorts } from "../../../../src/controller/apply/left-ports.ts";
 import type { PublishedPort, ServiceRecord } from "../../../../src/records/records.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 const ports = [80, 443].map((port): PublishedPort => ({ protocol: "tcp", hostAddress: null, hostPort: port, port, count: 1 }));
 

@@ -2,8 +2,8 @@
 import { expect, it, vi } from "vitest";
 import { schema } from "../../../../src/config/schema.ts";
 import { DOCKER_NETWORK_LABEL } from "../../../../src/records/roles.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
 
 const SERVER = "10.56.0.53";
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { attachment } from "../../../../src/cli/values.ts";
 import { interfaceSysctls, readEndpointOptions } from "../../../../src/controller/checks/endpoint-request.ts";
-import { startController } from "../../../support/controller.ts";
+import { startController } from "../../../support/fakes/controller.ts";
 
 const SYSCTLS = "com.docker.network.endpoint.sysctls";
 const NAME = "com.docker.network.endpoint.ifname";

@@ -3,8 +3,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import type { AttachRequest, CreateNetworkRequest, CreateSandboxRequest } from "../../../../src/controller/types.ts";
 import { parseExposed, parsePortSpec } from "../../../../src/net/port-spec.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 let bench: Bench;
 const on = (...networks: (string | AttachRequest)[]): CreateSandboxRequest => ({

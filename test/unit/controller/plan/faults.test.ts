@@ -2,7 +2,7 @@
 // sandbox from leaving.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ANY_PORTS } from "../../../../src/faults/request.ts";
-import { type Running, startAnew } from "../../../support/settled.ts";
+import { type Running, startAnew } from "../../../support/fakes/settled.ts";
 
 let running: Running;
 

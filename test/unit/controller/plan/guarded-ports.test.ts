@@ -4,8 +4,8 @@ import { expect, it } from "vitest";
 import type { CnmController } from "../../../../src/controller/controller.ts";
 import type { NewPolicy } from "../../../../src/controller/types.ts";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
-import { startController } from "../../../support/controller.ts";
-import { MemoryNat } from "../../../support/memory-nat.ts";
+import { startController } from "../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../support/fakes/memory-nat.ts";
 
 type Subject = NewPolicy["subject"];
 

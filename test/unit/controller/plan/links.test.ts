@@ -4,7 +4,7 @@ import { schema } from "../../../../src/config/schema.ts";
 import type { CreateSandboxRequest } from "../../../../src/controller/types.ts";
 import { networkNames, withLinks } from "../../../../src/dns/zone.ts";
 import { parseExposed } from "../../../../src/net/port-spec.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
 
 async function start(before?: Bench, defaultBridge = schema.parse({}).bridge): Promise<Bench> {
   const options = { defaultBridge, egress: true };

@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import type { CreateNetworkRequest } from "../../../../src/controller/types.ts";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
-import { MemoryNat } from "../../../support/memory-nat.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../support/fakes/memory-nat.ts";
 
 const MODE = "com.docker.network.bridge.gateway_mode";
 const ROUTED = { [`${MODE}_ipv4`]: "routed", [`${MODE}_ipv6`]: "routed" };

@@ -1,6 +1,6 @@
 // Which addresses count as sandboxes, which may wake a service without --wake-by. test/e2e/sleep.test.ts has real clients.
 import { expect, it } from "vitest";
-import { startController } from "../../../support/controller.ts";
+import { startController } from "../../../support/fakes/controller.ts";
 
 const SLEEP = { afterMs: 60_000, way: "stop", wakeTimeoutMs: 30_000, wakeBy: [] } as const;
 

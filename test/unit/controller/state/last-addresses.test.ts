@@ -1,6 +1,6 @@
 // A sandbox that leaves a network and joins it again.
 import { expect, it } from "vitest";
-import { startController } from "../../../support/controller.ts";
+import { startController } from "../../../support/fakes/controller.ts";
 
 const setUp = async () => {
   const { controller } = await startController();

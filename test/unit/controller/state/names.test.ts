@@ -1,7 +1,7 @@
 // What the controller gives the name service, and when: the sandboxes to serve, and the records from which it computes names.
 import { describe, expect, it } from "vitest";
 import { checkHostname } from "../../../../src/controller/state/names.ts";
-import { startController } from "../../../support/controller.ts";
+import { startController } from "../../../support/fakes/controller.ts";
 
 describe("the name service", () => {
   it("serves sandboxes that have files of their own, and knows their networks", async () => {

@@ -2,10 +2,10 @@
 // addresses reserved, and uses the object again when the record is repaired.
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Json } from "../../../../src/store/store.ts";
-import { type Bench, STATE_DIR, startController } from "../../../support/controller.ts";
-import { DamagedStore } from "../../../support/damaged-store.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
-import { MemoryNamespaces } from "../../../support/memory-namespaces.ts";
+import { type Bench, STATE_DIR, startController } from "../../../support/fakes/controller.ts";
+import { DamagedStore } from "../../../support/fakes/damaged-store.ts";
+import { MemoryNamespaces } from "../../../support/fakes/memory-namespaces.ts";
 
 let store: DamagedStore;
 let namespaces: MemoryNamespaces;

@@ -1,7 +1,7 @@
 // The events of the controller: which there are, in which order, and what a client gets that comes back.
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ControllerEvent, EventBatch } from "../../../../src/controller/types.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
 
 let bench: Bench;
 const never = new AbortController().signal;

@@ -1,6 +1,6 @@
 // Ranges of routed networks on hosts that don't hear everything.
 import { beforeEach, expect, it } from "vitest";
-import { ControlledCluster, type ControlledHost } from "../../../support/cluster-controllers.ts";
+import { ControlledCluster, type ControlledHost } from "../../../support/sim/cluster-controllers.ts";
 
 const pods = { networks: [{ network: "pods" }] };
 let cluster: ControlledCluster;

@@ -4,8 +4,8 @@ import { expect, test } from "vitest";
 import { placesOf } from "../../../../src/controller/upkeep/secondary-addresses.ts";
 import type { StationReader } from "../../../../src/netns/stations.ts";
 import type { LinkInfo } from "../../../../src/ports/native.ts";
-import { startController } from "../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
+import { startController } from "../../../support/fakes/controller.ts";
 
 const link = (index: number, name: string, rest: Partial<LinkInfo> = {}): LinkInfo => ({
   ...{ index, name, mac: "", mtuBytes: 1500, txQueueLength: 0, up: true, running: true, kind: "" },

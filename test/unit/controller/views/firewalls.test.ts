@@ -1,8 +1,8 @@
 // Who creates a network or a sandbox hears of a firewall that drops its packets.
 import { expect, it } from "vitest";
 import { diagnostic } from "../../../../src/diagnostics/diagnostic.ts";
-import { startController } from "../../../support/controller.ts";
-import { MemoryNat } from "../../../support/memory-nat.ts";
+import { startController } from "../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../support/fakes/memory-nat.ts";
 
 it("tells what another firewall does to the network, and to sandboxes on it", async () => {
   const nat = new MemoryNat();

@@ -3,10 +3,10 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { unavailable } from "../../../../src/base/errors.ts";
 import type { CreateNetworkRequest } from "../../../../src/controller/types.ts";
 import type { DhcpClient, Leased } from "../../../../src/dhcp/types.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
-import { MemoryDatapath } from "../../../support/memory-datapath.ts";
-import { SimCompose } from "../../../support/sim-compose.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
+import { MemoryDatapath } from "../../../support/fakes/memory-datapath.ts";
+import { SimCompose } from "../../../support/sim/sim-compose.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 

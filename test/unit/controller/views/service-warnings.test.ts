@@ -4,12 +4,12 @@ import type { CnmController } from "../../../../src/controller/controller.ts";
 import type { Diagnostic } from "../../../../src/diagnostics/diagnostic.ts";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
 import type { PublishedPort } from "../../../../src/records/records.ts";
-import { ControlledCluster } from "../../../support/cluster-controllers.ts";
-import { startContainer } from "../../../support/compose-containers.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
-import { MemoryNat } from "../../../support/memory-nat.ts";
-import { SimCompose } from "../../../support/sim-compose.ts";
+import { startContainer } from "../../../support/fakes/compose-containers.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../support/fakes/memory-nat.ts";
+import { ControlledCluster } from "../../../support/sim/cluster-controllers.ts";
+import { SimCompose } from "../../../support/sim/sim-compose.ts";
 
 let bench: Bench;
 let controller: CnmController;

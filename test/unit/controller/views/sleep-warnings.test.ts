@@ -6,10 +6,10 @@ import type { Diagnostic } from "../../../../src/diagnostics/diagnostic.ts";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
 import { WaitingClients } from "../../../../src/sleep/calls.ts";
 import { ProgramSleeper } from "../../../../src/sleep/programs.ts";
-import { STATE_DIR, startController } from "../../../support/controller.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
-import { MemoryNat } from "../../../support/memory-nat.ts";
-import { MemoryPrograms } from "../../../support/memory-programs.ts";
+import { STATE_DIR, startController } from "../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../support/fakes/memory-nat.ts";
+import { MemoryPrograms } from "../../../support/fakes/memory-programs.ts";
 
 const PROCESS = { pid: 11, start: 1 };
 const CALL = { by: "a client", ports: ["80/tcp"] };

@@ -13,7 +13,7 @@ import {
 } from "../../../../src/datapath/capture/pcapng.ts";
 import { echoFrame } from "../../../../src/datapath/trace/probe.ts";
 import { sum } from "../../../../src/net/internet-checksum.ts";
-import { tsharkFields } from "../../../support/tshark.ts";
+import { tsharkFields } from "../../../support/traffic/tshark.ts";
 
 const MACS = { sourceMac: "02:42:0a:00:00:02", destinationMac: "02:42:0a:00:00:03" };
 const V4 = echoFrame({ kind: "echo", ...MACS, source: "10.0.0.2", destination: "10.0.0.3" });

@@ -9,7 +9,7 @@ import type { FaultDeclaration } from "../../../../src/datapath/tables/faults.ts
 import { paths } from "../../../../src/datapath/tables/paths.ts";
 import { linkRule } from "../../../../src/policy/rules.ts";
 import { RULE_LIST_UNREACHABLE } from "../../../../wasm/shared/abi.ts";
-import { desiredState } from "../../../support/shard.ts";
+import { desiredState } from "../../../support/engine/shard.ts";
 
 const mac = (last: string): string => `02:42:0a:00:00:${last}`;
 

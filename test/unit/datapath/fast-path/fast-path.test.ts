@@ -16,7 +16,7 @@ import { generationRow } from "../../../../src/datapath/tables/domains.ts";
 import { PORT_INDEXES, ports } from "../../../../src/datapath/tables/ports.ts";
 import { ROW_WORDS, type Row } from "../../../../src/datapath/tables/row.ts";
 import { ConnectionWatch } from "../../../../src/datapath/watched/watch.ts";
-import { IDLE_PROGRAMS } from "../../../support/idle-programs.ts";
+import { IDLE_PROGRAMS } from "../../../support/fakes/idle-programs.ts";
 
 const [GENERATION] = generationRow(0, 0);
 

@@ -10,7 +10,7 @@ import { Snooping } from "../../../../src/datapath/multicast/snooping.ts";
 import { formatAddress } from "../../../../src/net/address.ts";
 import { complement, sum } from "../../../../src/net/internet-checksum.ts";
 import { HEARD_DATA, HEARD_MESSAGE, STATION_VTEP } from "../../../../wasm/shared/abi.ts";
-import { SimTime } from "../../../support/sim-time.ts";
+import { SimTime } from "../../../support/sim/sim-time.ts";
 
 const MINUTE_MS = 60_000;
 const [JOIN, LEAVE, BLOCK] = [4, 3, 6];

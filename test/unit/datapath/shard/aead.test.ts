@@ -8,8 +8,8 @@ import { selfTest, type Tested } from "../../../../src/datapath/shard/aead-self-
 import { native } from "../../../../src/ports/native.ts";
 import * as aead from "../../../../wasm/shared/aead.ts";
 import { ARGUMENTS, RX_ARENA, SCRATCH, SEAL_OPS } from "../../../../wasm/shared/layout.ts";
-import { opensslSeal, statusOf, writeOperation } from "../../../support/aead.ts";
-import { instantiate } from "../../../support/wasm.ts";
+import { opensslSeal, statusOf, writeOperation } from "../../../support/engine/aead.ts";
+import { instantiate } from "../../../support/engine/wasm.ts";
 
 let options: AeadOptions;
 

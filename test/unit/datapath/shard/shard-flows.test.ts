@@ -7,8 +7,8 @@ import { VIP_MAC } from "../../../../src/datapath/declarations.ts";
 import { ShardFlows } from "../../../../src/datapath/shard/shard-flows.ts";
 import { FLOW_RECORD_LENGTH } from "../../../../wasm/shared/abi.ts";
 import { ARGUMENTS, ARGUMENTS_LENGTH } from "../../../../wasm/shared/layout.ts";
-import { ACK, ethernet, ipv4, tcp } from "../../../support/packet-builder.ts";
-import { Engine } from "../../../support/wasm.ts";
+import { ACK, ethernet, ipv4, tcp } from "../../../support/engine/packet-builder.ts";
+import { Engine } from "../../../support/engine/wasm.ts";
 
 const VIP = "10.0.0.100";
 const mac = (port: number): string => `02:00:00:00:00:0${port}`;

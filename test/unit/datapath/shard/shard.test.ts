@@ -16,8 +16,8 @@ import { packRows } from "../../../../src/datapath/tables/row.ts";
 import { echoFrame } from "../../../../src/datapath/trace/probe.ts";
 import { decodeTrace } from "../../../../src/datapath/trace/trace.ts";
 import { DIRECTION_RX, DIRECTION_TX } from "../../../../wasm/shared/abi.ts";
-import { TestShard } from "../../../support/shard.ts";
-import { tsharkFields } from "../../../support/tshark.ts";
+import { TestShard } from "../../../support/engine/shard.ts";
+import { tsharkFields } from "../../../support/traffic/tshark.ts";
 
 const MAC = ["02:42:0a:00:00:01", "02:42:0a:00:00:02", "02:42:0a:00:00:03"] as const;
 const tap = (id: string, mac: string) => {

@@ -20,7 +20,7 @@ import { NOTHING_CAPTURED } from "../../../../src/datapath/tables/table.ts";
 import { MEMBER_DELETE } from "../../../../src/datapath/tables/vteps.ts";
 import { linkRule } from "../../../../src/policy/rules.ts";
 import { PORT_TAP, PROBE_DUMMY, RULE_LENGTH_PORT, RULE_LIST_CALLERS } from "../../../../wasm/shared/abi.ts";
-import { desiredState, espPort, TestShard } from "../../../support/shard.ts";
+import { desiredState, espPort, TestShard } from "../../../support/engine/shard.ts";
 
 const MAC = ["02:42:0a:00:00:01", "02:42:0a:00:00:02"] as const;
 

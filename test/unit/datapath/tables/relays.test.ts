@@ -5,8 +5,8 @@ import { KeyMaterial } from "../../../../src/datapath/key-material.ts";
 import { readRegions, readTables } from "../../../../src/datapath/sync/read-back.ts";
 import { checkSpis, RELAY_REGION, relayFigures } from "../../../../src/datapath/tables/relays.ts";
 import { ESP_UDP_PORT } from "../../../../wasm/shared/protocol.ts";
-import { mappedAddress } from "../../../support/packet-builder.ts";
-import { desiredState, TestShard } from "../../../support/shard.ts";
+import { mappedAddress } from "../../../support/engine/packet-builder.ts";
+import { desiredState, TestShard } from "../../../support/engine/shard.ts";
 
 const [LAPTOP, SERVER, OTHER] = ["240.0.0.7", "192.0.2.2", "fd09::3"];
 const SPI = 0x80123456;

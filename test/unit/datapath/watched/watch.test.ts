@@ -9,7 +9,7 @@ import { Book } from "../../../../src/datapath/watched/book.ts";
 import { ConnectionWatch } from "../../../../src/datapath/watched/watch.ts";
 import * as abi from "../../../../wasm/shared/abi.ts";
 import { WATCHED_DOMAINS_LENGTH } from "../../../../wasm/shared/layout.ts";
-import { IDLE_PROGRAMS } from "../../../support/idle-programs.ts";
+import { IDLE_PROGRAMS } from "../../../support/fakes/idle-programs.ts";
 
 const [TCP, UDP] = [6, 17];
 const FINISHED = abi.WATCHED_FIRST_FINISHED | abi.WATCHED_SECOND_FINISHED;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, it } from "vitest";
 import { lastTransaction, readBucket } from "../../../../src/docker/files/bolt.ts";
-import { boltFile } from "../../../support/bolt.ts";
+import { boltFile } from "../../../support/docker/bolt.ts";
 
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-bolt-`));
 const path = join(folder, "file.db");

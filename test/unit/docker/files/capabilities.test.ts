@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { DockerCapabilities } from "../../../../src/docker/files/capabilities.ts";
 import { DataRoot } from "../../../../src/docker/files/data-root.ts";
-import { networkStore } from "../../../support/bolt.ts";
+import { networkStore } from "../../../support/docker/bolt.ts";
 
 const UNKNOWN = /^Weft can't tell from Docker's files/;
 const NET_ADMIN = { CapAdd: ["NET_ADMIN"] };

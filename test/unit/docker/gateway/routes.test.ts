@@ -1,7 +1,7 @@
 // Which network gets a container's default routes.
 import { expect, it } from "vitest";
 import { chooseRoutes, type Place } from "../../../../src/docker/gateway/routes.ts";
-import { storedEndpoint, storedNetwork } from "../../../support/docker-places.ts";
+import { storedEndpoint, storedNetwork } from "../../../support/docker/docker-places.ts";
 
 /** "NAME DRIVER WORD...". The words: a number is the priority, v6 adds IPv6, and gateway, egress and internal describe the network. */
 function place(text: string): Place {

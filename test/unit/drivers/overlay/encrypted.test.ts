@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { KeyMaterial } from "../../../../src/datapath/key-material.ts";
 import { overlayMtu } from "../../../../src/drivers/overlay/overlay.ts";
 import type { PeerSecret } from "../../../../src/keys/key-service.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
 
 const VNI_KEY = "com.docker.network.driver.overlay.vxlanid_list";
 const MTU = "com.docker.network.driver.mtu";

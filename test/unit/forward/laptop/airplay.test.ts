@@ -2,7 +2,7 @@
 import { createServer } from "node:http";
 import { expect, it } from "vitest";
 import { refuseAirPlay } from "../../../../src/forward/laptop/airplay.ts";
-import { listening } from "../../../support/forward-rig.ts";
+import { listening } from "../../../support/remote/forward-rig.ts";
 
 // The real ports may be taken on this machine.
 const ports: number[] = [];

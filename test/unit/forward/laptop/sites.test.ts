@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { listSites } from "../../../../src/forward/laptop/sites.ts";
-import { nameOf } from "../../../support/forward-rig.ts";
+import { nameOf } from "../../../support/remote/forward-rig.ts";
 
 it("lists services and containers by their short names, without members, databases and forwarded ports", () => {
   const names = [

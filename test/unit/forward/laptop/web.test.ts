@@ -6,7 +6,7 @@ import { connect, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
-import { ForwardRig, listening, nameOf, tcpServer } from "../../../support/forward-rig.ts";
+import { ForwardRig, listening, nameOf, tcpServer } from "../../../support/remote/forward-rig.ts";
 
 const mirror: RequestListener = (request, response) =>
   void text(request).then((body) => response.end(`${request.method} ${request.headers.host} ${request.url} ${body}`.trim()));

@@ -5,7 +5,7 @@ import { addressLeaseKey, Leases } from "../../../../src/ipam/leases.ts";
 import { RemoteIpam } from "../../../../src/ipam/remote/remote.ts";
 import type { Plugin } from "../../../../src/plugins/plugin.ts";
 import type { NetworkRecord } from "../../../../src/records/records.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 const NETWORK = {
   ...{ id: "n1", name: "net", ipamDriver: "books", ipamOptions: {} },

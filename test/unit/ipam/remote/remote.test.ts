@@ -10,9 +10,9 @@ import { NullIpam } from "../../../../src/ipam/null.ts";
 import { IpamRegistry } from "../../../../src/ipam/registry.ts";
 import { PluginIpams } from "../../../../src/ipam/remote/plugins.ts";
 import type { Store, Transaction } from "../../../../src/store/store.ts";
-import { type Bench, startController } from "../../../support/controller.ts";
-import { IpamPluginFolder, type PluginRequest, type TestIpamPlugin } from "../../../support/ipam-plugin.ts";
-import { MemoryStore } from "../../../support/memory-store.ts";
+import { type Bench, startController } from "../../../support/fakes/controller.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
+import { IpamPluginFolder, type PluginRequest, type TestIpamPlugin } from "../../../support/ipam/ipam-plugin.ts";
 
 interface Recorded extends PluginRequest {
   readonly response: unknown;

@@ -4,11 +4,11 @@ import axe from "axe-core";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type MapServer, serveMap } from "../../../../src/map/serve.ts";
-import { serveApi } from "../../../support/api.ts";
 import { cli } from "../../../support/cli.ts";
-import { openMap, readPage, serveScene, startBrowser } from "../../../support/map-browser.ts";
-import { crowd, MapScene, shop, shopOnHosts, sites } from "../../../support/map-scenes.ts";
-import { call, failed, visit } from "../../../support/sightings.ts";
+import { serveApi } from "../../../support/fakes/api.ts";
+import { openMap, readPage, serveScene, startBrowser } from "../../../support/map/map-browser.ts";
+import { crowd, MapScene, shop, shopOnHosts, sites } from "../../../support/map/map-scenes.ts";
+import { call, failed, visit } from "../../../support/map/sightings.ts";
 
 const EVIL = "<img src=x onerror=alert(1)>";
 

@@ -9,7 +9,7 @@ import { linesOf, pointOf } from "../../../../src/map/page/lines.ts";
 import { type Scene, sceneOf } from "../../../../src/map/page/scene.ts";
 import { spotsFor, textsOf } from "../../../../src/map/page/spots.ts";
 import { Traffic } from "../../../../src/map/page/traffic.ts";
-import { company, crowd, MapScene, shop, shopOnHosts } from "../../../support/map-scenes.ts";
+import { company, crowd, MapScene, shop, shopOnHosts } from "../../../support/map/map-scenes.ts";
 
 /** The map's part of a screen of 1440 pixels. */
 const WIDTH = 1065;

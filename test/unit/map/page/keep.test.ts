@@ -8,7 +8,7 @@ import { linesOf } from "../../../../src/map/page/lines.ts";
 import { commonStart, shortened, without } from "../../../../src/map/page/names.ts";
 import { type Scene, sceneOf, shapeOf } from "../../../../src/map/page/scene.ts";
 import { Traffic } from "../../../../src/map/page/traffic.ts";
-import { crowd, MapScene } from "../../../support/map-scenes.ts";
+import { crowd, MapScene } from "../../../support/map/map-scenes.ts";
 
 const WIDTH = 940;
 

@@ -8,7 +8,7 @@ import { endNames, linesOf } from "../../../../src/map/page/lines.ts";
 import { reasonOf } from "../../../../src/map/page/marks.ts";
 import { type Scene, sceneOf } from "../../../../src/map/page/scene.ts";
 import { Traffic } from "../../../../src/map/page/traffic.ts";
-import { crowd, MapScene, shop, shopOnHosts, sites } from "../../../support/map-scenes.ts";
+import { crowd, MapScene, shop, shopOnHosts, sites } from "../../../support/map/map-scenes.ts";
 
 const UNANSWERED = { verdict: "failed", diagnosis: { cause: "no answer", text: "why" } };
 

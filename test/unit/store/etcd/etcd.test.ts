@@ -8,7 +8,7 @@ import type { Change, Store } from "../../../../src/store/store.ts";
 import { storeCompliance } from "../../../compliance/store.ts";
 import { TestAuthority } from "../../../support/certificates.ts";
 import { expectRemedy, sentence } from "../../../support/diagnostics.ts";
-import { EtcdServer, Relay } from "../../../support/etcd.ts";
+import { EtcdServer, Relay } from "../../../support/etcd/etcd.ts";
 
 let server: EtcdServer;
 beforeAll(async () => {

@@ -34,7 +34,7 @@ type pods string
 func (clients) CoreV1() core            { return core{} }
 func (core) Pods(namespace string) pods { return pods(namespace) }
 
-// List finds one pod by "pod=a". x/a has 10.89.0.11, and z/c 10.89.0.33, as in test/support/pod-matrix.ts.
+// List finds one pod by "pod=a". x/a has 10.89.0.11, and z/c 10.89.0.33, as in test/support/policies/pod-matrix.ts.
 func (namespace pods) List(_ context.Context, options metav1.ListOptions) (*v1.PodList, error) {
 	pod := strings.TrimPrefix(options.LabelSelector, "pod=")
 	address := fmt.Sprintf("10.89.0.%d%d", namespace[len(namespace)-1]-'x'+1, pod[0]-'a'+1)

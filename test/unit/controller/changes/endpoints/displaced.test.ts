@@ -1,9 +1,9 @@
 // A host whose address on an overlay belongs to another one by now.
 import { expect, it } from "vitest";
 import { bareAddress } from "../../../../../src/net/text.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../../../support/cluster-controllers.ts";
-import { countingBytes } from "../../../../support/controller.ts";
-import { MemoryStore } from "../../../../support/memory-store.ts";
+import { countingBytes } from "../../../../support/fakes/controller.ts";
+import { MemoryStore } from "../../../../support/fakes/memory-store.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../../../support/sim/cluster-controllers.ts";
 
 const addressOf = ({ controller }: ControlledHost): string => bareAddress(controller.networks.inspect("shop").network.host!.ipv4!);
 

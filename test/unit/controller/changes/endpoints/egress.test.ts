@@ -1,9 +1,9 @@
 // Egress of sandboxes that are only on overlays: when they are on weft_gwbridge, with which routes, and what a crash leaves.
 import { describe, expect, it } from "vitest";
 import { parsePortSpec } from "../../../../../src/net/port-spec.ts";
-import { type Bench, startController } from "../../../../support/controller.ts";
 import { sentences } from "../../../../support/diagnostics.ts";
-import { MemoryNat } from "../../../../support/memory-nat.ts";
+import { type Bench, startController } from "../../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
 
 const GATE = "weft_gwbridge";
 

@@ -2,8 +2,8 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
 import { NETWORK_PREFIX } from "../../../../../src/store/keys.ts";
-import { ControlledCluster, type ControlledHost } from "../../../../support/cluster-controllers.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
+import { ControlledCluster, type ControlledHost } from "../../../../support/sim/cluster-controllers.ts";
 
 it("has left with its last sandbox, even if the periodic upkeep began to take it off", async () => {
   const cluster = await ControlledCluster.of(1, true);

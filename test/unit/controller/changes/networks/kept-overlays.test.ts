@@ -1,10 +1,10 @@
 // A host joins a cluster while its projects run on overlays.
 import { expect, it } from "vitest";
 import type { CreateNetworkRequest } from "../../../../../src/controller/types.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../../../support/cluster-controllers.ts";
-import { SimHost } from "../../../../support/cluster-world.ts";
-import { countingBytes } from "../../../../support/controller.ts";
 import { sentences } from "../../../../support/diagnostics.ts";
+import { countingBytes } from "../../../../support/fakes/controller.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../../../support/sim/cluster-controllers.ts";
+import { SimHost } from "../../../../support/sim/cluster-world.ts";
 
 const OF_DOCKER = { "com.docker.network.id": "1" };
 const OF_PROJECT = { "weft.project-network": "" };

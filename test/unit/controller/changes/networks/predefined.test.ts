@@ -4,9 +4,9 @@ import { schema } from "../../../../../src/config/schema.ts";
 import type { DefaultBridgeSettings } from "../../../../../src/controller/state/context.ts";
 import type { CreateSandboxRequest } from "../../../../../src/controller/types.ts";
 import { DOCKER_NETWORK_LABEL } from "../../../../../src/records/roles.ts";
-import { type Bench, startController } from "../../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
-import { MemoryNat } from "../../../../support/memory-nat.ts";
+import { type Bench, startController } from "../../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
 
 const DEFAULTS: DefaultBridgeSettings = schema.parse({}).bridge;
 

@@ -1,7 +1,7 @@
 // Networks of a cluster that can't be removed, because a host that is down has sandboxes there.
 import { expect, it } from "vitest";
 import type { ClusterView } from "../../../../../src/cluster/view.ts";
-import { startController } from "../../../../support/controller.ts";
+import { startController } from "../../../../support/fakes/controller.ts";
 
 it("names the hosts that are down, and the way on if they are gone for good", async () => {
   const others = ["b", "c", "d"].map((name, at) => ({ id: name, name, number: at + 2, addresses: [`192.0.2.${at + 2}`] }));

@@ -4,11 +4,11 @@ import { domainSpec, parseDomains, restrictedBy } from "../../../../../src/net/d
 import { whyKeptOut } from "../../../../../src/projects/access.ts";
 import { gapsAmong } from "../../../../../src/records/domains.ts";
 import type { ServiceRecord } from "../../../../../src/records/records.ts";
-import { projectNetwork, startContainer } from "../../../../support/compose-containers.ts";
-import { type Bench, startController } from "../../../../support/controller.ts";
 import { expectRemedy, sentence, sentences } from "../../../../support/diagnostics.ts";
-import { MemoryNat } from "../../../../support/memory-nat.ts";
-import { SimCompose } from "../../../../support/sim-compose.ts";
+import { projectNetwork, startContainer } from "../../../../support/fakes/compose-containers.ts";
+import { type Bench, startController } from "../../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
+import { SimCompose } from "../../../../support/sim/sim-compose.ts";
 
 const SHOP = "shop.example.com";
 const [ANN, BOB] = ["ann", "bob"].map((user) => `password=${user}:$2b$04$${"a".repeat(53)}`);

@@ -2,9 +2,9 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { domainSpec } from "../../../../../src/net/domain.ts";
-import { ControlledCluster, type ControlledHost } from "../../../../support/cluster-controllers.ts";
 import { sentences } from "../../../../support/diagnostics.ts";
-import { type ComposeServices, SimCompose, SPANNING } from "../../../../support/sim-compose.ts";
+import { ControlledCluster, type ControlledHost } from "../../../../support/sim/cluster-controllers.ts";
+import { type ComposeServices, SimCompose, SPANNING } from "../../../../support/sim/sim-compose.ts";
 
 const SHOP = "shop.example.com";
 const site = (domain: string): ComposeServices => ({ db: {}, web: { "weft.domain": domain } });

@@ -9,9 +9,9 @@ import { type Exposed, parseExposed, parsePortSpec } from "../../../../../src/ne
 import { bareAddress } from "../../../../../src/net/text.ts";
 import { wantsService } from "../../../../../src/projects/labels.ts";
 import { USUAL_BINDING } from "../../../../../src/records/doors.ts";
-import { type Bench, startController } from "../../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
-import { MemoryNat } from "../../../../support/memory-nat.ts";
+import { type Bench, startController } from "../../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
 
 const SHOP = "shop.example.com";
 const PASSWORD = { ann: `$2b$04$${"a".repeat(53)}` };

@@ -4,10 +4,10 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
 import { parsePortSpec } from "../../../../../src/net/port-spec.ts";
 import type { ServiceRecord } from "../../../../../src/records/records.ts";
-import { type Bench, startController } from "../../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
-import { MemoryNat } from "../../../../support/memory-nat.ts";
-import { SimCompose } from "../../../../support/sim-compose.ts";
+import { type Bench, startController } from "../../../../support/fakes/controller.ts";
+import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
+import { SimCompose } from "../../../../support/sim/sim-compose.ts";
 
 const SHOP = "shop.example.com";
 const SITE = { web: { "weft.domain": SHOP }, db: {} };

@@ -2,8 +2,8 @@
 import { expect, it } from "vitest";
 import { unavailable } from "../../../../../src/base/errors.ts";
 import { DOOR_LABELS } from "../../../../../src/records/doors.ts";
-import { startController } from "../../../../support/controller.ts";
-import { MemoryPrograms } from "../../../../support/memory-programs.ts";
+import { startController } from "../../../../support/fakes/controller.ts";
+import { MemoryPrograms } from "../../../../support/fakes/memory-programs.ts";
 
 const LATE = 12;
 

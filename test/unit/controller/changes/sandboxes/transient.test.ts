@@ -1,8 +1,8 @@
 // Sandboxes of `run --rm` whose processes end, or can't be watched, on in-memory twins.
 import { setImmediate as turn } from "node:timers/promises";
 import { afterEach, expect, it } from "vitest";
-import { startController } from "../../../../support/controller.ts";
-import { MemoryPrograms } from "../../../../support/memory-programs.ts";
+import { startController } from "../../../../support/fakes/controller.ts";
+import { MemoryPrograms } from "../../../../support/fakes/memory-programs.ts";
 
 const unhandled: unknown[] = [];
 const note = (reason: unknown): number => unhandled.push(reason);

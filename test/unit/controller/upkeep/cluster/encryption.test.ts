@@ -5,9 +5,9 @@ import type { NodeRow } from "../../../../../src/cluster/rows.ts";
 import { isOwnOverlay } from "../../../../../src/controller/plan/own-overlays.ts";
 import { parsePortSpec } from "../../../../../src/net/port-spec.ts";
 import { DOOR_LABELS } from "../../../../../src/records/doors.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../../../support/cluster-controllers.ts";
-import { countingBytes } from "../../../../support/controller.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
+import { countingBytes } from "../../../../support/fakes/controller.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let a: ControlledHost;

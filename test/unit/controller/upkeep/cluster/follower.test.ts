@@ -1,7 +1,7 @@
 // What a host makes of the cluster's rows, in whatever order and however late they come: members of services on another host.
 import { beforeEach, expect, it } from "vitest";
 import { addressesOf, findHosts, networkNames } from "../../../../../src/dns/zone.ts";
-import { ControlledCluster, type ControlledHost } from "../../../../support/cluster-controllers.ts";
+import { ControlledCluster, type ControlledHost } from "../../../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let [a, b]: ControlledHost[] = [];

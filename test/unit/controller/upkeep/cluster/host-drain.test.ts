@@ -2,8 +2,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Availability, EndpointRow, NodeDrain, NodeRow } from "../../../../../src/cluster/rows.ts";
 import type { ClusterView } from "../../../../../src/cluster/view.ts";
-import { type Bench, startController } from "../../../../support/controller.ts";
 import { eventually } from "../../../../support/daemon.ts";
+import { type Bench, startController } from "../../../../support/fakes/controller.ts";
 
 const DOWN = Number.POSITIVE_INFINITY;
 

@@ -1,0 +1,49 @@
+// What hosts with a container engine and a Weft have in common, whichever engine it is. Each is a machine of the oracle
+// (scripts/oracle/machine.mjs). The first is called a and has the addresses 10.80.0.1 and fd80::1 for the second one, b.
+import { readFileSync } from "node:fs";
+import { Machine, type Outcome } from "../../../scripts/oracle/machine.mjs";
+import type { OracleLab } from "../../../scripts/oracle/world.mjs";
+import { run } from "../../../scripts/steps.mjs";
+
+/** Adds machines to the lab. They are initially off. */
+export function addMachines(lab: OracleLab, count: number): readonly Machine[] {
+  lab.machines = Array.from({ length: count }, (_, at) => new Machine(lab, String.fromCharCode("a".charCodeAt(0) + at)));
+  return lab.machines;
+}
+
+/** The address at which the other machine reaches this one. */
+export const peerAddress = (at: number): string => `10.80.0.${at + 1}`;
+
+/** Connects the lab's two machines. Needed again after a machine was off. */
+export async function connectMachines(lab: OracleLab): Promise<void> {
+  const [first, second] = lab.machines.map(({ short }) => `${lab.name}-${short}`) as [string, string];
+  await run(["ip", "-n", first, "link", "add", "peer", "type", "veth", "peer", "name", "peer", "netns", second]);
+  for (const [at, name] of [first, second].entries()) {
+    await run(["ip", "-n", name, "address", "add", `${peerAddress(at)}/24`, "dev", "peer"]);
+    await run(["ip", "-n", name, "address", "add", `fd80::${at + 1}/64`, "dev", "peer", "nodad"]);
+    await run(["ip", "-n", name, "link", "set", "peer", "up"]);
+  }
+}
+
+/**
+ * Kills a daemon started by `Machine.serve`, and returns its pid. The given process has entered the machine, and waits for the daemon, its
+ * child.
+ */
+export function killServed(parent: number, signal: NodeJS.Signals | 0 = "SIGKILL"): number {
+  const daemon = Number(readFileSync(`/proc/${parent}/task/${parent}/children`, "utf8").split(" ")[0]);
+  process.kill(daemon, signal);
+  return daemon;
+}
+
+/** Returns the command's output. Throws if it failed. */
+export function succeeded(program: string, argv: readonly string[], { code, stdout, stderr }: Outcome): string {
+  if (code !== 0) throw new Error(`\`${[program, ...argv].join(" ")}\` ended with ${code}: ${stderr}${stdout}`);
+  return stdout.trim();
+}
+
+/** Returns the names of the machine's interfaces, one in each line. */
+export async function interfacesOf(machine: Machine): Promise<string> {
+  const argv = ["ip", "-json", "link"];
+  const links = JSON.parse(succeeded("ip", argv.slice(1), await machine.do(argv))) as readonly { ifname: string }[];
+  return links.map(({ ifname }) => ifname).join("\n");
+}

@@ -1,0 +1,147 @@
+// Docker as Weft sees it: its requests to the plugin, and its API, which answers what a test has put into `known`.
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, request, type Server, type ServerResponse } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import pino from "pino";
+import { afterEach, beforeEach, expect } from "vitest";
+import { DockerPlugin } from "../../../src/docker/plugin.ts";
+import { partOf } from "../../../src/store/part.ts";
+import { type Bench, startController } from "../fakes/controller.ts";
+import { NO_KERNEL } from "./docker-places.ts";
+
+export let bench: Bench;
+export let plugin: DockerPlugin;
+export let folder: string;
+let docker: Server;
+/** What Docker's API answers, by path. */
+export let known: Record<string, unknown>;
+/** Paths whose next answer is lost. */
+export const lost = new Set<string>();
+/** Paths that Docker answers with an internal error. */
+export const failing = new Set<string>();
+/** Paths whose next answer waits for this work. */
+export const held = new Map<string, () => Promise<void>>();
+/** The response on which Docker's API sends events. */
+export let events: ServerResponse | null;
+
+let hasFiles = false;
+
+/** Call this at the top of a test file. `isDockerd`: this process counts as dockerd, so Weft reads the files that it has open. */
+export function useDocker(isDockerd = false): void {
+  beforeEach(async () => {
+    hasFiles = isDockerd;
+    folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-docker-`));
+    known = {};
+    events = null;
+    docker = createServer(async ({ url = "" }, response) => {
+      if (url.startsWith("/events?")) {
+        events = response;
+        return response.flushHeaders();
+      }
+      if (lost.delete(url)) return void response.destroy();
+      const work = held.get(url);
+      if (held.delete(url)) await work!();
+      response.statusCode = failing.has(url) ? 500 : url in known ? 200 : 404;
+      response.end(JSON.stringify(known[url] ?? { message: "not found" }));
+    });
+    await new Promise<void>((done) => docker.listen(join(folder, "api.sock"), done));
+    bench = await startController();
+    await start();
+    await bench.controller.networks.create({ name: "shop", ipam: [{ subnet: "10.1.0.0/29" }, { subnet: "fd01::/64" }], enableIpv6: true });
+  });
+  afterEach(async () => {
+    await plugin.close();
+    events?.destroy();
+    await new Promise((done) => docker.close(done));
+    rmSync(folder, { recursive: true });
+  });
+}
+
+export async function listen(times: { patienceMs?: number; lookMs?: number } = {}): Promise<void> {
+  plugin = await DockerPlugin.listen({
+    path: join(folder, "weft.sock"),
+    api: join(folder, "api.sock"),
+    clusterPort: 7946,
+    log: pino({ level: "silent" }),
+    kernel: NO_KERNEL,
+    ...(hasFiles && { findDockerd: () => process.pid }),
+    ...times,
+  });
+}
+
+/** Starts a controller for the next daemon, with the store of the previous one. */
+export async function replaceController(): Promise<void> {
+  bench = await startController({ store: bench.store, namespaces: bench.namespaces });
+}
+
+export async function start(lookMs?: number): Promise<void> {
+  await listen(lookMs === undefined ? {} : { lookMs });
+  await plugin.serve(bench.controller, partOf(bench.store, "docker/"));
+}
+
+export const send = (path: string, body: string): Promise<{ status: number; answer: Record<string, unknown> }> =>
+  new Promise((resolve, reject) => {
+    const asking = request({ socketPath: join(folder, "weft.sock"), path, method: "POST", agent: false }, async (response) => {
+      let text = "";
+      for await (const part of response) text += part;
+      resolve({ status: response.statusCode!, answer: JSON.parse(text) });
+    });
+    asking.on("error", reject);
+    asking.end(body);
+  });
+
+export async function ask(method: string, message: object = {}): Promise<Record<string, unknown>> {
+  const { status, answer } = await send(`/${method}`, JSON.stringify(message));
+  expect(status).toBe(200);
+  return answer;
+}
+
+/** Repeated requests get the same answer. */
+export async function twice(method: string, message: object): Promise<Record<string, unknown>> {
+  const first = await ask(method, message);
+  expect(await ask(method, message), `${method} again`).toEqual(first);
+  return first;
+}
+
+export const POOL = { AddressSpace: "weft", Options: { "weft.network": "shop" }, V6: false };
+export const SHOP = {
+  NetworkID: "a".repeat(64),
+  Options: { "com.docker.network.generic": { "weft.network": "shop" } },
+  IPv4Data: [{ AddressSpace: "weft", Pool: "10.1.0.0/29", Gateway: "10.1.0.1/29" }],
+  IPv6Data: [],
+};
+export const ENDPOINT = { NetworkID: SHOP.NetworkID, EndpointID: "b".repeat(64) };
+export const KEY = "/run/docker/netns/1";
+export const sandboxes = () => bench.controller.sandboxes.list();
+
+/** Connects a container, and moves its interface as Docker does. Returns the address. */
+export async function run(container: string, config: object = {}, ofImage: object | null = null, more: object = {}): Promise<string> {
+  await ask("NetworkDriver.CreateNetwork", SHOP);
+  const { PoolID } = await ask("IpamDriver.RequestPool", POOL);
+  const { Address } = await ask("IpamDriver.RequestAddress", { PoolID, Address: "", Options: {} });
+  const { Interface } = await ask("NetworkDriver.CreateEndpoint", { ...ENDPOINT, Interface: { Address }, Options: {} });
+  const { InterfaceName } = await ask("NetworkDriver.Join", { ...ENDPOINT, SandboxKey: KEY, Options: {} });
+  list(container, config, ofImage, more);
+  move((InterfaceName as { SrcName: string }).SrcName, (Interface as { MacAddress: string }).MacAddress);
+  return String(Address);
+}
+
+export const move = (name: string, mac: string): void => bench.namespaces.moveHostLink(name, KEY, "eth0", mac);
+
+/** Makes Docker's API list the container. */
+export function list(name: string, config: object = {}, ofImage: object | null = null, more: object = {}): void {
+  known["/images/sha256:1/json"] = { Config: { Labels: ofImage } };
+  known[`/networks/${SHOP.NetworkID}`] = { Containers: { c1: { EndpointID: ENDPOINT.EndpointID } } };
+  known["/containers/c1/json"] = {
+    Name: `/${name}`,
+    Image: "sha256:1",
+    Config: { Hostname: "c1", Labels: {}, StopSignal: "SIGQUIT", ...config },
+    NetworkSettings: { Networks: { shop: { EndpointID: ENDPOINT.EndpointID, Aliases: ["www"] } } },
+    ...more,
+  };
+}
+
+export const tell = (Action: string, Attributes: object): void => {
+  events!.write(`${JSON.stringify({ Type: "container", Action, Actor: { ID: "c1", Attributes } })}\n`);
+};

@@ -1,0 +1,28 @@
+// Runs a packet through the engine with a controller's rules, in this process. Its only sandbox must have the address 10.1.0.2.
+import { isIpv6 } from "../../../src/net/text.ts";
+import type { Bench } from "../fakes/controller.ts";
+import { ethernet, ipv4, ipv6, pattern, SYN, tcp, udp } from "./packet-builder.ts";
+import { Engine } from "./wasm.ts";
+
+const PROTOCOLS = { any: 0, tcp: 6, udp: 17, sctp: 132 } as const;
+const [BOX, GATEWAY] = [1, 2];
+const mac = (port: number): string => `02:00:00:00:00:0${port}`;
+
+/** Reports whether the engine lets the sandbox open a connection. */
+export function connects({ datapath }: Bench, destination: string, port: number, protocol: "tcp" | "udp" = "tcp"): boolean {
+  const engine = new Engine("release");
+  engine.domain(0);
+  for (const one of [BOX, GATEWAY]) {
+    engine.tap(one, 0);
+    engine.pin(0, mac(one), { port: one });
+  }
+  const source = isIpv6(destination) ? "fd01::2" : "10.1.0.2";
+  engine.neighbor(0, source, mac(BOX));
+  engine.limit(BOX);
+  for (const rule of datapath.all("rules"))
+    engine.rule(rule.port === null ? null : BOX, rule.prefix, { ...rule, protocol: PROTOCOLS[rule.protocol] });
+  const ports = { source: 40000, destination: port };
+  const payload = protocol === "tcp" ? tcp({ ...ports, flags: SYN, sequence: 1 }, pattern(0)) : udp(ports, pattern(12));
+  const frame = ethernet({ source: mac(BOX), destination: mac(GATEWAY) }, (isIpv6(source) ? ipv6 : ipv4)({ source, destination }, payload));
+  return engine.run([{ port: BOX, frame }]).some((sent) => sent.port === GATEWAY);
+}

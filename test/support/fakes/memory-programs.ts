@@ -1,0 +1,35 @@
+// Simulated processes: those in `living`, which the test ends.
+import type { ProgramExit, ProgramHost } from "../../../src/netns/programs.ts";
+import type { ProcessId } from "../../../src/records/records.ts";
+
+export class MemoryPrograms implements ProgramHost {
+  readonly living = new Set<number>();
+  readonly watches: { readonly pid: number; readonly onEnd: () => void }[] = [];
+  /** Everything started by `sandbox exec`. */
+  readonly executed: ProcessId[] = [];
+  /** What the supervisor has stored. */
+  exited: ProgramExit | null = null;
+  /** The error of pidfd_open(2) if it should fail. */
+  failure: Error | null = null;
+
+  alive({ pid }: ProcessId): boolean {
+    return this.living.has(pid);
+  }
+
+  watch({ pid }: ProcessId, onEnd: () => void): boolean {
+    if (this.failure !== null) throw this.failure;
+    if (this.living.has(pid)) this.watches.push({ pid, onEnd });
+    return this.living.has(pid);
+  }
+
+  end(pid: number): void {
+    this.living.delete(pid);
+    for (const watch of this.watches.filter((one) => one.pid === pid)) watch.onEnd();
+  }
+
+  find = async () => this.executed.filter((one) => this.alive(one));
+  kill = async () => {};
+  stop = async () => {};
+  exit = () => this.exited;
+  forget = () => {};
+}

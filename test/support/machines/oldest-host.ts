@@ -1,0 +1,68 @@
+// A host with the oldest kernel that Weft supports, in a virtual machine at 10.97.0.2. The other end of its cable is a namespace at 10.97.0.1.
+//
+// The command line runs outside and reaches the daemon through that cable, because each start of Node takes many seconds under emulation.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { BARE, OLDEST } from "../../../scripts/guest-boot.mjs";
+import { oldestKernel } from "../../../scripts/guest-kernel.mjs";
+import { ROOT } from "../../../src/base/paths.ts";
+import { cli } from "../cli.ts";
+import { WEFT } from "../daemon.ts";
+import type { Host, Lab } from "../hosts.ts";
+import { KernelGuest } from "./kernel-guest.ts";
+import { BOOT_MS, SLOW_MS } from "./system-guest.ts";
+
+await oldestKernel();
+
+const SOCKET = "/run/weft/api.sock";
+const API = "10.97.0.2:7000";
+const TO_SOCKET = `${ROOT}/test/support/traffic/to-socket.py`;
+
+export interface OldestHost {
+  /** The other end of the cable. */
+  readonly host: Host;
+  run(command: string): Promise<string>;
+  weft(command: string): Promise<string>;
+  startDaemon(): Promise<void>;
+  /** Creates a sandbox, and returns the prefix for its programs. */
+  sandbox(name: string, flags: string): Promise<string>;
+}
+
+/** Boots the machine. */
+export async function oldestHost(lab: Lab): Promise<OldestHost> {
+  const host = await lab.host("v");
+  const machine = { ...BARE, platform: OLDEST, modules: "system-modules", memoryMb: 1024, bootMs: BOOT_MS };
+  const guest = await KernelGuest.start(lab, host, "up0", machine);
+  guest.raisePriority();
+  const run = (command: string): Promise<string> => guest.run(command, SLOW_MS);
+  await host.ip("address add 10.97.0.1/24 dev up0");
+  expect(await run("ip address add 10.97.0.2/24 dev eth0; ip link set eth0 up; mkdir /run/weft; uname -r")).toContain("5.10.0-32-");
+
+  const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-`));
+  lab.defer(() => rmSync(folder, { recursive: true }));
+  const socketPath = join(folder, "api.sock");
+  await lab.background(host, ["python3", TO_SOCKET, socketPath, API]).until(/ready/);
+  await run(`python3 -I -S ${TO_SOCKET} ${API} ${SOCKET} >/run/forwarded 2>&1 &`);
+
+  async function weft(command: string): Promise<string> {
+    const { code, stdout, stderr } = await cli(command.split(" ").filter(Boolean), { socketPath });
+    if (code !== 0) throw new Error(`\`weft ${command}\` ended with ${code}: ${stderr}`);
+    return stdout;
+  }
+
+  async function startDaemon(): Promise<void> {
+    const daemon = `${WEFT} daemon --state-dir /run/weft --socket ${SOCKET} --node-name old`;
+    await run(`${daemon} >/run/log 2>&1 & echo $! >/run/pid`);
+    await run(`read pid </run/pid; until [ -S ${SOCKET} ]; do kill -0 $pid || { cat /run/log; exit 1; }; sleep 2; done`);
+    await weft("status --wait 5m");
+  }
+
+  async function sandbox(name: string, flags: string): Promise<string> {
+    const id = /[0-9a-f]{64}/.exec(await weft(`sandbox create ${flags} ${name}`))![0];
+    return `nsenter --net=/run/weft/netns/${id.slice(0, 12)}`;
+  }
+
+  return { host, run, weft, startDaemon, sandbox };
+}

@@ -1,0 +1,407 @@
+// Hosts with key services over a network that loses, repeats, delays and plays back; time is moved by hand. The datapath is a model: it
+// really seals and opens (node:crypto), keeps every number it has seen, and notes what must never happen. Pairs of hosts are cut off from
+// each other for a time, and each host has its own clocks, which jump.
+import { createCipheriv, createDecipheriv } from "node:crypto";
+import { setImmediate as turn } from "node:timers/promises";
+import type { AssociationEntry, EspEvent, EspListener } from "../../../src/datapath/datapath-api.ts";
+import type { AssociationDeclaration, Declaration, RelayDeclaration } from "../../../src/datapath/declarations.ts";
+import { KeyMaterial } from "../../../src/datapath/key-material.ts";
+import type { SeedSecret } from "../../../src/keys/key-service.ts";
+import type { RelaySettings } from "../../../src/keys/relay-directory.ts";
+import { Keys } from "../../../src/keys/service.ts";
+import type { SocketAddress } from "../../../src/net/socket-address.ts";
+import type { CommitResult, Entry, Json, Transaction } from "../../../src/store/store.ts";
+import { MemoryStore } from "../fakes/memory-store.ts";
+import type { Random } from "../random.ts";
+import type { SimRouter } from "./sim-router.ts";
+
+const ESP_PORT = 4500;
+
+export interface Sent {
+  readonly from: string;
+  readonly to: string;
+  /** UDP ports of ESP. Any port other than 4500 belongs to a NAT. */
+  readonly fromPort: number;
+  readonly toPort: number;
+  readonly bytes: Buffer;
+  /** What it carries; null: a dummy. */
+  readonly payload: string | null;
+  /** The text in a dummy. */
+  readonly text?: Uint8Array;
+}
+
+/** A store whose disk can fill up. */
+class FillableStore extends MemoryStore {
+  isFull: () => boolean = () => false;
+
+  override async commit(transaction: Transaction): Promise<CommitResult> {
+    if ((transaction.puts?.length ?? 0) > 0 && this.isFull()) throw new Error("no space left on device");
+    return await super.commit(transaction);
+  }
+}
+
+interface Standing {
+  readonly declared: AssociationDeclaration;
+  readonly key: Buffer;
+  sequence: bigint;
+  packets: bigint;
+  /** Payload bytes. */
+  bytes: bigint;
+  told: Set<string>;
+  readonly seen: Set<bigint>;
+  newest: bigint;
+  /** The source of its newest datagram; "": there was none. */
+  place: string;
+}
+
+export class World {
+  readonly random: Random;
+  readonly hosts = new Map<string, SimHost>();
+  readonly wire: Sent[] = [];
+  readonly recorded: Sent[] = [];
+  /** Forbidden events, as they happened. */
+  readonly violations: string[] = [];
+  readonly logged: string[] = [];
+  readonly sealedBy = new Set<string>();
+  nowMs = 1000;
+  /** When two hosts can reach each other again. */
+  readonly #cuts = new Map<string, number>();
+
+  constructor(random: Random) {
+    this.random = random;
+  }
+
+  cut(a: string, b: string, untilMs: number): void {
+    this.#cuts.set([a, b].sort().join(), untilMs);
+  }
+
+  mend(): void {
+    this.#cuts.clear();
+  }
+
+  deliver(sent: Sent): void {
+    const until = this.#cuts.get([sent.from, sent.to].sort().join()) ?? 0;
+    if (this.nowMs >= until) this.#at(sent)?.arrive(sent);
+  }
+
+  /** Routers with NAT, by the address of the host behind them. */
+  readonly routers = new Map<string, SimRouter>();
+
+  /** Address and port that a NAT assigned to hosts behind it. */
+  readonly nat = new Map<string, { readonly address: string; readonly port: number }>();
+
+  #at({ to: address, toPort: port, from, fromPort }: Sent): SimHost | undefined {
+    for (const [inside, router] of this.routers)
+      if (router.outside === address && router.lets(port, { address: from, port: fromPort })) return this.hosts.get(inside);
+    if (this.routers.has(address)) return undefined;
+    for (const [inside, outside] of this.nat) if (outside.address === address && outside.port === port) return this.hosts.get(inside);
+    return this.nat.has(address) ? undefined : this.hosts.get(address);
+  }
+
+  send(sent: Sent): void {
+    this.wire.push(sent);
+    if (this.recorded.length < 3000) this.recorded.push(sent);
+    else this.recorded[this.random.below(3000)] = sent;
+  }
+
+  async settle(): Promise<void> {
+    for (let i = 0; i < 3; i++) await turn();
+  }
+
+  /** Advances all hosts by a second, and delivers everything that is in transit. */
+  async second(): Promise<void> {
+    this.nowMs += 1000;
+    for (const host of this.hosts.values()) if (!host.isHung) await host.keys?.tick();
+    await this.exchange();
+  }
+
+  /** Delivers what is in transit, and the answers. */
+  async exchange(): Promise<void> {
+    for (let round = 0; round < 6; round++) {
+      await this.settle();
+      for (const sent of this.wire.splice(0)) this.deliver(sent);
+    }
+    await this.settle();
+  }
+}
+
+export class SimHost {
+  readonly address: string;
+  readonly world: World;
+  store = new FillableStore();
+  keys: Keys | null = null;
+  declareFails: () => boolean = () => false;
+  /** Whether the worker dies while associations are declared to it. */
+  diesDeclaring: () => boolean = () => false;
+  /** How far the host's clocks are ahead of the world's time: the wall clock as somebody sets it, the other since the machine's start. */
+  ahead = { wallMs: 0, monotonicMs: 0 };
+  /** The state directory before the last start; null: there is no copy. */
+  copy: readonly Entry[] | null = null;
+  /** Peers to which dummies and keepalives were sent. */
+  readonly probed: string[] = [];
+  /** Payloads received in all lives. */
+  readonly received: string[] = [];
+  /** Keys and sequence numbers used in all lives. */
+  #taken = new Set<string>();
+  #owners = new Map<string, Map<string, Standing>>();
+  /** What it relays for others, by owner. */
+  readonly #relays = new Map<string, { readonly declared: RelayDeclaration; packets: bigint }>();
+  readonly relay: { -readonly [K in keyof RelaySettings]: RelaySettings[K] } = { mbit: 0, avoid: false };
+  #listener: EspListener = () => {};
+  /** Whether ESP's port is open. The first association opens it. */
+  #hears = false;
+  #counter = 0;
+  /** What waits in the socket of a hung daemon, and how much fits. Null: it runs. */
+  #backlog: { readonly waiting: Sent[]; readonly room: number } | null = null;
+
+  constructor(world: World, address: string) {
+    this.world = world;
+    this.address = address;
+    world.hosts.set(address, this);
+  }
+
+  async start(): Promise<void> {
+    this.keys = new Keys({
+      store: this.store,
+      datapath: {
+        declare: (owner, declaration) => this.#declare(owner, declaration),
+        awaitPeer: async () => {
+          this.#hears = true;
+        },
+        withdraw: async (owner) => {
+          this.#owners.delete(owner);
+          this.#relays.delete(owner);
+        },
+        probe: async (peer, what) => {
+          this.probed.push(peer);
+          return what === "dummy" && this.#seal(peer, null);
+        },
+        tell: async (peer, text, place) => this.#seal(peer, null, { text, place }),
+        dumpAssociations: async () => this.entries(),
+        dumpRelays: async () =>
+          [...this.#relays.values()].map(({ declared, packets }) => ({ ...declared, packets, bytes: packets * 100n })),
+        onEspEvent: (listener) => {
+          this.#listener = listener;
+        },
+      },
+      clock: {
+        nowIso: () => new Date(this.world.nowMs + this.ahead.wallMs).toISOString(),
+        monotonicMs: () => this.world.nowMs + this.ahead.monotonicMs,
+      },
+      randomBytes: (count) => this.world.random.bytes(count),
+      underlayAddresses: [this.address],
+      relay: this.relay,
+      limits: { rekeyS: 600, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
+      log: (level, message, fields) => void this.world.logged.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`),
+    });
+    await this.keys.start();
+  }
+
+  /** kill -9: anything that isn't in the store is lost. */
+  crash(): void {
+    this.keys = null;
+    this.#hears = false;
+    this.#owners.clear();
+    this.#relays.clear();
+    this.#listener = () => {};
+  }
+
+  get isHung(): boolean {
+    return this.#backlog !== null;
+  }
+
+  /** SIGSTOP. The socket has room for this many datagrams. */
+  hang(room: number): void {
+    this.#backlog = { waiting: [], room };
+  }
+
+  /** SIGCONT. The engine reads the socket in batches, and the key service runs in between. */
+  async resume(): Promise<void> {
+    const { waiting } = this.#backlog!;
+    this.#backlog = null;
+    await this.keys!.tick();
+    while (waiting.length > 0) {
+      for (const sent of waiting.splice(0, 64)) this.arrive(sent);
+      await this.world.settle();
+    }
+  }
+
+  loseWorker(): void {
+    this.#hears = false;
+    this.#owners.clear();
+    this.#listener({ kind: "lost" });
+  }
+
+  /** Restores an old copy of the state directory. It also loses track of the numbers received since then. */
+  restore(entries: readonly { readonly key: string; readonly value: Json }[]): Promise<unknown> {
+    this.crash();
+    this.store = new FillableStore();
+    this.#taken = new Set();
+    return this.store.commit({ puts: entries });
+  }
+
+  standing(): Standing[] {
+    return [...this.#owners.values()].flatMap((one) => [...one.values()]);
+  }
+
+  entries(): AssociationEntry[] {
+    return this.standing().map(({ declared: { key: _, ...rest }, sequence, packets, bytes }) => {
+      return { ...rest, sequence, packets, bytes, replayed: 0n, late: 0n, forged: 0n, malformed: 0n, pathMtuBytes: null };
+    });
+  }
+
+  async #declare(owner: string, { associations = [], relays = [] }: Declaration): Promise<void> {
+    if (this.declareFails()) throw new Error("the worker died");
+    for (const declared of relays) this.#relays.set(owner, { declared, packets: 0n });
+    if (relays.length > 0) return;
+    const before = this.#owners.get(owner);
+    const after = new Map<string, Standing>();
+    for (const declared of associations) {
+      const known = before?.get(declared.id);
+      const isSame = known !== undefined && known.declared.key === declared.key;
+      const fresh = (): Standing => {
+        const key = Buffer.from(declared.key.copy());
+        return {
+          declared,
+          key,
+          sequence: BigInt(declared.firstSequence),
+          packets: 0n,
+          bytes: 0n,
+          told: new Set(),
+          seen: new Set(),
+          newest: -1n,
+          place: "",
+        };
+      };
+      after.set(declared.id, isSame ? { ...known, declared } : fresh());
+    }
+    this.#owners.set(owner, after);
+    if (after.size > 0) this.#hears = true;
+    await this.#checkStored(owner, associations);
+    if (this.diesDeclaring()) this.loseWorker();
+  }
+
+  /** An association may only be declared after its epoch and index were stored. */
+  async #checkStored(owner: string, associations: readonly AssociationDeclaration[]): Promise<void> {
+    const address = owner.slice(owner.indexOf("/") + 1);
+    const ring = (await this.store.get(`esp/pair/${address}`))?.value as { index: number } | undefined;
+    const epoch = Number((await this.store.get("esp/epoch"))?.value ?? 0);
+    for (const { id, direction } of associations) {
+      const [, said, index] = /\/(\d+)\.\d+\/(\d+)$/.exec(id) ?? [];
+      if (said === undefined) continue;
+      const most = (ring?.index ?? 0) + (direction === "in" ? 1 : 0);
+      if (Number(index) > most || (direction === "out" && Number(said) > epoch))
+        this.world.violations.push(`${this.address} declared ${id} before it was stored`);
+    }
+  }
+
+  /** Returns false if there is no association to send with. */
+  send(peer: string): boolean {
+    return this.#seal(peer, `${this.address}#${this.#counter++}`);
+  }
+
+  #seal(peer: string, payload: string | null, note?: { readonly text: Uint8Array; readonly place: SocketAddress | undefined }): boolean {
+    const out = this.standing().find(({ declared }) => declared.current && declared.peer === peer);
+    if (out === undefined) return false;
+    const number = ++out.sequence;
+    if (payload !== null) {
+      out.packets++;
+      out.bytes += 100n;
+    }
+    const nonce = `${out.key.toString("hex")} ${number}`;
+    if (this.world.sealedBy.has(nonce)) this.world.violations.push(`${this.address} used number ${number} of ${out.declared.id} twice`);
+    this.world.sealedBy.add(nonce);
+    const front = Buffer.alloc(16);
+    front.writeUInt32BE(out.declared.spi);
+    front.writeUInt32BE(Number(number & 0xffffffffn), 4);
+    front.writeBigUInt64BE(number, 8);
+    const cipher = createCipheriv("aes-256-gcm", out.key.subarray(0, 32), Buffer.concat([out.key.subarray(32), front.subarray(8)]));
+    cipher.setAAD(aadOf(front));
+    const text = Buffer.from((payload ?? "").padEnd(8));
+    const bytes = Buffer.concat([front, cipher.update(text), cipher.final(), cipher.getAuthTag()]);
+    const to = note?.place ?? { address: out.declared.remote ?? peer, port: out.declared.udpPort ?? ESP_PORT };
+    this.#post(to, { bytes, payload, ...(note === undefined ? {} : { text: note.text }) });
+    return true;
+  }
+
+  #post(to: SocketAddress, sent: Pick<Sent, "bytes" | "payload" | "text">): void {
+    const own = { address: this.address, port: ESP_PORT };
+    const from = this.world.routers.get(this.address)?.out(to) ?? this.world.nat.get(this.address) ?? own;
+    this.world.send({ ...sent, from: from.address, fromPort: from.port, to: to.address, toPort: to.port });
+  }
+
+  /** The destination of the peer's ESP. */
+  #placeOf(peer: string): SocketAddress | null {
+    const out = this.standing().find(({ declared }) => declared.current && declared.peer === peer)?.declared;
+    return out === undefined ? null : { address: out.remote ?? peer, port: out.udpPort ?? ESP_PORT };
+  }
+
+  /** Relays the datagram if it belongs to a pair and comes from the sender's address. */
+  #passOn({ from, fromPort, ...sent }: Sent): boolean {
+    const spi = (sent.bytes.readUInt32BE(0) & 0x9fffffff) >>> 0;
+    const relay = [...this.#relays.values()].find(({ declared }) => declared.spi === spi);
+    if (relay === undefined) return false;
+    const [sender, receiver] = [this.#placeOf(relay.declared.sender), this.#placeOf(relay.declared.receiver)];
+    if (receiver === null || sender?.address !== from || sender.port !== fromPort) return true;
+    relay.packets++;
+    this.#post(receiver, sent);
+    return true;
+  }
+
+  arrive(sent: Sent): void {
+    const { from, fromPort, bytes, payload, text } = sent;
+    if (this.keys === null || !this.#hears) return;
+    if (this.#backlog !== null) {
+      if (this.#backlog.waiting.length < this.#backlog.room) this.#backlog.waiting.push(sent);
+      return;
+    }
+    const spi = bytes.readUInt32BE(0);
+    const found = this.standing().find(({ declared }) => declared.direction === "in" && declared.spi === spi);
+    if (found === undefined) {
+      if (this.#passOn(sent)) return;
+      const event: EspEvent = { kind: "unknown-spi", spi, sender: from, senderPort: fromPort, local: this.address, datagram: bytes };
+      this.#listener(event);
+      return;
+    }
+    const number = bytes.readBigUInt64BE(8);
+    if (found.seen.has(number) || !opens(bytes, found.key)) return;
+    const isNewest = number > found.newest;
+    if (isNewest) found.newest = number;
+    found.seen.add(number);
+    found.packets++;
+    if (payload !== null) found.bytes += 100n;
+    const name = `${found.key.toString("hex")} ${number}`;
+    if (this.#taken.has(name)) this.world.violations.push(`${this.address} took number ${number} of ${found.declared.id} twice`);
+    this.#taken.add(name);
+    if (payload !== null) this.received.push(payload);
+    if (!found.told.has("first")) {
+      found.told.add("first");
+      this.#listener({ kind: "first-use", association: found.declared.id });
+    }
+    if (text !== undefined) this.#listener({ kind: "told", association: found.declared.id, text, sender: from, senderPort: fromPort });
+    if (!isNewest || found.place === `${from} ${fromPort}`) return;
+    found.place = `${from} ${fromPort}`;
+    this.#listener({ kind: "moved", association: found.declared.id, sender: from, senderPort: fromPort });
+  }
+}
+
+const aadOf = (front: Buffer): Buffer => Buffer.concat([front.subarray(0, 4), front.subarray(8, 12), front.subarray(4, 8)]);
+
+function opens(bytes: Buffer, key: Buffer): boolean {
+  const decipher = createDecipheriv("aes-256-gcm", key.subarray(0, 32), Buffer.concat([key.subarray(32), bytes.subarray(8, 16)]));
+  decipher.setAAD(aadOf(bytes)).setAuthTag(bytes.subarray(-16));
+  try {
+    decipher.update(bytes.subarray(16, -16));
+    decipher.final();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export const seedSecret = (seed: Uint8Array, localId: string | null = null, peerId: string | null = null): SeedSecret => ({
+  ...({ kind: "seed", transport: "udp" } as const),
+  seed: new KeyMaterial(seed.slice()),
+  localId,
+  peerId,
+});

@@ -1,0 +1,78 @@
+// What a tag publishes, served with HTTPS by the router of a StockLan. It has 0.3.0 or this checkout, and scripts/publish-files.mjs makes it.
+import { execFileSync } from "node:child_process";
+import { mkdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { debianArchitecture } from "../../../scripts/package.mjs";
+import { caddyPackage } from "../packages/caddy-package.ts";
+import { debianPackage } from "../packages/debian-package.ts";
+import { earlierPackage, earlierWeft } from "../packages/earlier.ts";
+import { newKey, PUBLISH_FILES, releaseWith } from "../packages/publishing.ts";
+import { VERSION } from "../packages/release.ts";
+import { ROUTER, type StockLan } from "./stock-lan.ts";
+import type { SystemdHost } from "./systemd-host.ts";
+
+const SERVER = fileURLToPath(new URL("../manual/folder-server.mjs", import.meta.url));
+const SITE = `https://${ROUTER}/weft`;
+export const DOWNLOAD = `curl -fsSL ${SITE}/install.sh`;
+/** The command of the installation page. */
+export const INSTALL = `${DOWNLOAD} | sudo sh`;
+export const EARLIER = "0.3.0";
+
+/** Building 0.3.0's own package would take minutes. It had the same Caddy, and no weft-acme. */
+const EARLIER_CADDY = `dpkg-deb --raw-extract "$0" "$1.root"
+rm "$1.root/usr/lib/weft/bin/weft-acme" "$1.root/DEBIAN/prerm"
+sed -i 's/^Version: .*/Version: ${EARLIER}/' "$1.root/DEBIAN/control"
+dpkg-deb -Znone --build "$1.root" "$1"
+rm -r "$1.root"`;
+
+export class StockRepository {
+  readonly #lan: StockLan;
+  readonly #key = newKey();
+  /** The published files. */
+  readonly folder: string;
+
+  private constructor(lan: StockLan) {
+    this.#lan = lan;
+    this.folder = join(lan.folder, "served/weft");
+  }
+
+  /** It has no files yet. The lab removes it. */
+  static async start(lan: StockLan): Promise<StockRepository> {
+    const served = join(lan.folder, "served");
+    mkdirSync(served);
+    const server = [process.execPath, SERVER, served, ROUTER, lan.acmeCertificate, join(lan.folder, "acme.key")];
+    await lan.lab.background(lan.router, server).until(/ready/);
+    return new StockRepository(lan);
+  }
+
+  /** Has a machine trust the server's certificate, as it would trust GitHub's. */
+  async introduceTo(host: SystemdHost): Promise<void> {
+    await host.must(
+      "sh",
+      "-c",
+      'mkdir -p /etc/ssl/certs && cat "$0" >> /etc/ssl/certs/ca-certificates.crt',
+      host.give(this.#lan.acmeCertificate),
+    );
+  }
+
+  async publishEarlier(): Promise<void> {
+    const caddy = join(this.#lan.folder, `weft-caddy_${EARLIER}_${debianArchitecture()}.deb`);
+    execFileSync("sh", ["-ec", EARLIER_CADDY, await caddyPackage(), caddy]);
+    await this.#publish(EARLIER, [earlierPackage(earlierWeft("16d71a77")), caddy]);
+  }
+
+  async publishCurrent(): Promise<void> {
+    await this.#publish(VERSION, [await debianPackage(), await caddyPackage()]);
+  }
+
+  async #publish(version: string, packages: readonly string[]): Promise<void> {
+    const { folder, router, acmeCertificate } = this.#lan;
+    const out = join(folder, "publish");
+    const settings = [`WEFT_SIGNING_KEY=${this.#key}`, `NODE_EXTRA_CA_CERTS=${acmeCertificate}`];
+    const options = ["--url", SITE, "--release", releaseWith(folder, version, packages), "--out", out];
+    await router.must(["env", ...settings, process.execPath, PUBLISH_FILES, ...options], { timeoutMs: 180_000 });
+    rmSync(this.folder, { recursive: true, force: true });
+    renameSync(join(out, "pages"), this.folder);
+  }
+}

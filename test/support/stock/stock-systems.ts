@@ -1,0 +1,62 @@
+// Debian and Ubuntu as they are after their installation, with no package that Weft needs, as root folders for SystemdHost. mmdebstrap
+// makes them, and build/stock keeps them under the hash of their recipe; remove that folder to get newer ones.
+import { createHash } from "node:crypto";
+import { join, resolve } from "node:path";
+import { makeOnce } from "../../../scripts/make-once.mjs";
+import { debianPackages } from "../../../scripts/setup.mjs";
+import { run } from "../../../scripts/steps.mjs";
+import { ROOT } from "../../../src/base/paths.ts";
+
+interface Recipe {
+  readonly mirror: string;
+  /** Absolute, or below ROOT. */
+  readonly keys: string;
+  readonly installed: readonly string[];
+  /**
+   * Packages that wait in apt's cache with their dependencies, because the machines can't reach a mirror. Each group is resolved by itself,
+   * because apt chooses between alternatives by what else it installs.
+   */
+  readonly cached: readonly (readonly string[])[];
+}
+
+/** What installers add to the smallest system, and the programs of the examples in docs/sandboxes.md. */
+const BASE = ["systemd-sysv", "dbus", "iproute2", "python3", "curl"];
+const FOR_WEFT = ["libnftables1", "libstdc++6", "libgcc-s1"];
+/** What else a server has, for stock-machine.ts. */
+const SERVER = ["systemd-resolved", "libpam-systemd", "login", "sudo", "procps", "iputils-ping", "ca-certificates", "netbase"];
+export const DOCKER = ["docker.io", "docker-cli", "docker-compose"];
+/** What tests and pages may install there. */
+const OPTIONAL = [DOCKER, ["podman"], ["busybox-static", "dnsmasq-base", "nftables", "openssh-server", "passt", "ufw"]];
+
+const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
+/** Debian has no package with Ubuntu's keys. This one is F6EC B376 2474 EDA9 D21B 7022 8719 20D1 991B C93C. */
+export const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/fixtures/ubuntu-archive-2018.gpg" };
+
+const STOCK = {
+  bookworm: { ...DEBIAN, installed: BASE, cached: [FOR_WEFT] },
+  trixie: { ...DEBIAN, installed: [...BASE, ...SERVER], cached: [FOR_WEFT, ...OPTIONAL] },
+  // Ubuntu's smallest system has no apt.
+  jammy: { ...UBUNTU, installed: [...BASE, "apt"], cached: [FOR_WEFT] },
+} as const satisfies Readonly<Record<string, Recipe>>;
+
+export type Suite = keyof typeof STOCK;
+
+async function make(folder: string, suite: Suite): Promise<void> {
+  await debianPackages({ mmdebstrap: "mmdebstrap", gpgv: "gpgv", "debian-archive-keyring": null });
+  const { mirror, keys, installed, cached } = STOCK[suite];
+  const download = "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -q -y install --download-only --no-install-recommends";
+  await run([
+    // mmdebstrap mounts file systems of this machine there, which must be gone before anything removes the folder.
+    ...["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"],
+    ...["mmdebstrap", "--mode=root", "--variant=minbase", `--include=${installed.join(",")}`, "--skip=cleanup/apt,check/qemu"],
+    ...["--dpkgopt=force-unsafe-io", '--aptopt=Acquire::Languages "none"', '--aptopt=APT::Sandbox::User "root"'],
+    ...cached.map((group) => `--customize-hook=${download} ${group.join(" ")}`),
+    ...[suite, folder, `deb [signed-by=${resolve(ROOT, keys)}] ${mirror} ${suite} main`],
+  ]);
+}
+
+/** Returns the root folder. Name the suite in quotes, so that scripts/tests/prerequisites.mjs finds it. */
+export function stockSystem(suite: Suite): Promise<string> {
+  const key = createHash("sha256").update(JSON.stringify(STOCK[suite])).digest("hex").slice(0, 8);
+  return makeOnce(join(ROOT, "build/stock", `${suite}-${key}`), (made) => make(made, suite));
+}
