@@ -149,7 +149,7 @@ test("killed while many change things: what was acknowledged is so, what was ask
   for (let kill = 0; kill < KILLS; kill++) {
     const clients = slots.map((own) => work(own, random(chance.below(2 ** 31))));
     await pause(200 + chance.below(800)); // a random moment
-    await daemon.kill9();
+    await daemon.killWeft();
     await Promise.all(clients);
     await daemon.start();
     await check().catch((error: Error) => {

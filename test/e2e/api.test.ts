@@ -170,7 +170,7 @@ describe("the daemon", () => {
     await run.until(/up/);
     const findSleep = async (): Promise<number> => Number((await host.execute(["pgrep", "-x", "sleep", "-P", String(run.pid)])).stdout);
     const inside = await eventually("the shell has become sleep", findSleep);
-    await daemon.kill9();
+    await daemon.killWeft();
     process.kill(inside, "SIGKILL");
     expect(await run.ended).toBe(137);
     // The message depends on whether the client has noticed the end of the connection.

@@ -126,7 +126,7 @@ test("Weft comes and goes, and nothing else changes", async () => {
   await daemon.sigterm();
   await expectTraffic("stopped");
   await daemon.start();
-  await daemon.kill9();
+  await daemon.killWeft();
   await expectTraffic("killed");
   await purge();
   await expectTraffic("purged");
@@ -139,7 +139,7 @@ test("an engine that starts after Weft has its way out, with Weft and without", 
   await host.must(["sysctl", "-qw", "net.ipv4.ip_forward=1"]);
   const later = [["c2", "192.0.2.2"]] as const;
   await expectTraffic("a later engine", later);
-  await daemon.kill9();
+  await daemon.killWeft();
   await purge();
   await expectTraffic("purged below it", later);
   const switches = await sh(host, "cat /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/conf/*/forwarding | sort -u");

@@ -53,7 +53,7 @@ it("replaces the authority while sandboxes talk, and then nobody takes a certifi
   expect(answered).toEqual(expect.arrayContaining(Array.from({ length: 30 }, (_, at) => at + 1)));
 
   // New connections of both hosts go by the new certificates.
-  await a!.kill9();
+  await a!.killWeft();
   await a!.start();
   const isBack = async (): Promise<boolean> => {
     const [{ Status }] = await a!.json("node", "inspect", "b");

@@ -145,7 +145,7 @@ describe("a service of the cluster", () => {
   });
 
   it("leaves out members whose host is down", async () => {
-    await c!.kill9();
+    await c!.killWeft();
     await eventually("host a sees it", async () =>
       (await membersOf(a!, "plain-web")).some(({ Name, State }) => Name === "plain-c" && State === "unreachable"),
     );

@@ -141,9 +141,9 @@ describe("a cluster without its manager", () => {
   });
 
   it("goes on with traffic and names, also after restarts, and refuses what needs the manager", async () => {
-    await a!.kill9();
+    await a!.killWeft();
     await reaches(b!, "team1", "team2");
-    await b!.kill9();
+    await b!.killWeft();
     await b!.start();
     await reaches(b!, "team1", "team2");
     await reaches(c!, "team2", "team1");
@@ -186,7 +186,7 @@ describe("hosts that come and go", () => {
 
   it("tells what the others need after a purge", async () => {
     const purged = async (daemon: Daemon): Promise<string> => {
-      await daemon.kill9();
+      await daemon.killWeft();
       return await daemon.host.must([WEFT, "daemon", "--state-dir", daemon.stateDir, "--socket", daemon.socket, "--purge", "-y"]);
     };
     expect(await purged(c!)).toMatch(/this host is still listed in the cluster: run `weft node rm --force c` on a$/m);

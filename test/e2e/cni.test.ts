@@ -178,7 +178,7 @@ test("makes a pod a member of the service that its annotation names, also of one
   await runtime.add({ ...call, config: { ...SHOP, runtimeConfig } });
   await daemon.must("service", "create", "--network", "shop", "front");
   // It tries again when it starts, and each minute.
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   await expect.poll(states).toMatch(/serving/i);
   await runtime.silent("DEL", call);
@@ -254,7 +254,7 @@ test("lets containers end while the daemon is dead, and start when it is back", 
   for (const id of ["f5", "f6"]) {
     await must(["ip", "netns", "add", ended]);
     await runtime.add({ id, container: new Host(`/run/netns/${ended}`), config: SHOP });
-    if (id === "f6") await daemon.kill9();
+    if (id === "f6") await daemon.killWeft();
     await must(["ip", "netns", "delete", ended]);
   }
   await runtime.silent("STATUS");

@@ -25,7 +25,7 @@ afterAll(() => lab.dispose());
 
 test("one damaged record keeps nothing else from being served", async () => {
   const { Id: id } = (await daemon.json("network", "inspect", "torn"))[0];
-  await daemon.kill9();
+  await daemon.killWeft();
   const db = open<string, string>({ path: store, ...LMDB_OPTIONS });
   const text = db.get(`network/${id}`)!;
   const record = JSON.parse(text.slice(text.indexOf("{"))) as object;

@@ -145,7 +145,7 @@ test("refuses in Docker's words what is for user-defined networks", async () => 
 test("is what it was after kill -9", async () => {
   const before = await daemon.state();
   const a = await daemon.enter("a");
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await daemon.state()).toBe(before);
   expect(await a.reaches(OUTSIDE)).toBe(true);

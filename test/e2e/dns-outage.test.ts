@@ -93,7 +93,7 @@ test("a hung and a killed daemon's helper gives the daemon's answers, and no nam
   try {
     expect(await answers()).toEqual(expected);
   } finally {
-    await daemon.kill9();
+    await daemon.killWeft();
   }
   expect(await answers()).toEqual(expected);
   expect(upstream.stdout).not.toMatch(/two|db|linked|shop|arpa/i);
@@ -158,7 +158,7 @@ test("an allowlist that was added just before a crash holds, and a removed names
   await daemon.must("sandbox", "create", "--netns", path, "--network", "web", "given");
   expect(await short(given, "two")).toBe("10.71.0.20");
   await daemon.must("sandbox", "update", "--egress", "allowed.example", "one");
-  await daemon.kill9();
+  await daemon.killWeft();
   expect(await isSilent(one, "secret.example")).toBe(true);
   expect(upstream.stdout).not.toContain("secret");
   expect(await given.must(["ss", "-Hltun"])).toContain("127.0.0.11");
@@ -168,7 +168,7 @@ test("an allowlist that was added just before a crash holds, and a removed names
 
 test("the helper ends after datapath.outageS, with a release that has none, and with a purge", async () => {
   await daemon.start(["--set", "datapath.outageS=1"]);
-  await daemon.kill9();
+  await daemon.killWeft();
   await eventually("the outage has ended the helper", () => helper() === undefined);
   expect(await isSilent(own, "hidden")).toBe(true);
 
@@ -180,7 +180,7 @@ test("the helper ends after datapath.outageS, with a release that has none, and 
   await eventually("the other release has ended the helper", () => helper() === undefined);
 
   await daemon.start();
-  await daemon.kill9();
+  await daemon.killWeft();
   const purged = await host.must([WEFT, "daemon", "--purge", "--yes", "--state-dir", daemon.stateDir, "--socket", daemon.socket]);
   expect(purged).toContain("removed the DNS helper");
 });

@@ -391,7 +391,7 @@ test("a single label is not asked for upstream where ndots says so", async () =>
 });
 
 test("after a crash of the daemon, and after its end, the next one answers, also without a helper", async () => {
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start(["--set", "datapath.outageS=0"]);
   expect(await short(one, "two")).toEqual(["10.71.0.20"]);
   expect(await short(one, "+tcp", "two")).toEqual(["10.71.0.20"]);

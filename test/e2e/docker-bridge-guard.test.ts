@@ -97,7 +97,7 @@ it("stays confined with another MAC and address, without the daemon, and after t
   const change = `ip link set ${device} address 02:00:00:00:00:99; ip address add 10.71.0.99/24 dev ${device}`;
   await paths.run("app", "sh", "-c", `${change}; ip route replace ${FAR} via ${BRIDGE} src 10.71.0.99`);
   for (const place of [HOST, "proxy"]) await paths.run(place, "ip", "neighbour", "flush", "all");
-  host.killWeft();
+  await host.killWeft();
   expect(await escapes()).toEqual(NONE);
   // Without the guard, each of these ways works.
   await paths.run(HOST, "nft", "delete table bridge weft_guard");
@@ -139,7 +139,7 @@ it("is confined from its program's first packet, until Weft is purged", async ()
   await host.command("start", "job");
   await eventually("the job has tried", async () => (await host.command("logs", "job")) !== "");
   expect((await host.command("logs", "job")).trim()).toBe(".");
-  host.killWeft();
+  await host.killWeft();
   await host.weft("daemon", "--purge", "--yes", "--state-dir", join(host.disk, "weft"));
   expect(await paths.run(HOST, "nft", "list tables")).not.toContain("weft");
 });

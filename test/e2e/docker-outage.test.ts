@@ -32,7 +32,7 @@ beforeAll(async () => {
   );
   await host.command("create", "--name", "new", "--network", "new", "--restart", "always", BUSYBOX, "/bin/busybox", "sleep", "1000");
   await Promise.all([host.command("stop", "-t", "0", "stopped"), host.command("kill", "wanted", "broken", "plain", "resting")]);
-  host.killWeft();
+  await host.killWeft();
   const starts = await Promise.all(FAILING.map((name) => host.machine.do(["docker", "start", name])));
   expect(starts.map(({ code }) => code)).toEqual([1, 1, 1, 1, 1]);
   rmdirSync(volume());
@@ -52,7 +52,7 @@ it("starts what Docker would have kept running, and names the others", async () 
 
 it("names them until they run or are removed, and starts none twice", async () => {
   mkdirSync(volume());
-  host.killWeft();
+  await host.killWeft();
   await host.command("rm", "stopped");
   await host.startWeft();
   await expect.poll(named, SOON).toEqual(["broken", "new", "plain"]);

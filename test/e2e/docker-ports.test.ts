@@ -40,7 +40,7 @@ describe.each([
           const body = await text(response);
           if (diesAfterJoin && asked.url === "/NetworkDriver.Join") {
             diesAfterJoin = false;
-            host.killWeft();
+            await host.killWeft();
           }
           answer.writeHead(response.statusCode!).end(body);
         },

@@ -155,7 +155,7 @@ test("no other name leaves a container, from Join on, and also while the daemon 
   await container.ip(`link set ${name} name eth0`);
   await eventually("the container has its name", async () => (await daemon.must("ps")).includes("app"));
 
-  await daemon.kill9();
+  await daemon.killWeft();
   expect(await askInVain(container, 53, DOCKER_PORT)).toBe("- - - -");
   await daemon.start();
   expect(await ask(container, "allowed.test")).toBe("198.51.100.7 198.51.100.7");
@@ -214,14 +214,14 @@ test("a container without a list gets Docker's answers and Weft's names, also wh
   try {
     expect(await both()).toEqual(expected);
   } finally {
-    await daemon.kill9();
+    await daemon.killWeft();
   }
   expect(await both()).toEqual(expected);
 
   const [previous] = findHelpers(daemon.stateDir);
   await daemon.start();
   await eventually("the previous table is gone", async () => !findHelpers(daemon.stateDir).includes(previous!) && (await tables()) === 1);
-  await daemon.kill9();
+  await daemon.killWeft();
   expect(await both()).toEqual(expected);
 
   // As after `systemctl kill weft`.

@@ -121,7 +121,7 @@ test("it goes when another network gives a gateway, comes back with that one's e
 
 test("it outlives kill -9 with all its traffic", async () => {
   const before = await daemon.state();
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await daemon.state()).toBe(before);
   expect([await ask(a, OUTSIDE4, 7000), await ask(a, OUTSIDE6, 7000)]).toEqual([HOST4, HOST6]);

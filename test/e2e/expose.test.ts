@@ -75,7 +75,7 @@ describe("an exposed overlay", () => {
   });
 
   it("stays so through kill -9, and is listed", async () => {
-    await a.kill9();
+    await a.killWeft();
     await a.start();
     await client.ip("route replace 10.80.0.0/24 via 10.79.0.1");
     for (const [address] of SHOP) expect(await ask(client, address, 80)).not.toBe("");

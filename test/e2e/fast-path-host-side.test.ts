@@ -27,7 +27,7 @@ const uplinkForwards = async (): Promise<boolean> => (await host.must(["sysctl",
 
 it.each([
   ["a stop", () => daemon.sigterm()],
-  ["a crash", () => daemon.kill9()],
+  ["a crash", () => daemon.killWeft()],
 ])("keeps rules, routes, addresses and forwarding during %s and the next start", async (_, end) => {
   const before = await hostSide();
   expect([before.includes("8080"), await uplinkForwards()]).toEqual([true, true]);

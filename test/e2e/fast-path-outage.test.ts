@@ -31,7 +31,7 @@ const soonConnects = (from: Name, to: Name): Promise<unknown> =>
 
 /** Runs a check while the daemon here is dead. */
 async function whileKilled(check: () => Promise<unknown>): Promise<void> {
-  await here!.kill9();
+  await here!.killWeft();
   try {
     await check();
   } finally {
@@ -120,7 +120,7 @@ test("nothing passes between sandboxes after datapath.outageS", async () => {
   await here!.sigterm();
   await here!.start(["--set", "datapath.outageS=6"]);
   expect(await talker.talk("open", hosts.a!, addressesOf("b")[0]!, TALKER_PORT)).toBeNull();
-  await here!.kill9();
+  await here!.killWeft();
   expect(await connects("a", "b")).toEqual([true, true]);
   await eventually("the open connection stalls", async () => (await talker.goesOn("open")) === "stalled");
   expect(await connects("a", "b")).toEqual([false, false]);

@@ -103,7 +103,7 @@ describe.skipIf(world().underlay === "ipv6")("on an uplink", () => {
     await tc("qdisc add dev up0 clsact");
     await tc(`filter add dev up0 ingress prio 7 ${COUNTER}`);
     await eventually("Weft's program is behind the others", async () => OURS.test(await filters()));
-    await b!.kill9();
+    await b!.killWeft();
     await b!.start(["--set", "datapath.outageS=0"]);
     await b!.sigterm();
     expect(await filters()).toMatch(/^filter protocol ip pref 7 u32/);

@@ -199,13 +199,13 @@ test("it ends when its command is killed, and when either daemon is", async () =
   await expectReached(PAIRS);
 
   const other = await fault("partition", "api", "db");
-  await daemons[1]!.kill9();
+  await daemons[1]!.killWeft();
   await daemons[1]!.start();
   expect([await other.ended, other.stderr]).toEqual([1, expect.stringContaining("host b")]);
   await none();
 
   const home = await fault("partition", "api", "db");
-  await daemons[0]!.kill9();
+  await daemons[0]!.killWeft();
   expect(await home.ended).toBe(1);
   const killedAt = performance.now();
   await eventually("b has ended it by itself", async () => (await listed(1)).length === 0);

@@ -92,7 +92,7 @@ it("leaves the host to whoever has it forward, as a whole or by single interface
   await set(host, "net.ipv4.conf.eth0.forwarding=1", "net.ipv4.conf.eth1.forwarding=1");
   await soonReaches(out, [FAR[0]]);
   await soonReaches(far, ["192.0.2.2"]);
-  await daemon.kill9();
+  await daemon.killWeft();
   await host.must([WEFT, "daemon", "--purge", "-y", "--state-dir", daemon.stateDir, "--socket", daemon.socket], { timeoutMs: 100_000 });
   await soonReaches(out, [FAR[0]]);
   expect(await reaches(out, [FAR[1]])).toEqual([false]);
@@ -103,7 +103,7 @@ it("takes back the switches for all interfaces that an earlier version set", asy
   const { host, out } = world;
   await set(host, "net.ipv4.conf.all.accept_redirects=0", "net.ipv6.conf.eth0.accept_ra=1");
   const { daemon, sandbox } = await start(world);
-  await daemon.kill9();
+  await daemon.killWeft();
   // What version 0.1.0 left on a host that had forwarded nothing before.
   const file = join(daemon.stateDir, "forwarding.json");
   const { life } = JSON.parse(readFileSync(file, "utf8")) as { life: string };
@@ -117,7 +117,7 @@ it("takes back the switches for all interfaces that an earlier version set", asy
   await soonReaches(sandbox, FAR);
   expect(await reaches(out, FAR)).toEqual([false, false]);
   // After a boot, the file still exists, and the switches are as the administrator has set them.
-  await daemon.kill9();
+  await daemon.killWeft();
   writeFileSync(file, JSON.stringify({ life: "another boot", before }));
   await set(host, ...GLOBAL.map((name) => `${name}=${ON}`));
   await daemon.start();

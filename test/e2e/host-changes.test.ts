@@ -58,7 +58,7 @@ test.each([
 });
 
 test("renamed while no daemon was there", async () => {
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.host.must(["sh", "-c", `ip link set ${name} down; ip link set ${name} name mine0; ip link set mine0 up`]);
   await daemon.start();
   await mended(/renamed the interface of a network/, 0);

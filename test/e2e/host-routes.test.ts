@@ -36,7 +36,7 @@ test("no route of others changes while containers come and go and the daemon is 
 
   await runtime.add(two!);
   await eventually("the second container has a route too", async () => (await shown("10.33.0.3")).includes("proto 87"));
-  await daemon.kill9();
+  await daemon.killWeft();
   await host!.must(["ip", "route", "del", "10.33.0.2", "proto", "87"]);
   await daemon.start();
   await eventually("the first one's is back", async () => (await shown("10.33.0.2")).includes("proto 87"));

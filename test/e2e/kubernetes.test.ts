@@ -271,7 +271,7 @@ it("keeps pods and rules while no API server answers, also over a crash, and sta
   api.forbid("pods");
   await api.close();
   const [a] = cluster.daemons;
-  await a!.kill9();
+  await a!.killWeft();
   await a!.start();
   const late = await startPod("a", "late");
   await eventually("late reaches two", () => late.host.reaches("10.244.1.2", [], 1));

@@ -65,7 +65,7 @@ test("a sandbox keeps an address that others have too, with a warning whose comm
   await create("lan", "-d", "macvlan", "--subnet", "10.70.0.0/24", "--ip-range", "10.70.0.64/26");
   await daemon.must("sandbox", "create", "--network", "lan", "--ip", "10.70.0.70", "nas");
   await daemon.must("sandbox", "create", "--network", "lan", "--ip", "10.70.0.71", "web");
-  await daemon.kill9();
+  await daemon.killWeft();
   await lan.ip("address add 10.70.0.70/24 dev lan0");
   await host.ip("address add 10.70.0.71/24 dev eth0");
   await daemon.start();

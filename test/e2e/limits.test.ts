@@ -160,7 +160,7 @@ for line in sys.stdin: s.sendall(line.encode()); print(s.recv(99).decode(), end=
   await open.until(/before/);
   for (const again of ["kill", "replace"] as const) {
     if (again === "kill") {
-      await daemon.kill9();
+      await daemon.killWeft();
       await daemon.start();
     } else {
       await daemon.replace();

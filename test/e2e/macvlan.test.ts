@@ -225,7 +225,7 @@ test("without a parent: an isolated network", async () => {
 test("after a kill -9 the next daemon goes on, and the kernel takes back what the parent was asked for", async () => {
   // A veth doesn't filter by MAC addresses, so the kernel makes it promiscuous while it has any.
   expect(await promiscuity("eth0")).toBeGreaterThan(0);
-  await daemon.kill9();
+  await daemon.killWeft();
   await eventually("the parent is let go", async () => (await promiscuity("eth0")) === 0);
   await daemon.start();
   expect(await promiscuity("eth0")).toBeGreaterThan(0);

@@ -32,7 +32,7 @@ it("warns of a limit below the documented one in the second line of its log, and
 
 it("starts again after a crash within that limit", async () => {
   await daemon.must("sandbox", "create", "--network", "bridge", "web");
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await daemon.must("sandbox", "ls")).toContain("web");
 });

@@ -91,7 +91,7 @@ describe("tracked connections", () => {
     await echo(lab, await daemon.enter("a"), 80, "udp", "first");
     const client = restless(HOST4, 8080);
     await client.until(/first/);
-    await daemon.kill9();
+    await daemon.killWeft();
     // As if the rules had led to a sandbox that has been removed.
     const stale = "udp dport 9999 dnat ip to 10.80.1.77:80";
     await host.must(["nft", `add table ip old; add chain ip old c { type nat hook prerouting priority -99; }; add rule ip old c ${stale}`]);

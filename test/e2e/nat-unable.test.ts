@@ -53,7 +53,7 @@ it("goes on without rules, says so, and needs no restart when they can be set", 
     expect(await forwards(host)).not.toBe("0\n");
 
     // Published ports stay published, although they don't work at present.
-    await daemon.kill9();
+    await daemon.killWeft();
     await host.must(["nft", "delete", "table", "inet", "weft"]);
     writeFileSync(library, RUBBISH);
     await daemon.start();

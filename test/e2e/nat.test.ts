@@ -167,7 +167,7 @@ describe("egress", () => {
     await daemon.must("network", "create", ...dual(1), "web");
     await daemon.must("network", "create", ...dual(2), "db");
     const rulesOfTwo = await rules();
-    await daemon.kill9();
+    await daemon.killWeft();
     await host.must(["nft", "delete", "table", "inet", "weft"]);
     await daemon.start();
     expect(await rules()).toBe(rulesOfTwo);

@@ -77,7 +77,7 @@ test("it gets TAPs for a second network, for an interface that it has deleted, a
   await hasBoth();
   await agent.must([...limitedTo("net_admin"), "ip", "link", "delete", "eth0"]);
   await hasBoth();
-  await daemon.kill9();
+  await daemon.killWeft();
   await agent.must([...limitedTo("net_admin"), "ip", "link", "delete", "eth1"]);
   await daemon.start();
   await hasBoth();

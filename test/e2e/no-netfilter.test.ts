@@ -104,12 +104,12 @@ test("ports are refused with the reason, and nothing is left", async () => {
 
 test("it goes on so after a crash, and a purge leaves nothing", async () => {
   const before = await daemon.state();
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await daemon.state()).toBe(before);
   await expect.poll(() => said(/cannot set nftables rules/), LOGGED).toBe(1);
   expect(await daemon.must("sandbox", "exec", "dual-a", "--", "getent", "hosts", "dual-b")).toMatch(/dual-b/);
-  await daemon.kill9();
+  await daemon.killWeft();
   const purged = await host.execute([
     ...WITHOUT,
     WEFT,

@@ -17,8 +17,9 @@ const lab = new Lab();
 afterAll(() => lab.dispose());
 
 test("sandboxes reach the host, each other and another host, and their interfaces count it", { timeout: TEST_MS }, async () => {
-  const { host, run, weft, startDaemon, sandbox } = await oldestHost(lab);
-  const started = startDaemon();
+  const old = await oldestHost(lab);
+  const { host, run, sandbox } = old;
+  const started = old.startWeft();
   const newer = await Daemon.start(lab, host, { nodeName: "new" });
   await newer.must("cluster", "init", "--advertise-address", "10.97.0.1");
   await newer.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "lab");
@@ -28,7 +29,7 @@ test("sandboxes reach the host, each other and another host, and their interface
   await newer.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.85.0.0/24", "secret");
   await newer.must("service", "create", "--network", "secret", "-p", `${TCP_PORT + 10}:${TCP_PORT}`, "web");
   await started;
-  await weft(`cluster join --token ${await newer.must("cluster", "token", "worker", "-q")} 10.97.0.1`);
+  await old.weft("cluster", "join", "--token", await newer.must("cluster", "token", "worker", "-q"), "10.97.0.1");
   const one = await sandbox("one", "--network lab,ip=10.84.0.11");
   const two = await sandbox("two", `--network lab,ip=10.84.0.12 -p ${TCP_PORT}:${TCP_PORT}`);
   await run(`${two} ${STREAM} serve 4 ${TCP_PORT} >/run/served 2>&1 &`);
@@ -40,9 +41,9 @@ test("sandboxes reach the host, each other and another host, and their interface
   await transfer(host, "10.97.0.2", 3);
 
   expect(Number(/eth0: *(\d+)/.exec(await run(`${two} cat /proc/net/dev`))![1])).toBeGreaterThan(3 * BYTES);
-  const byKernel = async (): Promise<number> => Number(/kernel-forwarded +(\d+)/.exec(await weft("stats"))?.[1]);
+  const byKernel = async (): Promise<number> => Number(/kernel-forwarded +(\d+)/.exec(await old.weft("stats"))?.[1]);
   expect(await byKernel()).toBeGreaterThan(100);
-  expect(await weft("info")).toMatch(/^known flows +in the kernel, but not between hosts: that needs Linux 5.13 or newer$/m);
+  expect(await old.weft("info")).toMatch(/^known flows +in the kernel, but not between hosts: that needs Linux 5.13 or newer$/m);
 
   const member = await sandbox("member", "--network secret,ip=10.85.0.11 --service web");
   const beside = await sandbox("beside", "--network secret");

@@ -86,7 +86,7 @@ test("what it refuses is listed by its name", async () => {
 });
 
 test("closed sandboxes stay closed while the daemon is killed, and open when the policy goes", async () => {
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect([await ask("blog", "db:5432"), await ask("web", "db:5432")]).toEqual([[REFUSED], ["yes"]]);
   await daemon.must("policy", "rm", "web-to-db-5432");

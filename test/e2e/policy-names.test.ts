@@ -20,7 +20,7 @@ afterAll(() => lab.dispose());
 test("whatever an allowed name leads to is open when the program hears of it", async () => {
   const { daemon } = world;
   expect(await visit(daemon, 0, 100)).toBe("made 200");
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await visit(daemon, 50, 150)).toBe("made 200");
 });
@@ -31,7 +31,7 @@ test("an address that was looked up once is open after hours without a question,
   const [place, path] = ["93.184.0.77", openNamesPath(daemon.socket)];
   const untilMs = (): number => Math.max(...readLines(path).flatMap(({ address, untilMs }) => (address === place ? untilMs : [])));
   await daemon.must("sandbox", "exec", "box", "--", "getent", "ahosts", "n77.example.com");
-  await daemon.kill9();
+  await daemon.killWeft();
   const nowMs = Date.now();
   const aged = readLines(path).map((one) => JSON.stringify(one.address === place ? { ...one, untilMs: nowMs - 3600_000 } : one));
   writeFileSync(path, `${aged.join("\n")}\n`);

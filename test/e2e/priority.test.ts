@@ -125,7 +125,7 @@ while True:
       process.kill(daemon.pid, "SIGSTOP");
       return cgroup.weight === 100 || !process.kill(daemon.pid, "SIGCONT");
     });
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
   });
 });

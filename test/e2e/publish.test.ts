@@ -70,7 +70,7 @@ describe("publishing", () => {
     const any = (await daemon.must("port", "a", "80")).match(/0\.0\.0\.0:(\d+)/)![1]!;
     expect(await ask(outside, HOST4, Number(any))).toBe(OUTSIDE4);
     const published = await rules();
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     expect(await rules()).toBe(published);
     expect(await ask(outside, HOST4, 8082)).toBe(OUTSIDE4);

@@ -53,7 +53,7 @@ test("leaves the host as it was, and says what it removed", async () => {
     1,
     expect.stringMatching(/a weft daemon \(pid \d+\) uses state directory .*: stop it first/),
   ]);
-  await daemon.kill9();
+  await daemon.killWeft();
   // Such routes lead to other hosts, and no interface of Weft's takes them with it.
   await daemon.host.ip(
     "route add unreachable 10.244.0.0/16 proto 87 metric 4294967295\nroute add unreachable fd44::/48 proto 87 metric 4294967295",
@@ -83,7 +83,7 @@ test("ends the programs of sandboxes gracefully, no others, and names those in i
   const guest = (await daemon.enter("a")).background(["sleep", "1000"]);
   const other = daemon.host.background(["sleep", "1000"]);
   await eventually("both sleep", () => [guest, other].every(({ pid }) => readFileSync(`/proc/${pid}/comm`, "utf8") === "sleep\n"));
-  await daemon.kill9();
+  await daemon.killWeft();
 
   const { code, stdout } = await purge(daemon, "-y");
   const [, ended] = /^ended the programs of sandboxes: (.*)$/m.exec(stdout)!;
@@ -117,7 +117,7 @@ test("leaves the rules and forwarding to another daemon that runs", async () => 
 
 test("does so where the store is damaged and half of the state is gone, though it is killed again and again", async () => {
   const { daemon, before } = await settle("q");
-  await daemon.kill9();
+  await daemon.killWeft();
   const [store, forwarding] = ["store.lmdb", "forwarding.json"].map((name) => join(daemon.stateDir, name)) as [string, string];
   writeFileSync(store, Buffer.alloc(readFileSync(store).length, 0xa5));
   expect(existsSync(forwarding)).toBe(true);

@@ -62,7 +62,7 @@ while True:
     await echo(lab, a, [80, 81]);
     await daemon.must("sandbox", "update", "--publish-add", "8081:81", "--publish-rm", "8080:80", "a");
     expect([await ask(outside, HOST6, 8081), await askBriefly(outside, HOST6, 8080)]).toEqual([GATEWAY, ""]);
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     expect(await ask(outside, HOST6, 8081)).toBe(GATEWAY);
     // With its own IPv6 address, the sandbox is reached by rules, and sees the client's address.

@@ -31,7 +31,7 @@ test("gives what the plugin gives, and gives back what it was away for", async (
   });
   expect(await (await daemon.enter("a")).reaches("10.77.0.3", [], 1)).toBe(true);
 
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   await daemon.must("sandbox", "create", "--network", "net", "c");
   expect((await plugin.books())["plocal/10.77.0.0/24"]!.addresses).toEqual(["10.77.0.1", "10.77.0.2", "10.77.0.3", "10.77.0.4"]);
@@ -41,7 +41,7 @@ test("gives what the plugin gives, and gives back what it was away for", async (
   expect([refused.code, refused.stderr]).toEqual([1, expect.stringMatching(/plugin books doesn't answer .*; start it/)]);
   await daemon.must("sandbox", "rm", "-f", "a", "b", "c");
   await daemon.must("network", "rm", "net");
-  await daemon.kill9();
+  await daemon.killWeft();
   await plugin.start();
   await daemon.start();
   await eventually("the plugin has all of it back", async () => Object.keys(await plugin.books()).length === 0);

@@ -282,9 +282,9 @@ describe("without a manager", () => {
     for (const daemon of [b!, c!])
       await eventually("the network is there", async () => (await daemon.must("network", "ls")).includes("own"));
     await b!.must("sandbox", "create", "--network", "own", "own0");
-    await a!.kill9();
+    await a!.killWeft();
     await b!.must("sandbox", "create", "--network", "own", "own1");
-    await b!.kill9();
+    await b!.killWeft();
     await b!.start();
     await b!.must("sandbox", "create", "--network", "own", "own2");
     const addresses = await Promise.all(["own0", "own1", "own2"].map((name) => addressesOf(b!, name, "own")));

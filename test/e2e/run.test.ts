@@ -190,7 +190,7 @@ describe("in the background", () => {
     await eventually("the one of --rm is gone", async () => (await names()).join() === "ends,holds,stays");
     expect(await show("stays", "{{.State.Status}}")).toBe("running");
     await expect.poll(() => show("ends", "{{.State.Status}} {{.State.ExitCode}}")).toBe("exited 143");
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     process.kill(holds, "SIGKILL");
     await eventually("that one is gone as well", async () => (await names()).join() === "ends,stays");
@@ -272,7 +272,7 @@ test("renamed: the new name answers at once, the old one is unknown and free", a
     expect([code, stderr]).toEqual([1, expect.stringContaining(reason)]);
   }
   await daemon.must("sandbox", "create", "old");
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await dig("new")).toBe(address);
   await daemon.must("sandbox", "rm", "old", "new", "asker");

@@ -254,7 +254,7 @@ for line in sys.stdin: exchange()`;
     await exchanges(1);
     // With these, half of the connections would have another member, if the engine had to choose again.
     for (const name of ["web4", "web5", "web6"]) await daemon.must("sandbox", "create", "--service", "web", name);
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     for (const { child } of clients) child.stdin!.write("\n");
     await exchanges(2);

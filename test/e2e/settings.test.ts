@@ -55,7 +55,7 @@ test("lines of /etc/hosts in Docker's order, a domain name, a MAC address, and s
   // No address is tentative, so all can be used at once.
   expect(await exec("a", "ip", "-6", "-o", "address", "show", "dev", "eth0")).not.toContain("tentative");
   const { namespacePath } = await daemon.sandbox("a");
-  await daemon.kill9();
+  await daemon.killWeft();
   await lab.umount(namespacePath);
   await daemon.start();
   expect(await read()).toBe("512\n1\n1");
@@ -90,7 +90,7 @@ test("on the host's stack: files of a sandbox's own where options change them, a
   await check();
   expect(await exec("adds", "cat", "/proc/sys/kernel/hostname", "/proc/sys/kernel/domainname")).toBe("box\nexample.org");
   const folder = join(daemon.stateDir, "sandboxes", (await daemon.sandbox("adds")).id);
-  await daemon.kill9();
+  await daemon.killWeft();
   rmSync(folder, { recursive: true });
   await daemon.start();
   await check();

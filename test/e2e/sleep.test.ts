@@ -187,7 +187,7 @@ it("keeps sleeping while the daemon is killed, and the next one finishes waking 
   // Nothing answers ARP while the daemon is dead, and the kernel would give up on the TCP clients after 3 s.
   await reader.ip(`neighbor replace ${VIP4} lladdr ${VIP_MAC} dev eth0 nud permanent`);
   await asleep();
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await states()).toEqual(["asleep"]);
   // The member can't finish waking before the second crash.
@@ -196,7 +196,7 @@ it("keeps sleeping while the daemon is killed, and the next one finishes waking 
   const datagram = call(reader, VIP6, "udp");
   await eventually("it wakes", () => daemon.log.includes("a member of a service wakes"));
   const answers = call(reader, VIP4, "tcp", 20);
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   rmSync(held);
   expect([await answers, await datagram]).toEqual([answersLike(await answers, 20), answersLike(await answers, 1)]);

@@ -90,7 +90,7 @@ describe("the host's stack", () => {
   });
 
   test("is found again by the next daemon, and left alone by removal", async () => {
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     expect(await namespaceOf("onhost")).toBe(readlinkSync(`/proc/${daemon.pid}/ns/net`));
     const before = await host.must(["ip", "-o", "address"]);
@@ -144,7 +144,7 @@ describe("another sandbox's stack", () => {
     await daemon.must("sandbox", "create", "--network", "sandbox:owner", "side");
     await daemon.must("sandbox", "rm", "owner");
     expect(await refused("sandbox", "exec", "side", "--", "true")).toContain("the sandbox whose network stack it shares was removed");
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     expect(await refused("network", "connect", "web", "side")).toContain("cannot be connected to any other network");
     await daemon.must("sandbox", "rm", "side");
@@ -172,7 +172,7 @@ describe("the default route", () => {
     const [network] = await daemon.json("network", "inspect", "--verbose", "back");
     expect(Object.values(network.Containers)).toEqual([expect.objectContaining({ Name: "r", Aliases: ["store"], GwPriority: 1 })]);
     const r = await daemon.enter("r");
-    await daemon.kill9();
+    await daemon.killWeft();
     await r.must(["ip", "route", "del", "default"]);
     await daemon.start();
     expect(await gateway("r", "-4")).toBe("10.64.0.1");

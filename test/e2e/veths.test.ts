@@ -108,7 +108,7 @@ test("a veth disappears with the namespace of its container, even if no daemon r
     await must(["ip", "netns", "add", basename(namespacePath)]);
     await daemon.api.call("sandbox", "Create", { name: "v", attachments: [{ network: "lab" }], namespacePath });
     expect(await ends()).toHaveLength(before.length + 2);
-    if (!isRunning) await daemon.kill9();
+    if (!isRunning) await daemon.killWeft();
     await must(["ip", "netns", "delete", basename(namespacePath)]);
     // A running daemon has sockets there, for DNS.
     if (isRunning) await daemon.api.call("sandbox", "Remove", { sandbox: "v", force: true });

@@ -40,7 +40,7 @@ const known = async (): Promise<string> => await a!.must("node", "ls", "--format
 describe("a host that loses its address and gets it back", () => {
   it("has it in the cluster again, although it has used that of another card meanwhile", async () => {
     const before = await known();
-    await b!.kill9();
+    await b!.killWeft();
     await lose(1);
     await b!.start();
     await eventually("host b uses another address", async () => b!.log.includes("overlays use this host's current address"), 40_000);

@@ -83,7 +83,7 @@ test("a name that gets another address takes its permission along, and leaves no
 });
 
 test("all that holds after a crash and after an upgrade", async () => {
-  for (const again of [() => daemon.kill9().then(() => daemon.start()), () => daemon.replace()]) {
+  for (const again of [() => daemon.killWeft().then(() => daemon.start()), () => daemon.replace()]) {
     await again();
     expect(await from("web", "db:5432")).toEqual(["yes"]);
     expect(await from("other", "db:5432")).toEqual([REFUSED]);

@@ -211,7 +211,7 @@ test("a list that was stored when the daemon died counts for the connections tha
   writeFileSync(fate, "after sandbox/*\n");
   expect((await daemon.cli(["sandbox", "update", "--egress", "cache", "box"])).code).not.toBe(0);
   rmSync(fate);
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   await isReset("db", toDb);
   await toCache.says("still here");
@@ -225,7 +225,7 @@ test("a list that was changed holds after a crash and after an upgrade, and so d
   expect(await ask("box", "db:5432", "cache:5432")).toEqual(["yes", "yes"]);
   const toCache = await connect("box", await addressOf("cache", 4));
   await daemon.must("sandbox", "update", "--egress", "cache", "box");
-  for (const again of [() => daemon.kill9().then(() => daemon.start()), () => daemon.replace()]) {
+  for (const again of [() => daemon.killWeft().then(() => daemon.start()), () => daemon.replace()]) {
     await again();
     await toCache.says("still here");
     expect(await ask("box", "db:5432", "cache:5432")).toEqual([REFUSED, "yes"]);

@@ -103,7 +103,7 @@ describe("members of a service", () => {
     const vips = await createService();
     await start(b!, "web-1");
     await start(c!, "web-2");
-    await a!.kill9();
+    await a!.killWeft();
     const stop = await load(vips, [b!, c!]);
     await b!.must("stop", "web-1");
     const answered = async (): Promise<number> =>

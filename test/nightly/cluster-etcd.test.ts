@@ -65,7 +65,7 @@ it("is served by both managers at the same time", async () => {
 });
 
 it("goes on when a manager dies, and has it back later", async () => {
-  await a!.kill9();
+  await a!.killWeft();
   await b!.must("network", "create", "-d", "overlay", "later");
   await hasNetwork(c!, "later");
   await c!.must("sandbox", "create", "--network", "later", "later2");

@@ -60,7 +60,7 @@ describe("a cluster with faults", () => {
 
   it("forwards before any manager answers when all hosts start together", async () => {
     const s2 = await addressIn(c!, "s2");
-    await Promise.all(cluster.daemons.map((daemon) => daemon.kill9()));
+    await Promise.all(cluster.daemons.map((daemon) => daemon.killWeft()));
     await Promise.all([b!.start(), c!.start()]);
     expect(await (await b!.enter("s1")).reaches(s2)).toBe(true);
     await reaches(b!, "s1", "s2");
@@ -88,7 +88,7 @@ describe("a cluster with faults", () => {
     expect((await a!.json("node", "ls")).length).toBe(4);
     await daemon.must("sandbox", "create", "--network", "shop", "newcomer");
     await reaches(b!, "s1", "newcomer");
-    await daemon.kill9();
+    await daemon.killWeft();
     await late.ip("address del 10.79.0.9/24 dev up0\naddress add 10.79.0.19/24 dev up0");
     await daemon.start();
     await eventually(
@@ -110,7 +110,7 @@ describe("a cluster with faults", () => {
     for (const ms of [150, 600]) {
       const joining = join();
       await pause(ms);
-      await daemon.kill9();
+      await daemon.killWeft();
       await joining;
       await daemon.start();
       if (!(await daemon.must("cluster", "status")).includes("alone")) await daemon.must("cluster", "leave", "--force");

@@ -161,7 +161,7 @@ describe(`a cluster of ${HOSTS} hosts`, { timeout: STEP_MS }, () => {
   });
 
   it("goes on while its manager is killed, and follows it when it is back", async () => {
-    await manager.kill9();
+    await manager.killWeft();
     try {
       await areCutOff(ALL.slice(1));
       await allReach(boxes.filter(({ index }) => index !== 0));
@@ -172,7 +172,7 @@ describe(`a cluster of ${HOSTS} hosts`, { timeout: STEP_MS }, () => {
   });
 
   it("comes back after all daemons are killed", async () => {
-    await Promise.all(cluster.daemons.map((daemon) => daemon.kill9()));
+    await Promise.all(cluster.daemons.map((daemon) => daemon.killWeft()));
     // One half starts before the manager, and the other after it.
     await inLanes([...FAR, ...NEAR], (index) => at(index).start());
     await expectWell();

@@ -28,7 +28,7 @@ describe("the state of hosts", () => {
       b!.must("sandbox", "create", "--network", "shop", "--network-alias", "web", "near"),
       c!.must("sandbox", "create", "--network", "shop", "--network-alias", "web", "far"),
     ]);
-    await c!.kill9();
+    await c!.killWeft();
     await eventually(
       "both others know that host c is down",
       async () => (await seenBy(a!)) + (await seenBy(b!)) === "Ready Ready DownReady Ready Down",
@@ -44,7 +44,7 @@ describe("the state of hosts", () => {
 
   it("goes on at the start when another program has the cluster's port, and says so", async () => {
     await b!.must("sandbox", "create", "--network", "shop", "other");
-    await b!.kill9();
+    await b!.killWeft();
     const serve = "import socket,time; s=socket.create_server(('10.79.0.2', 7946)); print('serves', flush=True); time.sleep(99)";
     const program = cluster.lab.background(cluster.hosts[1]!, ["python3", "-c", serve]);
     await program.until(/serves/);

@@ -85,7 +85,7 @@ it("loses no change when the leader dies", async () => {
 
 /** The daemon is killed and leaves its etcd behind, which has the former address. */
 async function move(daemon: Daemon, from: string, to: string): Promise<void> {
-  await daemon.kill9();
+  await daemon.killWeft();
   await hosts[[a, b, c].indexOf(daemon)]!.ip(`address del ${from}/24 dev up0\naddress add ${to}/24 dev up0`);
   await daemon.start(["--underlay-address", to]);
 }

@@ -44,7 +44,7 @@ describe("a second manager", () => {
   it("takes over from the first, while traffic goes on, and the first follows it when it comes back", async () => {
     await Promise.all(cluster.daemons.map((daemon, n) => daemon.must("sandbox", "create", "--network", "shop", `shop${n}`)));
     const pings = c!.cli(["sandbox", "exec", "shop2", "--", "ping", "-n", "-c", "60", "-i", "0.2", "-w", "30", "shop1"]);
-    await a!.kill9();
+    await a!.killWeft();
     const recovered = await b!.cli(["cluster", "recover"]);
     expect(recovered, recovered.stderr).toMatchObject({ code: 0, stderr: expect.stringMatching(/may be missing: networks/) });
     await eventually("host c follows host b", async () => (await statusOf(c!)).Follows === "b", 15_000);

@@ -32,7 +32,7 @@ describe("the only manager", () => {
     ["finds one by itself", "10.79.0.1/24", "10.79.0.21/24", []],
     ["has one by its settings", "10.79.0.21/24", "10.79.0.31/24", ["--underlay-address", "10.79.0.31"]],
   ])("is found by its workers when it has another address and %s", async (_, before, after, settings) => {
-    await a!.kill9();
+    await a!.killWeft();
     await hosts[0]!.ip(`address del ${before} dev up0\naddress add ${after} dev up0`);
     await a!.start(settings);
     for (const daemon of [b!, c!]) {
@@ -46,11 +46,11 @@ describe("the only manager", () => {
 });
 
 it("is found by its settings when both hosts have other addresses", async () => {
-  await Promise.all([a!.kill9(), b!.kill9()]);
+  await Promise.all([a!.killWeft(), b!.killWeft()]);
   await hosts[0]!.ip("address del 10.79.0.31/24 dev up0\naddress add 10.79.0.41/24 dev up0");
   await hosts[1]!.ip("address del 10.79.0.2/24 dev up0\naddress add 10.79.0.42/24 dev up0");
   // The third host would tell them of each other.
-  await c!.kill9();
+  await c!.killWeft();
   await a!.start(["--underlay-address", "10.79.0.41"]);
   await b!.start(["--set", 'cluster.managers=["10.79.0.41"]']);
   const status = () => b!.json("cluster", "status");
@@ -60,7 +60,7 @@ it("is found by its settings when both hosts have other addresses", async () => 
 });
 
 it("is found when both hosts have swapped their addresses", async () => {
-  await Promise.all([a!, b!, c!].map((daemon) => daemon.kill9()));
+  await Promise.all([a!, b!, c!].map((daemon) => daemon.killWeft()));
   await hosts[0]!.ip("address del 10.79.0.41/24 dev up0\naddress add 10.79.0.42/24 dev up0");
   await hosts[1]!.ip("address del 10.79.0.42/24 dev up0\naddress add 10.79.0.41/24 dev up0");
   await a!.start(["--underlay-address", "10.79.0.42"]);
@@ -73,17 +73,17 @@ it("is found when both hosts have swapped their addresses", async () => {
 
 describe("a host with another name", () => {
   it("has it in the cluster too, unless another host has it", async () => {
-    await b!.kill9();
+    await b!.killWeft();
     await b!.start(["--node-name", "db"]);
     await eventually("the manager knows the new name", async () => (await namesOn(a!)).join() === "a,c,db");
-    await c!.kill9();
+    await c!.killWeft();
     await c!.start(["--node-name", "db"]);
     const status = () => c!.must("cluster", "status");
     await eventually("host c has heard the manager", async () => (await status()).includes("following"));
     expect(await status()).toMatch(/this host is named c in the cluster, because another host is named db: set another name/);
     expect(await namesOn(c!)).toEqual(["a", "c", "db"]);
     // The name is free from here on.
-    await b!.kill9();
+    await b!.killWeft();
     await b!.start(["--node-name", "b"]);
     await eventually("host c has got its name", async () => (await namesOn(a!)).join() === "a,b,db");
     expect(await status()).not.toContain("another host is named");

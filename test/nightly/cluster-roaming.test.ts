@@ -100,11 +100,11 @@ describe("a laptop behind a NAT", () => {
   });
 
   it("is found again by a server that was killed, and by one that it has outlived", async () => {
-    await b.kill9();
+    await b.killWeft();
     await laptop.rebind();
     await b.start();
     await bothDirections();
-    await daemon.kill9();
+    await daemon.killWeft();
     await laptop.rebind();
     await daemon.start();
     await bothDirections();

@@ -75,7 +75,7 @@ it("moves to etcd while sandboxes are created, and all managers serve it", async
   await eventually("both managers serve", async () => (await Promise.all([a!, b!].map(storeOf))).every(({ Serves }) => Serves));
   const { Kind, Members } = await storeOf(b!);
   expect([Kind, Members]).toEqual(["etcd", [expect.objectContaining({ Endpoint: etcd.url, Leader: true, Trouble: "" })]]);
-  await a!.kill9();
+  await a!.killWeft();
   await b!.must("network", "create", "-d", "overlay", "later");
   await a!.start();
   await reaches(c!, created.at(-1)!, "shop0");
@@ -122,7 +122,7 @@ it("makes the cluster again on a new host when all managers are lost", async () 
   const fresh = await Daemon.start(lab, host, { nodeName: "fresh" });
   const restore = ["cluster", "store", "restore", "--advertise-address", address, path];
   expect((await fresh.cli(restore)).stderr).toMatch(/a manager of this cluster answers at 10\.79\.0\.\d:7946/);
-  await Promise.all([a!.kill9(), b!.kill9()]);
+  await Promise.all([a!.killWeft(), b!.killWeft()]);
   expect(await fresh.must(...restore)).toMatch(/^Restored networks: .*shop/);
   await eventually("host c follows it", async () => (await c!.json("cluster", "status")).Follows === "fresh");
   await fresh.must("sandbox", "create", "--network", "shop", "new0");

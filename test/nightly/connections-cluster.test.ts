@@ -100,7 +100,7 @@ it("has what the hosts of both sides drop", async () => {
 it("says which host is missing, and has it again when it is back", async () => {
   const watcher = new Watcher(a!.api, { cluster: true });
   await watcher.until(() => ([...watcher.ends.values()].some(({ name }) => name === "worker") ? true : undefined));
-  await c!.kill9();
+  await c!.killWeft();
   const [missing] = await watcher.until(() => (watcher.missingHosts.length > 0 ? watcher.missingHosts : undefined));
   expect(missing).toMatchObject({ name: "c", reason: expect.stringMatching(/can't be reached|closed/) });
   expect((await a!.cli(["connections", "--cluster"])).stderr).toMatch(/^weft: host c is missing: .+\n$/);

@@ -77,7 +77,7 @@ test("kill -9 under traffic: everything is there again and flows go on", async (
   const sent = await a.figures();
   await eventually("the streams flow", async () => (await a.figures()).counters.rx! > sent.counters.rx! + 500n);
 
-  await a.kill9();
+  await a.killWeft();
   const atDeath = highest();
   expect(over, "streams that ended before the daemon").toBe(0);
   expect((await interfaces(sandboxes.a1!)) as object).toEqual((before as { interfaces: unknown[] }).interfaces[0]);
@@ -106,7 +106,7 @@ test("kill -9 again and again, in the middle of changes: each is done or not, no
       .then(() => a.api.call("sandbox", "Create", { name, attachments: [{ network: name }] }))
       .catch(() => {});
     await (afterMs === null ? change : new Promise((resolve) => setTimeout(resolve, afterMs))); // a random moment within the change
-    await a.kill9();
+    await a.killWeft();
     await change;
     await a.start();
     const { sandboxes: found } = await a.api.call("sandbox", "List", {});
@@ -128,7 +128,7 @@ test("kill -9 again and again, in the middle of changes: each is done or not, no
 test("a sandbox that vanished while the daemon was away does not keep it from starting", async () => {
   await a.must("sandbox", "create", "--network", "local", "doomed");
   const { namespacePath } = await a.sandbox("doomed");
-  await a.kill9();
+  await a.killWeft();
   await lab.umount(namespacePath);
   await a.start();
   expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0])).toBe(true);

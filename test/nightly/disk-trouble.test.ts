@@ -70,7 +70,7 @@ test("1,500 refused changes harm nothing", async () => {
 
 test("a daemon starts on a directory that is read-only, serves what is stored, and changes it when it may", async () => {
   const { stateDir } = daemon;
-  await daemon.kill9();
+  await daemon.killWeft();
   await must(["mount", "--rbind", stateDir, stateDir]); // with the namespaces in it
   await must(["mount", "-o", "remount,bind,ro", stateDir]);
   try {
@@ -130,7 +130,7 @@ test("purge takes from the host what it can where the directory can't be written
   await other.start();
   await other.must("network", "create", "--subnet", "10.99.0.0/24", "net");
   await other.must("sandbox", "create", "--network", "net", "box");
-  await other.kill9();
+  await other.killWeft();
   await must(["mount", "-o", "remount,ro", other.stateDir]);
   const purge = () => other.host.execute([...other.argv(), "--purge", "-y"]);
   const { code, stdout } = await purge();

@@ -137,7 +137,7 @@ networks:
   });
 
   it("keeps the lists after kill -9, a restart and a reboot", async () => {
-    host.killWeft();
+    await host.killWeft();
     await host.startWeft();
     expect(await everything()).toEqual(ALLOWED);
     await projects.must("docker-compose restart app worker", "shop");

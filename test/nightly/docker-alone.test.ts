@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 let world: DockerHosts;
 let [a, b]: DockerHost[] = [];
@@ -9,8 +10,7 @@ beforeAll(async () => {
   world = await dockerHosts(2);
   [a, b] = world.hosts;
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init", "--advertise-address", a!.address);
-  await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
+  await formCluster(a!.address, a!, b!);
   await a!.startDocker();
 }, 180_000);
 afterAll(() => world?.end());

@@ -27,7 +27,7 @@ const words = (line: string): string[] => line.split(" ");
 it("runs a playbook twice, whose worker is earlier than its manager", async () => {
   const init = words(`cluster init --if-missing -q --advertise-address ${a.address}`);
   const joining = words(`cluster join --if-missing --wait 50s --token ${await a.weft(...init)} ${a.address}`);
-  a.killWeft();
+  await a.killWeft();
   const joined = b.machine.do([join(ROOT, "bin/weft"), ...joining], { timeoutMs: 60_000 });
   await expect(b.weft(...joining.filter((word) => !["--wait", "50s"].includes(word)))).rejects.toThrow();
   await a.startWeft();

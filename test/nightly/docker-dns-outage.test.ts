@@ -7,6 +7,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Host } from "../support/hosts.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 const SOON = { timeout: 40_000, interval: 300 };
 let world: DockerHosts;
@@ -26,8 +27,7 @@ beforeAll(async () => {
     host.machine.serve(argv, `stub-${host.machine.short}`);
   }
   await Promise.all([a, b].flatMap((host) => [host.startWeft(), host.startDocker()]));
-  await a.weft("cluster", "init", "--advertise-address", a.address);
-  await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
+  await formCluster(a.address, a, b);
   await a.weft("network", "create", "-d", "overlay", "--ipv6", "--docker", "shop");
   await a.weft("service", "create", "--network", "shop", "orders");
   for (const host of world.hosts) {
@@ -85,7 +85,7 @@ it.each([
         await someMore().finally(() => host.machine.do(["kill", "-CONT", pid]));
       },
       killed: async () => {
-        host.killWeft();
+        await host.killWeft();
         await someMore();
         await host.startWeft();
       },

@@ -64,7 +64,7 @@ it("only allowed names leave, by any port and protocol, also while the daemon is
   };
   await askEverywhere();
   expect(await host.weft("drops", "agent")).toContain("secret.test");
-  host.killWeft();
+  await host.killWeft();
   await askEverywhere();
   await host.startWeft();
   expect(await dig("agent", "+tcp", "allowed.test")).toBe(OUTSIDE_ADDRESS);

@@ -10,6 +10,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import type { DomainRow } from "../support/domains/door-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { APP } from "../support/remote/forwarding.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl";
@@ -152,8 +153,7 @@ it.each(Object.entries(ON_ONE_HOST))("a domain with %s", (_, row) => cross(row, 
 describe("on a worker", () => {
   beforeAll(async () => {
     await b.startWeft("--set", `door.private=["local","${a.address}"]`);
-    await a.weft("cluster", "init", "--advertise-address", a.address);
-    await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
+    await formCluster(a.address, a, b);
     await a.weft("node", "update", "--deploy", "on", "b");
     await b.startDocker();
     await serverImage(b, "site", 80);

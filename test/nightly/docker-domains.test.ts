@@ -9,6 +9,7 @@ import { composeProgram } from "../support/docker/compose.ts";
 import { ComposeProject } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 const EXAMPLE = readFileSync(join(ROOT, "examples/domain.yml"), "utf8");
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
@@ -68,7 +69,7 @@ it("keeps the door open through a restart, a changed label and a crash of the da
   const before = await doorId();
   await compose("shop.internal", "restart");
   await opens("shop.internal");
-  a.killWeft();
+  await a.killWeft();
   await a.startWeft();
   await compose("new.internal", "up", "-d", "--scale", "web=2");
   await opens("new.internal");
@@ -142,8 +143,7 @@ networks:
 
 it("gives a worker's container its domains after the command that `weft status` names", async () => {
   await b.startWeft();
-  await a.weft("cluster", "init", "--advertise-address", a.address);
-  await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
+  await formCluster(a.address, a, b);
   await a.weft("network", "create", "-d", "overlay", "shop");
   await b.startDocker();
   await b.docker("network", "create", "-d", "weft", "--ipam-driver=weft", "--ipam-opt=weft.network=shop", "-o=weft.network=shop", "shop");

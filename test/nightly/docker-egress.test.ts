@@ -64,7 +64,7 @@ it("stay closed if their image has the same labels, or is gone", async () => {
   await isClosed();
   await host.command("stop", "-t", "0", "db", "web");
   await host.command("rmi", "-f", "db-image", "web-image");
-  host.killWeft();
+  await host.killWeft();
   await host.startWeft();
   await host.command("start", "db", "web");
   await isClosed();

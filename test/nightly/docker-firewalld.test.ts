@@ -76,7 +76,7 @@ it("takes a gateway out of the zone with its network, and with a purge", async (
   await expect.poll(inZone, SOON).not.toContain("br-open");
   await create("last");
   expect(await inZone()).toContain("br-last");
-  host.killWeft();
+  await host.killWeft();
   const purge = [join(ROOT, "bin/weft"), "daemon", "--purge", "--yes", "--state-dir", join(host.disk, "weft")];
   await expect.poll(async () => (await host.machine.do(purge)).stdout, SOON).toContain("removed the interfaces in firewalld's zone docker");
   expect(await inZone()).toEqual(expect.arrayContaining(["docker0"]));

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 let world: DockerHosts;
 let [a, b]: DockerHost[] = [];
@@ -11,8 +12,7 @@ beforeAll(async () => {
   world = await dockerHosts(2);
   [a, b] = world.hosts;
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init", "--advertise-address", a!.address);
-  await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
+  await formCluster(a!.address, a!, b!);
   await a!.weft("network", "create", "-d", "overlay", "--subnet", "10.81.0.0/24", "shop");
   await Promise.all(world.hosts.map((host) => host.startDocker()));
 }, 120_000);
@@ -37,7 +37,7 @@ it("leave by the overlay alone, and their ports are open", async () => {
 });
 
 it("keep that when Weft is killed, and give the port and the host's address back", async () => {
-  a!.killWeft();
+  await a!.killWeft();
   await a!.startWeft();
   expect((await a!.try("exec", "web", "ping", "-c", "1", "-W", "5", "192.0.2.2")).code).toBe(0);
   await a!.docker("restart", "web");

@@ -105,7 +105,7 @@ it("guards both kinds of domain on a worker that is a front door, also after a c
     writeFileSync(join(host.disk, "password"), `secret-${service}\n`);
     await host.weft("service", "update", "--password-add", `ann=@${join(host.disk, "password")}`, service);
   }
-  b.killWeft();
+  await b.killWeft();
   await b.startWeft("--underlay-address", b.address);
   for (const name of ["blog", "shop"]) {
     await expect.poll(() => visit(b, name), SOON).toBe("401");

@@ -104,7 +104,7 @@ it("publishes a service's ports beside Docker's, for TCP and UDP in both familie
   killServed(server);
   expect(await inspected(".Warnings")).toBe("[]");
   // The host's address on the network is the same for the next daemon, and nobody else gets it.
-  host.killWeft();
+  await host.killWeft();
   await host.startWeft();
   await expect.poll(() => byPort(8081), SOON).toBe("wiki");
   expect(host.log).not.toContain("leaked addresses");

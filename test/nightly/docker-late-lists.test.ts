@@ -1,12 +1,12 @@
 // Allowlists in labels hold from a container's first packet, whatever has happened to Docker's files. With real Dockers: the oldest mounts
 // a container's namespace after Join, and the newest before.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { succeeded } from "../support/containers/engine-hosts.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { BUSYBOX } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { CLOSED, DockerPaths, HOST_ADDRESS, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker/docker-paths.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { succeeded } from "../support/weft-host.ts";
 
 const DOCKERS = { newest: await unpackPartner("docker", "newest"), debian12: await unpackPartner("docker", "debian12") };
 const SOON = { timeout: 60_000, interval: 250 };
@@ -68,7 +68,7 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
   describe("and files that can't be found", () => {
     beforeAll(async () => {
       await shell(`cd ${host.disk}/other/volumes; mv metadata.db other.db`);
-      host.killWeft();
+      await host.killWeft();
       await host.startWeft();
     }, 120_000);
 

@@ -72,7 +72,7 @@ it("keeps containers running while Docker is away, with live-restore", async () 
   await inOrder();
   const started = await host.docker("container-inspect", "--format", "{{.State.StartedAt}}", "c5");
   host.killDocker();
-  host.killWeft();
+  await host.killWeft();
   await host.startWeft();
   const path = (await host.weft("inspect", "--format", "{{.NetworkSettings.SandboxKey}}", "c5")).trim();
   const ping = await host.machine.do(["nsenter", `--net=${path}`, "--", "ping", "-c", "1", "-W", "5", "10.81.0.30"]);
@@ -97,7 +97,7 @@ it("starts containers while Weft is killed", async () => {
   for (let delayMs = 0; delayMs < 1000; delayMs += 100) {
     const starting = host.try("start", "late", "--network", "shop");
     await wait(delayMs);
-    host.killWeft();
+    await host.killWeft();
     await host.startWeft();
     const { code, stderr } = await starting;
     // A request that Weft was answering can't be repeated.

@@ -2,12 +2,12 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { succeeded } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { composeProgram } from "../support/docker/compose.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { type Exposure, exposureOf, ONE_TAP, ONE_VETH } from "../support/fast-path/net-admin.ts";
 import { EDITION } from "../support/packages/partners.ts";
+import { succeeded } from "../support/weft-host.ts";
 
 const IMAGE = "weft-oracle:busybox";
 const SLEEP = ["/bin/busybox", "sleep", "100000"];
@@ -60,7 +60,7 @@ it("gives TAPs to containers with NET_ADMIN, however it is written, and veths to
 });
 
 it("decides the same for a second network, also after a restart of Weft, and leaves no id behind when that is disconnected", async () => {
-  host.killWeft();
+  await host.killWeft();
   await host.startWeft();
   for (const name of ["vpn", "web"]) await host.command("network", "connect", "back", name);
   expect(await exposure("vpn")).toEqual({ kinds: ["tun", "tun"], ids: 0 });
@@ -149,7 +149,7 @@ it("decides the same after a reboot, when Docker starts containers before its AP
 it("gives a TAP to a container about which Docker's files say nothing, and says so", async () => {
   const volumes = `${(await run("docker", "info", "--format", "{{.DockerRootDir}}")).trim()}/volumes`;
   await run("mv", `${volumes}/metadata.db`, `${volumes}/other.db`);
-  host.killWeft();
+  await host.killWeft();
   await host.startWeft();
   await start("unknown");
   expect(await exposure("unknown")).toEqual(ONE_TAP);

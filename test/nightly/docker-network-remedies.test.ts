@@ -5,11 +5,11 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { option, type Step, spell } from "../../src/base/phrase.ts";
-import { succeeded } from "../support/containers/engine-hosts.ts";
 import { expectRemedy, fromStatus, pasted, type Shown } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { succeeded } from "../support/weft-host.ts";
 
 const DOCKER = await unpackPartner("docker", "newest");
 const NETWORK = "home_default";

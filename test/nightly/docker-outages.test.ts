@@ -82,7 +82,7 @@ describe.concurrent("Docker's containers and networks recover", () => {
   it("after Weft was down", async ({ expect }) => {
     const host = world.hosts[0]!;
     const projects = await prepare(host);
-    host.killWeft();
+    await host.killWeft();
     await meddle(host, projects);
     await hasFailed(host, "crashed");
     await host.startWeft();
@@ -98,7 +98,7 @@ describe.concurrent("Docker's containers and networks recover", () => {
     const waiting = async (): Promise<number> =>
       Number((await host.machine.do(["ss", "-Hxl", "src", "*/weft.sock"])).stdout.match(/(\d+) +\d+ +\S+plugins/)?.[1]);
     await eventually("Docker waits for Weft", async () => (await waiting()) >= 4, GIVEN_UP_MS);
-    host.killWeft();
+    await host.killWeft();
     await host.startWeft();
     await meddled;
     await recovers(expect, host, projects);
@@ -108,7 +108,7 @@ describe.concurrent("Docker's containers and networks recover", () => {
     const host = world.hosts[2]!;
     const projects = await prepare(host, "--live-restore");
     await host.docker("start", "portless", "--restart", "always", "--network", "stopped_default");
-    host.killWeft();
+    await host.killWeft();
     await host.stopDocker();
     await host.startDockerWithin(GIVEN_UP_MS, "--live-restore");
     await Promise.all([meddle(host, projects), crash(host, "portless")]);

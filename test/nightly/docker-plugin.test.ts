@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 let world: DockerHosts;
 let [a, b]: DockerHost[] = [];
@@ -13,8 +14,7 @@ beforeAll(async () => {
   world = await dockerHosts(2);
   [a, b] = world.hosts;
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init", "--advertise-address", a!.address);
-  await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
+  await formCluster(a!.address, a!, b!);
   await a!.weft("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.81.0.0/24", "shop");
   await Promise.all(world.hosts.map((host) => host.startDocker()));
 }, 120_000);
@@ -112,7 +112,7 @@ it("lets Docker publish ports and give containers their way out", async () => {
 
 it("goes on when Weft is killed, and removes containers that end meanwhile", async () => {
   const two = await b!.docker("container-inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", "two");
-  a!.killWeft();
+  await a!.killWeft();
   await a!.startWeft();
   // The first packets may meet keys that the other host doesn't have yet.
   await eventually(
@@ -121,7 +121,7 @@ it("goes on when Weft is killed, and removes containers that end meanwhile", asy
   );
   await a!.docker("start", "later", "--network", "shop");
   await reaches(a!, "later", "one");
-  a!.killWeft();
+  await a!.killWeft();
   const removing = a!.docker("remove", "later");
   await a!.startWeft();
   await removing;
@@ -215,7 +215,7 @@ it("gives back an address whose answer Docker didn't live to store, and keeps th
     await eventually("the address is free", () => takes(b!, "10.81.0.201"), COMPARED_MS);
 
     // A host that starts tells the others all that it has.
-    a!.killWeft();
+    await a!.killWeft();
     await a!.startWeft();
     expect(await takes(a!, "10.81.0.202")).toBe(true);
     for (const host of world.hosts) for (const one of ["200", "203"]) expect(await takes(host, `10.81.0.${one}`)).toBe(false);

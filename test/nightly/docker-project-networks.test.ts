@@ -76,7 +76,7 @@ it("returns to the same overlay after `down` on one host", async () => {
 
 it("starts a worker's containers again after a crash of both daemons", async () => {
   await onB.run("stop");
-  b.killWeft();
+  await b.killWeft();
   await b.stopDocker();
   await Promise.all([b.startWeft(), b.startDocker()]);
   await b.command("start", "shop-web-1");

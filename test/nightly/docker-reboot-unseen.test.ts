@@ -74,7 +74,7 @@ it("names the containers that other hosts can't reach, and a restart makes them 
   await expectReachable();
   const before = await Promise.all(NAMES.map(addressOf));
 
-  manager.killWeft();
+  await manager.killWeft();
   await expect.poll(() => worker.weft("status"), SOON).toContain("reached a manager");
   await worker.reboot();
   await plugIn(worker, "to-rebooted");

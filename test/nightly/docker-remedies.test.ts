@@ -6,11 +6,11 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { label, option, type Step, spell } from "../../src/base/phrase.ts";
-import { succeeded } from "../support/containers/engine-hosts.ts";
 import { expectRemedy, fromStatus, pasted, type Shown } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { succeeded } from "../support/weft-host.ts";
 
 /** Debian 12's has no default-network-opts, and its Compose no driver_opts for a service's network. */
 const DOCKER = await unpackPartner("docker", "newest");
@@ -239,7 +239,7 @@ describe("with commands", { timeout: 120_000 }, () => {
   it("starts a container that failed while Weft was down", async () => {
     await up("docker", {}).then(described);
     await host.command("stop", "app");
-    host.killWeft();
+    await host.killWeft();
     await expect(host.command("start", "app")).rejects.toThrow();
     await host.startWeft();
     await expectRemedy("container-not-started", status, runCommands);

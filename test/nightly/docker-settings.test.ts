@@ -114,7 +114,7 @@ it("takes a container off docker_gwbridge at its restart, once Weft can be its g
   await host.machine.do(["ip", "route", "delete", "172.16.0.0/12"]);
   await host.docker("start", "vault", "--network", "bank");
   await expectRemedy("container-gateway", diagnostics, async ({ steps }) => {
-    host.killWeft();
+    await host.killWeft();
     await host.startWeft("--underlay-address", HOST_ADDRESS);
     await host.command(...steps.at(-1)!.text.split(" ").slice(1));
     await expect.poll(() => host.weft("ps"), PATIENT).toContain("vault");

@@ -31,7 +31,7 @@ it("keeps a host's own overlay and its service's port when the host starts a clu
   const text =
     "services:\n  web: { image: server, hostname: early, labels: { weft.publish: '8000:80' } }\nnetworks:\n  default: { driver: weft }";
   // Only a host with static peers has overlays before it has a cluster.
-  a.killWeft();
+  await a.killWeft();
   await a.startWeft("--underlay-address", a.address);
   const early = new ComposeProject(a, "early", text);
   await early.run("up", "-d");
@@ -40,7 +40,7 @@ it("keeps a host's own overlay and its service's port when the host starts a clu
   await expect.poll(() => a.weft("service", "inspect", "-f", "{{.Cluster}}", "early-web"), SOON).toBe("true");
   await expect.poll(() => curl(b, `${a.address}:8000`), SOON).toBe("early");
   await early.run("down");
-  a.killWeft();
+  await a.killWeft();
   await a.startWeft();
 }, 120_000);
 
@@ -90,7 +90,7 @@ it("answers over TCP too, and leaves the names to Docker while the daemon is dea
   const [local, remote] = [await ask("db"), await ask("on-b")];
   expect([local, remote]).toEqual([expect.stringMatching(/^10\./), expect.stringMatching(/^10\./)]);
   expect([await ask("db", "+tcp"), await ask("on-b", "+tcp")]).toEqual([local, remote]);
-  a.killWeft();
+  await a.killWeft();
   await expect.poll(() => ask("db"), SOON).toBe(local);
   await a.startWeft();
   await expect.poll(() => ask("on-b"), SOON).toBe(remote);
@@ -145,7 +145,7 @@ it("leaves another network with the name alone, and says so", async () => {
 
 it("removes its networks from Docker with a purge", async () => {
   await Promise.all([onA.run("down"), onB.run("down")]);
-  b.killWeft();
+  await b.killWeft();
   const places = ["--state-dir", join(b.disk, "weft"), "--set", "docker.plugin=/run/docker/plugins/weft.sock"];
   const purge = async (): Promise<string> => (await b.machine.do([join(ROOT, "bin/weft"), "daemon", "--purge", "--yes", ...places])).stdout;
   await expect.poll(purge, SOON).toContain("removed Docker's network shop");

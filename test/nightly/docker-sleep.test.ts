@@ -73,7 +73,7 @@ it("stops a member of a user's service, and starts it for a client, also after a
   for (const crashes of [false, true]) {
     await asleep();
     if (crashes) {
-      host.killWeft();
+      await host.killWeft();
       await host.startWeft();
     }
     expect(await visit()).toMatch(HOST_NAME);

@@ -140,7 +140,7 @@ it("loses no task when Weft is killed while they start", async () => {
     () => world.hosts.every(({ log }, at) => log.slice(before[at]).includes("container attached")),
     30_000,
   );
-  for (const host of world.hosts) host.killWeft();
+  for (const host of world.hosts) await host.killWeft();
   await Promise.all(world.hosts.map((host) => host.startWeft()));
   await running("web", 8);
   expect((await tasks("web")).split("\n").filter((task) => /Failed|Rejected/.test(task))).toEqual([]);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { killServed, succeeded } from "../support/containers/engine-hosts.ts";
+import { killServed } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { BUSYBOX } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
@@ -13,6 +13,7 @@ import { DockerTraffic, type Routes } from "../support/docker/docker-traffic.ts"
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { TALKER_PORT } from "../support/traffic/talker.ts";
+import { succeeded } from "../support/weft-host.ts";
 
 const RELEASED = earlierWeft("16d71a77");
 const CURRENT = join(ROOT, "bin/weft");

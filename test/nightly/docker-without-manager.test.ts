@@ -6,6 +6,7 @@ import { connectMachines } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { crash, failedStarts, followAdvice, running, SOON } from "../support/docker/docker-outage.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 const LONG = { timeout: 300_000 };
 const SITES = ["one", "three", "two"];
@@ -53,8 +54,7 @@ beforeAll(async () => {
   world = await dockerHosts(2);
   [manager, worker] = world.hosts as [DockerHost, DockerHost];
   await Promise.all([manager.startWeft(), worker.startWeft(), worker.startDocker()]);
-  await manager.weft("cluster", "init", "--advertise-address", manager.address);
-  await worker.weft("cluster", "join", "--token", await manager.weft("cluster", "token", "worker", "-q"), manager.address);
+  await formCluster(manager.address, manager, worker);
   await manager.weft("network", "create", "-d", "overlay", "--docker", "--ipv6", "shop");
   await eventually("Docker has the network", async () => (await worker.command("network", "ls")).includes("shop"));
   // The newest Docker is built from its source, without a version number.
@@ -96,7 +96,7 @@ it("starts a drained host's containers after a reboot, none with the address of 
 
 it("restarts containers without a manager: after a crash, together, and after a reboot", LONG, async () => {
   await awaitSpares();
-  manager.killWeft();
+  await manager.killWeft();
   let before = await allAddresses();
   const startedAt = (): Promise<string> => worker.command("inspect", "--format", "{{.State.Running}} {{.State.StartedAt}}", "one");
   const last = await startedAt();

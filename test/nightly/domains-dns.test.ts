@@ -144,7 +144,7 @@ it("removes its record when the daemon is killed during an order", async () => {
   await expect.poll(record, SLOW).toContain('"');
   // Other names don't wait for it.
   await renews("example.com");
-  await a.kill9();
+  await a.killWeft();
   await expect.poll(record, SLOW).not.toContain('"');
   await a.start();
   await a.must("domain", "dns", "rm", "example.net");

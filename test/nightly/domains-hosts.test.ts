@@ -39,7 +39,7 @@ const trusted = trustStore();
 /** Ends the daemon and the programs of these sandboxes, as a power cut would. */
 async function crash(daemon: Daemon, ...sandboxes: readonly string[]): Promise<void> {
   const pids = await Promise.all(sandboxes.map((name) => pidOf(daemon, name)));
-  await daemon.kill9();
+  await daemon.killWeft();
   for (const pid of pids) process.kill(pid, "SIGKILL");
 }
 

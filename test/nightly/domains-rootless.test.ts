@@ -16,7 +16,7 @@ it("leads a private name to a service", async () => {
   await host.ip("route add default via 192.0.2.1");
   const user = await User.on(lab, host);
   copyFileSync(join(await unpackPartner("door", "newest"), "bin/caddy"), join(user.home, "bin/caddy"));
-  await user.start();
+  await user.startWeft();
   const create = ["service", "create", "--domain", "wiki.localhost,port=5000", "wiki"];
   expect((await user.try("weft/bin/weft", ...create)).stderr).toContain("ip_unprivileged_port_start");
   await host.must(["sysctl", "net.ipv4.ip_unprivileged_port_start=80"]);

@@ -35,7 +35,7 @@ test("a daemon that was killed has its peer's secret, and goes on with new keys,
   await understand();
   const capture = await LinkCapture.start(lab, all.hostA, "up0");
   const pinging = all.sandboxes.sb.execute(["ping", "-n", "-p", PATTERN, "-i", "0.05", "-w", "6", ADDRESSES.sa[0]]);
-  await a.kill9();
+  await a.killWeft();
   await a.start(["--set", "datapath.crypto=wasm"]);
   expect(await a.must("info")).toMatch(/crypto +wasm: self-test passed/);
   await pinging;

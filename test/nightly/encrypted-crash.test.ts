@@ -60,7 +60,7 @@ test(`${KILLS} kills under rotations`, { timeout: 60_000 + KILLS * 30_000 }, asy
       }
     })();
     await pause(200 + Math.random() * 500);
-    await daemon.kill9();
+    await daemon.killWeft();
     await Promise.all(talk.map((one) => one.end("SIGINT")));
     over = true;
     await rotating;
@@ -102,7 +102,7 @@ test("daemons of one copied state directory use no number of a key twice", async
   const seed = await first.daemon.must("cluster", "keys", "new");
   const added = await first.daemon.cli(["peer", "add", "--key-file", "-", "10.79.0.2"], { input: seed });
   expect(added).toMatchObject({ code: 0 });
-  await first.daemon.kill9();
+  await first.daemon.killWeft();
   const second = await lonely("d", first.daemon);
   const all = [first, second];
   await Promise.all(all.map(({ daemon }) => daemon.start()));

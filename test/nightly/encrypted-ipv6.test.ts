@@ -68,7 +68,7 @@ test("keyed by hand, ESP without UDP, across a crash of one of them", async () =
   const received = await newest();
   await eventually("what was received is stored", () => storedNumbers(a).some((number) => number >= received && number < BLOCK));
   const capture = await LinkCapture.start(lab, all.hostA, "up0");
-  await a.kill9();
+  await a.killWeft();
   await a.start();
   expect(await newest()).toBeGreaterThanOrEqual(received);
   // The sequence numbers continue exactly, so the first datagram of each side is accepted.

@@ -123,7 +123,7 @@ describe.each(VARIANTS)("$called by $transport over $family, ESN $esn, ICV of $i
 
   test("a daemon that was killed goes on behind all numbers that it has used: the kernel sees no repetition", async () => {
     const before = (await weft.json("sa"))[1].Sequence as number;
-    await weft.kill9();
+    await weft.killWeft();
     await weft.start();
     expect(await sandbox.reaches(INNER[1])).toBe(true);
     expect((await weft.json("sa"))[1].Sequence).toBeGreaterThan(before);

@@ -130,7 +130,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
   });
 
   test("the one outside is killed, and the NAT has given the other another port meanwhile", async () => {
-    await hosts.b.kill9();
+    await hosts.b.killWeft();
     await hosts.bind(PORT + 3, second);
     await hosts.b.start();
     await works("sa");
@@ -139,7 +139,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
   });
 
   test("the one inside starts anew, and the NAT has given it another address meanwhile", async () => {
-    await hosts.a.kill9();
+    await hosts.a.killWeft();
     await hosts.bind(PORT + 4);
     await hosts.a.start();
     await works("sa");

@@ -34,7 +34,7 @@ test.each([
   [
     "killed",
     async () => {
-      await daemon.kill9();
+      await daemon.killWeft();
       await pause(1000);
       await daemon.start();
     },

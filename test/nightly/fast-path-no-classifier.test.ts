@@ -9,9 +9,10 @@ const lab = new Lab();
 afterAll(() => lab.dispose());
 
 test("without the module cls_bpf, the engine forwards everything, and `weft info` says why", { timeout: SLOW_MS }, async () => {
-  const { run, weft, startDaemon, sandbox } = await oldestHost(lab);
+  const old = await oldestHost(lab);
+  const { run, sandbox } = old;
   await run(`${OLDEST.folder}/busybox rmmod cls_bpf`);
-  await startDaemon();
-  expect(await weft("info")).toMatch(/^known flows +by the engine: .*RTM_NEWTFILTER.* cls_bpf$/m);
+  await old.startWeft();
+  expect(await old.weft("info")).toMatch(/^known flows +by the engine: .*RTM_NEWTFILTER.* cls_bpf$/m);
   expect(await run(`${await sandbox("plain", "")} ping -c 1 -w 30 10.56.0.1`)).toContain("1 received");
 });

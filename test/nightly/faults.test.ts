@@ -57,7 +57,7 @@ test("no fault outlives the daemon", { timeout: 300_000 }, async () => {
   for (let kill = 0; kill < 5; kill++) {
     const command = fault("partition", "a", "b");
     await command.until(/^\d+\n/);
-    await daemon.kill9();
+    await daemon.killWeft();
     expect(await command.ended).toBe(1);
     await daemon.start();
     await look();

@@ -224,14 +224,14 @@ it("goes back to the container when the session is killed, and works without the
   writeFileSync(keys, lines);
 
   const next = await serve("api");
-  host.killWeft();
+  await host.killWeft();
   expect(await throughNginx()).toBe("laptop");
   await app.end("SIGKILL");
   expect(await throughNginx()).toBe("container");
   await host.startWeft();
   await startApp();
   await expect.poll(throughNginx, SOON).toBe("laptop");
-  host.killWeft();
+  await host.killWeft();
   await next.end("SIGKILL");
   await expect.poll(throughNginx, SOON).toBe("container");
   await host.startWeft();

@@ -145,7 +145,7 @@ test("--to holds in the engine, by IPv4 and IPv6, for a sandbox on another host 
   await runApp(b, "db", 7000, "--network", "shop");
   await expect.poll(() => curl(laptop, "http://localhost:7001")).toBe("db");
   await expect.poll(() => answering(old), { timeout: 20_000 }).toEqual([]);
-  await a.kill9();
+  await a.killWeft();
   await a.start();
   await expect.poll(() => curl(laptop, "http://localhost:7001"), { timeout: 30_000 }).toBe("db");
   expect(await curl(inside, "-m", "3", `http://${others[0]}:7000`)).toMatch(/^curl: /);

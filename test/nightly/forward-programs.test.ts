@@ -169,7 +169,7 @@ test("psql connects by port and by name, and its session survives kill -9 of the
   const open = lab.background(laptop.host, [...psql, "-h", "localhost"]);
   open.child.stdin!.write("select 'before', pg_backend_pid();\n");
   const [, backend] = await open.until(/before\|(\d+)/);
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   open.child.stdin!.write("select 'after', pg_backend_pid();\n");
   await open.until(new RegExp(`after\\|${backend}\n`));

@@ -85,7 +85,7 @@ it("lets nothing out of a pod before its policy holds", async () => {
 });
 
 it("keeps connections, rules and pods when the daemons are killed", async () => {
-  for (const node of cluster.nodes) await node.kill("weft");
+  for (const node of cluster.nodes) await node.killWeft();
   for (const node of cluster.nodes) await startWeft(cluster, node);
   await isAsAllowed();
 });
@@ -103,7 +103,7 @@ it("goes on without the API server, and starts pods", async () => {
   const reached = (all: readonly WebPod[]) => Promise.all(targetsOf(all).map(reaches));
   await api.stop();
   try {
-    await node.kill("weft");
+    await node.killWeft();
     await startWeft(cluster, node);
     expect(new Set(await reached(pods))).toEqual(new Set([true]));
     expect(new Set(await reached(guarded))).toEqual(new Set([false]));

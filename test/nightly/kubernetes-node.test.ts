@@ -10,6 +10,7 @@ import {
 } from "../support/containers/containerd-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import type { Outcome } from "../support/hosts.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 const CAPABILITIES = { portMappings: true, dns: true, bandwidth: true, "io.kubernetes.cri.pod-annotations": true };
 const WEFT = { type: "weft", network: "pods", capabilities: CAPABILITIES };
@@ -29,8 +30,7 @@ beforeAll(async () => {
   await Promise.all(world.hosts.map((host) => host.boot(CONFLIST)));
   await world.connect();
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init", "--advertise-address", a!.address);
-  await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
+  await formCluster(a!.address, a!, b!);
   const subnets = ["--subnet", "10.81.0.0/20", "--ipv6", "--subnet", "fd81::/64"];
   await a!.weft("network", "create", "-d", "overlay", "--opt", "encrypted", ...subnets, "pods");
   for (const host of world.hosts) {
@@ -223,7 +223,7 @@ it(`starts ${MANY} pods at once, and removes them at once`, () =>
 it("lets pods end while Weft is away, and start when it is back", () =>
   leavingNothing(async () => {
     const [stays, ends] = await Promise.all([web(a!, "stays"), web(a!, "ends", { ports: ["8080:80"] })]);
-    await a!.kill("weft");
+    await a!.killWeft();
     await ends.remove();
     const starting = web(a!, "starts", { ports: ["8080:80"] });
     await a!.startWeft();

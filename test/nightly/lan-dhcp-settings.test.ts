@@ -85,7 +85,7 @@ test("what the user has chosen comes first, and so does a network with the defau
 });
 
 test("settings last after a crash, and follow the server, also to a DNS server on the host", async () => {
-  await daemon.kill9().then(() => daemon.start());
+  await daemon.killWeft().then(() => daemon.start());
   expect([await mtuOf("nas"), await scannerFor("nas")]).toEqual(["1400", "10.70.0.7"]);
   const filter = ["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--bind-interfaces", "--listen-address=10.70.0.9"];
   await lab.background(host, [...filter, "--host-record=scanner.home.test,10.70.0.8"]).until(/started/);
@@ -98,7 +98,7 @@ test("a name keeps its MAC on a network that is created again, unless a renamed 
   const mac = await macOf("nas");
   await daemon.must("rm", "nas");
   await daemon.must("network", "rm", "lan", "wide");
-  await daemon.kill9().then(() => daemon.start());
+  await daemon.killWeft().then(() => daemon.start());
   await network("macvlan", "lan");
   await create("--network", "lan", "nas");
   expect(await macOf("nas")).toBe(mac);
@@ -139,7 +139,7 @@ test.each(["macvlan", "ipvlan"])("on %s, --ipv6 without a subnet takes addresses
   expect(await mtuOf("matter")).toBe("1280");
   await router.must(["/usr/bin/python3", "-c", BORDER_ROUTER]);
   await expect.poll(() => matter.must(["ip", "-6", "route"]), SOON).toContain("fd71::/64 via fe80:");
-  await daemon.kill9().then(() => daemon.start());
+  await daemon.killWeft().then(() => daemon.start());
   expect(await inside("matter", "ip -6 -brief address show scope global")).toContain("fd70::");
   expect(await matter.reaches("fd70::1")).toBe(true);
   await daemon.must("rm", "matter");

@@ -43,7 +43,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
   test.sequential("the lease is renewed, also by the next daemon", async ({ expect }) => {
     const address = server.leases()["my-web"]!;
     await expect.poll(() => server.count("ACK", address), SOON).toBeGreaterThan(1);
-    await daemon.kill9();
+    await daemon.killWeft();
     const before = server.count("ACK", address);
     await daemon.start();
     await expect.poll(() => server.count("ACK", address), SOON).toBeGreaterThan(before);
@@ -85,7 +85,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await Promise.all(names.map((name) => daemon.api.call("sandbox", "Create", { name, attachments: [{ network: "office" }] })));
     await expect.poll(() => Object.keys(server.leases()), SOON).toEqual(expect.arrayContaining(names));
     for (const name of names) expect(await addressesIn(name)).toEqual([`${server.leases()[name]}/24`]);
-    await daemon.kill9().then(() => daemon.start());
+    await daemon.killWeft().then(() => daemon.start());
     expect(await daemon.must("exec", "desk0", "ping", "-c", "1", "desk1")).toContain(server.leases().desk1);
     expect(await router.reaches(server.leases().desk0!)).toBe(true);
     expect((await daemon.json("status")).Warnings ?? []).not.toContainEqual(expect.stringMatching(/desk|office/));
@@ -114,7 +114,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     const routes = async (): Promise<string[]> => ((await hosted.must(["ip", "route"])).match(/^\S+ via \S+/gm) ?? []).sort();
     expect(await routes()).toEqual(["10.72.0.0/16 via 10.70.0.10", "default via 10.70.0.1"]);
     expect(await hosted.reaches("10.70.0.1")).toBe(true);
-    await daemon.kill9().then(() => daemon.start());
+    await daemon.killWeft().then(() => daemon.start());
     await start("3,10.70.0.10", "121,10.74.0.0/16,10.70.0.1");
     await expect.poll(routes, SOON).toEqual(["10.74.0.0/16 via 10.70.0.1", "default via 10.70.0.10"]);
   });

@@ -134,7 +134,7 @@ test("a sandbox on two such networks doesn't hear itself", async () => {
 });
 
 test("discovery goes on after a restart, and follows the host's address", async () => {
-  await daemon.kill9().then(() => daemon.start());
+  await daemon.killWeft().then(() => daemon.start());
   await host.ip("address delete 10.70.0.9/24 dev eth0\naddress add 10.70.0.19/24 dev eth0\nroute replace default via 10.70.0.1");
   await expect.poll(() => search(router, "10.70.0.1"), SOON).toBe("http://10.70.0.19:8080/player.xml");
 });

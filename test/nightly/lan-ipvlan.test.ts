@@ -82,7 +82,7 @@ describe("mode l2", () => {
     await host.ip("link set eth0 address 02:00:00:00:70:09");
     await admitOnly("02:00:00:00:70:09");
     for (const restart of [false, true]) {
-      if (restart) await daemon.kill9().then(() => daemon.start());
+      if (restart) await daemon.killWeft().then(() => daemon.start());
       await router.ip("neighbour flush all");
       await expect.poll(() => reaches(router, "10.70.0.5"), SOON).toBe(true);
     }

@@ -114,7 +114,7 @@ describe("an overlay", () => {
   });
 
   test.each([
-    ["is killed", () => world.b.kill9().then(() => world.b.start())],
+    ["is killed", () => world.b.killWeft().then(() => world.b.start())],
     ["is replaced", () => world.a.replace()],
     ["gets a new engine", () => world.a.trap().then(() => expect.poll(async () => (await world.a.figures()).rebuilds, SOON).toBe(1))],
   ])("loses no member when a daemon %s, and snoops again", async (_, disturb) => {
@@ -157,7 +157,7 @@ describe("on one host", () => {
     await stations.add(lab, "member", member!);
     await stations.tell("member", "join", ...FILM);
     await expect.poll(() => stations.reached(sender!, ALL), SOON).toEqual({ member: FILM });
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     await expect.poll(() => stations.reached(sender!, ALL), SOON).toEqual({ member: FILM });
   });

@@ -76,7 +76,7 @@ describe("macvlan", () => {
   });
 
   test("so it is after a crash, a replacement and a larger MTU", async () => {
-    await daemon.kill9().then(() => daemon.start());
+    await daemon.killWeft().then(() => daemon.start());
     await soon(sibling, "10.70.0.5");
     await daemon.replace();
     await soon(sibling, "10.70.0.5");

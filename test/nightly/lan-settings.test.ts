@@ -38,7 +38,7 @@ test("--bandwidth limits both directions, also without a daemon, until it is rem
   await daemon.must("sandbox", "create", "--network", "shop,ip=10.80.0.50", "--bandwidth", "20mbit", "slow");
   const slow = await daemon.enter("slow");
   await servers(lab, slow);
-  await daemon.kill9().then(() => daemon.start());
+  await daemon.killWeft().then(() => daemon.start());
   expect(await transfer(slow, "10.70.0.1", 8)).toBeLessThan(0.035);
   expect(await transfer(host, "10.80.0.50", 8)).toBeLessThan(0.035);
   await daemon.must("sandbox", "update", "--bandwidth", "1gbit", "slow");

@@ -130,7 +130,7 @@ test("takes the flows to a port back from the kernel when the port is no longer 
 });
 
 test("is there after kill -9, after a trap of the engine, and where the other went away and came back", async () => {
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   await holds();
   await daemon.trap();

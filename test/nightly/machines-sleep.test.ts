@@ -63,7 +63,7 @@ it("pauses a machine, lets it continue for a client, also after a crash", async 
   expect([await qmp(machine), await membersOf(daemon, "wiki")]).toMatchObject(["paused", [{ State: "asleep" }]]);
   expect([await visit(), await qmp(machine)]).toEqual(["db", "running"]);
   await asleep("db");
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect([await qmp(machine), await visit()]).toEqual(["paused", "db"]);
 });

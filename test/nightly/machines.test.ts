@@ -75,7 +75,7 @@ test("TCP in both directions, by the host's port and as a member of a service", 
 
 test("a machine on a datagram socket outlives a daemon that is killed", async () => {
   await db.run("ping -i 0.2 10.62.0.3 > /run/pings &");
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   const received = async (): Promise<number> => Number(await db.run("grep -c ttl= /run/pings || true"));
   const before = await received();

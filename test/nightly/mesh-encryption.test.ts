@@ -62,7 +62,7 @@ it("keeps open connections, reaches the new host, and lets a host catch up that 
   await talk("before");
   await answers(client, addressOf(2), 8000, "near");
   const plainMtu = (await b.host.link("weft_ingress")).mtu;
-  await c.kill9();
+  await c.killWeft();
 
   const laptop = await joinLaptop(cluster, a);
   for (const daemon of [a, b]) await eventually("ingress is encrypted", () => isEncrypted(daemon));

@@ -92,7 +92,7 @@ describe("clients outside lose no request", () => {
     const stop = await load([0, 1, 3, 4]);
     await cluster.link.ip("link set port2 down");
     const diedAt = Date.now() / 1000;
-    await c!.kill9();
+    await c!.killWeft();
     await everywhere("the others know that host c is down", (all) => all["web-2"] !== "serving", [a!, b!, d!, e!]);
     const failures = await stop();
     await cluster.link.ip("link set port2 up");
@@ -117,14 +117,14 @@ describe("clients outside lose no request", () => {
 
   it("when the daemon of a host is killed and starts again", async () => {
     const stop = await load(HOSTS);
-    await b!.kill9();
+    await b!.killWeft();
     await b!.start();
     await allServe();
     expect(await stop()).toEqual([]);
   });
 
   it("when a program is killed and no manager tells of it, but for those that it had accepted", async () => {
-    await a!.kill9();
+    await a!.killWeft();
     const stop = await load([1, 2, 3, 4]);
     process.kill((await d!.sandbox("web-3")).program!.pid, "SIGKILL");
     await eventually("its host has noticed", async () => (await states(d!))["web-3"] === "ended");

@@ -1,14 +1,15 @@
-// systemd-networkd beside Weft: when it configures an interface again, it takes the address away for a moment, and all routes by it go. Weft's are there
-// again soon. It leaves Weft's interfaces alone, even if it should configure everything.
+// systemd-networkd beside Weft: when it configures an interface again, it removes Weft's routes, and when it takes one down, the address too.
+// The routes are there again soon. It leaves Weft's interfaces alone, even if it should configure everything.
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { installedHosts } from "../support/packages/installed-hosts.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
 import type { SystemdHost } from "../support/stock/systemd-host.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 
-const LINK = "[Match]\nName=eth0\n[Network]\nAddress=192.0.2.1/24\nGateway=192.0.2.254\n";
 const SUBNETS = { pods: "10.244.0.0/16", shop: "10.2.0.0/24" } as const;
 
 const lab = new Lab();
@@ -23,12 +24,11 @@ const ping = async (sandbox: string, to: string): Promise<boolean> =>
   (await a.run("weft", "exec", sandbox, "ping", "-c", "1", "-W", "1", to)).code === 0;
 
 beforeAll(async () => {
-  [a, b] = (await installedHosts(lab, ["a", "b"])) as [SystemdHost, SystemdHost];
-  // Like networkd's own, the address needs a broadcast address. Otherwise systemd 252 spins for many seconds, and fails to configure it.
-  await a.network.ip("address del 192.0.2.1/24 dev eth0\naddress add 192.0.2.1/24 brd + dev eth0\nroute add default via 192.0.2.254");
-  await a.must("sh", "-c", `printf '${LINK.replaceAll("\n", "\\n")}' > /etc/systemd/network/eth0.network`);
-  await a.must("weft", "cluster", "init");
-  await b.must("weft", "cluster", "join", "--token", await a.must("weft", "cluster", "token", "worker", "-q"), "192.0.2.1");
+  const lan = await StockLan.start(lab);
+  const machines = await Promise.all([StockMachine.boot(lan, "a"), StockMachine.boot(lan, "b")]);
+  await Promise.all(machines.map((machine) => machine.installWeft()));
+  await formCluster(machines[0].address, ...machines);
+  [a, b] = [machines[0].system, machines[1].system];
   for (const [name, subnet] of Object.entries(SUBNETS)) {
     await a.must("weft", "network", "create", "-d", name === "pods" ? "routed" : "overlay", "--subnet", subnet, name);
     await eventually("host b has the network", async () => (await b.run("weft", "network", "inspect", name)).code === 0);
@@ -49,7 +49,12 @@ it("brings its routes back, and no others", async () => {
     const monitor = lab.background(a.network, ["ip", "monitor", "route"]);
     await a.must("systemctl", "restart", "systemd-networkd");
     await a.must("networkctl", "reconfigure", "eth0");
-    await monitor.until(/Deleted local 192\.0\.2\.1 /);
+    await monitor.until(/Deleted 10\.244\./);
+    if (round === 3) {
+      await a.must("networkctl", "down", "eth0");
+      await monitor.until(/Deleted local 192\.0\.2\.1 /);
+      await a.must("networkctl", "up", "eth0");
+    }
     await eventually("Weft's routes are back", async () => JSON.stringify(await routes()) === JSON.stringify(before), 20_000);
     for (const name of Object.keys(SUBNETS)) await eventually(`${name} goes on`, () => ping(`${name}-a`, `${name}-b`));
     expect(await a.must("ip", "route", "show", "198.51.100.0/24")).toBe("");

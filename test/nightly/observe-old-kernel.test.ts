@@ -28,22 +28,23 @@ const lab = new Lab();
 afterAll(() => lab.dispose());
 
 test("connections, names and failures are seen, and the programs end with the daemon", { timeout: 3 * SLOW_MS }, async () => {
-  const { host, run, weft, startDaemon } = await oldestHost(lab);
+  const old = await oldestHost(lab);
+  const { host, run } = old;
   await host.ip("route add local 198.51.100.0/24 dev lo\nroute add blackhole 203.0.113.0/24");
   await lab.background(host, ["python3", CALLS, "serve", "443"]).until(/ready/);
   await lab.background(host, ["python3", `${ROOT}/test/support/dns/dns-double.py`, "10.97.0.1", "api.example=198.51.100.7"]).until(/ready/);
   await run(`ip route add default via 10.97.0.1; mount -t cgroup2 none /sys/fs/cgroup; mkdir -p ${SCOPE}/inner /run/systemd/system`);
   await run(`echo ${Buffer.from(DOCKER).toString("base64")} | base64 -d >/run/docker.py`);
   await run("python3 -I -S /run/docker.py >/run/docker.log 2>&1 &");
-  await startDaemon();
-  await weft("observe on");
+  await old.startWeft();
+  await old.weft("observe", "on");
   await eventually("the daemon has tried to attach", async () => /observing Docker|aren't shown/.test(await run("cat /run/log")), SLOW_MS);
   expect(await run("cat /run/log")).toContain("observing Docker's containers");
 
   const steps = "ask,10.97.0.1,api.example tcp,198.51.100.7,443,3 tcp,198.51.100.7,444,2 silent,203.0.113.1,25";
   await run(`sh -c 'echo $$ >${SCOPE}/inner/cgroup.procs; exec python3 -I -S ${CALLS} ${steps}'`);
   const seen = async (): Promise<string[]> =>
-    (JSON.parse(await weft("connections --format json")) as Row[])
+    (JSON.parse(await old.weft("connections", "--format", "json")) as Row[])
       .filter(({ Protocol }) => Protocol === "tcp")
       .map(({ Client, Server, Port, Summed, Cause }) => `${Client} ${Server} ${Port} ${Summed?.Connections} ${Summed?.Failures} ${Cause}`)
       .sort();

@@ -154,7 +154,7 @@ test("observation goes on after a restart of Docker, and a killed daemon leaves 
   await call("shop-app-1", "198.51.100.30", 443);
   await expect.poll(() => seen("app"), POLL).toContain("shop-app-1 > 198.51.100.30 443 on shop_default");
   expect(await attached()).toBe(2);
-  host.killWeft();
+  await host.killWeft();
   await eventually("the programs are gone", async () => (await attached()) === 0, POLL.timeout);
   expect(await host.docker("exec", "shop-app-1", ...callOf(API, 443))).toContain("hello");
 });
@@ -164,7 +164,7 @@ test("switched off or under cgroup v1, the views say why they can't see, and the
   await host.weft("observe", "off");
   expect(await notices()).toMatch(/can't see the traffic of shop-app-1 .*observation is off: run `weft observe on`/);
   expect(await attached()).toBe(0);
-  host.killWeft();
+  await host.killWeft();
   await host.machine.do(["sh", "-c", "mount -t tmpfs none /sys/fs/cgroup && mkdir /sys/fs/cgroup/cpu"]);
   await host.startWeft("--replace");
   expect(await notices()).toMatch(/can't see the traffic of shop-app-1 .*this host uses cgroup v1/);

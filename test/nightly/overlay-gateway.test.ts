@@ -239,7 +239,7 @@ s = socket.socket(socket.AF_INET6 if ":" in to else socket.AF_INET, socket.SOCK_
       await ownAddresses(a!, "secret"),
     ];
     const before = await look();
-    await a!.kill9();
+    await a!.killWeft();
     await a!.start();
     expect(await look()).toEqual(before);
     expect(await ask(a!.host, placeOf(0, 1)[0], 80)).toBe((await ownAddresses(a!, "plain"))[0]);

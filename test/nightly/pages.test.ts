@@ -1,5 +1,5 @@
-// Runs the commands of the guides on hosts with Weft's package (test/support/manual/pages.ts), and expects what the pages show. The gate runs the
-// remaining pages, in pages.test.ts, clouds.test.ts and journey-tutorial.test.ts of test/e2e.
+// Runs the commands of the guides on stock machines (test/support/manual/pages.ts), and expects what the pages show. The remaining pages
+// are run by journey-tutorial.test.ts, and by pages.test.ts and clouds.test.ts of test/e2e.
 // `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -9,8 +9,9 @@ import { Lab } from "../support/hosts.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
 import { blocksOf, expectShown, type PageHost, run, type Step, typed } from "../support/manual/pages.ts";
 import { SETUPS } from "../support/manual/setups/all.ts";
-import { clear, installedHosts } from "../support/packages/installed-hosts.ts";
-import type { SystemdHost } from "../support/stock/systemd-host.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import { StockMachine } from "../support/stock/stock-machine.ts";
+import { etcdServer, PROGRAM as ETCD } from "../../scripts/etcd-server.mjs";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 100_000 });
 
@@ -26,26 +27,47 @@ const HOSTS = ["a", "b", "c"];
 /** For pages that need Weft alone. */
 const sharedLab = new Lab();
 afterAll(() => sharedLab.dispose());
-let shared: Promise<readonly SystemdHost[]> | undefined;
+let shared: Promise<readonly StockMachine[]> | undefined;
 
-const pageHost = (host: SystemdHost): PageHost => ({
-  type: (command) => host.run("sh", "-c", `exec 2>&1; cd /share; ${command}`),
+const pageHost = (host: StockMachine): PageHost => ({
+  type: (command) => host.system.run("sh", "-c", `exec 2>&1; cd /share; ${command}`),
 });
 
+/** Removes everything that Weft created on the host, its settings, all firewall rules, and the IPv6 address that a page adds. */
+const CLEAR = `systemctl stop weft.service weft.socket weft-docker.socket
+ip address flush dev eth0 to 2001:db8::1
+weft daemon --purge -y
+nft flush ruleset
+echo '{}' > /etc/weft/weft.json
+systemctl start weft || { systemctl status weft; exit 1; }`;
+
+/** Boots machines with Weft, and with the other programs that pages use. */
+async function boot(lab: Lab, names: readonly string[], hasDocker: boolean): Promise<readonly StockMachine[]> {
+  await etcdServer();
+  const lan = await StockLan.start(lab);
+  const machines = await Promise.all(names.map((name) => StockMachine.boot(lan, name)));
+  const etcd = machines[0]!.system.give(ETCD);
+  const prepare = async (machine: StockMachine): Promise<void> => {
+    await machine.install("nftables", "dnsmasq-base");
+    await machine.shell(`ln -s ${etcd} /usr/local/bin`);
+    if (hasDocker) await machine.installDocker();
+    await machine.installWeft();
+  };
+  await Promise.all(machines.map(prepare));
+  return machines;
+}
+
 /** Returns hosts on which Weft has nothing yet. */
-async function hostsFor(path: string, steps: readonly Step[]): Promise<readonly SystemdHost[]> {
-  const programs = SETUPS[path]?.programs;
-  if (programs === undefined) {
-    shared ??= installedHosts(sharedLab, HOSTS);
-    await Promise.all((await shared).map(clear));
+async function hostsFor(path: string, steps: readonly Step[]): Promise<readonly StockMachine[]> {
+  if (!SETUPS[path]?.hasDocker) {
+    shared ??= boot(sharedLab, HOSTS, false);
+    await Promise.all((await shared).map((host) => host.shell(CLEAR)));
     return await shared;
   }
   const lab = new Lab();
   onTestFinished(() => lab.dispose());
   const last = HOSTS.findLastIndex((name, at) => steps.some(({ host, command }) => host === name || command.includes(`192.0.2.${at + 1}`)));
-  const hosts = await installedHosts(lab, HOSTS.slice(0, last + 1));
-  for (const host of hosts) for (const add of programs) await add(host);
-  return hosts;
+  return await boot(lab, HOSTS.slice(0, last + 1), true);
 }
 
 it.each(WITHOUT_COMMANDS)("%s has no commands to run", (path) => {

@@ -67,7 +67,7 @@ it("stops a container, and starts it for a client, also after a crash of the dae
   for (const crashes of [false, true]) {
     await asleep();
     if (crashes) {
-      host.killWeft();
+      await host.killWeft();
       await host.startWeft();
     }
     expect(await visit()).toBe("app");

@@ -49,7 +49,7 @@ it("ends connections between hosts for both sides when a list forbids them", asy
   await isReset(a!, "store", other);
   await web.says("still here");
   for (const daemon of [a!, b!]) {
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     await web.says("after a crash");
   }

@@ -25,7 +25,7 @@ test("no program is refused an address to which an allowed name has led it", asy
   await eventually("programs look up names", () => readFileSync(openNamesPath(daemon.socket), "utf8").includes("n105.example.com"));
   await daemon.replace();
   expect(await visits).toBe(`made ${2 * NAMES}`);
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await visit(daemon, NAMES / 2, 1.5 * NAMES)).toBe(`made ${2 * NAMES}`);
   expect(await visitBy(daemon, 10_000, 10_050)).toEqual(Array(3).fill("hello\n".repeat(2 * 3 * 50)));
@@ -43,7 +43,7 @@ test("a sandbox that wants all rules takes none from others", async () => {
     return stdout + stderr;
   };
   expect(await reach("n1.example.com")).toBe("hello\n");
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await reach("n1.example.com")).toBe("hello\n");
   expect(await daemon.must("status")).not.toMatch(/no answers/);

@@ -2,12 +2,13 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { killServed, succeeded } from "../support/containers/engine-hosts.ts";
+import { killServed } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { dockerHosts } from "../support/docker/docker-hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { succeeded } from "../support/weft-host.ts";
 
 const RELEASED = earlierWeft("16d71a77");
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

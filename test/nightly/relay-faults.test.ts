@@ -55,7 +55,7 @@ describe("two laptops that reach each other by another host", () => {
     const before = await relayOf();
     await pause(25_000); // the second one is tested each 20 s
     await flow.silenceMs();
-    await before.kill9();
+    await before.killWeft();
     const silenceMs = await flow.silenceMs();
     console.log("relay's death", silenceMs);
     expect(silenceMs).toBeLessThan(NOTICED_MS);
@@ -65,7 +65,7 @@ describe("two laptops that reach each other by another host", () => {
   });
 
   it("go on as soon as one relay is back after all have died", async () => {
-    await Promise.all(cluster.daemons.map((daemon) => daemon.kill9()));
+    await Promise.all(cluster.daemons.map((daemon) => daemon.killWeft()));
     await cluster.daemons[0]!.start();
     await flow.silenceMs();
     await eventually("it says by which host", async () => (await pathTo(members.one, members.two)) === "by a");

@@ -90,7 +90,7 @@ it("passes nothing on that comes from another place than the sender's", async ()
 it("passes nothing on as a worker, unless its settings say so", async () => {
   const { one, two } = members;
   const sent = await counter(cluster.hosts[1]!, "900-1500");
-  await manager.kill9();
+  await manager.killWeft();
   expect(await one.sandbox.reaches(two.address, ["-s", "1000"])).toBe(false);
   await eventually("there is no path", async () => (await pathTo(one, two)) === "none");
   expect(await one.sandbox.reaches(two.address, ["-s", "1000"])).toBe(false);

@@ -100,7 +100,7 @@ describe("laptops behind two routers of each kind", () => {
 
   it("need the manager only where they say so", async () => {
     const said = await paths();
-    await manager.kill9();
+    await manager.killWeft();
     const answered = await Promise.all(
       PAIRS.map(async ([one, other]) => [
         one,

@@ -234,7 +234,7 @@ describe("says what is wrong", () => {
       weft.close();`;
     const client = lab.background(laptop.host, [process.execPath, "-e", `(async () => {${program}})()`], laptop.env());
     await client.until(/watching\n/);
-    await daemon.kill9();
+    await daemon.killWeft();
     await client.until(/the weft daemon on db-1 stopped or restarted during the call/);
     await daemon.start();
     client.child.stdin!.end();

@@ -13,7 +13,7 @@ const answers = async (from: Host, address: string): Promise<boolean> =>
 it("publishes ports on the laptop, and reaches the outside once there is one", async () => {
   const [laptop, cafe] = [await lab.host("laptop"), await lab.host("cafe")];
   const ann = await User.on(lab, laptop);
-  await ann.start();
+  await ann.startWeft();
   const server = ["--", "/usr/bin/python3", "-m", "http.server", "80"];
   expect(await ann.try("weft/bin/weft", "run", "-d", "--name", "web", "-p", "8080:80", ...server)).toMatchObject({ code: 0 });
   await eventually("the port answers on the laptop", () => answers(laptop, "127.0.0.1"));

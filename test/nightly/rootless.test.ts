@@ -32,7 +32,7 @@ beforeAll(async () => {
   lab.background(one, DNS("127.0.0.53"));
   writeFileSync(join(ann.home, "resolv.conf"), "nameserver 192.0.2.66\nnameserver 192.0.2.2\n");
   const waiting = ann.try("weft/bin/weft", "status", "--wait", "50s");
-  await Promise.all([ann.start(...ANN()), bob.start("--node-name", "bob")]);
+  await Promise.all([ann.startWeft(...ANN()), bob.startWeft("--node-name", "bob")]);
   expect((await waiting).code).toBe(0); // it was there before the daemon
 });
 afterAll(() => lab.dispose());
@@ -80,7 +80,7 @@ it("gives its settings to the daemon, and to no program that is called like it",
   const folder = join(ann!.home, ".config/weft");
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "weft.json"), "{}");
-  expect(await ann!.weft("run", "--rm", "--", "echo", "daemon", "doctor")).toBe("daemon doctor\n");
+  expect(await ann!.weft("run", "--rm", "--", "echo", "daemon", "doctor")).toBe("daemon doctor");
   rmSync(folder, { recursive: true });
 });
 
@@ -98,8 +98,8 @@ it("refuses ports that it can't have, and says what to do", async () => {
 });
 
 it("leaves sandboxes alone while the daemon is killed and started again", async () => {
-  await ann!.stop("SIGKILL");
-  await ann!.start(...ANN());
+  await ann!.killWeft();
+  await ann!.startWeft(...ANN());
   expect(await ann!.weft("ps")).toMatch(/ web .* Up /);
   await eventually("the port answers", async () => (await fetched(out, "http://192.0.2.1:8080/")) === "200");
 });
@@ -121,7 +121,7 @@ it("tells of a missing daemon, and that root needs no option", async () => {
   expect(root.stderr).toMatch(/--rootless is for ordinary users: root runs `weft daemon`/);
   await ann!.stop();
   expect((await ann!.try("weft/bin/weft", "ps")).stderr).toMatch(/cannot reach the weft daemon at unix:.*run\/weft\/weft\.sock/);
-  await ann!.start(...ANN());
+  await ann!.startWeft(...ANN());
 });
 
 it("leaves nothing when it is purged", async () => {

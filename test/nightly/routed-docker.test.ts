@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { formCluster } from "../support/weft-host.ts";
 
 let world: DockerHosts;
 let [a, b]: DockerHost[] = [];
@@ -12,8 +13,7 @@ beforeAll(async () => {
   [a, b] = world.hosts;
   await b!.startDocker();
   await Promise.all(world.hosts.map((host) => host.startWeft()));
-  await a!.weft("cluster", "init", "--advertise-address", a!.address);
-  await b!.weft("cluster", "join", "--token", await a!.weft("cluster", "token", "worker", "-q"), a!.address);
+  await formCluster(a!.address, a!, b!);
   await a!.weft("network", "create", "-d", "routed", "--subnet", "10.244.0.0/16", "pods");
   await eventually("the network is there", async () => (await b!.weft("network", "ls")).includes("pods"));
   for (const host of world.hosts) await host.weft("sandbox", "create", "--network", "pods", "box");

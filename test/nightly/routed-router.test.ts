@@ -63,7 +63,7 @@ it("carry much in both directions, with whole packets on the link, and shorter o
 it("keep their routes while daemons are killed and replaced, and get those back that another program removes", async () => {
   const [daemon] = pods.daemons;
   const changes = await watchRoutes(lab, daemon!.host);
-  await daemon!.kill9();
+  await daemon!.killWeft();
   await daemon!.start();
   await daemon!.replace();
   expect(await changes()).toEqual([]);

@@ -28,7 +28,7 @@ it(`lose no route by ${RESTARTS} kills and as many replacements`, { timeout: 60_
   await eventually("the route is direct", async () => (await pods.routes(0, 1)) === "up0 up0");
   const changes = await watchRoutes(lab, a!.host);
   for (let n = 0; n < RESTARTS; n++) {
-    await a!.kill9();
+    await a!.killWeft();
     await a!.start();
     await a!.replace();
   }
@@ -41,7 +41,7 @@ it("start a hundred sandboxes while no manager answers", async () => {
   const cluster = await joined(lab, 2);
   const pods = await RoutedBoxes.create(cluster.daemons);
   const [manager, worker] = cluster.daemons;
-  await manager!.kill9();
+  await manager!.killWeft();
   const names = Array.from({ length: 100 }, (_, n) => `alone${n}`);
   await Promise.all(names.map((name) => worker!.must("sandbox", "create", "--network", "pods", name)));
   const all: { NetworkSettings: { Networks: { pods: { IPAddress: string } } } }[] = await worker!.json("sandbox", "inspect", ...names);

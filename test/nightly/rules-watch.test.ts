@@ -105,7 +105,7 @@ for what in ("flush set inet weft weft_bridges", "delete table inet weft", "flus
   expect(await ask(outside, HOST6, 8080)).toBe(OUTSIDE6);
   expect(await ours()).toBe(settled);
   // As the next daemon does, which knows nothing of this.
-  await daemon.kill9();
+  await daemon.killWeft();
   await host.must(["nft", "flush", "ruleset"]);
   await daemon.start();
   expect(await ours()).toBe(settled);
@@ -120,7 +120,7 @@ it("loads a ruleset that was saved while the daemon runs, and leaves nothing tha
   await host.must(["nft", "-f", "-"], { input: `flush ruleset\n${saved}` });
   expect(await ask(outside, HOST4, 8080)).toBe(OUTSIDE4);
   expect(await host.must(["nft", "list", "tables"])).not.toMatch(/weft_anchor$/m);
-  await daemon.kill9();
+  await daemon.killWeft();
   expect((await host.must(["nft", "list", "tables"])).match(/weft.*/g)).toEqual(["weft"]);
 });
 

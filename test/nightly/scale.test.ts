@@ -118,7 +118,7 @@ test("all are in each network's flood: one broadcast, PER_NETWORK - 1 copies", a
 
 test("kill -9 and start: everything is there and forwards again", async () => {
   const state = await daemon.state();
-  await daemon.kill9();
+  await daemon.killWeft();
   await daemon.start();
   expect(await daemon.state()).toBe(state);
   await pingPairs();

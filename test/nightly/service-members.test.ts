@@ -182,7 +182,7 @@ except OSError as error: print("ended by", error, flush=True)`;
     const open = async (): Promise<number> =>
       (await daemon.api.call("service", "Inspect", { service: "web" })).service!.members.reduce((sum, one) => sum + one.open, 0);
     await expect.poll(open).toBe(1);
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     expect(await open()).toBe(1);
     // The client's kernel forgot the VIP's MAC with the carrier. It can learn that again as long as the service exists.

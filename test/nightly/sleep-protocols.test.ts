@@ -67,7 +67,7 @@ const localsOf = (text: string): string =>
 it.each([
   ["keeps running", async () => {}],
   ["is replaced", () => daemon.replace()],
-  ["is killed", () => daemon.kill9().then(() => daemon.start())],
+  ["is killed", () => daemon.killWeft().then(() => daemon.start())],
 ])("answers all of them while the daemon %s", async (_what, disturb) => {
   for (const kind of KINDS) await daemon.must("service", "update", "--sleep", "1s", "--wake-timeout", "1m", kind);
   for (const kind of KINDS) await fallenAsleep(daemon, `${kind}-1`);

@@ -15,6 +15,7 @@ import { cli } from "./cli.ts";
 import { atExit, type Background, type ExecuteOptions, execute, Host, type Lab, namespaceMounts, type Outcome } from "./hosts.ts";
 import { WORKERS } from "./workers.ts";
 import { furnish, hasBpf, world } from "./worlds/choice.ts";
+import { WeftHost } from "./weft-host.ts";
 
 export const WEFT = join(ROOT, "bin", "weft");
 
@@ -89,7 +90,7 @@ export async function eventually<T>(what: string, look: () => Promise<T> | T, ti
   }
 }
 
-export class Daemon {
+export class Daemon extends WeftHost {
   readonly host: Host;
   readonly stateDir: string;
   readonly socket: string;
@@ -103,6 +104,7 @@ export class Daemon {
 
   /** Starts a daemon in `host` with a new state directory. The lab removes the daemon with its sandboxes and networks. */
   constructor(lab: Lab, host: Host, options: DaemonOptions = {}) {
+    super();
     this.host = host;
     this.#lab = lab;
     this.#options = options;
@@ -184,8 +186,11 @@ export class Daemon {
     if (ready?.code !== 0) throw new Error(`the daemon does not serve: ${ready?.stderr ?? "it ended"}\n${this.log}`);
   }
 
-  /** Kills the daemon as a crash would. */
-  async kill9(): Promise<void> {
+  startWeft(): Promise<void> {
+    return this.start();
+  }
+
+  async killWeft(): Promise<void> {
     await this.#process!.end("SIGKILL");
   }
 
@@ -219,6 +224,10 @@ export class Daemon {
 
   // ── commands ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
+  execute(argv: readonly string[]): Promise<Outcome> {
+    return this.host.execute(argv);
+  }
+
   /** Commands that only query the daemon run in this process, because starting Node takes ten times as long. */
   async cli(args: readonly string[], options: ExecuteOptions = {}): Promise<Outcome> {
     const argv = ["--socket", this.socket, ...args];
@@ -229,20 +238,11 @@ export class Daemon {
     return { code, stdout, stderr };
   }
 
-  /** Runs a command that must succeed, and returns its standard output without the trailing newline. */
+  /** Like `weft`, but keeps the spaces at the start of the output. */
   async must(...args: readonly string[]): Promise<string> {
     const outcome = await this.cli(args);
     if (outcome.code !== 0) throw new Error(`\`weft ${args.join(" ")}\` ended with ${outcome.code}: ${outcome.stderr}${outcome.stdout}`);
     return outcome.stdout.trimEnd();
-  }
-
-  /** Returns the JSON that a command prints. */
-  // biome-ignore lint/suspicious/noExplicitAny: tests look at documents as scripts do, without types
-  async json(...args: readonly string[]): Promise<any> {
-    const [group, ...rest] = args;
-    const end = rest.indexOf("--");
-    const at = end < 0 ? rest.length : end;
-    return JSON.parse(await this.must(group!, ...rest.slice(0, at), "--format", "json", ...rest.slice(at)));
   }
 
   // ── state ────────────────────────────────────────────────────────────────────────────────────────────────────────

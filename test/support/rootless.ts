@@ -6,6 +6,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "./daemon.ts";
 import type { Background, Host, Lab, Outcome } from "./hosts.ts";
 import { withPartner } from "./packages/partners.ts";
+import { WeftHost } from "./weft-host.ts";
 
 const UID = 1000;
 
@@ -15,13 +16,14 @@ const WITH_PASTA = await withPartner("pasta");
 /** Runs a command as the user, in a mount namespace. */
 const AS_USER = join(ROOT, "bench/as-user.sh");
 
-export class User {
+export class User extends WeftHost {
   readonly host: Host;
   readonly home: string;
   readonly #lab: Lab;
   #daemon: Background | null = null;
 
   private constructor(lab: Lab, host: Host) {
+    super();
     this.#lab = lab;
     this.host = host;
     this.home = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-user-`));
@@ -56,21 +58,29 @@ export class User {
     return this.host.must(this.#argv(argv), { timeoutMs: 60_000 });
   }
 
-  weft(...args: readonly string[]): Promise<string> {
-    return this.must("weft/bin/weft", ...args);
+  execute(argv: readonly string[]): Promise<Outcome> {
+    return this.try(...argv);
+  }
+
+  cli(args: readonly string[]): Promise<Outcome> {
+    return this.try("weft/bin/weft", ...args);
   }
 
   background(...argv: readonly string[]): Background {
     return this.#lab.background(this.host, this.#argv(argv));
   }
 
-  async start(...args: readonly string[]): Promise<void> {
+  async startWeft(...args: readonly string[]): Promise<void> {
     this.#daemon = this.background("weft/bin/weft", "daemon", "--rootless", ...args);
     await this.#daemon.until(/"msg":"ready"/);
   }
 
-  async stop(signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
-    await this.#daemon?.end(signal);
+  async stop(): Promise<void> {
+    await this.#daemon?.end();
+  }
+
+  async killWeft(): Promise<void> {
+    await this.#daemon?.end("SIGKILL");
   }
 
   /** Processes that outlive the daemon: the holder of the namespaces, and pasta. */

@@ -15,9 +15,9 @@ import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
 import { chosenPartner } from "../packages/partners.ts";
 import { type Image, makeImage } from "./container-image.ts";
-import { addMachines, connectMachines, killServed, peerAddress, succeeded } from "./engine-hosts.ts";
+import { addMachines, connectMachines, EngineHost, killServed, peerAddress } from "./engine-hosts.ts";
+import { succeeded } from "../weft-host.ts";
 
-const WEFT = join(ROOT, "bin/weft");
 const PLUGIN = join(ROOT, "build/weft-cni");
 /** Contains only busybox and /bin/sh. */
 export const IMAGE = "weft.test/busybox:1";
@@ -82,9 +82,7 @@ export class Pod {
   }
 }
 
-export class ContainerdHost {
-  readonly machine: Machine;
-  readonly address: string;
+export class ContainerdHost extends EngineHost {
   /** The host's name in Weft. */
   name: string;
   /** What survives a restart of the host, and the configurations of pods. */
@@ -94,8 +92,7 @@ export class ContainerdHost {
   readonly #programs = new Map<string, number>();
 
   constructor(machine: Machine, address: string, folder: string) {
-    this.machine = machine;
-    this.address = address;
+    super(machine, address);
     this.name = machine.short;
     this.folder = folder;
     this.group = `${machine.lab.name}/${machine.short}`;
@@ -141,9 +138,7 @@ export class ContainerdHost {
 
   /** `settings`: "datapath.spinUs=0". */
   async startWeft(...settings: readonly string[]): Promise<void> {
-    const further = settings.flatMap((one) => ["--set", one]);
-    this.start("weft", [WEFT, "daemon", "--node-name", this.name, "--log-format", "text", ...further]);
-    await this.weft("status", "--wait", "50s");
+    await this.serveWeft(["--node-name", this.name, ...settings.flatMap((one) => ["--set", one])]);
   }
 
   async startContainerd(): Promise<void> {
@@ -196,16 +191,8 @@ export class ContainerdHost {
     return succeeded(program, argv, await this.try(program, ...argv));
   }
 
-  weft(...argv: string[]): Promise<string> {
-    return this.do(WEFT, ...argv);
-  }
-
   crictl(...argv: string[]): Promise<string> {
     return this.do("crictl", ...argv);
-  }
-
-  async write(path: string, text: string): Promise<void> {
-    succeeded("write", [path], await this.machine.do(["sh", "-c", `mkdir -p $(dirname ${path}); cat > ${path}`], { input: text }));
   }
 
   async pod(name: string, options: PodOptions = {}): Promise<Pod> {

@@ -4,6 +4,8 @@ import { readFileSync } from "node:fs";
 import { Machine, type Outcome } from "../../../scripts/oracle/machine.mjs";
 import type { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { run } from "../../../scripts/steps.mjs";
+import { succeeded, WeftHost } from "../weft-host.ts";
+import { WEFT } from "../daemon.ts";
 
 /** Adds machines to the lab. They are initially off. */
 export function addMachines(lab: OracleLab, count: number): readonly Machine[] {
@@ -35,10 +37,51 @@ export function killServed(parent: number, signal: NodeJS.Signals | 0 = "SIGKILL
   return daemon;
 }
 
-/** Returns the command's output. Throws if it failed. */
-export function succeeded(program: string, argv: readonly string[], { code, stdout, stderr }: Outcome): string {
-  if (code !== 0) throw new Error(`\`${[program, ...argv].join(" ")}\` ended with ${code}: ${stderr}${stdout}`);
-  return stdout.trim();
+export abstract class EngineHost extends WeftHost {
+  readonly machine: Machine;
+  readonly address: string;
+  /** The process that has entered the machine, and waits for the daemon. */
+  #parent = 0;
+
+  constructor(machine: Machine, address: string) {
+    super();
+    this.machine = machine;
+    this.address = address;
+  }
+
+  execute(argv: readonly string[]): Promise<Outcome> {
+    return this.machine.do([...argv]);
+  }
+
+  cli(args: readonly string[]): Promise<Outcome> {
+    return this.execute([WEFT, ...args]);
+  }
+
+  /** `options`: of `weft daemon`. `by`: a program that starts the daemon. */
+  protected spawnWeft(options: readonly string[], by: readonly string[] = []): void {
+    this.#parent = this.machine.serve([...by, WEFT, "daemon", ...options, "--log-format", "text"], `weft-${this.machine.short}`);
+  }
+
+  /** Starts the daemon with these options, and waits until it is serving. */
+  protected async serveWeft(options: readonly string[]): Promise<void> {
+    this.spawnWeft(options);
+    await this.weft("status", "--wait", "50s");
+  }
+
+  async killWeft(): Promise<void> {
+    // nsenter can't collect the daemon while it is stopped itself.
+    this.signalWeft("SIGKILL");
+    process.kill(this.#parent, "SIGCONT");
+    await this.machine.lab.ended(this.#parent);
+  }
+
+  /** Returns the daemon's pid outside the machine. */
+  signalWeft(signal: NodeJS.Signals | 0): number {
+    const pid = killServed(this.#parent, signal);
+    // nsenter stops when its child does, and wouldn't collect it later.
+    if (signal === "SIGCONT") process.kill(this.#parent, signal);
+    return pid;
+  }
 }
 
 /** Returns the names of the machine's interfaces, one in each line. */

@@ -1,12 +1,13 @@
 // Hosts with podman and a Weft each, in separate namespaces (engine-hosts.ts). Debian 12's podman makes networks by CNI, and the newest by
 // netavark.
 import { join } from "node:path";
-import type { Machine, Outcome } from "../../../scripts/oracle/machine.mjs";
+import type { Outcome } from "../../../scripts/oracle/machine.mjs";
 import { dockerPackages } from "../../../scripts/oracle/packages.mjs";
 import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { type Edition, unpackPartner } from "../packages/partners.ts";
-import { addMachines, connectMachines, killServed, peerAddress, succeeded } from "./engine-hosts.ts";
+import { addMachines, connectMachines, EngineHost, peerAddress } from "./engine-hosts.ts";
+import { succeeded } from "../weft-host.ts";
 
 const BACKENDS: Readonly<Record<Edition, string>> = { debian12: "cni", newest: "netavark" };
 
@@ -35,16 +36,7 @@ runroot = "/run/runroot"
 export const ROOTFS = "/run/rootfs";
 const TOOLS = ["sh", "sleep", "ping", "wget", "httpd", "cat", "nslookup", "ip"];
 
-export class PodmanHost {
-  readonly machine: Machine;
-  readonly address: string;
-  #daemon = 0;
-
-  constructor(machine: Machine, address: string) {
-    this.machine = machine;
-    this.address = address;
-  }
-
+export class PodmanHost extends EngineHost {
   /** Writes podman's settings and installs Weft's plugin. */
   async prepare(edition: Edition): Promise<void> {
     // podman 6 requires control groups v2, which may be mounted elsewhere on the machine.
@@ -59,27 +51,8 @@ export class PodmanHost {
       cp ${plugin} /opt/cni/bin/weft; cp ${plugin} /usr/lib/netavark/weft; cp /usr/bin/busybox ${ROOTFS}/bin/busybox; ${links}`);
   }
 
-  async write(path: string, content: string): Promise<void> {
-    succeeded("write", [path], await this.machine.do(["sh", "-c", `mkdir -p "\${1%/*}" && cat > "$1"`, "sh", path], { input: content }));
-  }
-
-  async shell(script: string): Promise<string> {
-    return succeeded(script, [], await this.machine.do(["sh", "-ec", script]));
-  }
-
-  async startWeft(): Promise<void> {
-    const { machine } = this;
-    const places = ["--node-name", machine.short, "--log-format", "text"];
-    this.#daemon = machine.serve([join(ROOT, "bin/weft"), "daemon", ...places], `weft-${machine.short}`);
-    await this.weft("status", "--wait", "20s");
-  }
-
-  killWeft(): void {
-    killServed(this.#daemon);
-  }
-
-  async weft(...argv: string[]): Promise<string> {
-    return succeeded("weft", argv, await this.machine.do([join(ROOT, "bin/weft"), ...argv]));
+  startWeft(): Promise<void> {
+    return this.serveWeft(["--node-name", this.machine.short]);
   }
 
   try(...argv: string[]): Promise<Outcome> {

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../daemon.ts";
 import type { Edition } from "../packages/partners.ts";
 import { type PodmanHost, podmanHosts } from "./podman-hosts.ts";
+import { formCluster } from "../weft-host.ts";
 
 /** Debian 12's plugins don't support 1.1.0 yet. */
 export const list = (name: string, ...plugins: object[]): string => JSON.stringify({ cniVersion: "1.0.0", name, plugins });
@@ -25,8 +26,7 @@ export function podmanSteps(edition: Edition): { readonly a: PodmanHost; readonl
     world = await podmanHosts(edition);
     const { a, b } = hosts;
     await Promise.all(world.hosts.map((host) => host.startWeft()));
-    await a.weft("cluster", "init", "--advertise-address", a.address);
-    await b.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "-q"), a.address);
+    await formCluster(a.address, a, b);
     await a.weft("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.81.0.0/24", "shop");
     for (const host of world.hosts) {
       if (edition === "debian12") await host.write("/etc/cni/net.d/shop.conflist", list("shop", WEFT));
@@ -69,7 +69,7 @@ export function podmanSteps(edition: Edition): { readonly a: PodmanHost; readonl
 
   it("lets containers end while Weft is dead, and start again", async () => {
     const { a, b } = hosts;
-    b.killWeft();
+    await b.killWeft();
     await b.podman("rm", "-f", "-t", "0", "two");
     const started = b.start("two", ["--network", "shop"]);
     await b.startWeft();

@@ -1,12 +1,12 @@
 // Runs a case with one driver, and records what a user could notice. Each observation has a key "KIND | WHO | WHAT".
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6, type Outcome } from "../../../scripts/oracle/machine.mjs";
 import { isIpv6 } from "../../../src/net/text.ts";
-import { succeeded } from "../containers/engine-hosts.ts";
 import { eventually } from "../daemon.ts";
 import { ComposeProject } from "../docker/compose-project.ts";
 import { type Case, composeFile, portOf } from "./corpus.ts";
 import { type Container, readScene, type Scene, shortNetwork } from "./scene.ts";
 import { FAR, HOST_PORT, PROJECT, type Site } from "./site.ts";
+import { succeeded } from "../weft-host.ts";
 
 export type Observations = ReadonlyMap<string, string>;
 type Observation = readonly [key: string, value: string];

@@ -8,9 +8,10 @@ import { dirname, join } from "node:path";
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../../../scripts/oracle/machine.mjs";
 import { programPath } from "../../../scripts/oracle/packages.mjs";
 import { run } from "../../../scripts/steps.mjs";
-import { succeeded } from "../containers/engine-hosts.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../docker/docker-hosts.ts";
 import { IMAGE } from "./corpus.ts";
+import { succeeded } from "../weft-host.ts";
+import { formCluster } from "../weft-host.ts";
 
 export const PROJECT = "case";
 export const ROLES = ["single host", "worker", "manager"] as const;
@@ -74,8 +75,7 @@ export class Site {
     if (role === "manager") await host.weft("cluster", "init", "--advertise-address", host.address);
     if (role === "worker") {
       await other.startWeft();
-      await other.weft("cluster", "init", "--advertise-address", other.address);
-      await host.weft("cluster", "join", "--token", await other.weft("cluster", "token", "worker", "-q"), other.address);
+      await formCluster(other.address, other, host);
     }
     this.#role = role;
   }

@@ -10,9 +10,10 @@ import { HOST_ADDRESS, type Machine, type Outcome } from "../../../scripts/oracl
 import { dockerPackages } from "../../../scripts/oracle/packages.mjs";
 import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
-import { addMachines, connectMachines, killServed, peerAddress, succeeded } from "../containers/engine-hosts.ts";
+import { addMachines, connectMachines, EngineHost, killServed, peerAddress } from "../containers/engine-hosts.ts";
 import { eventually } from "../daemon.ts";
 import { chosenPartner } from "../packages/partners.ts";
+import { succeeded } from "../weft-host.ts";
 
 const PLUGIN = "/run/docker/plugins/weft.sock";
 const SOCKET = "/run/weft/weft.sock";
@@ -29,20 +30,16 @@ const engineOf = ({ environment }: Machine): Engine => ({
   environment,
 });
 
-export class DockerHost {
-  readonly address: string;
-  readonly machine: Machine;
+export class DockerHost extends EngineHost {
   /** Survives a reboot. */
   readonly disk: string;
   readonly #docker: DockerSide;
   readonly #settings: readonly string[];
-  #daemon = 0;
   #hasPlugin = false;
 
   constructor(machine: Machine, address: string, settings: readonly string[]) {
+    super(machine, address);
     this.#settings = settings.flatMap((one) => ["--set", one]);
-    this.machine = machine;
-    this.address = address;
     this.disk = mkdtempSync(join(tmpdir(), `${machine.lab.name}-`));
     this.#docker = new DockerSide(machine, machine.programs === "" ? engine(ENGINE) : engineOf(machine));
     this.#docker.dataRoot = join(this.disk, "docker");
@@ -70,32 +67,16 @@ export class DockerHost {
 
   /** `options`: more arguments for this run. */
   async startWeft(...options: readonly string[]): Promise<void> {
-    this.#serveWeft([], ["--set", `docker.plugin=${PLUGIN}`, ...options]);
-    await this.weft("status", "--wait", "20s");
+    await this.serveWeft(this.#weftOptions("--set", `docker.plugin=${PLUGIN}`, ...options));
   }
 
   /** Holds Docker's socket as systemd does. Weft starts on the first request to Docker. */
   awaitDocker(): void {
-    this.#serveWeft(["systemd-socket-activate", "-l", PLUGIN], []);
+    this.spawnWeft(this.#weftOptions(), ["systemd-socket-activate", "-l", PLUGIN]);
   }
 
-  #serveWeft(by: readonly string[], options: readonly string[]): void {
-    const { machine } = this;
-    const places = ["--socket", SOCKET, "--state-dir", join(this.disk, "weft"), "--node-name", machine.short];
-    const argv = [...by, join(ROOT, "bin/weft"), "daemon", ...places, ...options, ...this.#settings, "--log-format", "text"];
-    this.#daemon = machine.serve(argv, `weft-${machine.short}`);
-  }
-
-  killWeft(): void {
-    killServed(this.#daemon);
-  }
-
-  /** Returns the daemon's pid outside the machine. */
-  signalWeft(signal: NodeJS.Signals | 0): number {
-    const pid = killServed(this.#daemon, signal);
-    // nsenter stops when its child does, and wouldn't collect it later.
-    if (signal === "SIGCONT") process.kill(this.#daemon, signal);
-    return pid;
+  #weftOptions(...more: readonly string[]): string[] {
+    return ["--socket", SOCKET, "--state-dir", join(this.disk, "weft"), "--node-name", this.machine.short, ...more, ...this.#settings];
   }
 
   /** Kills everything at the same time, as a power cut does. Neither daemon is running afterwards. */
@@ -110,10 +91,6 @@ export class DockerHost {
 
   get log(): string {
     return readFileSync(join(this.machine.lab.folder, `weft-${this.machine.short}.log`), "utf8");
-  }
-
-  async weft(...argv: string[]): Promise<string> {
-    return succeeded("weft", argv, await this.machine.do([join(ROOT, "bin/weft"), ...argv]));
   }
 
   /** An action of the oracle's world: "start", NAME, OPTION... runs a container that sleeps; "exec", NAME, ARGUMENT... runs busybox in it. */

@@ -313,7 +313,7 @@ export function testAccess(caddy: () => Promise<string>): void {
       ).stdout.trim();
     for (let count = 0; count < GUESSES_MAX; count++) await within("127.0.0.1", "-u", `anna:${count}`);
     await expect.poll(() => within("127.0.0.1")).toBe("429");
-    await daemon.kill9();
+    await daemon.killWeft();
     expect([await within("127.0.0.1"), await within("[::1]", "-u", "anna:wrong")]).toEqual(["429", "401"]);
     // An admitted request may be held until the daemon is back. curl then gives up without a status.
     expect(await within("[::1]", ...ANNA, "-m", "3")).toMatch(/200|000/);

@@ -159,7 +159,7 @@ export function testBalance(caddy: () => Promise<string>): void {
 
   it("keeps visitors with their members, and loses no request, when the daemon crashes", async () => {
     const before = await membersOfVisitors();
-    await daemon.kill9();
+    await daemon.killWeft();
     const waiting = visit(`${WEB}/outage`, "-m", "40", ...POST);
     await daemon.start();
     expect([await waiting, count("/outage")]).toEqual([[`${before[0]} 5`], 1]);

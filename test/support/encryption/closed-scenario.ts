@@ -70,7 +70,7 @@ export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false
 
   test("kill -9, and a stop in good order", async () => {
     for (const dying of isBrief ? [hosts()] : [[all.a], [all.b], hosts()]) {
-      await Promise.all(dying.map((daemon) => daemon.kill9()));
+      await Promise.all(dying.map((daemon) => daemon.killWeft()));
       await Promise.all(dying.map((daemon) => daemon.start()));
       await understand();
     }
@@ -86,7 +86,7 @@ export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false
   ];
   describe.each(damages.slice(isBrief ? 1 : 0))("a host whose secret %s", (_, value) => {
     test("leaves its peer out, and starts", async () => {
-      await all.b.kill9();
+      await all.b.killWeft();
       await meddle(all.b, value);
       await all.b.start();
       expect(await all.b.must("status")).toContain("has no keys");

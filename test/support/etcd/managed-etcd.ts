@@ -65,7 +65,7 @@ export function endEtcd(daemons: readonly (Daemon | undefined)[]): void {
 /** Kills the daemon and its etcd, like a power cut. */
 export async function cutPower(daemon: Daemon): Promise<void> {
   const etcd = etcdOf(daemon);
-  const killed = daemon.kill9();
+  const killed = daemon.killWeft();
   if (etcd !== undefined) process.kill(etcd, "SIGKILL");
   await killed;
 }

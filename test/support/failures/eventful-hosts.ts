@@ -106,7 +106,7 @@ export class Machine {
   /** Leaves the host only what is on its disk: it gets a new network namespace, and the namespaces of its sandboxes end. */
   async reboot(): Promise<void> {
     const { host, daemon } = this;
-    await daemon.kill9();
+    await daemon.killWeft();
     await host.ip(UPLINKS.map((name) => `link del ${name}`).join("\n"));
     for (const path of namespaceMounts(daemon.stateDir)) await this.#lab.umount(path);
     const name = host.path.split("/").at(-1)!;

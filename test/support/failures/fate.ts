@@ -35,7 +35,7 @@ export class Fate {
       () => false,
     );
     this.revoke();
-    await daemon.kill9();
+    await daemon.killWeft();
     await daemon.start();
     return acknowledged;
   }

@@ -129,7 +129,7 @@ const EVENTS: readonly HostEvent[] = [
     // As after an outage between them, which would have to last up to a minute.
     happen: ({ here, there }) => Promise.all([here.failNextHops(), there.failNextHops()]),
   },
-  { name: "the daemon is killed", begin: ({ here }) => here.daemon.kill9(), happen: ({ here }) => here.daemon.start() },
+  { name: "the daemon is killed", begin: ({ here }) => here.daemon.killWeft(), happen: ({ here }) => here.daemon.start() },
   {
     name: "the daemon hangs",
     begin: ({ here }) => here.daemon.hang(),

@@ -1,8 +1,8 @@
 // Real firewalls on the machines of docker-hosts.ts.
 import { HOST_ADDRESS, HOST_ADDRESS6 } from "../../../scripts/oracle/machine.mjs";
-import { succeeded } from "../containers/engine-hosts.ts";
 import type { DockerHost } from "../docker/docker-hosts.ts";
 import { unpackPartner } from "../packages/partners.ts";
+import { succeeded } from "../weft-host.ts";
 
 const UFW = await unpackPartner("ufw", "debian12");
 

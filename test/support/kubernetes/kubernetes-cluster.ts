@@ -12,9 +12,10 @@ import { OUTSIDE_ADDRESS6, type Outcome, outcome } from "../../../scripts/oracle
 import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { ContainerdHost } from "../containers/containerd-hosts.ts";
-import { addMachines, peerAddress, succeeded } from "../containers/engine-hosts.ts";
+import { addMachines, peerAddress } from "../containers/engine-hosts.ts";
 import { chosenPartner } from "../packages/partners.ts";
 import { KubernetesServer, SERVICES } from "./kubernetes-server.ts";
+import { succeeded } from "../weft-host.ts";
 
 export type ProxyMode = "nftables" | "iptables";
 

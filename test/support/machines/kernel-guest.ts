@@ -11,7 +11,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BARE, guestArguments, type Machine } from "../../../scripts/guest-boot.mjs";
-import type { Background, Host, Lab } from "../hosts.ts";
+import type { Background, Host, Lab, Outcome } from "../hosts.ts";
 import { withPartner } from "../packages/partners.ts";
 
 export type { Machine } from "../../../scripts/guest-boot.mjs";
@@ -77,5 +77,13 @@ export class KernelGuest {
     const text = this.#qemu.stdout.slice(before, match.index);
     if (match[1] !== "0") throw new Error(`in the guest \`${commands}\` ended with ${match[1]}:\n${text}`);
     return text;
+  }
+
+  /** Runs a program that may fail. The serial line has one stream, so the error output waits in a file. */
+  async execute(argv: readonly string[], timeoutMs: number): Promise<Outcome> {
+    const quoted = argv.map((word) => `'${word.replaceAll("'", "'\\''")}'`).join(" ");
+    const text = await this.run(`set +e; ${quoted} 2>/run/stderr; echo "@@exit $?"; cat /run/stderr`, timeoutMs);
+    const [stdout = "", code, stderr = ""] = text.split(/@@exit (\d+)\r?\n/);
+    return { code: Number(code), stdout, stderr };
   }
 }

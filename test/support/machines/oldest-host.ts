@@ -10,9 +10,10 @@ import { oldestKernel } from "../../../scripts/guest-kernel.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { cli } from "../cli.ts";
 import { WEFT } from "../daemon.ts";
-import type { Host, Lab } from "../hosts.ts";
+import type { Host, Lab, Outcome } from "../hosts.ts";
 import { KernelGuest } from "./kernel-guest.ts";
 import { BOOT_MS, SLOW_MS } from "./system-guest.ts";
+import { WeftHost } from "../weft-host.ts";
 
 await oldestKernel();
 
@@ -20,14 +21,45 @@ const SOCKET = "/run/weft/api.sock";
 const API = "10.97.0.2:7000";
 const TO_SOCKET = `${ROOT}/test/support/traffic/to-socket.py`;
 
-export interface OldestHost {
+export class OldestHost extends WeftHost {
   /** The other end of the cable. */
   readonly host: Host;
-  run(command: string): Promise<string>;
-  weft(command: string): Promise<string>;
-  startDaemon(): Promise<void>;
+  readonly #guest: KernelGuest;
+  readonly #socketPath: string;
+
+  constructor(host: Host, guest: KernelGuest, socketPath: string) {
+    super();
+    this.host = host;
+    this.#guest = guest;
+    this.#socketPath = socketPath;
+  }
+
+  /** Runs shell commands. Unlike `shell`, it can leave programs in the background. */
+  readonly run = (commands: string): Promise<string> => this.#guest.run(commands, SLOW_MS);
+
+  execute(argv: readonly string[]): Promise<Outcome> {
+    return this.#guest.execute(argv, SLOW_MS);
+  }
+
+  cli(args: readonly string[]): Promise<Outcome> {
+    return cli(args, { socketPath: this.#socketPath });
+  }
+
+  async startWeft(): Promise<void> {
+    await this.run(`${WEFT} daemon --state-dir /run/weft --socket ${SOCKET} --node-name old >/run/log 2>&1 & echo $! >/run/pid`);
+    await this.run(`read pid </run/pid; until [ -S ${SOCKET} ]; do kill -0 $pid || { cat /run/log; exit 1; }; sleep 2; done`);
+    await this.weft("status", "--wait", "5m");
+  }
+
+  async killWeft(): Promise<void> {
+    await this.run(`kill -9 $(cat /run/pid); flock /run/weft/lock rm ${SOCKET}`);
+  }
+
   /** Creates a sandbox, and returns the prefix for its programs. */
-  sandbox(name: string, flags: string): Promise<string>;
+  readonly sandbox = async (name: string, flags: string): Promise<string> => {
+    const id = /[0-9a-f]{64}/.exec(await this.weft("sandbox", "create", ...flags.split(" ").filter(Boolean), name))![0];
+    return `nsenter --net=/run/weft/netns/${id.slice(0, 12)}`;
+  };
 }
 
 /** Boots the machine. */
@@ -45,24 +77,5 @@ export async function oldestHost(lab: Lab): Promise<OldestHost> {
   const socketPath = join(folder, "api.sock");
   await lab.background(host, ["python3", TO_SOCKET, socketPath, API]).until(/ready/);
   await run(`python3 -I -S ${TO_SOCKET} ${API} ${SOCKET} >/run/forwarded 2>&1 &`);
-
-  async function weft(command: string): Promise<string> {
-    const { code, stdout, stderr } = await cli(command.split(" ").filter(Boolean), { socketPath });
-    if (code !== 0) throw new Error(`\`weft ${command}\` ended with ${code}: ${stderr}`);
-    return stdout;
-  }
-
-  async function startDaemon(): Promise<void> {
-    const daemon = `${WEFT} daemon --state-dir /run/weft --socket ${SOCKET} --node-name old`;
-    await run(`${daemon} >/run/log 2>&1 & echo $! >/run/pid`);
-    await run(`read pid </run/pid; until [ -S ${SOCKET} ]; do kill -0 $pid || { cat /run/log; exit 1; }; sleep 2; done`);
-    await weft("status --wait 5m");
-  }
-
-  async function sandbox(name: string, flags: string): Promise<string> {
-    const id = /[0-9a-f]{64}/.exec(await weft(`sandbox create ${flags} ${name}`))![0];
-    return `nsenter --net=/run/weft/netns/${id.slice(0, 12)}`;
-  }
-
-  return { host, run, weft, startDaemon, sandbox };
+  return new OldestHost(host, guest, socketPath);
 }

@@ -5,8 +5,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AMD64, type Platform } from "../../../scripts/guest-boot.mjs";
-import type { Host, Lab } from "../hosts.ts";
+import type { Host, Lab, Outcome } from "../hosts.ts";
 import { KernelGuest, type Machine } from "./kernel-guest.ts";
+import { ServiceHost } from "../weft-host.ts";
 
 /** Programs take twenty to fifty times as long as without emulation, and even longer on a busy machine. */
 export const BOOT_MS = 300_000;
@@ -72,11 +73,12 @@ fi
 exec $B switch_root /root /lib/systemd/systemd
 `;
 
-export class SystemGuest {
+export class SystemGuest extends ServiceHost {
   readonly #boot: () => Promise<KernelGuest>;
   #guest!: KernelGuest;
 
   private constructor(boot: () => Promise<KernelGuest>) {
+    super();
     this.#boot = boot;
   }
 
@@ -107,6 +109,10 @@ export class SystemGuest {
   async reboot(): Promise<void> {
     await this.end();
     this.#guest = await this.#boot();
+  }
+
+  execute(argv: readonly string[]): Promise<Outcome> {
+    return this.#guest.execute(argv, SLOW_MS);
   }
 
   /** Runs shell commands like `sh -e`, and returns their output. */

@@ -1,4 +1,4 @@
-// The package weft-caddy as `npm run package` makes it, for hosts with Weft's package (installed-hosts.ts).
+// The package weft-caddy as `npm run package` makes it.
 import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,6 @@ import { debianArchitecture } from "../../../scripts/package.mjs";
 import { makeCaddyDeb } from "../../../scripts/package-caddy.mjs";
 import { ACME_SOURCE, caddyFor } from "../../../scripts/release/caddy.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
-import type { SystemdHost } from "../stock/systemd-host.ts";
 
 const INPUTS = ["package.json", "scripts/package-caddy.mjs", "scripts/bill-of-materials.mjs", "scripts/release/caddy.mjs", ACME_SOURCE];
 
@@ -21,8 +20,4 @@ export async function caddyPackage(): Promise<string> {
     makeCaddyDeb(architecture, await caddyFor(architecture), made),
   );
   return join(folder, readdirSync(folder)[0]!);
-}
-
-export async function addCaddy(host: SystemdHost): Promise<void> {
-  await host.must("dpkg", "--install", host.give(await caddyPackage()));
 }

@@ -106,7 +106,7 @@ export class GuardedBoxes {
   }
 
   async kill(): Promise<void> {
-    await this.daemon.kill9();
+    await this.daemon.killWeft();
     await this.daemon.start();
     this.traps = 0;
   }

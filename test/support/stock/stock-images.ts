@@ -6,6 +6,7 @@ const IMAGES: Readonly<Record<string, number>> = {
   adminer: 8080,
   busybox: 80,
   "gitea/gitea": 3000,
+  "my-api": 8080,
   nginx: 80,
   postgres: 5432,
   "postgres:17": 5432,
@@ -25,7 +26,7 @@ echo hello > www/index.html
 # After SIGTERM, it stops listening and finishes its open requests, as real servers do. httpd has a process for each.
 cat > bin/serve <<'END'
 #!/bin/sh
-trap 'kill $!; for turn in $(seq 20); do pidof httpd >/dev/null || break; sleep 0.05; done; exit 0' TERM
+trap 'kill $!; for turn in $(seq 160); do pidof httpd >/dev/null || break; sleep 0.05; done; exit 0' TERM
 httpd -f -h /www -p $1 &
 wait
 END

@@ -15,6 +15,7 @@ import { importImages } from "./stock-images.ts";
 import { ACME_DIRECTORY, ROUTER, type StockLan } from "./stock-lan.ts";
 import { DOCKER, stockSystem } from "./stock-systems.ts";
 import { type Outcome, SystemdHost } from "./systemd-host.ts";
+import { ServiceHost } from "../weft-host.ts";
 
 export const USER = "me";
 const SETTINGS = "/etc/weft/weft.json";
@@ -52,13 +53,14 @@ systemctl enable --now systemd-networkd-wait-online`;
 /** A login reads the user's groups anew, and starts in the home folder. */
 const login = (command: string): string[] => ["runuser", "--login", USER, "--command", `exec 2>&1; ${command}`];
 
-export class StockMachine {
+export class StockMachine extends ServiceHost {
   readonly lan: StockLan;
   readonly address: string;
   /** Runs programs as root, and reboots. */
   readonly system: SystemdHost;
 
   private constructor(lan: StockLan, address: string, system: SystemdHost) {
+    super();
     this.lan = lan;
     this.address = address;
     this.system = system;
@@ -73,6 +75,10 @@ export class StockMachine {
     lan.lab.defer(() => system.end());
     await system.must("sh", "-ec", FIRST_BOOT);
     return new StockMachine(lan, address, system);
+  }
+
+  execute(argv: readonly string[]): ReturnType<SystemdHost["execute"]> {
+    return this.system.execute(argv);
   }
 
   /** Runs a shell command line as the user. */
@@ -91,7 +97,7 @@ export class StockMachine {
   }
 
   /** Writes a file as the user. A relative path starts at the home folder. */
-  async write(path: string, text: string): Promise<void> {
+  override async write(path: string, text: string): Promise<void> {
     await this.must(`mkdir -p '${dirname(path)}' && echo '${Buffer.from(text).toString("base64")}' | base64 -d > '${path}'`);
   }
 

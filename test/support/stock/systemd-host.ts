@@ -4,7 +4,8 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync 
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../daemon.ts";
-import { Host, must } from "../hosts.ts";
+import { execute, Host, must } from "../hosts.ts";
+import { ServiceHost } from "../weft-host.ts";
 
 const SCRIPT = fileURLToPath(new URL("systemd-host.sh", import.meta.url));
 /** It takes a few seconds on an idle machine. */
@@ -28,7 +29,7 @@ export type Plug = (network: Host) => Promise<void>;
 
 let hosts = 0;
 
-export class SystemdHost {
+export class SystemdHost extends ServiceHost {
   readonly #name = `weft-systemd-${process.pid}-${++hosts}`;
   readonly #folder = join("/tmp", this.#name);
   readonly #process: ChildProcess;
@@ -36,6 +37,7 @@ export class SystemdHost {
   #ended = false;
 
   private constructor(files: string | undefined, system: string, plug: Plug | undefined, hasCgroupV2: boolean) {
+    super();
     this.#plug = plug;
     mkdirSync(this.#folder);
     if (files === undefined) mkdirSync(join(this.#folder, "files"));
@@ -109,7 +111,11 @@ export class SystemdHost {
     return ["env", "-i", `PATH=${PATH}`, "DEBIAN_FRONTEND=noninteractive", ...enter, ...argv];
   }
 
-  /** Runs a program on the host. */
+  execute(argv: readonly string[]): ReturnType<typeof execute> {
+    return execute(this.argv(argv), { timeoutMs: BOOT_MS });
+  }
+
+  /** Runs a program on the host, and returns all that it printed as one text. */
   run(...argv: readonly string[]): Promise<Outcome> {
     const [program, ...rest] = this.argv(argv);
     return new Promise((done) => {

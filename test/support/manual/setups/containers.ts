@@ -1,11 +1,9 @@
 // What tests prepare for the pages on containers and their networks.
 import { expect } from "vitest";
-import { addCaddy } from "../../packages/caddy-package.ts";
-import { addDocker, composeUp, SHOP_PAGES } from "../../packages/installed-docker.ts";
 import { importImages } from "../../stock/stock-images.ts";
 import { INTERNET } from "../../stock/stock-lan.ts";
 import { exampleOf } from "../pages.ts";
-import { CLUSTER, pointed, WAITING } from "./preparations.ts";
+import { composeUp, CLUSTER, pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 
 const SWARM = `
@@ -30,14 +28,14 @@ export const CONTAINERS: Setups = {
         expect(await a.must("docker exec shop-db-1 wget -qO- http://shop-web/")).toMatch(/^(hello|second)$/);
       },
     },
-    assumed: { Docker: composeUp("docker.md") + SHOP_PAGES, "Several hosts": CLUSTER, "Swarm services": SWARM },
-    programs: [addCaddy, addDocker],
+    assumed: { Docker: composeUp("docker.md"), "Several hosts": CLUSTER, "Swarm services": SWARM },
+    hasDocker: true,
   },
   // test/nightly/docker-converting.test.ts checks what this page promises.
   "docs/converting.md": {
     firstExample: { asUser: true, before: { "Docker's bridge": withDocker } },
     assumed: { "Converting a Compose project": composeUp("converting.md") },
-    programs: [addDocker],
+    hasDocker: true,
   },
   "docs/projects.md": {
     firstExample: {
@@ -49,7 +47,7 @@ export const CONTAINERS: Setups = {
   "docs/dns.md": {
     firstExample: { asUser: true, before: { "docker compose up -d": withDocker } },
     assumed: { DNS: composeUp("dns.md") },
-    programs: [addDocker],
+    hasDocker: true,
   },
   "docs/networks.md": {
     firstExample: {

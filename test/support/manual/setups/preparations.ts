@@ -2,7 +2,7 @@
 import { expect } from "vitest";
 import { StockMachine, USER } from "../../stock/stock-machine.ts";
 import { StockMap } from "../../stock/stock-map.ts";
-import { exampleOf } from "../pages.ts";
+import { exampleOf, isComposeFile } from "../pages.ts";
 import type { Action, Machines } from "./setup.ts";
 
 export const CLUSTER = `
@@ -11,6 +11,12 @@ b$ weft cluster join --token WEFT-1-... 192.0.2.1
 `;
 
 export const WORKERS = `${CLUSTER}c$ weft cluster join --token WEFT-1-... 192.0.2.1\n`;
+
+/** Returns the commands, for a page's `assumed`, that save and start the Compose file of its first example or of a section. */
+export function composeUp(page: string, heading?: string): string {
+  const file = Buffer.from(exampleOf(page, heading).find(isComposeFile)!.text).toString("base64");
+  return `$ echo ${file} | base64 -d > compose.yaml\n$ docker compose up -d\n`;
+}
 
 export const WAITING = { timeout: 60_000, interval: 250 };
 

@@ -2,7 +2,6 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import { must } from "../../hosts.ts";
-import { addDocker } from "../../packages/installed-docker.ts";
 import { INTERNET } from "../../stock/stock-lan.ts";
 import { remoteHost, serves, settingsOf, showMap, WAITING, WORKERS } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
@@ -74,7 +73,7 @@ b$ systemctl stop weft.socket weft
       instead: { "export ": ([a], command) => a.must(`echo '${command}' >> ~/.profile`), "weft map": showMap },
     },
     assumed: { "Compose's names": SHOP },
-    programs: [addDocker],
+    hasDocker: true,
   },
   "docs/configuration.md": { firstExample: { before: { "Put settings in `/etc/weft/weft.json`": settingsOf("configuration.md") } } },
 };

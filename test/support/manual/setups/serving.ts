@@ -1,11 +1,9 @@
 // What tests prepare for the pages on ports, services and domains.
 import { expect } from "vitest";
-import { addCaddy } from "../../packages/caddy-package.ts";
-import { addDocker, composeUp, SHOP_PAGES } from "../../packages/installed-docker.ts";
 import { INTERNET } from "../../stock/stock-lan.ts";
 import type { StockMachine } from "../../stock/stock-machine.ts";
 import { exampleOf } from "../pages.ts";
-import { pointed, WAITING } from "./preparations.ts";
+import { composeUp, pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 
 const docker: Action = ([a]) => a.installDocker();
@@ -14,8 +12,6 @@ const greets =
   (url: string): Action =>
   ([a]) =>
     expect.poll(() => a.lan.visit(url), WAITING).toBe("hello 200");
-
-const WITH_DOMAINS = [addCaddy, addDocker];
 
 /** Labels take effect a moment after `up` returns. */
 const SHOP_EXISTS = "$ timeout 60 sh -c 'until weft service ps shop/web; do sleep 0.2; done'\n";
@@ -59,10 +55,10 @@ export const SERVING: Setups = {
       },
     },
     assumed: {
-      Services: composeUp("services.md") + SHOP_PAGES,
+      Services: composeUp("services.md"),
       "The network `ingress`": "$ weft cluster init\n",
     },
-    programs: [addDocker],
+    hasDocker: true,
   },
   "docs/sleep.md": {
     firstExample: {
@@ -88,7 +84,7 @@ export const SERVING: Setups = {
       after: greets("https://shop.example.com/"),
     },
     assumed: { "The host and the LAN": composeUp("domains.md") + SHOP_EXISTS },
-    programs: WITH_DOMAINS,
+    hasDocker: true,
   },
   "docs/certificates.md": {
     firstExample: {
@@ -117,7 +113,7 @@ export const SERVING: Setups = {
       },
     },
     assumed: { "With commands": `${composeUp("access.md")}${SHOP_EXISTS}$ (umask 077; echo sesame > anna.txt)\n` },
-    programs: WITH_DOMAINS,
+    hasDocker: true,
   },
   "docs/traefik.md": {
     firstExample: {
@@ -130,7 +126,7 @@ export const SERVING: Setups = {
       after: greets("https://git.example.com/"),
     },
     assumed: { "Coming from Traefik": `$ docker network create proxy\n${composeUp("traefik.md")}` },
-    programs: [addDocker],
+    hasDocker: true,
   },
   "docs/deploying.md": {
     firstExample: {
@@ -143,6 +139,6 @@ export const SERVING: Setups = {
       },
     },
     assumed: { "Deploying without downtime": composeUp("deploying.md") },
-    programs: WITH_DOMAINS,
+    hasDocker: true,
   },
 };

@@ -3,7 +3,6 @@
 // test/nightly/first-examples.test.ts runs each page's first example on stock machines. Each preparation for that quotes the words of the
 // page that ask for it, and the test checks the quotation. test/nightly/pages.test.ts runs all commands, on prepared hosts.
 import type { StockMachine } from "../../stock/stock-machine.ts";
-import type { SystemdHost } from "../../stock/systemd-host.ts";
 
 /** The hosts a, b and c, as far as the example has them. */
 export type Machines = readonly [StockMachine, ...StockMachine[]];
@@ -30,8 +29,8 @@ export interface Setup {
   readonly firstExample?: Example;
   /** The commands whose results a section assumes, by its heading. Weft has nothing else when such a section begins. */
   readonly assumed?: Readonly<Record<string, string>>;
-  /** What its prepared hosts have besides Weft. */
-  readonly programs?: readonly ((host: SystemdHost) => Promise<void>)[];
+  /** Its prepared hosts have Docker. */
+  readonly hasDocker?: true;
 }
 
 /** By the page's path. */

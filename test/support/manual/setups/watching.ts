@@ -1,7 +1,6 @@
 // What tests prepare for the pages on allowlists, the map and troubleshooting.
 import { expect } from "vitest";
-import { addDocker, composeUp } from "../../packages/installed-docker.ts";
-import { CLUSTER, cluster, remoteHost, showMap, WAITING } from "./preparations.ts";
+import { composeUp, CLUSTER, cluster, remoteHost, showMap, WAITING } from "./preparations.ts";
 import type { Setups } from "./setup.ts";
 
 /** Starts the page's project, and waits until Weft knows its containers by their names. */
@@ -29,7 +28,7 @@ export const WATCHING: Setups = {
       },
     },
     assumed: { "Allowlists and policies": shopUp("policies.md") },
-    programs: [addDocker],
+    hasDocker: true,
   },
   "docs/map.md": {
     firstExample: {
@@ -48,7 +47,7 @@ export const WATCHING: Setups = {
   "docs/faults.md": {
     firstExample: { asUser: true, before: { "After `docker compose up -d`": ([a]) => a.installDocker() } },
     assumed: { "Fault injection for tests": shopUp("faults.md") },
-    programs: [addDocker],
+    hasDocker: true,
   },
   "docs/troubleshooting.md": {
     firstExample: { showsFault: true },
@@ -56,6 +55,6 @@ export const WATCHING: Setups = {
       Troubleshooting: `${CLUSTER}${CLOSED_VXLAN}`,
       "A container can't reach another one or the internet": `$ weft cluster init\n${WITH_PORT}${shopUp("faults.md")}`,
     },
-    programs: [addDocker],
+    hasDocker: true,
   },
 };
