@@ -16,10 +16,12 @@ import { HOST_CHECKS, isElsewhere } from "./host-checks.ts";
 import { PEER_CHECKS } from "./peer-checks.ts";
 import { thisHost } from "./this-host.ts";
 
-/** A daemon usually answers within milliseconds, but takes two seconds if it has just lost its manager. */
-const ANSWER_MS = 5000;
-/** Peers that don't answer take most of this time. */
-const CHECK_MS = 8000;
+/** A daemon usually answers within milliseconds, but takes seconds if it has just lost its manager or the host is busy. */
+const ANSWER_MS = 10_000;
+/** Hosts that don't answer take most of this time. */
+const PORTS_MS = 8000;
+/** Only ends checks that hang. Their own timeouts add up to 7.5 s, and a busy host needs much longer. */
+const CHECK_MS = 30_000;
 
 interface Flags {
   readonly config?: string;
@@ -86,7 +88,7 @@ async function examine(session: CliSession, flags: Flags, check: (examined: Exam
 /** Makes the daemon test its paths to the cluster's other hosts. Its warnings show the result. */
 async function testPorts(client: ApiClient): Promise<void> {
   // Without a daemon, or with an older one, there is nothing to wait for.
-  await within(systemTimers, CHECK_MS, client.call("cluster", "TestPorts", {})).catch(() => {});
+  await within(systemTimers, PORTS_MS, client.call("cluster", "TestPorts", {})).catch(() => {});
 }
 
 function settingsOf(file: string | undefined, { options, host }: CliSession): { settings: Settings; settingsError: Error | null } {

@@ -25,8 +25,6 @@ const NAT_KEEPALIVE = Uint8Array.of(0xff);
 
 /** After three seconds, the kernel reports that no host on the link has the address. */
 const REACHED_MS = 3500;
-/** Long enough to send a packet four more times. */
-const CARRIED_MS = 1400;
 const SEARCH_MS = 500;
 /** How many lengths are tried at the same time. Two rounds find the path's MTU to within a few bytes. */
 const SEARCHED = 16;
@@ -254,7 +252,8 @@ async function checkPath(address: string, load: Load | undefined, host: HostAcce
   const least = leastLength(address);
   const [reached, { answered, pathMtuBytes, reporter }] = await Promise.all([
     attempt(host, address, [least], REACHED_MS),
-    attempt(host, address, [load?.bytes ?? least], CARRIED_MS),
+    // With less time than the small packet, a peer that answers late would seem to lose large ones.
+    attempt(host, address, [load?.bytes ?? least], REACHED_MS),
   ]);
   // Firewalls that reject pings may still let overlay traffic through.
   const isFiltered = reached.error === "EPERM" || reached.error === "EACCES" || reached.reporter === address;

@@ -516,6 +516,11 @@ describe("checks of peers", () => {
     ]);
   });
 
+  it("paths: doesn't take a peer that answers late for a narrow path", async () => {
+    const echo = async (_: string, lengths: number[], timeoutMs: number) => echoed(timeoutMs > 2000 ? lengths : []);
+    expect(await found("paths to peers", on({ echo }))).toEqual([]);
+  });
+
   it("paths: tells a peer that can't be reached from one that answers no pings", async () => {
     const answering = (rest: Partial<EchoOutcome>) => on({ echo: async () => echoed([], rest) });
     expect(await found("paths to peers", answering({ error: "EHOSTUNREACH", reporter: "192.0.2.9" }))).toEqual([
