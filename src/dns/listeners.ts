@@ -12,7 +12,6 @@ import type { Resolver } from "./resolver.ts";
 import { ResolverServer, type Serving } from "./server.ts";
 
 const DNS_PORT = 53;
-const NO_RULES = "this kernel has no nf_tables";
 /** The nftables table in the sandbox's namespace. */
 export const DNS_TABLE = "weft_dns";
 
@@ -79,7 +78,7 @@ export class Listeners {
       if (!isNetfilterError(error)) {
         throw new WeftError("UNAVAILABLE", `cannot serve DNS in sandbox ${sandbox.name}: ${(error as Error).message}`, { cause: error });
       }
-      return await this.#serveWithoutRules(sandbox);
+      return await this.#serveWithoutRules(sandbox, (error as NodeJS.ErrnoException).code === "EPERM");
     }
   }
 
@@ -87,18 +86,21 @@ export class Listeners {
    * For kernels without nf_tables: binds port 53 itself, which keeps programs from binding 0.0.0.0:53. If another program uses the port,
    * the sandbox has no resolver.
    */
-  async #serveWithoutRules(sandbox: SandboxRecord): Promise<Service> {
+  async #serveWithoutRules(sandbox: SandboxRecord, isForbidden: boolean): Promise<Service> {
     this.#stopServing(sandbox.id);
     const warn = diagnostic("dns-port-shared", sandbox.name);
-    const advice = remedy`Load it with ${command("modprobe nf_tables")}, and restart the daemon`;
+    const cause = isForbidden ? "this kernel forbids rewriting ports in a user namespace" : "this kernel has no nf_tables";
+    const advice = isForbidden
+      ? remedy`To avoid that, run the daemon as the machine's own root`
+      : remedy`Load it with ${command("modprobe nf_tables")}, and restart the daemon`;
     try {
       const ipv6 = await this.#listen(sandbox, true);
       // If a kernel refuses these rules to users without root, there is no remedy, and few programs miss the port.
       if (process.env.WEFT_ROOTLESS === undefined)
-        this.#warnings.set(sandbox.id, warn`${NO_RULES}: programs in the sandbox can't bind port 53 on all addresses. ${advice}`);
+        this.#warnings.set(sandbox.id, warn`${cause}: programs in the sandbox can't bind port 53 on all addresses. ${advice}`);
       return { answers: true, ipv6 };
     } catch (error) {
-      this.#warnings.set(sandbox.id, warn`${NO_RULES}, and port 53 is in use (${error as Error}): there is no DNS here. ${advice}`);
+      this.#warnings.set(sandbox.id, warn`${cause}, and port 53 is in use (${error as Error}): there is no DNS here. ${advice}`);
       return SILENT;
     }
   }

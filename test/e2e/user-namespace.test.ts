@@ -19,6 +19,8 @@ test("a program with an allowlist starts, and any group may ping and use low por
 
   const settings = ["ip_unprivileged_port_start", "ping_group_range"].map((name) => `/proc/sys/net/ipv4/${name}`);
   const run = [WEFT, "run", "--rm", "--egress", "none", "--", "cat", ...settings];
-  const output = await host.must([...inside, "env", `WEFT_SOCKET=${daemon.socket}`, ...run]);
-  expect(output.trim()).toBe("0\n0\t65535");
+  const { stdout, stderr } = await host.execute([...inside, "env", `WEFT_SOCKET=${daemon.socket}`, ...run]);
+  expect(stdout.trim(), stderr).toBe("0\n0\t65535");
+  // Newer kernels have nf_tables, but refuse some of its rules here.
+  expect(stderr).not.toContain("modprobe");
 });
