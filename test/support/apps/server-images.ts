@@ -1,4 +1,5 @@
 // An image with Debian's nginx, PostgreSQL and redis, their clients, and busybox. It has only the files that they need, so it loads quickly.
+// @needs partner:databases:debian12 partner:nginx:debian12
 import { join } from "node:path";
 import { must } from "../hosts.ts";
 import { unpackPartner } from "../packages/partners.ts";

@@ -24,13 +24,20 @@ export async function makeImage(archive: string, { tag, files, links = {}, entry
     cpSync(source, join(root, path), { dereference: true });
   }
   for (const [path, target] of Object.entries(links)) symlinkSync(target, join(root, path));
-  await run(["tar", "-C", root, "-cf", join(folder, "layer.tar"), "."]);
+  await packImage(archive, root, tag, { Entrypoint: entrypoint });
+  rmSync(folder, { recursive: true });
+}
+
+/** Packs a root folder. `config`: the image's settings, with the field names of OCI's image specification. */
+export async function packImage(archive: string, root: string, tag: string, config: object): Promise<void> {
+  const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-image-`));
+  await run(["tar", "-C", root, "--numeric-owner", "-cf", join(folder, "layer.tar"), "."]);
   const layer = createHash("sha256")
     .update(readFileSync(join(folder, "layer.tar")))
     .digest("hex");
   const architecture = process.arch === "x64" ? "amd64" : process.arch;
   const rootfs = { type: "layers", diff_ids: [`sha256:${layer}`] };
-  writeFileSync(join(folder, "config.json"), JSON.stringify({ architecture, os: "linux", config: { Entrypoint: entrypoint }, rootfs }));
+  writeFileSync(join(folder, "config.json"), JSON.stringify({ architecture, os: "linux", config, rootfs }));
   writeFileSync(join(folder, "manifest.json"), JSON.stringify([{ Config: "config.json", RepoTags: [tag], Layers: ["layer.tar"] }]));
   await run(["tar", "-C", folder, "-cf", archive, "manifest.json", "config.json", "layer.tar"]);
   rmSync(folder, { recursive: true });

@@ -1,6 +1,7 @@
 // Hosts with a dockerd and a Weft each, in separate namespaces (engine-hosts.ts). Docker's programs are Debian's in the edition that
 // WEFT_PARTNERS chooses (partners.ts), or with WEFT_TEST_DOCKER=moby those of the newest engine (scripts/oracle/engines.mjs), which take
 // long to build.
+// @needs docker partner:docker
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -100,6 +101,11 @@ export class DockerHost extends EngineHost {
 
   async docker(...action: string[]): Promise<string> {
     return succeeded("docker", action, await this.try(...action));
+  }
+
+  /** See apps/images.ts. */
+  loadImage(archive: string): Promise<string> {
+    return this.command("load", "--input", archive);
   }
 
   /** Adds the managed plugin, for services. */

@@ -6,16 +6,17 @@
 //   await a.installDocker();
 //   await a.installWeft();
 //   await a.must("docker compose up -d");
+// @needs debian-package caddy-package stock:trixie
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { Background } from "../hosts.ts";
+import { Background, must } from "../hosts.ts";
 import { caddyPackage } from "../packages/caddy-package.ts";
 import { debianPackage } from "../packages/debian-package.ts";
+import { ServiceHost } from "../weft-host.ts";
 import { importImages } from "./stock-images.ts";
 import { ACME_DIRECTORY, ROUTER, type StockLan } from "./stock-lan.ts";
 import { DOCKER, stockSystem } from "./stock-systems.ts";
 import { type Outcome, SystemdHost } from "./systemd-host.ts";
-import { ServiceHost } from "../weft-host.ts";
 
 export const USER = "me";
 const SETTINGS = "/etc/weft/weft.json";
@@ -111,6 +112,12 @@ export class StockMachine extends ServiceHost {
     await this.install(...DOCKER);
     await this.system.must("usermod", "--append", "--groups", "docker", USER);
     await this.system.must("sh", "-c", importImages("docker"));
+  }
+
+  /** See apps/images.ts. */
+  loadImage(archive: string): Promise<string> {
+    const load = this.system.argv(["docker", "load"]);
+    return must(["sh", "-c", 'exec "$@" < "$0"', archive, ...load], { timeoutMs: 120_000 });
   }
 
   /** Puts the packages weft and weft-caddy into a folder of the user, and returns their paths there. */
