@@ -110,11 +110,11 @@ test("enable_icc=false: sandboxes see the gateway and not each other", async () 
   const [q1] = (await daemon.enterAll("q1")) as [Host];
   expect(await q1.reaches("10.64.0.1")).toBe(true);
   const before = (await daemon.drops()).isolated!;
-  expect(await q1.reaches((await addressesOf("q2")).ipv4, ["-W", "0.3"], 1)).toBe(false);
+  expect(await q1.reaches((await addressesOf("q2")).ipv4, ["-w", "1"], 1)).toBe(false);
   // Only the ARP request was flooded, and the gateway's copy of it isn't a drop. The frame for the neighbour's MAC address is refused.
   const { mac } = (await daemon.sandbox("q2")).endpoints[0]!.endpoint!;
   await q1.ip(`neigh replace ${(await addressesOf("q2")).ipv4} lladdr ${mac} dev eth0`);
-  expect(await q1.reaches((await addressesOf("q2")).ipv4, ["-W", "0.3"], 1)).toBe(false);
+  expect(await q1.reaches((await addressesOf("q2")).ipv4, ["-w", "1"], 1)).toBe(false);
   expect((await daemon.drops()).isolated!).toBeGreaterThan(before);
   await daemon.must("sandbox", "rm", "q1", "q2");
   await daemon.must("network", "rm", "quiet");

@@ -98,8 +98,8 @@ test("sandboxes don't reach each other by it", async () => {
   const { id } = await daemon.sandbox("c");
   const [c4, c6] = [network.Containers[id].IPv4Address, network.Containers[id].IPv6Address].map((text: string) => text.split("/")[0]!);
   for (const address of [c4!, c6!]) expect(await daemon.host.reaches(address), address).toBe(true);
-  expect(await a.reaches(c4!, ["-W", "1"], 1)).toBe(false);
-  expect(await a.reaches(c6!, ["-W", "1"], 1)).toBe(false);
+  expect(await a.reaches(c4!, ["-w", "1"], 1)).toBe(false);
+  expect(await a.reaches(c6!, ["-w", "1"], 1)).toBe(false);
   expect(await a.reaches("10.51.0.3")).toBe(true);
   await daemon.must("sandbox", "rm", "c");
 });
@@ -126,7 +126,7 @@ test("it outlives kill -9 with all its traffic", async () => {
   expect(await daemon.state()).toBe(before);
   expect([await ask(a, OUTSIDE4, 7000), await ask(a, OUTSIDE6, 7000)]).toEqual([HOST4, HOST6]);
   expect(await ask(outside, HOST4, 8080)).toBe(OUTSIDE4);
-  await eventually("the overlay carries on", () => a.reaches("10.51.0.9", ["-W", "1"], 1));
+  await eventually("the overlay carries on", () => a.reaches("10.51.0.9", [], 1));
 });
 
 test("it is as its user makes it before it is used", async () => {

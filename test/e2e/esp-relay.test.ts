@@ -66,7 +66,9 @@ it.each<[string, End[]]>([
     { spi: hosts.spi(1, 0), sender: hosts.name("relay", 1), receiver: hosts.name("relay", 0) },
   ]);
   expect(there!.bytes).toBeGreaterThan(BYTES);
-  expect(Number(there!.packets + back!.packets)).toBe(relayed(await relay.stats()));
+  // A late ACK may pass between the two readings.
+  const ofSessions = async (): Promise<number> => (await relay.dumpRelays()).reduce((sum, { packets }) => sum + Number(packets), 0);
+  await expect.poll(async () => (await ofSessions()) - relayed(await relay.stats())).toBe(0);
 
   // The same session from another port of the sender, and another session.
   const strange = (spi: number): string => `s.sendto((${spi}).to_bytes(4, "big") + bytes(60), ("${hosts.relayFor(0)}", 4500))`;

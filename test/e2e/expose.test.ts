@@ -70,7 +70,7 @@ describe("an exposed overlay", () => {
   it("is closed to others", async () => {
     for (const family of [0, 1] as const) {
       expect(await askBriefly(stranger, SHOP[0]![family], 80)).toBe("");
-      expect(await stranger.reaches(SHOP[0]![family], [], 1)).toBe(false);
+      expect(await stranger.reaches(SHOP[0]![family], ["-w", "1"], 1)).toBe(false);
     }
   });
 

@@ -7,7 +7,7 @@ import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { DockerTraffic, type Routes } from "../support/docker/docker-traffic.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { TALKER_PORT } from "../support/traffic/talker.ts";
+import { BRIEF_S, TALKER_PORT } from "../support/traffic/talker.ts";
 
 const SOON = { timeout: 20_000, interval: 100 };
 const NETWORKS = ["local", "local6", "wide", "wide6"];
@@ -81,7 +81,7 @@ async function trackedConnections(): Promise<{ readonly recent: string[]; readon
 /** Everything works without neighbour entries, and rules hold. */
 async function expectTraffic(): Promise<void> {
   await Promise.all([traffic.host, ...containers.values()].map((one) => one.ip("neighbor flush all")));
-  const [calls, talks, refusals] = await Promise.all([traffic.call(open!), traffic.goOn(open!), traffic.call(closed!)]);
+  const [calls, talks, refusals] = await Promise.all([traffic.call(open!), traffic.goOn(open!), traffic.call(closed!, BRIEF_S)]);
   expect({ calls, talks, refused: Object.keys(refusals) }).toEqual({ calls: {}, talks: {}, refused: Object.keys(closed!) });
 }
 
@@ -115,7 +115,7 @@ test.each(["SIGKILL", "SIGTERM"] as const)("they go on and new ones work after %
 test("and while the daemon hangs", async () => {
   host.signalWeft("SIGSTOP");
   try {
-    await expect.poll(() => traffic.call(open!), SOON).toEqual({});
+    await expect.poll(() => traffic.call(open!, BRIEF_S), SOON).toEqual({});
     await expectTraffic();
   } finally {
     host.signalWeft("SIGCONT");
@@ -138,6 +138,6 @@ test("containers that have never sent a packet are reached, and connect outward"
 test("datapath.outageS ends the traffic between containers, but not their ports and outbound traffic", async () => {
   expect(await traffic.call(neighbours)).toEqual({});
   await endWeft("SIGKILL");
-  await expect.poll(() => traffic.call(neighbours), SOON).toHaveProperty("neighbour");
+  await expect.poll(() => traffic.call(neighbours, BRIEF_S), SOON).toHaveProperty("neighbour");
   await expectTraffic();
 });

@@ -5,7 +5,7 @@ import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { addressOf, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
 import { NumberedFlow } from "../support/traffic/arrivals.ts";
-import { TALKER_PORT, Talker } from "../support/traffic/talker.ts";
+import { BRIEF_S, TALKER_PORT, Talker } from "../support/traffic/talker.ts";
 
 const lab = new Lab();
 let [here, there]: Daemon[] = [];
@@ -24,8 +24,8 @@ async function create(daemon: Daemon, name: Name): Promise<void> {
 }
 
 /** Reports for IPv4 and IPv6 whether a new connection works. */
-const connects = (from: Name, to: Name): Promise<boolean[]> =>
-  Promise.all(addressesOf(to).map(async (address) => (await talker.call(hosts[from]!, address, TALKER_PORT)) === null));
+const connects = (from: Name, to: Name, waitS?: number): Promise<boolean[]> =>
+  Promise.all(addressesOf(to).map(async (address) => (await talker.call(hosts[from]!, address, TALKER_PORT, waitS)) === null));
 const soonConnects = (from: Name, to: Name): Promise<unknown> =>
   eventually(`${from} connects to ${to}`, async () => (await connects(from, to)).every(Boolean));
 
@@ -62,9 +62,9 @@ test("a sandbox that has never sent a packet connects, and nobody needs a neighb
 test("a policy holds without the daemon, and one that is added after a restart replaces what the last daemon left", async () => {
   await whileKilled(async () => expect(await connects("silent", "b")).toEqual([true, true]));
   await here!.must("policy", "allow", "--network", "lab", "--from", "a", "--to", "b", "--name", "closed", "-y");
-  expect(await connects("silent", "b")).toEqual([false, false]);
+  expect(await connects("silent", "b", BRIEF_S)).toEqual([false, false]);
   await whileKilled(async () => {
-    const results = await Promise.all([connects("silent", "b"), connects("a", "b"), connects("silent", "a")]);
+    const results = await Promise.all([connects("silent", "b", BRIEF_S), connects("a", "b", BRIEF_S), connects("silent", "a")]);
     expect(results.flat()).toEqual([false, false, false, false, true, true]);
   });
   await here!.must("policy", "rm", "closed");
@@ -107,10 +107,10 @@ describe("another host", () => {
     await talker.pester("refused", hosts.far!, addressesOf("a")[0]!);
     await eventually("datagrams arrive", async () => (await talker.isUnheard("refused")) !== null);
     await nft(`table ip other { chain in { type filter hook input priority 0; ip saddr ${addressOf(1)} meta l4proto udp drop; }; }`);
-    expect(await connects("far", "a")).toEqual([false, false]);
+    expect(await connects("far", "a", BRIEF_S)).toEqual([false, false]);
     await talker.isUnheard("refused");
     await whileKilled(async () =>
-      expect([...(await connects("far", "a")), await talker.isUnheard("refused")]).toEqual([false, false, null]),
+      expect([...(await connects("far", "a", BRIEF_S)), await talker.isUnheard("refused")]).toEqual([false, false, null]),
     );
     await nft("delete table ip other");
   });
@@ -122,6 +122,6 @@ test("nothing passes between sandboxes after datapath.outageS", async () => {
   expect(await talker.talk("open", hosts.a!, addressesOf("b")[0]!, TALKER_PORT)).toBeNull();
   await here!.killWeft();
   expect(await connects("a", "b")).toEqual([true, true]);
-  await eventually("the open connection stalls", async () => (await talker.goesOn("open")) === "stalled");
-  expect(await connects("a", "b")).toEqual([false, false]);
+  await eventually("the open connection stalls", async () => (await talker.goesOn("open", BRIEF_S)) === "stalled");
+  expect(await connects("a", "b", BRIEF_S)).toEqual([false, false]);
 });

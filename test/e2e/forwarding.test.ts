@@ -54,7 +54,7 @@ const GLOBAL = ["net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding"];
 
 /** Reports for each family whether an echo request is answered. */
 const reaches = (from: Host, addresses: readonly string[]): Promise<boolean[]> =>
-  Promise.all(addresses.map((address) => from.reaches(address, ["-W", "1"], 1)));
+  Promise.all(addresses.map((address) => from.reaches(address, ["-w", "1"], 1)));
 const soonReaches = (from: Host, addresses: readonly string[]): Promise<boolean> =>
   eventually(`${addresses} answer`, async () => (await reaches(from, addresses)).every(Boolean), 15_000);
 

@@ -78,7 +78,7 @@ test("a network that table 52 leads past is created with a warning, whose comman
     const [, command] = /^weft: warning: this host can't reach network vpn: routing table 52, .*`ip (.*)`$/m.exec(stderr) ?? [];
     expect(command).toBe(`${six}rule add to ${subnet} lookup main priority 5269`);
     await daemon.must("sandbox", "create", "--network", "vpn", "a");
-    expect(await host.reaches(gateway, ["-W", "0.3"], 1)).toBe(false);
+    expect(await host.reaches(gateway, ["-w", "1"], 1)).toBe(false);
     await ip(command!);
     expect(await host.reaches(gateway)).toBe(true);
     await daemon.must("sandbox", "rm", "a");

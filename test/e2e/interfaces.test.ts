@@ -51,7 +51,7 @@ test("the host's gateway comes back with its addresses", async () => {
   const before = await addresses(daemon.host);
   const [{ ifname }] = JSON.parse(await daemon.host.must(["ip", "-json", "address", "show", "to", "10.81.0.1"])) as [{ ifname: string }];
   await daemon.host.must(["ip", "link", "delete", ifname]);
-  await eventually("the gateway answers again", () => one.reaches("10.81.0.1", ["-W", "0.3"], 1));
+  await eventually("the gateway answers again", () => one.reaches("10.81.0.1", [], 1));
   expect(await addresses(daemon.host)).toEqual(before);
   expect(await other.reaches("fd81::1")).toBe(true);
   await daemon.law();

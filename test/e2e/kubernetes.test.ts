@@ -78,8 +78,8 @@ interface Pod {
 const DB = { role: "db" };
 const policy = (name: string, spec: object): void =>
   api.put("networkpolicies", { metadata: { name, namespace: "default", creationTimestamp: "2026-01-01T00:00:00Z" }, spec });
-const accepts = async (from: Pod, { addresses }: Pod): Promise<boolean[]> =>
-  await Promise.all(addresses.map((address) => from.host.reaches(address, ["-W", "1"], 1)));
+const accepts = async (from: Pod, { addresses }: Pod, ...options: string[]): Promise<boolean[]> =>
+  await Promise.all(addresses.map((address) => from.host.reaches(address, options, 1)));
 
 function schedule(node: Node, name: string, labels: Readonly<Record<string, string>> = {}, namespace = "default") {
   const metadata = { name, namespace, uid: `${namespace}-${name}`, labels };
@@ -151,8 +151,8 @@ it("holds a policy from a pod's first packet on, for pods of all nodes, and foll
   // The node of db knows of them by the API server.
   await eventually("the policy is there", async () => (await cluster.daemons[0]!.must("policy", "ls")).includes("default/db"));
   db = await startPod("a", "db", DB);
-  expect(await accepts(blog, db)).toEqual([false, false]);
-  expect(await accepts(foreign, db)).toEqual([false, false]);
+  expect(await accepts(blog, db, "-w", "1")).toEqual([false, false]);
+  expect(await accepts(foreign, db, "-w", "1")).toEqual([false, false]);
   await eventually("web is accepted", async () => (await accepts(web, db)).every(Boolean));
   expect(await cluster.daemons[0]!.cli(["policy", "explain", "blog.default", "db.default"])).toMatchObject({
     ...{ code: 1, stdout: expect.stringMatching(/default\/db/) },
@@ -165,7 +165,7 @@ it("holds a policy from a pod's first packet on, for pods of all nodes, and foll
   api.put("pods", { ...rest, metadata: { ...metadata, labels: { role: "web" } } });
   await eventually("blog is accepted", async () => (await accepts(blog, db)).every(Boolean));
   api.put("pods", { ...rest, metadata: { ...metadata, labels: {} } });
-  await eventually("blog isn't accepted", async () => !(await accepts(blog, db)).some(Boolean));
+  await eventually("blog isn't accepted", async () => !(await accepts(blog, db, "-w", "1")).some(Boolean));
 });
 
 /** The address of a load balancer, as MetalLB gives one. */
@@ -246,7 +246,7 @@ it("shows pods who calls them by a service, as kube-proxy leads it to them", asy
   // Another pod can't speak in the client's name by the host, which would lead its packets on.
   const foreign = await startPod("a", "forger");
   await foreign.host.ip(`addr add ${client.addresses[0]}/32 dev lo`);
-  expect(await foreign.host.reaches(server.addresses[0]!, ["-I", client.addresses[0]!], 1)).toBe(false);
+  expect(await foreign.host.reaches(server.addresses[0]!, ["-w", "1", "-I", client.addresses[0]!], 1)).toBe(false);
   expect((await cluster.daemons[0]!.drops())["source-forged"]).toBeGreaterThan(0);
 });
 
@@ -275,7 +275,7 @@ it("keeps pods and rules while no API server answers, also over a crash, and sta
   await a!.start();
   const late = await startPod("a", "late");
   await eventually("late reaches two", () => late.host.reaches("10.244.1.2", [], 1));
-  expect(await accepts(late, db)).toEqual([false, false]);
+  expect(await accepts(late, db, "-w", "1")).toEqual([false, false]);
   await eventually("the daemon says why", async () => /API server/.test(await a!.must("status")));
   api.forbid("pods", false);
   await api.listen(PORT);

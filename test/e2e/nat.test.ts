@@ -74,7 +74,7 @@ describe("egress", () => {
     await daemon.must("sandbox", "create", "--network", "apart,ip=10.80.4.9", "e");
     const [a, b, c, d] = await daemon.enterAll("a", "b", "c", "d");
     await outside.ip(`route replace 10.80.0.0/16 via ${HOST4}\nroute replace fd00:80::/32 via ${HOST6}`);
-    const one = ["-i", "0.01", "-W", "1"];
+    const one = ["-i", "0.01", "-w", "1"];
     await c!.ip("route add default via 10.80.3.1");
     // Through the gateway, which is a neighbour on the link.
     await d!.ip("route replace 10.80.4.9/32 via 10.80.4.1");

@@ -59,7 +59,7 @@ test("sandboxes of every driver reach each other by name, IPv4 and IPv6", async 
     const ask = (type: string) => from.must(["dig", "@127.0.0.11", "+short", `${network}-b`, type]);
     const addresses = `${await ask("A")}${await ask("AAAA")}`.split("\n").filter((line) => line !== "");
     expect(addresses).toHaveLength(network === "dual" ? 2 : 1);
-    for (const address of addresses) expect(await from.reaches(address, ["-W", "1"], 1)).toBe(true);
+    for (const address of addresses) expect(await from.reaches(address, [], 1)).toBe(true);
   }
   await daemon.must("sandbox", "create", "plain");
   await daemon.must("sandbox", "create", "--network", "none", "lone");

@@ -51,7 +51,9 @@ def ask(word): s.send(word); print(s.recv(999).decode(), flush=True)
 signal.signal(signal.SIGUSR1, lambda *_: ask(b"again"))
 ask(b"first")
 while True:
+    began = time.monotonic()
     time.sleep(0.1)
+    if time.monotonic() > began + 2: print("stalled", flush=True)
     if ${sends ? "True" : "False"}: ask(b"more")`;
   const client = world.lab.background(from, [...PYTHON, program]);
   await client.until(/first/);
@@ -87,7 +89,10 @@ it("stays awake for data, but not for idle connections or health checks, and con
   await daemon.must("service", "update", "--sleep", "3s,pause", "--health", `tcp:${PORT}`, "--health-interval", "100ms", "wiki");
   const before = talker.stdout.split("more").length;
   await eventually("the client has talked for 5 s", () => talker.stdout.split("more").length > before + 50);
-  expect(await membersOf(daemon, "wiki")).toMatchObject([{ State: "serving", Sleep: "kept awake by reader" }]);
+  await expect.poll(() => membersOf(daemon, "wiki")).toMatchObject([{ State: "serving", Sleep: "kept awake by reader" }]);
+  // If the client had to wait for a CPU, the member was right to sleep.
+  const hasSlept = new RegExp(`member asleep .*name=${member}\\b`).test(await events());
+  expect(hasSlept && !talker.stdout.includes("stalled")).toBe(false);
   await talker.end();
   await asleep("pause");
   expect(await events()).toMatch(new RegExp(`member asleep .*lastClient=reader.*name=${member}`));

@@ -203,7 +203,7 @@ describe("where there is no way", () => {
     await a.must("sandbox", "create", "--network", "lonely,ip=10.60.0.5", "alone");
     const alone = await a.enter("alone");
     const before = (await b.drops())["vni-unknown"]!;
-    expect(await alone.reaches("10.60.0.9", ["-W", "0.3"], 1)).toBe(false);
+    expect(await alone.reaches("10.60.0.9", ["-w", "1"], 1)).toBe(false);
     await eventually("the other host counted an unknown VNI", async () => (await b.drops())["vni-unknown"]! > before);
     expect(await b.must("drops")).toMatch(/vni-unknown.*\d/);
     await a.must("sandbox", "rm", "alone");
@@ -216,7 +216,7 @@ describe("where there is no way", () => {
     await a.must("sandbox", "create", "--network", "lonely,ip=10.60.0.5", "alone");
     const alone = await a.enter("alone");
     const before = (await a.drops())["no-members"]!;
-    expect(await alone.reaches("10.60.0.9", ["-W", "0.3"], 1)).toBe(false);
+    expect(await alone.reaches("10.60.0.9", ["-w", "1"], 1)).toBe(false);
     await eventually("the flood was dropped", async () => (await a.drops())["no-members"]! > before);
     await a.must("sandbox", "rm", "alone");
     await a.must("network", "rm", "lonely");
@@ -230,8 +230,8 @@ describe("where there is no way", () => {
     expect(await a.must("vtep", NETWORK)).not.toContain(UNDERLAY.b);
     expect(await a.must("fdb", NETWORK)).not.toContain(UNDERLAY.b); // what was learned from the peer has been removed with it
     const before = (await a.drops())["vtep-unknown"]!;
-    expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0], ["-W", "0.3"], 2)).toBe(false);
-    expect(await sandboxes.b1!.reaches(ADDRESSES.a1![0], ["-W", "0.3"], 2)).toBe(false);
+    expect(await sandboxes.a1!.reaches(ADDRESSES.b1![0], ["-w", "1"], 2)).toBe(false);
+    expect(await sandboxes.b1!.reaches(ADDRESSES.a1![0], ["-w", "1"], 2)).toBe(false);
     await eventually("frames of a stranger were dropped", async () => (await a.drops())["vtep-unknown"]! > before);
     expect(await sandboxes.a1!.reaches(ADDRESSES.a2![0])).toBe(true);
     await a.must("peer", "add", UNDERLAY.b);
@@ -244,7 +244,7 @@ describe("where there is no way", () => {
   test("disconnect takes the interface, connect brings another", async () => {
     await a.must("network", "disconnect", NETWORK, "a2");
     expect((await sandboxes.a2!.links()).map(({ ifname }) => ifname)).toEqual(["lo"]);
-    expect(await sandboxes.b1!.reaches(ADDRESSES.a2![0], ["-W", "0.3"], 1)).toBe(false);
+    expect(await sandboxes.b1!.reaches(ADDRESSES.a2![0], ["-w", "1"], 1)).toBe(false);
     await a.must("network", "connect", "--ip", ADDRESSES.a2![0], "--ip6", ADDRESSES.a2![1], NETWORK, "a2");
     expect(await sandboxes.b1!.reaches(ADDRESSES.a2![0])).toBe(true);
     expect(await sandboxes.b1!.reaches(ADDRESSES.a2![1])).toBe(true);

@@ -53,7 +53,9 @@ describe("a second manager", () => {
     await eventually("host c has the network", async () => (await namesOn(c!)).includes("later"));
     await c!.must("sandbox", "create", "--network", "later", "later2");
     await reaches(c!, "later2", "later1");
-    expect((await pings).stdout).toMatch(/60 packets transmitted, 60 received/);
+    // ping sends more while the last reply is late, so its counts may differ although nothing was lost.
+    const answered = Array.from((await pings).stdout.matchAll(/icmp_seq=(\d+) ttl/g), ([, number]) => Number(number));
+    expect(answered).toEqual(expect.arrayContaining(Array.from({ length: 60 }, (_, at) => at + 1)));
 
     await a!.start();
     await isReady(a!, "a Reachable, b Leader, c");

@@ -12,7 +12,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import { DockerTraffic, type Routes } from "../support/docker/docker-traffic.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
-import { TALKER_PORT } from "../support/traffic/talker.ts";
+import { BRIEF_S, TALKER_PORT } from "../support/traffic/talker.ts";
 import { succeeded } from "../support/weft-host.ts";
 
 const RELEASED = earlierWeft("16d71a77");
@@ -103,7 +103,7 @@ describe.each([
 
   /** `lost`: the routes that no longer work. */
   async function expectUnchanged(...lost: string[]): Promise<void> {
-    await expect.poll(async () => Object.keys(await traffic.call(allRoutes())), SOON).toEqual(lost);
+    await expect.poll(async () => Object.keys(await traffic.call(allRoutes(), BRIEF_S)), SOON).toEqual(lost);
     await expect.poll(() => traffic.goOn(lastingRoutes()), SOON).toEqual({});
     for (const [name, shape] of shapes) expect(await shapeOf(name), name).toBe(shape);
   }

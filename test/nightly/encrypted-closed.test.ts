@@ -29,7 +29,7 @@ const inClear = (file: string): Promise<string[][]> =>
 
 /** When one of them has lost its keys, the time depends on which one sends first. */
 const understand = (): Promise<boolean> =>
-  eventually("the hosts understand each other", () => all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-W", "1"], 1), 15_000);
+  eventually("the hosts understand each other", () => all.sandboxes.sa.reaches(ADDRESSES.sb[0], [], 1), 15_000);
 
 test("a daemon that was killed has its peer's secret, and goes on with new keys, by the engine's own cipher too", async () => {
   await understand();
@@ -58,8 +58,8 @@ test("without keys there is no traffic, and nobody comes in by mistake", async (
   expect((await a.json("network", "inspect", "safe"))[0].Warnings).toEqual([expect.stringContaining("has no keys")]);
   expect(await a.must("status")).toContain("has no keys");
   expect(await a.json("sa")).toEqual([]);
-  expect(await all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-W", "0.3", "-p", PATTERN], 1)).toBe(false);
-  expect(await all.sandboxes.sb.reaches(ADDRESSES.sa[0], ["-W", "0.3", "-p", PATTERN], 1)).toBe(false);
+  expect(await all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-w", "1", "-p", PATTERN], 1)).toBe(false);
+  expect(await all.sandboxes.sb.reaches(ADDRESSES.sa[0], ["-w", "1", "-p", PATTERN], 1)).toBe(false);
   expect(await all.sandboxes.pa.reaches(ADDRESSES.pb[0], ["-i", "0.05"], 2)).toBe(true);
   const file = await capture.stop();
   expect(await inClear(file)).toEqual([]);

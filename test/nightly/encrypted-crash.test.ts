@@ -43,7 +43,7 @@ test(`${KILLS} kills under rotations`, { timeout: 60_000 + KILLS * 30_000 }, asy
     { daemon: all.b, sandbox: sb, address: UNDERLAYS.ipv4[1], from: all.hostA },
   ] as const;
   const capture = await LinkCapture.start(lab, all.hostA, "up0", "udp port 4500");
-  const reach = (): Promise<boolean> => sa.reaches(ADDRESSES.sb[0], ["-W", "1"], 1);
+  const reach = (): Promise<boolean> => sa.reaches(ADDRESSES.sb[0], [], 1);
   await eventually("they talk", reach, RESUME_MS);
   const account = { rotations: 0, played: 0, refused: 0, resumedMs: [] as number[] };
   for (let kill = 0; kill < KILLS; kill++) {

@@ -78,7 +78,7 @@ const grown = (before: Record<string, number>, after: Record<string, number>): R
 
 test(`${RATE_GBPS} Gbit/s for ${SECONDS} s, new keys every ${TURN_MS} ms`, { timeout: 60_000 + SECONDS * 3000 }, async () => {
   const { a, b, sandboxes } = all;
-  await eventually("they talk", () => sandboxes.sa.reaches(ADDRESSES.sb[0], ["-W", "1"], 1), 15_000);
+  await eventually("they talk", () => sandboxes.sa.reaches(ADDRESSES.sb[0], [], 1), 15_000);
   const first = await indexOf(a);
   const before = await Promise.all([a, b].map(losses));
   let over = false;

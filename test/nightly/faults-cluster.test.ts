@@ -40,7 +40,7 @@ async function box(at: number, network: string, name: string): Promise<Box> {
 }
 
 const reaches = ({ inside }: Box, { addresses }: Box): Promise<boolean[]> =>
-  Promise.all(addresses.map((address) => inside.reaches(address, ["-w", "1"], 1)));
+  Promise.all(addresses.map((address) => inside.reaches(address, [], 1)));
 const meets = (one: Box, other: Box): Promise<unknown> =>
   eventually("they reach each other", async () => (await reaches(one, other)).every(Boolean));
 

@@ -29,7 +29,7 @@ it("are refused there with the reason, and hit the first one once it is upgraded
   expect(await partition("far")).toContain(
     "host c refuses it or can't be reached: this host can't connect to it, for example because of a NAT",
   );
-  expect(await web.reaches(address, ["-w", "1"], 1)).toBe(true);
+  expect(await web.reaches(address, [], 1)).toBe(true);
   await upgrade();
   await eventually("the fault begins", async () => (await partition("db")) === "weft: no traffic passes between web and db (host b)\n");
   expect(await web.reaches(address, ["-w", "1"], 1)).toBe(false);

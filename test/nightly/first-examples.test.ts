@@ -12,6 +12,7 @@ import { SETUPS } from "../support/manual/setups/all.ts";
 import type { Example, Machines } from "../support/manual/setups/setup.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
+import { WAITING } from "../support/manual/setups/preparations.ts";
 
 vi.setConfig({ testTimeout: 400_000 });
 
@@ -79,6 +80,6 @@ it.each(PAGES)("runs the first example of %s", async (page) => {
   // A command may succeed, and leave something that doesn't work.
   for (const host of Object.values<PageHost>(hosts)) {
     const health = async (): Promise<string> => (await host.type("weft status && weft ps")).output;
-    await expect.poll(health).toMatch(/^state +serving(?!.*(\nwarning|exited))/is);
+    await expect.poll(health, WAITING).toMatch(/^state +serving(?!.*(\nwarning|exited))/is);
   }
 });

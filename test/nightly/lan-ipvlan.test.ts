@@ -17,7 +17,7 @@ let router: Host;
 let daemon: Daemon;
 
 const ipvlan = (...args: string[]): Promise<string> => daemon.must("network", "create", "-d", "ipvlan", ...args);
-const reaches = (from: Host, address: string): Promise<boolean> => from.reaches(address, ["-w", "2"], 1);
+const reaches = (from: Host, address: string): Promise<boolean> => from.reaches(address, [], 1);
 const refusal = async (...args: string[]): Promise<string> => (await daemon.cli(args)).stderr;
 
 async function sandbox(name: string, network: string): Promise<Host> {

@@ -13,7 +13,7 @@ let host: Host;
 let router: Host;
 let daemon: Daemon;
 
-const reaches = (from: Host, address: string): Promise<boolean> => from.reaches(address, ["-w", "1"], 1);
+const reaches = (from: Host, address: string): Promise<boolean> => from.reaches(address, [], 1);
 const soon = (from: Host, address: string): Promise<void> => expect.poll(() => reaches(from, address), SOON).toBe(true);
 const status = (): ReturnType<typeof expect.poll<string>> => expect.poll(() => daemon.must("status"), SOON);
 const network = (driver: string, parent = "eth0"): Promise<string> =>
@@ -104,7 +104,7 @@ describe("macvlan", () => {
     expect(await reaches(await daemon.enter("quiet"), "10.71.0.20")).toBe(false);
     await host.ip("link add shim link eth0 type macvlan mode bridge");
     await status().toContain("shim can't reach the sandboxes of network lan, because network q has mode private");
-    await expect.poll(() => reaches(sibling, "10.70.0.5"), SOON).toBe(false);
+    await expect.poll(() => sibling.reaches("10.70.0.5", ["-w", "1"], 1), SOON).toBe(false);
     await daemon.must("rm", "-f", "quiet");
     await daemon.must("network", "rm", "q");
     await soon(sibling, "10.70.0.5");
@@ -221,10 +221,7 @@ describe("ipvlan on a bridge with br_netfilter", () => {
     await one.ip("address add 10.70.0.51/32 dev eth0");
     await soon(router, "10.70.0.51");
     await sandbox("db", 7, "--ingress", "10.70.0.51");
-    expect([await reaches(router, "10.70.0.51"), await one.reaches("10.70.0.7", ["-w", "1", "-I", "10.70.0.51"], 1)]).toEqual([
-      false,
-      false,
-    ]);
+    expect([await reaches(router, "10.70.0.51"), await one.reaches("10.70.0.7", ["-I", "10.70.0.51"], 1)]).toEqual([false, false]);
     await status().toContain("it could bypass the rules of db");
     await daemon.must("rm", "-f", "db");
     await soon(router, "10.70.0.51");

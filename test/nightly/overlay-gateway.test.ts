@@ -212,7 +212,7 @@ s = socket.socket(socket.AF_INET6 if ":" in to else socket.AF_INET, socket.SOCK_
     await other.ip(`route add ${OUTSIDE[0]} via ${ipv4}\nroute add ${OUTSIDE[1]} via ${ipv6}`);
     for (const address of OUTSIDE) {
       expect(await askBriefly(other, address, 7000)).toBe("");
-      expect(await other.reaches(address, [], 1)).toBe(false);
+      expect(await other.reaches(address, ["-w", "2"], 1)).toBe(false);
     }
     await other.ip(`route del ${OUTSIDE[0]}\nroute del ${OUTSIDE[1]}`);
     // What the capture has seen by then is in order.

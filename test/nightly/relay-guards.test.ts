@@ -91,9 +91,9 @@ it("passes nothing on as a worker, unless its settings say so", async () => {
   const { one, two } = members;
   const sent = await counter(cluster.hosts[1]!, "900-1500");
   await manager.killWeft();
-  expect(await one.sandbox.reaches(two.address, ["-s", "1000"])).toBe(false);
+  expect(await one.sandbox.reaches(two.address, ["-w", "2", "-s", "1000"])).toBe(false);
   await eventually("there is no path", async () => (await pathTo(one, two)) === "none");
-  expect(await one.sandbox.reaches(two.address, ["-s", "1000"])).toBe(false);
+  expect(await one.sandbox.reaches(two.address, ["-w", "2", "-s", "1000"])).toBe(false);
   expect(await sent()).toBe(0);
   await manager.start();
   await answeredAfter(one, two);
@@ -102,7 +102,7 @@ it("passes nothing on as a worker, unless its settings say so", async () => {
 it("passes nothing on for a host that was removed", async () => {
   const { one, two } = members;
   await manager.must("node", "rm", "--force", "one");
-  await eventually("it is incomplete", async () => !(await one.sandbox.reaches(two.address, [], 1)));
+  await eventually("it is incomplete", async () => !(await one.sandbox.reaches(two.address, ["-w", "2"], 1)));
   const sent = await counter(cluster.hosts[0]!, "900-1500");
   await one.sandbox.reaches(two.address, ["-s", "1000"]);
   await pause(1000);

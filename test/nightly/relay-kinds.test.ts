@@ -105,7 +105,7 @@ describe("laptops behind two routers of each kind", () => {
       PAIRS.map(async ([one, other]) => [
         one,
         other,
-        (await members[one]!.sandbox.reaches(members[other]!.address, [], 1)) ? "direct" : "by a",
+        (await members[one]!.sandbox.reaches(members[other]!.address, ["-w", "2"], 1)) ? "direct" : "by a",
       ]),
     );
     await manager.start();

@@ -90,7 +90,7 @@ it("go by the hosts' routers with --encapsulate never", async () => {
   const pods = await RoutedBoxes.create(daemons, "--encapsulate", "never");
   await pods.reaches(0, 1);
   expect(await pods.routes(0, 1)).toBe("up0 up0");
-  expect(await pods.boxes[0]!.reaches(pods.addresses[2]![0]!, [], 1)).toBe(false);
+  expect(await pods.boxes[0]!.reaches(pods.addresses[2]![0]!, ["-w", "2"], 1)).toBe(false);
   // As the routers learn it by BGP.
   const ranges = pods.addresses.map(([address]) => address!.replace(/\d+$/, "0/24"));
   for (const [n, gateway] of ["10.79.0.1", "10.79.0.2", "10.80.0.1"].entries()) await router.ip(`route add ${ranges[n]} via ${gateway}`);

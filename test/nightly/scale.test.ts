@@ -106,7 +106,7 @@ test("sandboxes reach each other within their networks, and not beyond", async (
   const known = await addresses();
   const stranger = known.get(50)!.get(25)!;
   const first = await daemon.enter(sandboxName(0));
-  expect(await first.reaches(stranger, ["-W", "0.2", "-I", "eth0"], 1)).toBe(false);
+  expect(await first.reaches(stranger, ["-w", "1", "-I", "eth0"], 1)).toBe(false);
   await daemon.law();
 });
 

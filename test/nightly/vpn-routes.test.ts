@@ -17,7 +17,7 @@ const warnings = async (): Promise<string[]> => JSON.parse(await daemon.must("st
 /** The warnings that aren't of the host's world. */
 const ofNetwork = async (name: string): Promise<string[]> =>
   (await warnings()).filter((text) => new RegExp(`network ${name}[ :]`).test(text));
-const reaches = (address: string): Promise<boolean> => host.reaches(address, ["-W", "0.5"], 1);
+const reaches = (address: string): Promise<boolean> => host.reaches(address, [], 1);
 
 interface Attached {
   readonly IPAddress: string;

@@ -23,6 +23,8 @@ export interface ExecuteOptions {
 }
 
 const TIMEOUT_MS = 30_000;
+/** With -W instead, ping would wait only two round trips for the last reply. */
+const PATIENT = ["-w", "10"];
 const PING = fileURLToPath(new URL("traffic/ping.py", import.meta.url));
 
 /** Runs a program until it ends. Rejects only if the program can't be started or takes too long. */
@@ -290,16 +292,17 @@ export class Host {
   }
 
   /**
-   * Reports whether a path works: true if `count` echo requests are answered, false if none is within 2 s. Sends one every 50 ms, and more
-   * than `count` if some are lost or late, so it says nothing about loss: `pings` does.
+   * Reports whether a path works: true if `count` echo requests are answered, false if none is. Sends one every 50 ms, and more than `count`
+   * if some are lost or late, so it says nothing about loss: `pings` does.
    *
-   * If only some are answered, a busy machine gets more time. If that doesn't help, the path neither works nor is closed, and this throws.
+   * It waits long enough for a busy machine. Where no answer is expected, shorten that with ping's option `-w 1`.
+   *
+   * If only some are answered, the rest gets more time. If that doesn't help, the path neither works nor is closed, and this throws.
    * To wait for a path to close, pass a `count` of 1, which has no such case.
    */
   async reaches(destination: string, options: readonly string[] = [], count = 3): Promise<boolean> {
-    const answeredWithin = async (seconds: number): Promise<number> => {
-      // -w is needed, because -W only waits two round trips for the last reply. That is too short on a busy machine.
-      const argv = ["ping", "-n", "-i", "0.05", "-c", String(count), "-w", String(seconds), ...options, destination];
+    const answeredWith = async (...more: readonly string[]): Promise<number> => {
+      const argv = ["ping", "-n", "-i", "0.05", "-c", String(count), ...more, destination];
       const { stdout, stderr } = await this.execute(argv);
       const received = /(\d+) received/.exec(stdout)?.[1];
       // Without a route, ping ends at `connect`. Any other early end, such as for a misspelt address, says nothing about the path.
@@ -307,10 +310,10 @@ export class Host {
       // With -w, ping sends until `count` are answered. Late replies can exceed that number.
       return Math.min(count, Number(received ?? 0));
     };
-    const answered = await answeredWithin(2);
+    const answered = await answeredWith(...PATIENT, ...options);
     if (answered === 0) return false;
     if (answered === count) return true;
-    const again = await answeredWithin(10);
+    const again = await answeredWith(...options, ...PATIENT);
     if (again === count) return true;
     throw new Error(`${destination} is neither reached nor cut off: it answered ${answered} of ${count} echo requests, and then ${again}`);
   }

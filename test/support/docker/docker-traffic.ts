@@ -60,8 +60,8 @@ export class DockerTraffic {
   }
 
   /** Opens a connection on each route, exchanges a message, and closes it. */
-  call(routes: Routes): Promise<Failures> {
-    return failuresOf(routes, (name) => this.#talker.call(...routes[name]!));
+  call(routes: Routes, waitS?: number): Promise<Failures> {
+    return failuresOf(routes, (name) => this.#talker.call(...routes[name]!, waitS));
   }
 
   /** Opens connections that stay busy. */

@@ -26,7 +26,7 @@ export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false
 
   const hosts = () => [all.a, all.b] as const;
   const peerOf = (daemon: Daemon): string => UNDERLAYS[family][daemon === all.a ? 1 : 0];
-  const reaches = (): Promise<boolean> => all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-W", "1"], 1);
+  const reaches = (): Promise<boolean> => all.sandboxes.sa.reaches(ADDRESSES.sb[0], [], 1);
   const understand = (): Promise<boolean> => eventually("the hosts understand each other", reaches, 30_000);
   const indexOf = async (daemon: Daemon): Promise<number> => Number((await daemon.api.call("key", "List", {})).peers[0]!.index);
 

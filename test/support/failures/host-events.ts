@@ -11,7 +11,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { eventually } from "../daemon.ts";
 import { type Host, Lab } from "../hosts.ts";
-import { type Failure, TALKER_PORT, Talker } from "../traffic/talker.ts";
+import { BRIEF_S, type Failure, TALKER_PORT, Talker } from "../traffic/talker.ts";
 import { addressIn, FAMILIES, type Family, LAN, type Machine, type Site, site } from "./eventful-hosts.ts";
 
 /** A kind's sandbox here, a second one here, or one there. Or the machine on the LAN here. */
@@ -271,13 +271,13 @@ export function hostEventTests(role: "worker" | "manager", fastPath: boolean): v
 
   /** Replaces the busy connections, so one event's damage isn't blamed on the next. */
   const connect = (): Promise<string[]> =>
-    failing(paths!, "new connection", ({ name, from, address, port }) => patiently(() => talker.talk(name, from, address, port)));
+    failing(paths!, "new connection", ({ name, from, address, port }) => patiently(() => talker.talk(name, from, address, port, BRIEF_S)));
 
   /** Checks the time in which the daemon doesn't work. No path may do more than its row says, as the engine judges the rest. */
   async function duringOutage(): Promise<string[]> {
     const isKernels = ({ inOutage }: Path): boolean => fastPath && inOutage !== undefined;
     const isOpen = (path: Path): boolean => isKernels(path) && path.inOutage === "new";
-    const call = ({ from, address, port }: Path): Promise<Failure> => talker.call(from, address, port);
+    const call = ({ from, address, port }: Path): Promise<Failure> => talker.call(from, address, port, BRIEF_S);
     const refused = await failing(paths!.filter(isOpen), "new connection in the outage", (path) => patiently(() => call(path)));
     const accepted = await failing(
       paths!.filter((path) => !isOpen(path)),
@@ -286,7 +286,7 @@ export function hostEventTests(role: "worker" | "manager", fastPath: boolean): v
     );
     // By now, and after two more rounds, flows to other hosts have outlasted their leases.
     const stalled = await failing(paths!.filter(isKernels), "open connection in the outage", ({ name }) =>
-      patiently(async () => (await talker.goesOn(name)) ?? (await talker.goesOn(name))),
+      patiently(async () => (await talker.goesOn(name, BRIEF_S)) ?? (await talker.goesOn(name, BRIEF_S))),
     );
     return [...refused, ...accepted, ...stalled];
   }
@@ -314,7 +314,7 @@ export function hostEventTests(role: "worker" | "manager", fastPath: boolean): v
     await happen(all);
     if (endsPrograms) await startPrograms();
     const surviving = endsPrograms ? [] : paths!.filter(({ name }) => !ends?.test(name));
-    const broken = await failing(surviving, "open connection", ({ name }) => patiently(() => talker.goesOn(name)));
+    const broken = await failing(surviving, "open connection", ({ name }) => patiently(() => talker.goesOn(name, BRIEF_S)));
     const refused = await connect();
     const leaks = await failing(closed!, "isolation", ({ name }) => talker.isUnheard(name));
     const errors = [...inOutage, ...broken, ...refused, ...leaks];

@@ -41,6 +41,9 @@ def postgres(address, number):
         sock.send(request)
         while (kind := answers.read(1)) != b"Z":
             body = answers.read(max(0, int.from_bytes(answers.read(4), "big") - 4))
+            # PostgreSQL listens before it is ready, and then answers with the error cannot_connect_now. The request has arrived.
+            if kind == b"E" and b"C57P03\0" in body:
+                return True
             if kind in (b"E", b""):
                 return body.decode()
             if kind == b"D":

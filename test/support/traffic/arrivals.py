@@ -31,11 +31,13 @@ def send(address, port, rate):
     body = bytes(56)
     began = time.monotonic()
     number = slot = 0
+    # A sender that has waited for a CPU mustn't catch up so fast that the fast path sees a burst (BURST_MAX in native/bpf/forward.c).
+    longest = 200 if int(rate) > 20_000 else 50
     print("sending", flush=True)
     # Pauses make bursts, each shorter than a TAP's queue. After a longer pause, time is skipped but no numbers, which would count as lost.
     while not ended:
         due = int((time.monotonic() - began) * int(rate))
-        burst, slot = min(due - slot, 200), due
+        burst, slot = min(due - slot, longest), due
         for _ in range(burst):
             try:
                 sock.send(NUMBER.pack(number) + body)

@@ -73,9 +73,9 @@ def exchange(connection):
         left -= len(data)
 
 
-def connect(path, address, port):
+def connect(path, address, port, wait_s):
     connection = socket_in(path, address)
-    connection.settimeout(1)
+    connection.settimeout(wait_s)
     try:
         connection.connect((address, port))
         exchange(connection)
@@ -104,21 +104,21 @@ class Talk:
                 self.error = error
 
 
-def call(path, address, port):
-    connect(path, address, port).close()
+def call(path, address, port, wait_s):
+    connect(path, address, port, wait_s).close()
 
 
-def talk(name, path, address, port):
+def talk(name, path, address, port, wait_s):
     """Opens a connection, which replaces an earlier one of that name."""
-    connection = connect(path, address, port)
+    connection = connect(path, address, port, wait_s)
     if name in talks:
         talks[name].is_wanted = False
     talks[name] = Talk(connection)
 
 
-def goes_on(name):
+def goes_on(name, wait_s):
     one = talks[name]
-    wanted, deadline = one.exchanges + 2, time.monotonic() + 1
+    wanted, deadline = one.exchanges + 2, time.monotonic() + wait_s
     while one.exchanges < wanted:
         if one.error or time.monotonic() > deadline:
             raise one.error or OSError("stalled")

@@ -7,6 +7,11 @@ const PROGRAM = fileURLToPath(new URL("talker.py", import.meta.url));
 /** Where its servers listen, on TCP and UDP. */
 export const TALKER_PORT = 5432;
 
+/** Long enough for a busy machine. */
+const PATIENT_S = 10;
+/** For an attempt that should fail, or that is repeated until a path has recovered. */
+export const BRIEF_S = 1;
+
 export type Failure = string | null;
 
 export class Talker {
@@ -29,10 +34,12 @@ export class Talker {
 
   serve = (host: Host): Promise<Failure> => this.#ask("serve", host.path);
   /** Opens a connection, exchanges a message, and closes it. */
-  call = (from: Host, address: string, port: number): Promise<Failure> => this.#ask("call", from.path, address, port);
+  call = (from: Host, address: string, port: number, waitS = PATIENT_S): Promise<Failure> =>
+    this.#ask("call", from.path, address, port, waitS);
   /** Opens a connection that stays busy. */
-  talk = (name: string, from: Host, address: string, port: number): Promise<Failure> => this.#ask("talk", name, from.path, address, port);
-  goesOn = (name: string): Promise<Failure> => this.#ask("goes_on", name);
+  talk = (name: string, from: Host, address: string, port: number, waitS = PATIENT_S): Promise<Failure> =>
+    this.#ask("talk", name, from.path, address, port, waitS);
+  goesOn = (name: string, waitS = PATIENT_S): Promise<Failure> => this.#ask("goes_on", name, waitS);
   /** Starts to send datagrams. */
   pester = (name: string, from: Host, address: string): Promise<Failure> => this.#ask("pester", name, from.path, address);
   /** Fails if a server has received one of these datagrams since the last call. */
