@@ -23,6 +23,7 @@ import {
   WEFT,
   weft,
 } from "./demo/hosts.mjs";
+import { rootProblem, withNamespaces } from "./namespaces.mjs";
 import { DEMO_PACKAGES, setup } from "./setup.mjs";
 import { bold, cyan, dim, elapsed, green, report, StepError, step } from "./steps.mjs";
 
@@ -95,7 +96,7 @@ async function ping() {
  */
 async function http(host, family, ...where) {
   const output = await weft(host, ...where, "--", "curl", `-${family}`, "-sSI", "--max-time", "5", "http://db/");
-  const [status = ""] = output.split("\r\n");
+  const status = /^HTTP\/.*/m.exec(output)?.[0] ?? "";
   if (!status.includes(" 200 ")) throw new StepError("the HTTP response isn't from db", output);
   return status;
 }
@@ -185,6 +186,10 @@ if (help) {
   console.log(USAGE);
   process.exit(0);
 }
+if ((keep || clean) && (await rootProblem()) !== null) {
+  console.error(`--${keep ? "keep" : "clean"} needs root. Without root, the demo runs in a user namespace, and nothing of it stays.`);
+  process.exit(2);
+}
 if (clean) {
   try {
     await step("removing what an earlier demo left behind", async () => {
@@ -200,8 +205,7 @@ if (clean) {
 
 let claimed = false;
 try {
-  await setup({ packages: DEMO_PACKAGES, privileged: true });
-  await build();
+  await withNamespaces(() => setup({ packages: DEMO_PACKAGES }).then(() => build()));
   const started = performance.now();
   await lab.claim();
   claimed = true;

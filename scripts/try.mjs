@@ -9,6 +9,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "./build.mjs";
 import { inNamespace, Lab } from "./lab.mjs";
+import { withNamespaces } from "./namespaces.mjs";
 import { DEMO_PACKAGES, setup } from "./setup.mjs";
 import { dim, ROOT, report, run, StepError, step } from "./steps.mjs";
 
@@ -42,8 +43,7 @@ const command = process.argv.slice(2);
 let claimed = false;
 let code = 1;
 try {
-  await setup({ packages: DEMO_PACKAGES, privileged: true });
-  await build();
+  await withNamespaces(() => setup({ packages: DEMO_PACKAGES }).then(() => build()));
   await lab.claim();
   claimed = true;
   await step("daemon", startDaemon);
