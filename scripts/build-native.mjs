@@ -1,8 +1,7 @@
-// Builds the native addon, weft-shim, weft-cni and Docker's plugin from native/ into build/, unless they are newer than all of their
-// inputs. This script uses only modules of Node, so that it can run before `npm ci`. With the argument arm64 it compiles for that
-// architecture into build/arm64.
+// Builds the native addon, weft-shim, weft-cni and Docker's plugin from native/ into build/. This script uses only modules of Node, so
+// that it can run before `npm ci`. With the argument arm64 it compiles for that architecture into build/arm64.
 import { spawnSync } from "node:child_process";
-import { copyFileSync, existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { licenseTexts } from "./licenses.mjs";
@@ -27,23 +26,6 @@ const products = [
   { from: join(made, "libweft_native.so"), path: result },
 ];
 
-/** Returns all files that the addon depends on. */
-function inputs() {
-  const files = ["src", "bpf"]
-    .flatMap((folder) => readdirSync(join(source, folder), { recursive: true, withFileTypes: true }))
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath ?? entry.path, entry.name));
-  return [...files, pluginSettings, ...["Cargo.toml", "Cargo.lock", "build.rs"].map((name) => join(source, name))];
-}
-
-function isFresh() {
-  if (![licenses, ...products.map(({ path }) => path)].every((path) => existsSync(path))) return false;
-  const builtMs = statSync(result).mtimeMs;
-  const newer = inputs().find((file) => statSync(file).mtimeMs > builtMs);
-  if (newer !== undefined) console.log(`native: ${relative(root, newer)} is newer than ${relative(root, result)}`);
-  return newer === undefined;
-}
-
 function writeLicenses() {
   const argv = ["metadata", "--locked", "--format-version", "1", "--manifest-path", join(source, "Cargo.toml")];
   const { status, stdout } = spawnSync("cargo", argv, { encoding: "utf8", maxBuffer: 2 ** 28, stdio: ["ignore", "pipe", "inherit"] });
@@ -54,10 +36,6 @@ function writeLicenses() {
   writeFileSync(licenses, licenseTexts(others.map((one) => ({ ...one, license: one.license ?? "", folder: dirname(one.manifest_path) }))));
 }
 
-if (isFresh()) {
-  console.log(`native: ${relative(root, result)} is up to date`);
-  process.exit(0);
-}
 const startMs = Date.now();
 console.log("native: cargo build --release (the first time downloads and compiles the dependencies)");
 const jobs = process.env.CARGO_BUILD_JOBS === undefined ? [] : ["-j", process.env.CARGO_BUILD_JOBS];

@@ -1,7 +1,7 @@
 // Builds what has changed: addon, engine, API types, daemon, man pages. A stage is skipped if its inputs have the same content as at its
 // last success. Times aren't compared, because a git checkout changes them.
 //
-// The daemon is built without a type check, which `npm run lint` and `npm test` do.
+// The daemon is built without a type check, which `npm run lint` and the gate do.
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -142,6 +142,8 @@ async function runStage(stage) {
   const stamp = join(ROOT, "build/stamps", stage.key);
   const hash = createHash("sha256");
   for (const path of stage.inputs) addToHash(hash, path);
+  // The gate optimises less. A package or a benchmark mustn't get that build.
+  if (["native", "sender"].includes(stage.key)) hash.update(process.env.CARGO_PROFILE_RELEASE_OPT_LEVEL ?? "");
   const digest = hash.digest("hex");
   const complete = stage.outputs.every((path) => existsSync(join(ROOT, path)));
   if (complete && existsSync(stamp) && readFileSync(stamp, "utf8") === digest) return null;
