@@ -1,40 +1,43 @@
 // There are two projects. The tests of "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
 // (test/support/hosts.ts), which other files don't see. The tests of "unit" run Weft's code in vitest's own process; those in test/kernel
-// need root for that. Three files run at a time, because a host test mostly waits. More saturate two cores if they are old.
+// need root for that. More files run at a time than two cores could, because tests also wait, and host tests most of all.
 // `--no-file-parallelism` runs one.
-//
-// `npm test` without arguments leaves out test/nightly, so that it ends within 30 minutes. `npm run slow` runs those files.
 import { defineConfig } from "vitest/config";
+import { testFiles } from "./scripts/tests/imports.mjs";
 import { COMPILED, compiledSources } from "./test/support/vitest/compiled-sources.ts";
 import { LongestFirst } from "./test/support/vitest/longest-first.ts";
 
-const LONG_TESTS = ["test/nightly/**/*.test.ts"];
-const HOST_TESTS = ["test/e2e/**/*.test.ts", "test/interop/**/*.test.ts", "test/compliance/**/*.test.ts", ...LONG_TESTS];
-/** "short" in the gate. */
+/** scripts/tests/run-files.mjs names the files that this machine can run. vitest's arguments choose among them. */
+const FILES = process.env.WEFT_TEST_FILES?.split(" ") ?? testFiles();
+const SETUP = ["environment", "undeclared", "equal-bytes"].map((name) => `test/support/vitest/${name}.ts`);
+/** They create many short-lived objects. */
+const FOR_SIMULATIONS = ["--min-semi-space-size=32", "--max-semi-space-size=32"];
+/** These save CPU time, because V8's background threads have no idle core here. */
+const V8_FLAGS = ["--single-threaded-gc", "--no-turbo-inlining", "--no-flush-bytecode"];
+const isHostTest = (file: string): boolean => /^test\/(e2e|interop|nightly)\//.test(file);
+/** "short" in a whole run of `npm test`, and in the gate. */
 const length = process.env.WEFT_TEST_LENGTH;
 
 export default defineConfig({
   plugins: length === "short" ? [compiledSources(import.meta.dirname)] : [],
   test: {
-    server: { deps: { external: [COMPILED] } },
+    server: { deps: { external: [COMPILED, /\/scripts\/.*\.mjs$/] } },
     globalSetup: ["test/global-setup.ts"],
     pool: "forks",
+    // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.
+    isolate: false,
     // Time limits only end tests that hang. vitest's defaults are too short on a busy machine with old CPUs.
     expect: { poll: { timeout: 10_000, interval: 20 } },
-    maxWorkers: 3,
+    maxWorkers: FILES.filter(isHostTest).length > FILES.length / 2 ? 4 : 3,
     sequence: { sequencer: LongestFirst },
     projects: [
       {
         extends: true,
         test: {
           name: "unit",
-          // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.
-          isolate: false,
-          // Simulations create many short-lived objects.
-          execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32"],
-          setupFiles: ["test/support/vitest/environment.ts", "test/support/vitest/equal-bytes.ts", "test/support/vitest/setup-unit.ts"],
-          include: ["test/**/*.test.ts"],
-          exclude: HOST_TESTS,
+          execArgv: [...FOR_SIMULATIONS, ...V8_FLAGS],
+          setupFiles: [...SETUP, "test/support/vitest/setup-unit.ts"],
+          include: FILES.filter((file) => !isHostTest(file)),
           testTimeout: 90_000,
           hookTimeout: 90_000,
         },
@@ -43,9 +46,9 @@ export default defineConfig({
         extends: true,
         test: {
           name: "host",
-          setupFiles: ["test/support/vitest/environment.ts", "test/support/vitest/equal-bytes.ts", "test/support/worlds/setup.ts"],
-          include: HOST_TESTS,
-          exclude: length === "short" ? LONG_TESTS : [],
+          execArgv: V8_FLAGS,
+          setupFiles: [...SETUP, "test/support/vitest/setup-host.ts", "test/support/worlds/setup.ts"],
+          include: FILES.filter(isHostTest),
           // Each look is a command for a daemon, which takes CPU time from it.
           expect: { poll: { timeout: 20_000, interval: 80 } },
           testTimeout: 240_000,

@@ -111,7 +111,7 @@ try {
   if (withoutKernel) console.log("The tests in test/kernel were left out, because they need root.");
   if (!passed) {
     console.error(red("Tests failed or weren't found, so the figures may be too low."));
-    console.error("Some in-memory tests need programs that `npm test` installs.");
+    console.error("Some in-memory tests need programs that .ci/run installs.");
     process.exitCode = 1;
   }
 } catch (error) {

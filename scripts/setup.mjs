@@ -2,8 +2,9 @@
 // no network. This script uses only modules of Node.
 //
 // Node's version, root, /dev/net/tun and cargo are only checked. The messages say what to do.
-import { accessSync, closeSync, constants, existsSync, openSync, readFileSync } from "node:fs";
+import { accessSync, constants, existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import { rootProblem } from "./namespaces.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
 
 const NODE_MIN = [20, 19];
@@ -47,6 +48,7 @@ export const BALANCER_PACKAGES = {
 
 /** @type {Record<string, string | null>} */
 export const TEST_PACKAGES = {
+  ...BUILD_PACKAGES,
   ...DEMO_PACKAGES,
   ...BENCH_PACKAGES,
   tcpdump: "tcpdump", // captures packets of a link
@@ -73,7 +75,6 @@ export const TEST_PACKAGES = {
   chromium: "chromium", // shows the map
   "groff-base": "groff", // checks the man pages
   binutils: "readelf", // shows what the addon needs of the system
-  clang: "clang", // compiles the kernel's programs to WebAssembly
   "clang-format": "clang-format", // checks the format of C
   "apt-utils": "apt-ftparchive", // makes the apt repository
   gpg: "gpg", // signs it
@@ -146,7 +147,8 @@ function checkNode() {
   return `Node ${process.versions.node}`;
 }
 
-async function checkCargo() {
+/** Returns cargo's version. Throws if it can't build the addon. */
+export async function checkCargo() {
   const needed = `cargo ${CARGO_MIN.join(".")} or newer is needed, because the native addon is written in Rust. Install it from https://rustup.rs`;
   if (!onPath("cargo")) throw new StepError(`cargo is missing: ${needed}`);
   const version = /cargo (\d+)\.(\d+)\S*/.exec(await run(["cargo", "--version"]));
@@ -156,36 +158,28 @@ async function checkCargo() {
   return version?.[0];
 }
 
-function checkRoot() {
-  if (process.getuid?.() === 0) return "root";
-  throw new StepError("not root: network namespaces and TAP devices need root. Run the command again with sudo");
+async function checkRoot() {
+  const problem = await rootProblem();
+  if (problem !== null) throw new StepError(problem);
+  return "root, with namespaces and TUN";
 }
 
-function checkTun() {
-  const device = "/dev/net/tun";
-  if (!existsSync(device)) {
-    throw new StepError(
-      `${device} is missing: load the module with \`modprobe tun\`, or create the device with \`mkdir -p /dev/net && mknod ${device} c 10 200\`; if this is a container, start it with --device ${device} --cap-add NET_ADMIN --cap-add SYS_ADMIN`,
-    );
-  }
-  try {
-    closeSync(openSync(device, "r+"));
-  } catch (error) {
-    throw new StepError(
-      `${device} can't be opened (${/** @type {Error} */ (error).message}): the kernel lacks the tun module, or a container's device rules forbid it`,
-    );
-  }
-  return device;
-}
-
-/** Installs the missing packages, if allowed. @param {Record<string, string | null>} packages */
-export async function debianPackages(packages) {
+/** Returns the names of the packages that aren't installed. @param {Record<string, string | null>} packages */
+export async function missingPackages(packages) {
   const missing = [];
   for (const [name, program] of Object.entries(packages)) {
+    // Without dpkg, the compiler will tell whether it has the C library.
+    if (name === "libc6-dev" && !onPath("dpkg-query")) continue;
     // Tests use Debian's programs, with their options and modules. Any C compiler will do, and other systems have what they have.
     const folders = name in BUILD_PACKAGES || !onPath("apt-get") ? undefined : SYSTEM_FOLDERS;
     if (!(program === null ? await installed(name) : await provided(program, folders))) missing.push(name);
   }
+  return missing;
+}
+
+/** Installs the missing packages, if allowed. @param {Record<string, string | null>} packages */
+export async function debianPackages(packages) {
+  const missing = await missingPackages(packages);
   if (missing.length === 0) return null;
   const wanted = missing.join(" ");
   if (!onPath("apt-get")) throw new StepError(`these Debian packages, or your system's equivalents, are missing: ${wanted}`);
@@ -218,7 +212,8 @@ function nodeModulesMatch() {
   return Object.keys(there).every((path) => path in wanted);
 }
 
-async function nodeModules() {
+/** Installs the packages of package-lock.json, unless they are there. */
+export async function nodeModules() {
   if (nodeModulesMatch()) return null;
   if (!onPath("npm")) throw new StepError("npm is missing: install it with `apt-get install npm`");
   try {
@@ -241,10 +236,7 @@ async function nodeModules() {
 /** Checks and installs what isn't part of the checkout. @param {Needs} needs */
 export async function provide({ packages = {}, privileged = false, compilers = true }) {
   if (compilers) await step("Rust", checkCargo);
-  if (privileged) {
-    await step("privileges", checkRoot);
-    await step("TUN/TAP", checkTun);
-  }
+  if (privileged) await step("privileges", checkRoot);
   const wanted = { ...(compilers ? BUILD_PACKAGES : {}), ...packages };
   if (Object.keys(wanted).length > 0) await step("Debian packages", () => debianPackages(wanted));
 }

@@ -1,17 +1,20 @@
-// `npm run slow`: runs the tests that take too long for `npm test`, all of them or a part. `npm run nightly` is the same with --deep.
+// `npm run slow`: runs the tests that take too long for the gate, all of them or a part. `npm run nightly` is the same with --deep.
 import { randomInt } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { build, SENDER_STAGE, VECTORS_STAGE } from "./build.mjs";
-import { setup, TEST_PACKAGES } from "./setup.mjs";
+import { nodeModules, setup, TEST_PACKAGES } from "./setup.mjs";
 import { bold, ROOT, report, StepError } from "./steps.mjs";
-import { AREAS, areasOf } from "./tests/areas.mjs";
+import { AREAS, areasOf, shortName } from "./tests/areas.mjs";
+import { touchedBy } from "./tests/changed.mjs";
+import { Checkout } from "./tests/checkout.mjs";
 import { allJobs, DEEP_SIZES, runsAlone, selected } from "./tests/jobs.mjs";
-import { prepare, prerequisitesOf } from "./tests/prerequisites.mjs";
+import { prerequisitesOf } from "./tests/needs.mjs";
+import { prepare } from "./tests/prerequisites.mjs";
 import { runQueue } from "./tests/queue.mjs";
-import { checkoutHash, codeOf, DURATIONS, Results, SLOW_FOLDER } from "./tests/results.mjs";
+import { DURATIONS, Results, SLOW_FOLDER } from "./tests/results.mjs";
 import { nodeVersion, runJob } from "./tests/run-job.mjs";
 import { parseShard, shards } from "./tests/shards.mjs";
 import { clock, progressLine, table } from "./tests/table.mjs";
@@ -26,9 +29,12 @@ Areas:
     .replaceAll(/(.{80,}?) /g, "$1\n  ")}
 
 Options:
-  --resume          leave out what has passed on this code
+  --changed         only the areas that your changes touch, committed or not
+  --base COMMIT     what --changed compares with (default: origin's main branch)
+  --resume          leave out what has passed on this code. Comments don't count, nor do documents
+                    that a test doesn't read
   --shard N/COUNT   run one of COUNT parts that take about the same time
-  --jobs COUNT      files at a time (default: the number of CPUs, at most 4)
+  --jobs COUNT      files at a time (default: one more than the CPUs, at most 4)
   --list            show what would run, and what it must download or build
   --prepare         download and build that, and run nothing
   --deep            random seeds and larger numbers; also repeat tests with the newest Docker and
@@ -39,7 +45,7 @@ Options:
 Examples:
   npm run slow -- docker podman
   npm run slow -- cluster-families
-  npm run slow -- --resume
+  npm run slow -- --changed --resume
   npm run nightly -- workers-4 --shard 1/2`;
 
 /** For a job that has no recorded duration. */
@@ -49,9 +55,9 @@ const DEEP_TEST_MS = 4 * 60 * 60 * 1000;
 
 function parseOptions() {
   const [flag, text] = /** @type {const} */ ([{ type: "boolean" }, { type: "string" }]);
-  const flags = { resume: flag, list: flag, prepare: flag, deep: flag, help: flag, "save-durations": flag };
+  const flags = { changed: flag, resume: flag, list: flag, prepare: flag, deep: flag, help: flag, "save-durations": flag };
   try {
-    return parseArgs({ allowPositionals: true, options: { ...flags, shard: text, jobs: text, format: text } });
+    return parseArgs({ allowPositionals: true, options: { ...flags, base: text, shard: text, jobs: text, format: text } });
   } catch (error) {
     throw new StepError(`${/** @type {Error} */ (error).message.split(". ")[0]}: see \`npm run slow -- --help\``);
   }
@@ -70,6 +76,21 @@ function deepSettings(resume) {
   return Object.fromEntries(settings);
 }
 
+/**
+ * Returns the jobs that the changes touch, and prints why.
+ * @param {readonly import("./tests/jobs.mjs").Job[]} jobs @param {ReturnType<Checkout["changes"]>} changes
+ */
+function touchedJobs(jobs, { base, paths }) {
+  const touched = touchedBy(paths, [...new Set(jobs.map(({ file }) => file))]);
+  console.log(bold(`Files changed since ${base.slice(0, 8)}, in more than comments: ${paths.length}`));
+  for (const { path, areas, tests } of touched) {
+    const names = tests.length > 4 ? `${tests.length} files` : tests.map(shortName).join(", ");
+    console.log(`  ${path.padEnd(50)} ${areas.length > 0 ? `areas: ${areas.join(", ")}` : names || "no slow test"}`);
+  }
+  console.log();
+  return jobs.filter(({ file }) => touched.some(({ tests }) => tests.includes(file)));
+}
+
 /** @returns {Promise<boolean>} whether all went well */
 async function main() {
   const { values: options, positionals: words } = parseOptions();
@@ -83,16 +104,23 @@ async function main() {
   if (aboutResults !== undefined && (options.list || options.prepare))
     throw new StepError(`--${aboutResults} needs results, but --${options.list ? "list" : "prepare"} runs no test: leave out one of them`);
   const { number, count } = parseShard(options.shard ?? "1/1");
-  const wanted = selected(allJobs(options.deep === true), words);
+  if (options.base !== undefined && !options.changed) throw new StepError("--base says what --changed compares with: add --changed");
+  const named = selected(allJobs(options.deep === true), words);
+  await nodeModules();
+  const checkout = new Checkout();
+  const wanted = options.changed ? touchedJobs(named, checkout.changes(options.base)) : named;
+  if (wanted.length === 0) {
+    console.log(options.format === "json" ? "[]" : "No slow test needs to run.");
+    return true;
+  }
 
   /** @type {Record<string, number>} */
   const durations = JSON.parse(readFileSync(join(ROOT, DURATIONS), "utf8"));
   const settings = options.deep && !options.list && !options.prepare ? deepSettings(options.resume === true) : {};
-  const checkout = checkoutHash();
   const weighed = wanted.map((job) => {
     const env = { ...process.env, ...settings, ...job.env };
     const prerequisites = [...prerequisitesOf(job.file, env), ...(job.node === undefined ? [] : [nodeVersion(job.node)])];
-    const known = { seconds: durations[job.name] ?? USUAL_S, alone: runsAlone(job), code: codeOf(checkout, job.file, env) };
+    const known = { seconds: durations[job.name] ?? USUAL_S, alone: runsAlone(job), code: checkout.codeOf(job.file, env) };
     return { ...job, env: { ...settings, ...job.env }, prerequisites, ...known };
   });
   const jobs = (shards(weighed, count)[number - 1] ?? []).sort((a, b) => Number(a.alone) - Number(b.alone) || b.seconds - a.seconds);
@@ -121,7 +149,7 @@ async function main() {
   const started = performance.now();
   /** @type {Set<string>} */
   const ran = new Set();
-  await runQueue(due, Number(options.jobs ?? Math.min(availableParallelism(), 4)), async (job, signal) => {
+  await runQueue(due, Number(options.jobs ?? Math.min(availableParallelism() + 1, 4)), async (job, signal) => {
     const lacks = job.prerequisites.filter(({ name }) => missing.has(name)).map(({ name }) => name);
     const outcome = await runJob(job, { options: options.deep ? [`--testTimeout=${DEEP_TEST_MS}`] : [], lacks, signal });
     if (signal.aborted) return;

@@ -23,11 +23,6 @@ jobs:
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
-      - name: Keep the package weft-caddy, which takes longest to build
-        uses: actions/cache@v4
-        with:
-          path: build/caddy-packages
-          key: caddy-${{ hashFiles('package.json', 'scripts/package-caddy.mjs', 'scripts/bill-of-materials.mjs', 'scripts/release/caddy.mjs', 'packaging/acme/*') }}
       - uses: ./.github/actions/in-debian
         with:
           run: .ci/run
@@ -35,5 +30,5 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: gate-report
-          path: build/test-report.json
+          path: build/*-report.json
           retention-days: 30

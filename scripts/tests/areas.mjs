@@ -1,10 +1,11 @@
 // The areas of the slow suite. A file belongs to each area whose pattern matches its name, so a new file with a usual name needs no entry.
+// Product code belongs to areas in the same way, by the words of its path.
 import { basename } from "node:path";
 
 /** @type {Readonly<Record<string, RegExp>>} */
 export const AREAS = {
   cluster: /cluster|etcd|^clouds|^(address-returns|closed-ports|host-moves|keys|underlays)$/,
-  datapath: /^(flow|path|link)-|^(fast-path|connections|kernel-vxlan|narrow-host|old-kernel|overlay-gateway|whole-frames)/,
+  datapath: /^(flow|path|link)-|^(fast-path|connections|kernel-vxlan|narrow-host|old(est)?-kernel|overlay-gateway|whole-frames)/,
   dns: /dns|-names$/,
   docker: /docker|^projects-|^lan-containers$/,
   domains: /domains|^door-/,
@@ -15,7 +16,7 @@ export const AREAS = {
   lan: /^lan-/,
   machines: /^(machine|gvproxy|laptop)/,
   map: /^map|^observe|^grafana$/,
-  packages: /^(arm64|demo|first-examples|installed(-.*)?|laptop|pages|release|site|stock-systems|stock-ubuntu)$/,
+  packages: /^(arm64|demo|first-examples|installed(-.*)?|journey-tutorial|laptop|pages|release|site(-pages)?|stock-systems|stock-ubuntu)$/,
   podman: /^podman|^lan-containers$/,
   policies: /polic|^(changed-lists|forbidden)$|egress/,
   relay: /relay/,
@@ -32,3 +33,40 @@ export const shortName = (file) => basename(file, ".test.ts");
 
 /** @param {string} file @returns {string[]} */
 export const areasOf = (file) => Object.keys(AREAS).filter((area) => AREAS[area]?.test(shortName(file)));
+
+/** @type {Readonly<Record<string, RegExp>>} */
+const SOURCES = {
+  cluster: /cluster|etcd|gossip|trust|other-hosts|api\/hosts/,
+  datapath: /^wasm\/|^asconfig|datapath|src\/ports\/|overlay|bpf|fast_path|poller|sockets\/|veth|mtu/,
+  dns: /\bdns|\bnames?\b/,
+  docker: /docker|project|compose|container|label|plugin|gwbridge/,
+  domains: /door|domain|acme|caddy/,
+  encryption: /\b(esp|keys?|crypto|aead)\b/,
+  faults: /\bfault/,
+  host: /src\/(daemon|host|ipam|nat|netlink|netns|network|process|purge|store)\//,
+  kubernetes: /kubernetes/,
+  lan: /\blan\b|vlan|src\/dhcp|discovery/,
+  machines: /machine|gvproxy/,
+  map: /\bmap\b|observe|history|connections|metrics|grafana/,
+  packages: /^(packaging|bin|examples|scripts)\/|^package|purge|systemd/,
+  podman: /podman|cni/,
+  policies: /polic|allowlist|wasm\/.*firewall/,
+  relay: /relay|src\/keys\//,
+  remote: /src\/(remote|forward)\/|grant|library/,
+  rootless: /rootless/,
+  routed: /route|range/,
+  services: /service|publi|balance|\blb\b|src\/nat\//,
+  sleep: /sleep|wake/,
+  versions: /^proto\/|src\/(records|store)\/|cluster\/(rows|features)/,
+};
+
+/** For code that all features share: crashes, restarts, and clusters with earlier releases. */
+const OF_SHARED_CODE = ["host", "versions"];
+const NOT_PRODUCT = /^(test|bench)\/|^\.|^scripts\/(tests?|oracle|slow|gate|coverage|bench|scan|lab|guest|leftovers)\b/;
+
+/** Returns the areas of a file of the product, and none for any other file. @param {string} path below ROOT */
+export function areasOfSource(path) {
+  if (NOT_PRODUCT.test(path)) return [];
+  const areas = Object.keys(AREAS).filter((area) => SOURCES[area]?.test(path));
+  return areas.length > 0 ? areas : OF_SHARED_CODE;
+}

@@ -1,13 +1,14 @@
 // Follows the imports of a test file through the checkout. What a test needs, and which changes can alter its result, follow from these
 // files. This module uses only modules of Node, because it runs before node_modules exists.
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ROOT } from "../steps.mjs";
 
 /** Imports of types load nothing. Biome has formatted all files, so each static import starts a line. */
-const IMPORT = /^(?:import|export) (?!type )(?:[^";]*? from )?"(\.[^"]+)";|\bimport\("(\.[^"]+)"\)/gm;
+const IMPORT = /^(?:import|export) (?!type )(?:[^";]*? from )?"(\.[^"]+)";|\bawait import\("(\.[^"]+)"\)/gm;
+const TAG = /^\/\/ @(.*)/gm;
 
-/** @type {Map<string, { text: string, imports: string[] }>} */
+/** @type {Map<string, { text: string, imports: string[], tags: string[][] }>} */
 const known = new Map();
 
 /** A generated file is empty until it has been built. @param {string} path below ROOT */
@@ -15,7 +16,8 @@ function read(path) {
   let file = known.get(path);
   if (file === undefined) {
     const text = existsSync(join(ROOT, path)) ? readFileSync(join(ROOT, path), "utf8") : "";
-    file = { text, imports: [...text.matchAll(IMPORT)].map((match) => join(dirname(path), match[1] ?? match[2] ?? "")) };
+    const tags = [...text.matchAll(TAG)].map(([, words = ""]) => words.trim().split(/\s+/));
+    file = { text, imports: [...text.matchAll(IMPORT)].map((match) => join(dirname(path), match[1] ?? match[2] ?? "")), tags };
     known.set(path, file);
   }
   return file;
@@ -31,3 +33,16 @@ export function sourcesOf(path) {
   for (const one of paths) for (const imported of read(one).imports) paths.add(imported);
   return new Map([...paths].map((one) => [one, read(one).text]));
 }
+
+/** Returns the words of the comments `// @TAG WORD...` in a file and in all that it imports. @param {string} path @param {"needs" | "reads"} tag */
+export function declared(path, tag) {
+  const tags = [...sourcesOf(path).keys()].flatMap((one) => read(one).tags);
+  return [...new Set(tags.flatMap(([name, ...words]) => (name === tag ? words : [])))];
+}
+
+/** @returns {string[]} below ROOT */
+export const testFiles = () =>
+  readdirSync(join(ROOT, "test"), { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".test.ts"))
+    .map((path) => `test/${path}`)
+    .sort();

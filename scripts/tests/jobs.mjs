@@ -1,9 +1,8 @@
 // The jobs of the slow suite. A job is one run of vitest: usually a file of test/nightly. The deep run adds variants, which repeat tests
 // with larger numbers, with the newest versions of other programs, with several workers, and with each supported version of Node.
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
-import { ROOT, StepError } from "../steps.mjs";
+import { StepError } from "../steps.mjs";
 import { AREAS, areasOf, shortName } from "./areas.mjs";
+import { testFiles } from "./imports.mjs";
 
 /**
  * @typedef {object} Job
@@ -33,7 +32,7 @@ export const DEEP_SIZES = {
 
 /** @type {readonly { name: string, files: RegExp, env?: Record<string, string>, node?: number }[]} */
 const VARIANTS = [
-  { name: "large", files: /^test\/(datapath|fuzz|property|sim|unit\/wasm|vectors)\/|^test\/e2e\/acknowledged/ },
+  { name: "large", files: /^test\/(datapath|fuzz|kernel\/datapath|property|sim|unit\/wasm|vectors)\/|^test\/e2e\/acknowledged/ },
   {
     name: "newest",
     files:
@@ -56,13 +55,6 @@ const VARIANTS = [
 
 /** The comparison with Docker's bridge has its variants in every run. */
 const WITH_EVERY_DOCKER = /^test\/nightly\/docker-bridge-/;
-
-/** @returns {string[]} below ROOT */
-const testFiles = () =>
-  readdirSync(join(ROOT, "test"), { recursive: true, encoding: "utf8" })
-    .filter((path) => path.endsWith(".test.ts"))
-    .map((path) => `test/${path}`)
-    .sort();
 
 /** @param {boolean} deep @returns {Job[]} */
 export function allJobs(deep) {

@@ -1,71 +1,78 @@
-// What `npm test -- FILE` sets up. A host test gets all of it. Any other test gets only the stages of the build and the Debian packages
-// that its sources mention, so that it runs in seconds, and without root.
-import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { TEST_PACKAGES } from "../setup.mjs";
-import { ROOT } from "../steps.mjs";
-import { sourcesOf } from "./imports.mjs";
+// What a test needs besides Node. A test or a helper declares that in a comment, and a test also needs what its helpers need:
+//
+//   // @needs addon openssl partner:door:newest
+//
+// A word is a row of NAMED, a Debian package of TEST_PACKAGES, or a download or build of prerequisites.mjs. Folders add their own.
+// The needs also decide which command runs a test (`suiteOf`).
+import { DEMO_PACKAGES, TEST_PACKAGES } from "../setup.mjs";
+import { StepError } from "../steps.mjs";
+import { declared } from "./imports.mjs";
+import { prerequisitesNamed } from "./prerequisites.mjs";
 
-/** @typedef {{ privileged: boolean, packages: Record<string, string | null>, stages: ReadonlySet<string> }} Needs */
+/** `npm test` installs none of these. */
+const LARGE = ["chromium", "qemu-system-x86", "qemu-system-arm"];
+const FOR_GATE = ["root", ...LARGE, "tshark", "zsh", "fish", "apt-utils"];
+const NETWORK_TOOLS = [...Object.keys(DEMO_PACKAGES), "procps"];
 
-const HOST_TEST = /^test\/(e2e|interop|nightly)\//;
-const WEFT = ["native", "wasm", "proto", "dist", "bundle", "map", "man"];
+/** `stages` are those of scripts/build.mjs. @type {Readonly<Record<string, { also?: string[], stages?: string[] }>>} */
+const NAMED = {
+  /** Network namespaces and TAPs, which a user namespace can provide. */
+  namespaces: { also: NETWORK_TOOLS },
+  /** The machine's own root, such as for BPF, cgroups and other users. */
+  root: { also: ["namespaces", "ethtool"] },
+  cargo: {},
+  engine: { stages: ["wasm"] },
+  addon: { also: ["cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
+  /** The bundled JavaScript. Its bill of materials lists the crates, too. */
+  bundle: { also: ["cargo"], stages: ["dist", "bundle"] },
+  "map-page": { stages: ["map"] },
+  /** The whole product. */
+  weft: { also: ["engine", "addon", "bundle", "map-page"], stages: ["man"] },
+  sender: { also: ["cargo", "gcc", "libc6-dev"], stages: ["sender"] },
+  vectors: { also: ["cargo"], stages: ["vectors"] },
+};
 
-/** Stages of scripts/build.mjs, and the text in a test that shows their use. @type {readonly [readonly string[], RegExp][]} */
-const STAGES = [
-  [WEFT, /"bin\/weft"|readBuild\(|ROOT, "build"\)|"build\/(weft\.|LICENSES|commit)/],
-  [
-    ["native"],
-    /\bnative\(\)|ADDON_PATH|SHIM_PATH|build\/docker-plugin|src\/(ports\/\w+|host\/addresses|datapath\/shard\/aead|base\/log-writer)\.ts"/,
-  ],
-  [["wasm"], /ENGINE_RELEASE_PATH|build\/wasm\//],
-  [["proto", "bundle"], /src\/store\/lmdb[\w-]*\.ts"|WORKER_PATH/],
-  [["map"], /MAP_PAGE_PATH|cli\(\["map"/],
-  [["vectors"], /build\/vectors/],
-];
-/** A program that is named as the first argument of a call, or the first word of a command line. */
-const PROGRAM = /[([]\s*"(?:\/usr\/bin\/)?([\w.-]+)"[,)]/g;
-
-/** @type {Map<string, { stages: string[], programs: string[] }>} */
-const known = new Map();
-
-/** Returns what one source file of tests mentions. @param {string} path @param {string} source */
-function mentionsOf(path, source) {
-  let mentions = known.get(path);
-  if (mentions === undefined) {
-    // Imports of types load nothing.
-    const text = source.replaceAll(/^import type .*/gm, "");
-    const programs = [...text.matchAll(PROGRAM)].map(([, program = ""]) => program);
-    if (text.includes("descriptors.py")) programs.push("python3-protobuf");
-    if (text.includes("scripts/publish-files.mjs")) programs.push("apt-ftparchive", "gpg", "gpg-agent", "gpgv");
-    mentions = { stages: STAGES.flatMap(([keys, use]) => (use.test(text) ? keys : [])), programs };
-    known.set(path, mentions);
-  }
-  return mentions;
+/** A host test that declares `namespaces` gets no more than it names. @param {string} file @param {readonly string[]} own */
+function ofFolder(file, own) {
+  const host = ["root", "weft", "sender", ...Object.keys(TEST_PACKAGES).filter((name) => !LARGE.includes(name))];
+  if (file.startsWith("test/kernel/")) return ["root", "addon"];
+  if (file.startsWith("test/nightly/")) return [...host, ...LARGE];
+  if (file.startsWith("test/e2e/") || file.startsWith("test/interop/")) return own.includes("namespaces") ? ["weft"] : host;
+  return [];
 }
 
-/** @param {string} file a test, below ROOT @returns {Needs} */
-function needsOfFile(file) {
-  if (HOST_TEST.test(file)) return { privileged: true, packages: TEST_PACKAGES, stages: new Set([...WEFT, "sender"]) };
-  const sources = sourcesOf(file);
-  const mentions = [...sources].flatMap(([path, text]) => (path.startsWith("test/") ? [mentionsOf(path, text)] : []));
-  const stages = new Set(mentions.flatMap((one) => one.stages));
-  if (file.startsWith("test/kernel/")) stages.add("native");
-  if ([...sources.keys()].some((path) => path.includes("/generated/"))) stages.add("proto");
-  // Many tests import the addon's module and never load the addon. If one of them does, it must not get an old build.
-  if (sources.has("src/ports/native.ts") && existsSync(join(ROOT, "build/weft.node"))) stages.add("native");
-  const programs = new Set(mentions.flatMap((one) => one.programs));
-  const packages = Object.entries(TEST_PACKAGES).filter(([name, program]) => programs.has(program ?? name));
-  const privileged = file.startsWith("test/kernel/") || sources.has("test/support/namespaces.ts");
-  return { privileged, packages: Object.fromEntries(packages), stages };
+const isPlain = (/** @type {string} */ word) => Object.hasOwn(NAMED, word) || Object.hasOwn(TEST_PACKAGES, word);
+
+/** Returns the words with all that they imply. @param {readonly string[]} words */
+export function withImplied(words) {
+  const all = new Set(words);
+  for (const word of all) for (const more of NAMED[word]?.also ?? []) all.add(more);
+  return [...all];
 }
 
-/** @param {readonly string[]} files tests, below ROOT @returns {Needs} */
-export function needsOf(files) {
-  const all = files.map(needsOfFile);
-  return {
-    privileged: all.some(({ privileged }) => privileged),
-    packages: Object.assign({}, ...all.map(({ packages }) => packages)),
-    stages: new Set(all.flatMap(({ stages }) => [...stages])),
-  };
+/** @param {string} file a test, below ROOT @returns {string[]} */
+export function needsOf(file) {
+  const own = declared(file, "needs");
+  const unknown = own.find((word) => !isPlain(word) && prerequisitesNamed(word, {}) === undefined);
+  if (unknown !== undefined)
+    throw new StepError(`${file} or one of its helpers needs "${unknown}", which is unknown: see scripts/tests/needs.mjs for the words`);
+  return withImplied([...own, ...ofFolder(file, own)]);
+}
+
+/** Returns what runs a file: `npm test`, the rest of .ci/run, or `npm run slow`. @param {string} file @returns {"quick" | "gate" | "slow"} */
+export function suiteOf(file) {
+  if (file.startsWith("test/nightly/")) return "slow";
+  return needsOf(file).every((word) => isPlain(word) && !FOR_GATE.includes(word)) ? "quick" : "gate";
+}
+
+/** @param {readonly string[]} needs */
+export const stagesFor = (needs) => new Set(["proto", ...needs.flatMap((word) => NAMED[word]?.stages ?? [])]);
+
+/** @param {readonly string[]} needs */
+export const packagesFor = (needs) => Object.fromEntries(Object.entries(TEST_PACKAGES).filter(([name]) => needs.includes(name)));
+
+/** @param {string} file @param {import("./prerequisites.mjs").Environment} env with which it runs */
+export function prerequisitesOf(file, env) {
+  const all = needsOf(file).flatMap((word) => prerequisitesNamed(word, env) ?? []);
+  return [...new Map(all.map((one) => [one.name, one])).values()];
 }

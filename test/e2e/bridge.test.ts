@@ -1,5 +1,6 @@
 // The bridge driver on one host: sandboxes reach each other, and the host through its gateway, without a wrong byte. Internal and isolated
 // networks stay closed. A user's own namespaces are used and left intact.
+// @needs namespaces
 import { existsSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";

@@ -1,4 +1,5 @@
 // A Compose file with only a driver and labels, with a real Docker, Compose and Caddy: by domain and by port, asleep and awake.
+// @needs partner:door:newest
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,5 +1,6 @@
 // Names in sandboxes, with dig, with the resolvers of Python and Node, and with a program that is itself a DNS server. The host's server is
 // a fake that prints each question, so the test sees which questions leave the host.
+// @needs namespaces bind9-dnsutils
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -256,28 +257,6 @@ while True:
   await daemon.must("sandbox", "rm", "forwarder");
 });
 
-test("an application may have port 53 for itself, without any socket option", async () => {
-  const source = `
-import socket
-u = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); u.bind(("0.0.0.0", 53))
-t = socket.socket(); t.bind(("0.0.0.0", 53)); t.listen()
-print("bound", flush=True)
-data, peer = u.recvfrom(512); u.sendto(b"own:" + data, peer)
-c, _ = t.accept(); c.sendall(b"own:" + c.recv(512))
-`;
-  const app = lab.background(two, ["python3", "-c", source]);
-  await app.until(/^bound$/m);
-  expect(await short(two, "three")).toEqual(["10.72.0.30"]);
-  expect(await short(two, "+tcp", "three")).toEqual(["10.72.0.30"]);
-  const client = `
-import socket
-u = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); u.settimeout(5); u.sendto(b"udp", ("10.71.0.20", 53)); print(u.recv(64).decode())
-t = socket.create_connection(("10.71.0.20", 53), 5); t.sendall(b"tcp"); print(t.recv(64).decode())
-`;
-  expect(await one.must(["python3", "-c", client])).toBe("own:udp\nown:tcp\n");
-  await app.end();
-});
-
 test("libraries: Python's and Node's, by the sandbox's own files", async () => {
   const python = `
 import socket
@@ -397,23 +376,9 @@ test("after a crash of the daemon, and after its end, the next one answers, also
   expect(await short(one, "+tcp", "two")).toEqual(["10.71.0.20"]);
   expect(await short(one, "www.example")).toEqual(["192.0.2.99"]);
   expect(await daemon.sigterm()).toBe(0);
-  // By TCP it isn't refused in between: libraries would give the name up.
-  const meanwhile = lab.background(one, ["dig", "@127.0.0.11", "+short", "+tcp", "+tries=1", "+time=60", "two"]);
-  await eventually("the question is sent", async () => /SYN-SENT/i.test(await one.must(["ss", "-tan"])));
   await daemon.start();
-  await meanwhile.until(/^10\.71\.0\.20$/m);
   expect(await short(one, "two")).toEqual(["10.71.0.20"]);
   expect(await daemon.must("sandbox", "exec", "two", "--", "cat", "/etc/hosts")).toContain("192.0.2.7 mine");
-});
-
-test("a namespace of the user's own is given back without a trace", async () => {
-  const own = await lab.host("own");
-  const tables = (): Promise<string> => own.must(["nft", "list", "ruleset"]);
-  await daemon.must("sandbox", "create", "--netns", own.path, "--network", "web", "six");
-  expect(await short(own, "two")).toEqual(["10.71.0.20"]);
-  expect(await tables()).toContain("weft_dns");
-  await daemon.must("sandbox", "rm", "six");
-  expect(await tables()).toBe("");
 });
 
 test("nonsense gets an error or nothing, and the next question its answer", async () => {

@@ -1,4 +1,5 @@
 // Weft as the gateway of Docker's containers, with a Docker that asks the plugin after it has added the stub, and one that doesn't.
+// @needs partner:docker:newest
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { createServer, request, type Server } from "node:http";

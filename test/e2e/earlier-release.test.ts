@@ -1,5 +1,7 @@
 // A host of the latest release and a host of this version in one cluster. The slow suite has older releases, upgrades and downgrades.
+// @needs release:latest
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
@@ -7,7 +9,7 @@ import { clusterHosts, hostOnLink, join } from "../support/topologies/cluster-ho
 import { echo } from "../support/topologies/routed-host.ts";
 import { answering } from "../support/traffic/members.ts";
 
-const RELEASED = earlierWeft("f6c00dad");
+const RELEASED = earlierWeft(LATEST_RELEASE);
 const PORT = 5000;
 const NAMES = ["on-a", "on-b"];
 

@@ -1,4 +1,5 @@
 // Who may talk to whom on a network: `weft policy`, tried by programs in sandboxes of one host.
+// @needs namespaces
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 // Services on the real kernel: who reaches which member, from where, and what the member sees.
+// @needs namespaces bind9-dnsutils
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { Host } from "../support/hosts.ts";

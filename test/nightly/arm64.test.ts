@@ -1,5 +1,7 @@
 // The release's Debian package for arm64 on a Debian for arm64: apt finds what it depends on, systemd starts the daemon, and the first
 // network of docs/sandboxes.md works there.
+// @needs release-files arm64-disk
+// @reads docs/sandboxes.md
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";

@@ -1,4 +1,5 @@
 // Hosts of released versions, which don't know public addresses, in clusters that span clouds.
+// @needs release:f6c00dad release:3af883dc release:9ff34374
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { WEFT } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";

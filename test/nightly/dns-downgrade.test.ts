@@ -1,4 +1,5 @@
 // A release without a DNS helper starts after this version, and this version after it.
+// @needs release:f6c00dad
 import { afterAll, expect, test } from "vitest";
 import { findHelpers } from "../../src/dns/helper/processes.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";

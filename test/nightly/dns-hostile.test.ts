@@ -1,4 +1,5 @@
 // The embedded DNS server with hostile and broken clients and servers: clients by UDP and TCP, and servers outside.
+// @reads bench/dns-client.mjs
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { getPriority, tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 // The allowlists of Compose's services, with real Dockers: in `driver_opts` with the newest Compose, and as labels with Debian 12's.
+// @needs partner:docker:newest partner:docker:debian12
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";

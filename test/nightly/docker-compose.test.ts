@@ -1,4 +1,5 @@
 // Projects of docker-compose on networks of Weft: one that exists for all of them, and one that each project makes for itself.
+// @reads docs/docker.md
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

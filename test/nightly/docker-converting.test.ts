@@ -1,5 +1,6 @@
 // Follows docs/converting.md in both directions on a stock machine, with a project that ran on Docker's bridge before Weft was installed.
 // Each test continues where the last one ended.
+// @reads docs/converting.md
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { exampleOf, isComposeFile, run } from "../support/manual/pages.ts";

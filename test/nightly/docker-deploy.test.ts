@@ -1,4 +1,5 @@
 // The permission to deploy, and a playbook that runs twice, on two hosts. Host b has a real Docker.
+// @needs partner:door:newest
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";

@@ -1,4 +1,6 @@
 // The examples of docs/traefik.md and docs/access.md, with a real Docker, Compose, Caddy, nginx and oauth2-proxy. Host b is the visitor.
+// @needs oauth2-proxy partner:door:newest partner:nginx:debian12
+// @reads docs/traefik.md docs/access.md
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";

@@ -1,5 +1,6 @@
 // A domain, crossed with each other feature that can apply to the same container: either the site answers, or `weft domain ls` says why
 // not. Each row is a Compose project with the domain NAME.internal. Host b joins host a as a worker for the last rows.
+// @needs partner:door:newest
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,5 @@
 // Redeploys and replicas behind a domain, with a real Docker, Compose, Caddy and socket.io. The visitors are on the second host.
+// @needs socket.io partner:door:newest
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -12,7 +13,7 @@ import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOCKET_IO = await socketIoFolder();
-const script = (name: string): string[] => [process.execPath, fileURLToPath(new URL(`../support/domains/${name}.mjs`, import.meta.url))];
+const script = (name: string): string[] => [process.execPath, fileURLToPath(new URL(`../support/domains/${name}`, import.meta.url))];
 const SOON = { timeout: 25_000, interval: 200 };
 /** With Docker's default interval of 30 s. */
 const HEALTHCHECK = { healthcheck: { test: ["CMD", "/bin/busybox", "wget", "-qO-", "http://127.0.0.1:5000/health"] } };
@@ -49,7 +50,7 @@ const states = (): Promise<string> => a.weft("service", "ps", "--format", "{{.St
 /** Repeats `step` while visitors come, and expects each request to be answered, and to reach a member exactly once. */
 async function expectNoneLost(mark: string, times: number, step: () => Promise<unknown>): Promise<void> {
   const stop = join(a.disk, `stop-${mark}`);
-  const visitors = b.machine.do([...script("counted-visitors"), "shop.internal", a.address, mark, stop], { timeoutMs: 280_000 });
+  const visitors = b.machine.do([...script("counted-visitors.mjs"), "shop.internal", a.address, mark, stop], { timeoutMs: 280_000 });
   const seen = (): string[] => readFileSync(requestLog(a), "utf8").match(new RegExp(`^/${mark}/.*`, "gm")) ?? [];
   try {
     for (let round = 0; round < times; round++) {
@@ -122,7 +123,7 @@ it("loses no request when the new container starts beside the old one", async ()
 it("keeps sessions of socket.io with one of three replicas, if the service has affinity", async () => {
   const visitors = Array.from({ length: 24 }, (_, at) => `10.77.0.${at + 1}`);
   const sessions = async (): Promise<string[]> =>
-    JSON.parse((await b.machine.do([...script("socket-io-visitors"), SOCKET_IO, "shop.internal", a.address, ...visitors])).stdout);
+    JSON.parse((await b.machine.do([...script("socket-io-visitors.mjs"), SOCKET_IO, "shop.internal", a.address, ...visitors])).stdout);
   change(0, { ...HEALTHCHECK, environment: { SOCKET_IO } });
   await project.run("up", "-d", "--scale", "web=3");
   await expect.poll(states, SOON).toBe("serving\nserving\nserving");

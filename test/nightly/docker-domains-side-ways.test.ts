@@ -1,5 +1,7 @@
 // Ways around the restrictions of a domain, with a real Docker, Compose, Caddy and nginx: the tunnel of docs/domains.md, and `ports:`.
 // Host b is the visitor.
+// @needs partner:door:newest partner:nginx:debian12
+// @reads docs/domains.md
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,5 +1,6 @@
 // Domains by labels, with a real Docker, Compose and Caddy. Names end in .internal, so Weft's own authority certifies them. Host a has
 // Docker and the door. Host b joins it as a worker at the end.
+// @needs partner:door:newest
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

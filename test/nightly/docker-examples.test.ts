@@ -1,4 +1,6 @@
 // Runs the Compose files of examples/ exactly as written, with the commands in their heads, and visits each port and name that they declare.
+// @needs partner:door:newest
+// @reads README.md
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,4 +1,5 @@
 // firewalld with `StrictForwardPorts=yes`: `ports:` behave as on Docker's bridge beside them, and views admit that Weft's ports are closed.
+// @needs partner:door:newest
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,4 +1,5 @@
 // Two hosts that already run projects become a cluster, with a real Docker, Compose and Caddy. Each test continues where the last one ended.
+// @needs partner:door:newest
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";

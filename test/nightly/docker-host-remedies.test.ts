@@ -1,4 +1,5 @@
 // The remedies for containers' veths and closed ports, as users apply them: pasted into a Compose file, or into Docker's commands.
+// @needs partner:docker:newest partner:door:newest
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";

@@ -1,4 +1,5 @@
 // Compose projects with labels on one host, through what happens to a home server: reboots, prunes, backups and other programs.
+// @needs partner:door:newest
 import { existsSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";

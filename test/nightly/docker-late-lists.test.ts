@@ -1,5 +1,6 @@
 // Allowlists in labels hold from a container's first packet, whatever has happened to Docker's files. With real Dockers: the oldest mounts
 // a container's namespace after Join, and the newest before.
+// @needs partner:docker:newest partner:docker:debian12
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { BUSYBOX } from "../support/docker/compose-project.ts";

@@ -1,4 +1,5 @@
 // Containers that 0.4.0 has left open despite their labels, after an upgrade and a downgrade.
+// @needs release:6a45e6b1
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,5 +1,6 @@
 // The remedies of the diagnostics about containers, as users apply them: pasted into a Compose file, or into `docker run` and `docker
 // network create`.
+// @needs partner:docker:newest
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";

@@ -1,5 +1,6 @@
 // The options that warnings about services advise, pasted into a Compose file or into `docker network create`. Host a has Docker and the
 // front door, and host b only makes it a cluster of two.
+// @needs partner:door:newest
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { HOST_ADDRESS6 } from "../../scripts/oracle/machine.mjs";

@@ -1,4 +1,5 @@
 // A real dockerd that has settings of its own, and a docker_gwbridge that its user has created.
+// @needs partner:docker:newest
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";

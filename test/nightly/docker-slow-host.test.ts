@@ -1,4 +1,5 @@
 // A real dockerd that needs seconds to create docker_gwbridge, as it does on a small or busy host.
+// @needs partner:docker:newest
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";

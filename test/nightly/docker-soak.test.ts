@@ -2,6 +2,7 @@
 // of them, and nothing may have grown when the host is back in the state in which it began.
 //
 // WEFT_SOAK_S is the time for the random events. Each kind of event happens at least once, however short it is.
+// @needs partner:door:newest
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";

@@ -1,5 +1,6 @@
 // weft policy suggest and check for a project on Docker's bridges. Each Compose judges the override, and runs it as it is printed. The
 // history is written here, so that it can be weeks old.
+// @needs partner:docker:newest partner:docker:debian12
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";

@@ -1,4 +1,5 @@
 // The Testcontainers recipe of docs/api.md, with the real package, Docker and the packed weft-cli.
+// @needs testcontainers
 import { copyFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";

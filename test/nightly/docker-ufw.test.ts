@@ -1,4 +1,5 @@
 // A Compose project on a VPS with ufw: `ufw allow` opens its domain and its port for good. e2e/ufw.test.ts has the kinds of rules.
+// @needs partner:door:newest
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,5 +1,6 @@
 // Docker's containers that run while their host is upgraded from 0.3.0, downgraded, and upgraded again. Under 0.3.0 they use
 // docker_gwbridge, and they keep it until their next start, because cutting it would end their connections.
+// @needs release:16d71a77
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -1,4 +1,5 @@
 // Weft 0.3.0 has front doors, but ignores who may visit a domain. It must never get to serve a restricted one.
+// @needs release:16d71a77
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { DoorHosts, startMember, visitorAddress } from "../support/domains/door-hosts.ts";

@@ -1,5 +1,6 @@
 // DNS-01, with BIND as the name server and pebble as the CA, which reaches no port of the hosts. Everybody sees the same example.com. For
 // example.org and example.net, the hosts get an internal view that never has the challenges. Host a starts alone, and b joins as a worker.
+// @needs weft-acme release:16d71a77 partner:names:debian12
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";

@@ -1,5 +1,6 @@
 // The front door through the life of a host: alone at first, then as the founder of a cluster, with a worker that runs a door. The visitors
 // are curl, Chromium and gRPC's client.
+// @needs partner:door:debian12 partner:visitors:debian12 partner:visitors:newest
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";

@@ -1,4 +1,5 @@
 // The front door of a user's daemon, on a host that lets users open ports from 80 on.
+// @needs partner:door:newest
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";

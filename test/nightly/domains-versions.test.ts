@@ -1,4 +1,5 @@
 // Domains in a cluster that also has hosts of the released versions, which know nothing of them.
+// @needs release:9ff34374 release:3af883dc
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
@@ -6,7 +7,7 @@ import { Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { addressOf, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
-const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
+const RELEASED = (["9ff34374", "3af883dc"] as const).map((commit) => [commit, earlierWeft(commit)] as const);
 const SHOP = "https://shop.example.com";
 const CREATE = ["service", "create", "--network", "shop", "--health", "http:5000/", "--domain", "shop.example.com", "web"];
 

@@ -1,4 +1,5 @@
 // Who may visit a domain, with the newest Caddy and with the oldest that Weft accepts.
+// @needs oldest-caddy partner:door:newest
 import { join } from "node:path";
 import { describe } from "vitest";
 import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";

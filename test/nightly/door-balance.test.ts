@@ -1,4 +1,5 @@
 // Balancing and holding of requests, with the newest Caddy.
+// @needs partner:door:newest
 import { join } from "node:path";
 import { testBalance } from "../support/domains/door-balance.ts";
 import { unpackPartner } from "../support/packages/partners.ts";

@@ -1,4 +1,6 @@
 // The Compose file of docs/certificates.md with a real Docker. BusyBox replaces its server, and shows the files that it has.
+// @needs partner:door:newest
+// @reads docs/certificates.md
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,5 +1,6 @@
 // The challenges that doors answer, and certificates as files. Host a is the manager, with Debian's newest Caddy. Host b is a worker whose
 // door has the oldest Caddy, and c only passes visitors on.
+// @needs weft-acme oldest-caddy
 import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -1,4 +1,5 @@
 // The door and the orders of certificates with the Caddy of the package weft-caddy.
+// @needs caddy-package
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { debianArchitecture } from "../../scripts/package.mjs";

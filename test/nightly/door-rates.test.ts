@@ -1,5 +1,6 @@
 // What a connection for each request costs: the same requests through this door and through that of 0.3.0, which kept its connections.
 // The figures depend on the machine, and none is asserted.
+// @needs release:16d71a77 partner:door:newest
 import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 // The issuer of 0.3.0 doesn't say when it orders, so today's doors have to answer its challenges at all times.
+// @needs release:16d71a77
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { bracketed } from "../../src/net/text.ts";

@@ -1,4 +1,5 @@
 // A kernel that has BPF, but not the module that attaches programs to interfaces.
+// @needs kernel
 import { afterAll, expect, test } from "vitest";
 import { OLDEST } from "../../scripts/guest-boot.mjs";
 import { Lab } from "../support/hosts.ts";

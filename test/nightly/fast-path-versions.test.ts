@@ -1,5 +1,6 @@
 // Hosts of f6c00dad, the first release with the fast path, beside hosts of this version; and one that is upgraded and downgraded while its
 // sandboxes keep their veths.
+// @needs release:f6c00dad
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";

@@ -1,6 +1,7 @@
 // The first example of each page in docs/ works on stock Debian 13, with no preparation that the page doesn't show
 // (test/support/manual/setups). Each page gets new machines. `-t dns.md` runs one. pages.test.ts runs the rest of the pages, on hosts
 // that are prepared for them.
+// @reads docs/
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -9,10 +10,10 @@ import { Lab } from "../support/hosts.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
 import { type Block, exampleOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/manual/pages.ts";
 import { SETUPS } from "../support/manual/setups/all.ts";
+import { WAITING } from "../support/manual/setups/preparations.ts";
 import type { Example, Machines } from "../support/manual/setups/setup.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
-import { WAITING } from "../support/manual/setups/preparations.ts";
 
 vi.setConfig({ testTimeout: 400_000 });
 

@@ -1,4 +1,5 @@
 // `weft forward --serve` for Compose services without labels, with a real sshd, Docker, nginx and Caddy.
+// @needs partner:door:newest partner:nginx:debian12
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,5 @@
 // `weft forward` through what happens to laptops and servers: gaps, reboots, redeploys, locked keys, and a firewall that counts logins.
+// @needs release:16d71a77 partner:docker:debian12
 import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";

@@ -1,4 +1,5 @@
 // `weft forward` with the programs that developers use, as an ordinary user with only weft-cli, and what happens when processes die.
+// @needs partner:databases partner:databases:debian12
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

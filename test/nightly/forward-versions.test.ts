@@ -1,5 +1,6 @@
 // A grant with --to stays closed when the laptop's command line, or the program that its line names, is 0.3.0, which has no --to.
 // --serve works between the two versions.
+// @needs release:16d71a77
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
@@ -7,7 +8,7 @@ import { earlierWeft } from "../support/packages/earlier.ts";
 import { addressOfSandbox, curl, forward, grant, runApp, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
 import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
-const RELEASED = earlierWeft("22e6c77f");
+const RELEASED = earlierWeft("16d71a77");
 
 const lab = new Lab();
 let daemon: Daemon;

@@ -1,4 +1,5 @@
 // examples/wireguard.sh, with a device that has the same WireGuard.
+// @needs partner:wireguard partner:wireguard:debian12
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";

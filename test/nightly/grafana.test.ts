@@ -1,4 +1,6 @@
 // The dashboard for Grafana and the alerts of docs/metrics.md with Debian's Prometheus, which scrapes a real daemon: no panel is empty.
+// @needs partner:prometheus:debian12
+// @reads docs/metrics.md
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";

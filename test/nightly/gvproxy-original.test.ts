@@ -1,9 +1,10 @@
 // `weft gvproxy` against gvproxy itself: the same flags, requests and machine, and what both answer.
+// @needs gvproxy
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { gvproxy } from "../../scripts/gvproxy.mjs";
 import { Lab } from "../support/hosts.ts";
 import { Gvproxy, type Program } from "../support/machines/gvproxy.ts";
-import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses } from "../support/machines/machines.ts";
 import { User } from "../support/rootless.ts";
 
@@ -78,7 +79,7 @@ async function examine(program: Program): Promise<Findings> {
     const { status, body } = await one.ask(path, message);
     answers.push(`${status} ${body}`);
   }
-  const machine: KernelGuest = await one.boot(lab, user);
+  const machine: KernelGuest = await KernelGuest.boot(lab, user.host, one.nic);
   const lease = Object.fromEntries(
     [...(await askForAddresses(lab, machine)).matchAll(/(\w+)=(\S*)/g)].map(([, key, value]) => [key, value]),
   );

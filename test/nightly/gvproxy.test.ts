@@ -8,7 +8,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { Gvproxy } from "../support/machines/gvproxy.ts";
-import type { KernelGuest } from "../support/machines/kernel-guest.ts";
+import { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses } from "../support/machines/machines.ts";
 import { User } from "../support/rootless.ts";
 
@@ -42,7 +42,7 @@ beforeAll(async () => {
   await user.must("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key);
   const forward = { sock: gvproxyPath("podman"), dest: "/run/podman.sock", user: "root", identity: key };
   gvproxy = await Gvproxy.start(user, "weft", ...Object.entries(forward).flatMap(([name, value]) => [`-forward-${name}`, value]));
-  machine = await gvproxy.boot(lab, user);
+  machine = await KernelGuest.boot(lab, user.host, gvproxy.nic);
   await Promise.all([serve(host, "127.0.0.1", 8000), serve(outside, "::", 8000)]);
 }, 120_000);
 afterAll(() => lab.dispose());

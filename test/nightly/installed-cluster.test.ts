@@ -1,4 +1,5 @@
 // One stock server with README.md's project becomes two. Each test continues where the last one ended.
+// @reads README.md
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";

@@ -1,4 +1,5 @@
 // README.md from top to bottom, with one project on two stock servers. Each test continues where the last one ended.
+// @reads README.md
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";

@@ -1,4 +1,6 @@
 // The install script and `apt upgrade` on stock systems, with a copy of what a tag publishes. Each test continues where the last one ended.
+// @needs stock:bookworm stock:jammy
+// @reads docs/install.md
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";

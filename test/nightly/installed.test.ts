@@ -1,4 +1,6 @@
 // The packages on a machine with systemd and without a network.
+// @needs debian-package
+// @reads docs/sandboxes.md
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";

@@ -1,4 +1,5 @@
 // A cluster that moves from flannel to Weft node by node: both connect its pods, and later Weft alone does.
+// @needs flannel
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
 import { flannel, NODE_PROGRAMS } from "../../scripts/kubernetes-node.mjs";

@@ -1,4 +1,5 @@
 // Upstream's own end-to-end tests of NetworkPolicy, on three nodes with Weft's network. WEFT_TEST_FOCUS chooses some by a regular expression.
+// @needs kubernetes-tests
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

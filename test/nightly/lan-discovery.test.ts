@@ -1,4 +1,5 @@
 // `weft.discover` and `--advertise`, with avahi on the LAN, on the host and in sandboxes.
+// @needs partner:avahi partner:avahi:debian12
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";

@@ -1,4 +1,5 @@
 // Hosts of the released versions don't snoop. Their members must get their groups from a host that does, on encrypted networks too.
+// @needs release:9ff34374 release:3af883dc
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
@@ -6,7 +7,7 @@ import { earlierWeft } from "../support/packages/earlier.ts";
 import { addressOf, clusterHosts, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
 import { Stations } from "../support/traffic/groups.ts";
 
-const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
+const RELEASED = (["9ff34374", "3af883dc"] as const).map((commit) => [commit, earlierWeft(commit)] as const);
 const SOON = { timeout: 20_000, interval: 200 };
 const GROUPS = ["239.1.1.1", "ff15::101"];
 

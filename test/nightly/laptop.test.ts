@@ -1,4 +1,5 @@
 // A developer's laptop in a cluster of two servers: the Debian package in a virtual machine, behind the NAT of that and the NAT of a café.
+// @needs debian-package
 import { statSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";

@@ -1,5 +1,6 @@
 // A host of a released version joins a cluster whose list of hosts comes in several pages. All but two of these hosts are only rows, which
 // the test writes into the manager's store.
+// @needs release:9ff34374 release:3af883dc
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ROWS } from "../../src/cluster/member/options.ts";
@@ -12,7 +13,7 @@ import { Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { addressOf, clusterHosts, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
 
-const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
+const RELEASED = (["9ff34374", "3af883dc"] as const).map((commit) => [commit, earlierWeft(commit)] as const);
 /** They fill two pages and a part of a third. */
 const ABSENT = 450;
 

@@ -1,4 +1,5 @@
 // A virtual machine on an overlay of a cluster. Its host has an address there, by which the machine leaves, and published ports lead to it.
+// @needs kernel
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { eventually } from "../support/daemon.ts";

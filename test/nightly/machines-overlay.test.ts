@@ -1,5 +1,6 @@
 // A virtual machine on an encrypted overlay, beside sandboxes of its own host and another one. The interface that serves the machine is also its
 // way out of the host, and published ports lead to it.
+// @needs kernel
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { type EncryptedHosts, encryptedHosts } from "../support/encryption/encrypted-hosts.ts";

@@ -1,4 +1,5 @@
 // Virtual machines as members of a service that sleeps, with the real QEMU.
+// @needs kernel
 import { existsSync, symlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";

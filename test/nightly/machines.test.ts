@@ -1,5 +1,6 @@
 // Virtual machines on a bridge network, beside sandboxes: by sockets and by a TAP of the host, through a daemon that is killed, as members of a
 // service, and beside a machine that floods.
+// @needs kernel
 import { chmodSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";

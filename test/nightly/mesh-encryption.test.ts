@@ -1,4 +1,5 @@
 // The network `ingress` becomes encrypted while clients use it, when a host behind a NAT joins: with current hosts, and with released ones.
+// @needs release:9ff34374 release:3af883dc release:f6c00dad
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { DoorHosts, startMember } from "../support/domains/door-hosts.ts";
@@ -86,7 +87,7 @@ it("keeps open connections, reaches the new host, and lets a host catch up that 
   for (const { host } of [a, b, c]) expect((await host.link("weft_ingress")).mtu).toBeLessThan(plainMtu);
 });
 
-it.each(["9ff34374", "3af883dc", "f6c00dad"])("waits for the upgrade of a host with %s, and says so", async (commit) => {
+it.each(["9ff34374", "3af883dc", "f6c00dad"] as const)("waits for the upgrade of a host with %s, and says so", async (commit) => {
   let weft = earlierWeft(commit);
   const cluster = await clusterHosts(lab, 1);
   const [a] = cluster.daemons as [Daemon];
@@ -117,7 +118,7 @@ it.each(["9ff34374", "3af883dc", "f6c00dad"])("waits for the upgrade of a host w
   expect((await a.cli(["service", "ps", "far"])).stderr).toBe("");
 });
 
-it.each(["9ff34374", "f6c00dad"])("encrypts the network that a manager with %s has created", async (commit) => {
+it.each(["9ff34374", "f6c00dad"] as const)("encrypts the network that a manager with %s has created", async (commit) => {
   let weft = earlierWeft(commit);
   const cluster = await clusterHosts(lab, 0);
   const old = await Daemon.start(lab, await hostOnLink(lab, cluster.link, 0, "old"), {

@@ -1,4 +1,5 @@
 // Weft's rules with the oldest and the newest nftables: they load, they change, and Weft understands the listings.
+// @needs oldest-nftables partner:nftables:newest partner:docker:newest
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,5 +1,6 @@
 // What other kernels and cards refuse: Debian's Linux 6.1 with a virtio card, in a virtual machine. The built addon, data path and daemon run
 // in it, and the other end of the cable is a namespace.
+// @needs kernel
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { BARE } from "../../scripts/guest-boot.mjs";
 import { ROOT } from "../../src/base/paths.ts";

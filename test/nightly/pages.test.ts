@@ -1,9 +1,12 @@
 // Runs the commands of the guides on stock machines (test/support/manual/pages.ts), and expects what the pages show. The remaining pages
 // are run by journey-tutorial.test.ts, and by pages.test.ts and clouds.test.ts of test/e2e.
 // `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
+// @needs etcd
+// @reads docs/
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
+import { PROGRAM as ETCD, etcdServer } from "../../scripts/etcd-server.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
@@ -11,7 +14,6 @@ import { blocksOf, expectShown, type PageHost, run, type Step, typed } from "../
 import { SETUPS } from "../support/manual/setups/all.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
-import { etcdServer, PROGRAM as ETCD } from "../../scripts/etcd-server.mjs";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 100_000 });
 

@@ -1,3 +1,4 @@
+// @needs cnitool
 import { expect, it } from "vitest";
 import { cniTool } from "../../scripts/tests/go-programs.mjs";
 import { list, podmanSteps, WEFT } from "../support/containers/podman-steps.ts";

@@ -1,5 +1,6 @@
 // Policies against an evaluator that others wrote (test/support/policy-oracle), which Go builds. `-u` records some of its answers for
 // test/property/policies.test.ts.
+// @needs policy-oracle
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,5 @@
 // A Compose project that got its password and its policy under 0.3.0 keeps both through the upgrade and the next `down` and `up`.
+// @needs release:16d71a77 partner:door:newest
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,5 @@
 // Ports, domains and plain networks on hosts whose addresses are public, or behind a public one.
+// @needs partner:door:newest
 import { chmodSync, copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
 // Hosts of the first version with clusters beside such that find paths by relays: whoever could reach whom before still can, whichever of them is the
 // manager, and an earlier version is named where it is in the way.
+// @needs release:9ff34374
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";

@@ -1,4 +1,6 @@
 // What `npm run release` makes: the same bytes in each folder, and for arm64 programs that run there, by emulation.
+// @needs release-files partner:emulator:debian12
+// @reads CHANGELOG.md
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,6 @@
 // Programs on a laptop: the examples of version 0.3.0 with today's library, a watcher through restarts and lost links, and Python.
+// @needs python-grpc
+// @reads docs/api.md
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

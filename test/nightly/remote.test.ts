@@ -1,4 +1,5 @@
 // -H with hosts and laptops as people have them: other shells and ssh settings, prompts, terminals, signals, old versions, broken connections.
+// @needs release:f6c00dad
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";

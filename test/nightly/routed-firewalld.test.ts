@@ -1,5 +1,6 @@
 // A routed network on hosts where firewalld starts, before the network on one and after it on the other. It forwards nothing that no zone allows, and `weft
 // status` names the commands that do.
+// @needs partner:firewalld:debian12
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 // Routed networks over many restarts, without a manager, and beside hosts whose version knows no direct routes.
+// @needs release:d2c93bd7
 import { afterAll, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";

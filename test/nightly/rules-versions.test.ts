@@ -1,4 +1,5 @@
 // A daemon takes over the table of 0.4.0, whose names have no prefix, and 0.4.0 takes it back.
+// @needs release:6a45e6b1
 import { expect, it, onTestFinished } from "vitest";
 import { ordered } from "../../src/nat/nft.ts";
 import type { LinkInfo } from "../../src/ports/native.ts";

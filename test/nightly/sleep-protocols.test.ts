@@ -1,5 +1,6 @@
 // A thousand first connections wake five services: TCP, UDP, TLS, and the real Postgres and Redis. None may be refused or lost, even if the
 // daemon ends while they wait.
+// @needs partner:databases partner:databases:debian12
 import { chmodSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,11 +1,12 @@
 // Hosts of the released versions can't hold packets for a sleeping service, so they would refuse its clients.
+// @needs release:9ff34374 release:3af883dc
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
-const RELEASED = ["9ff34374", "3af883dc"].map((commit) => [commit, earlierWeft(commit)] as const);
+const RELEASED = (["9ff34374", "3af883dc"] as const).map((commit) => [commit, earlierWeft(commit)] as const);
 
 let lab: Lab;
 beforeEach(() => {

@@ -1,4 +1,5 @@
 // Hosts with the first released version of clusters beside hosts with this one: what they share, what they are kept out of, and the way back.
+// @needs release:9ff34374
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";

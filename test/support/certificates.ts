@@ -1,4 +1,5 @@
 // Certificates by openssl: an authority in a folder, and certificates that it signs. The files are PEM, and keys have no passphrase.
+// @needs openssl
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 

@@ -13,9 +13,9 @@ import type { Sandbox__Output } from "../../src/api/generated/weft/v1/Sandbox.ts
 import { ROOT } from "../../src/base/paths.ts";
 import { cli } from "./cli.ts";
 import { atExit, type Background, type ExecuteOptions, execute, Host, type Lab, namespaceMounts, type Outcome } from "./hosts.ts";
+import { WeftHost } from "./weft-host.ts";
 import { WORKERS } from "./workers.ts";
 import { furnish, hasBpf, world } from "./worlds/choice.ts";
-import { WeftHost } from "./weft-host.ts";
 
 export const WEFT = join(ROOT, "bin", "weft");
 
@@ -73,6 +73,16 @@ const ASKS: ReadonlySet<string> = new Set([
   "vtep",
   "audit",
   "status",
+  "policy",
+  "node",
+  "rm",
+  "logs",
+  "route",
+  "ps",
+  "trace",
+  "inspect",
+  "sa",
+  "stats",
 ]);
 
 /** Reports whether a command starts no program and needs no terminal, signals or standard input. */

@@ -183,17 +183,19 @@ function killGroup(child: ChildProcess): void {
   }
 }
 
-function onExit(): void {
+/** Removes what no lab has removed. */
+export function removeRemains(): void {
   for (const background of running) killGroup(background.child);
   for (const resort of lastResorts) resort();
   for (const name of namespaces) spawnSync("ip", ["netns", "del", name], { stdio: "ignore" });
+  for (const set of [running, lastResorts, namespaces]) set.clear();
 }
 
 let hooked = false;
 function hookExit(): void {
   if (hooked) return;
   hooked = true;
-  process.on("exit", onExit);
+  process.on("exit", removeRemains);
   for (const [signal, number] of [
     ["SIGTERM", 15],
     ["SIGINT", 2],

@@ -1,4 +1,5 @@
 // Network namespaces of a test, which the addon creates and removes. Their names show which run has left them behind.
+// @needs root addon
 import { randomBytes } from "node:crypto";
 import { native } from "../../src/ports/native.ts";
 

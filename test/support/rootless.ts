@@ -1,4 +1,5 @@
 // A user without root on a host of a lab, and Weft as that user has it.
+// @needs partner:pasta
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -2,6 +2,7 @@
 //
 // ESP's operations have nonces of 12 bytes, keys of 128 and 256 bits, and at most 12 bytes of AAD. Vectors with longer AADs test the
 // engine's ciphers directly; the native library has its own tests for them. Others don't apply to ESP.
+// @needs vectors
 import { execFileSync } from "node:child_process";
 import { hkdfSync } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";

@@ -1,4 +1,5 @@
 // The store on a file system that is full or read-only.
+// @needs bundle
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, it } from "vitest";

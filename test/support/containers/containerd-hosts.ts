@@ -3,6 +3,7 @@
 // host, and everything else of it doesn't. kubernetes-cluster.ts adds a kubelet to each.
 //
 // Pods have an image that contains only busybox. It is imported, because there is no registry to pull it from.
+// @needs kubernetes-node partner:containerd
 
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,9 +15,9 @@ import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
 import { chosenPartner } from "../packages/partners.ts";
+import { succeeded } from "../weft-host.ts";
 import { type Image, makeImage } from "./container-image.ts";
 import { addMachines, connectMachines, EngineHost, killServed, peerAddress } from "./engine-hosts.ts";
-import { succeeded } from "../weft-host.ts";
 
 const PLUGIN = join(ROOT, "build/weft-cni");
 /** Contains only busybox and /bin/sh. */
@@ -179,6 +180,7 @@ export class ContainerdHost extends EngineHost {
 
   /** Kills a daemon, and waits until it has ended. */
   async kill(name: string): Promise<void> {
+    if (name === "weft") return await this.killWeft();
     const daemon = killServed(this.#programs.get(name)!);
     await eventually(`${name} has ended`, () => !existsSync(`/proc/${daemon}`));
   }

@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import { Machine, type Outcome } from "../../../scripts/oracle/machine.mjs";
 import type { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { run } from "../../../scripts/steps.mjs";
-import { succeeded, WeftHost } from "../weft-host.ts";
 import { WEFT } from "../daemon.ts";
+import { succeeded, WeftHost } from "../weft-host.ts";
 
 /** Adds machines to the lab. They are initially off. */
 export function addMachines(lab: OracleLab, count: number): readonly Machine[] {

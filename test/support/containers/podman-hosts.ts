@@ -1,13 +1,14 @@
 // Hosts with podman and a Weft each, in separate namespaces (engine-hosts.ts). Debian 12's podman makes networks by CNI, and the newest by
 // netavark.
+// @needs docker partner:podman partner:podman:debian12
 import { join } from "node:path";
 import type { Outcome } from "../../../scripts/oracle/machine.mjs";
 import { dockerPackages } from "../../../scripts/oracle/packages.mjs";
 import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { type Edition, unpackPartner } from "../packages/partners.ts";
-import { addMachines, connectMachines, EngineHost, peerAddress } from "./engine-hosts.ts";
 import { succeeded } from "../weft-host.ts";
+import { addMachines, connectMachines, EngineHost, peerAddress } from "./engine-hosts.ts";
 
 const BACKENDS: Readonly<Record<Edition, string>> = { debian12: "cni", newest: "netavark" };
 

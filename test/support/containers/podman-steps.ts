@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../daemon.ts";
 import type { Edition } from "../packages/partners.ts";
-import { type PodmanHost, podmanHosts } from "./podman-hosts.ts";
 import { formCluster } from "../weft-host.ts";
+import { type PodmanHost, podmanHosts } from "./podman-hosts.ts";
 
 /** Debian 12's plugins don't support 1.1.0 yet. */
 export const list = (name: string, ...plugins: object[]): string => JSON.stringify({ cniVersion: "1.0.0", name, plugins });

@@ -1,5 +1,6 @@
 // What each row of the table in docs/docker-bridge.md covers. A row excuses a difference only while the manual has it, and names a case that
 // must still show it.
+// @reads docs/docker-bridge.md
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../../../src/base/paths.ts";

@@ -3,10 +3,10 @@ import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6, type Ou
 import { isIpv6 } from "../../../src/net/text.ts";
 import { eventually } from "../daemon.ts";
 import { ComposeProject } from "../docker/compose-project.ts";
+import { succeeded } from "../weft-host.ts";
 import { type Case, composeFile, portOf } from "./corpus.ts";
 import { type Container, readScene, type Scene, shortNetwork } from "./scene.ts";
 import { FAR, HOST_PORT, PROJECT, type Site } from "./site.ts";
-import { succeeded } from "../weft-host.ts";
 
 export type Observations = ReadonlyMap<string, string>;
 type Observation = readonly [key: string, value: string];

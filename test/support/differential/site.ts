@@ -9,9 +9,8 @@ import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../../../scripts/
 import { programPath } from "../../../scripts/oracle/packages.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../docker/docker-hosts.ts";
+import { formCluster, succeeded } from "../weft-host.ts";
 import { IMAGE } from "./corpus.ts";
-import { succeeded } from "../weft-host.ts";
-import { formCluster } from "../weft-host.ts";
 
 export const PROJECT = "case";
 export const ROLES = ["single host", "worker", "manager"] as const;

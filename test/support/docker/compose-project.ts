@@ -1,9 +1,9 @@
 // Compose projects on the machines of docker-hosts.ts. There is no registry, so their images are made of busybox.
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { succeeded } from "../weft-host.ts";
 import { composeProgram } from "./compose.ts";
 import type { DockerHost } from "./docker-hosts.ts";
-import { succeeded } from "../weft-host.ts";
 
 export const BUSYBOX = "weft-oracle:busybox";
 const PROGRAM = await composeProgram();

@@ -1,4 +1,5 @@
 // A real sshd on a machine of docker-hosts.ts, and the client outside as a laptop that logs in to it as db-1.
+// @needs sshd
 import { appendFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { HOST_ADDRESS, type Outcome } from "../../../scripts/oracle/machine.mjs";

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { OUTSIDE_ADDRESS, type Outcome } from "../../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
+import { succeeded } from "../weft-host.ts";
 import { serverImage } from "./compose-project.ts";
 import type { DockerHost } from "./docker-hosts.ts";
-import { succeeded } from "../weft-host.ts";
 
 /** Each has a web server on port 80. */
 export const SERVERS = { "pay.test": "198.51.100.1", "mail.test": "198.51.100.2", "evil.test": "198.51.100.3" };

@@ -1,4 +1,6 @@
 // Who may visit, with a real Caddy on one host. The restrictions rely on details of Caddy, so the tests run with the newest and the oldest.
+// @needs partner:nginx:debian12
+// @reads docs/access.md
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
 // Hosts with front doors, and what surrounds them. The namespace of their link is the internet: it has the visitors, a DNS server, and the
 // ACME authority pebble. Caddy and pebble are the newest that Debian has, because Debian 12's Caddy is too old.
+// @needs partner:door:newest
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

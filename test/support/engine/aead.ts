@@ -1,4 +1,5 @@
 // Runs both AEAD ciphers in the same way: a message becomes an operation in the engine's memory, and the result is read back.
+// @needs addon
 import { createCipheriv } from "node:crypto";
 import type { EngineExports } from "../../../src/datapath/engine.ts";
 import { createMemory } from "../../../src/datapath/module.ts";

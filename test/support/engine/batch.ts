@@ -2,6 +2,7 @@
 //
 // Ports: 1 is the underlay (IPv4), 6 the underlay (IPv6), 2 to 5 are sandboxes with the MAC addresses 02:00:00:00:00:<port>. VTEP 1
 // (192.0.2.2, port 1) has the MAC addresses 02:00:00:00:00:20 to :2f, VTEP 2 (2001:db8::2, port 6) has :60 to :6f.
+// @needs engine
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../../../src/base/paths.ts";

@@ -1,5 +1,6 @@
 // The engine without a daemon: loads the debug or release module and does the poller's work. Frames are written to the receive arena, `run`
 // and `resume` are called until the batch is done, and the content of the transmit ring is copied before the next call overwrites it.
+// @needs engine
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ENGINE_RELEASE_PATH, ROOT } from "../../../src/base/paths.ts";

@@ -1,4 +1,5 @@
 // Servers of etcd on loopback, each with its own folder, and a relay that can cut connections between a client and a server.
+// @needs etcd partner:etcd
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";

@@ -1,4 +1,5 @@
 // What tests see of an etcd that the managers of a cluster run: its processes, and its members by its own interface.
+// @needs curl
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";

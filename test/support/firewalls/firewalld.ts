@@ -1,4 +1,5 @@
 // Runs a real firewalld.
+// @needs partner:firewalld:debian12 partner:firewalld:newest
 import { eventually } from "../daemon.ts";
 import type { DockerHost } from "../docker/docker-hosts.ts";
 import { unpackPartner } from "../packages/partners.ts";

@@ -1,4 +1,5 @@
 // Runs ipam-plugin.py as a process of the test. Tests read what it was asked and what it has assigned, and make it fail.
+// @needs python3
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { request } from "node:http";

@@ -4,6 +4,7 @@
 //   lan: client (10.80.0.100, fd80::64) ─┬─ a (10.80.0.1, fd80::1) ─ each with its own path to "the internet", 192.0.2.2
 //                                        ├─ b (10.80.0.2, fd80::2)
 //                                        └─ c (10.80.0.3, fd80::3)
+// @needs kubernetes-node partner:containerd
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,8 +15,8 @@ import { run } from "../../../scripts/steps.mjs";
 import { ContainerdHost } from "../containers/containerd-hosts.ts";
 import { addMachines, peerAddress } from "../containers/engine-hosts.ts";
 import { chosenPartner } from "../packages/partners.ts";
-import { KubernetesServer, SERVICES } from "./kubernetes-server.ts";
 import { succeeded } from "../weft-host.ts";
+import { KubernetesServer, SERVICES } from "./kubernetes-server.ts";
 
 export type ProxyMode = "nftables" | "iptables";
 

@@ -1,5 +1,6 @@
 // A real API server of Kubernetes, with its own etcd. It is enough for tests of the API's clients: no controllers run, so Nodes, Pods and
 // EndpointSlices are what a test writes. kubernetes-cluster.ts adds everything else, and kubernetes-api.ts is a double for quick tests.
+// @needs etcd kubernetes
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

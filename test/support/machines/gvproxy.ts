@@ -5,9 +5,8 @@ import { join } from "node:path";
 import { GVPROXY } from "../../../scripts/gvproxy.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
-import type { Background, Lab } from "../hosts.ts";
+import type { Background } from "../hosts.ts";
 import type { User } from "../rootless.ts";
-import { KernelGuest } from "./kernel-guest.ts";
 
 /** The MAC that podman machine and others use. */
 const MAC = "5a:94:ef:e4:0c:ee";
@@ -69,8 +68,9 @@ export class Gvproxy {
     await this.process.ended;
   }
 
-  boot(lab: Lab, user: User): Promise<KernelGuest> {
+  /** QEMU's arguments for the NIC of a machine. */
+  get nic(): string[] {
     const netdev = `stream,id=n,server=off,addr.type=unix,addr.path=${this.path("qemu")}`;
-    return KernelGuest.boot(lab, user.host, ["-netdev", netdev, "-device", `virtio-net-pci,netdev=n,mac=${MAC},romfile=`]);
+    return ["-netdev", netdev, "-device", `virtio-net-pci,netdev=n,mac=${MAC},romfile=`];
   }
 }

@@ -6,6 +6,7 @@
 // out  a shell on its serial line: takes one command at a time, and returns what it printed
 //
 // It boots in three seconds if the processor has nothing else to do.
+// @needs kernel partner:qemu
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,6 +1,7 @@
 // A host with the oldest kernel that Weft supports, in a virtual machine at 10.97.0.2. The other end of its cable is a namespace at 10.97.0.1.
 //
 // The command line runs outside and reaches the daemon through that cable, because each start of Node takes many seconds under emulation.
+// @needs kernel oldest-kernel
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,9 +12,9 @@ import { ROOT } from "../../../src/base/paths.ts";
 import { cli } from "../cli.ts";
 import { WEFT } from "../daemon.ts";
 import type { Host, Lab, Outcome } from "../hosts.ts";
+import { WeftHost } from "../weft-host.ts";
 import { KernelGuest } from "./kernel-guest.ts";
 import { BOOT_MS, SLOW_MS } from "./system-guest.ts";
-import { WeftHost } from "../weft-host.ts";
 
 await oldestKernel();
 

@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AMD64, type Platform } from "../../../scripts/guest-boot.mjs";
 import type { Host, Lab, Outcome } from "../hosts.ts";
-import { KernelGuest, type Machine } from "./kernel-guest.ts";
 import { ServiceHost } from "../weft-host.ts";
+import { KernelGuest, type Machine } from "./kernel-guest.ts";
 
 /** Programs take twenty to fifty times as long as without emulation, and even longer on a busy machine. */
 export const BOOT_MS = 300_000;

@@ -1,4 +1,5 @@
 // Builds the site with its command, serves it below a path as GitHub Pages does, and shows it in a real browser.
+// @needs site-tools
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,10 +1,12 @@
 // What docs/tutorial.md asks its reader to have: two new VMs, a laptop with ssh and weft-cli, a DNS record, and an internet with feeds.
+// @needs image:miniflux/miniflux
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { debianArchitecture } from "../../../scripts/package.mjs";
 import { makeClientTarball } from "../../../scripts/package-client.mjs";
 import { nodeFor } from "../../../scripts/release/inputs.mjs";
-import { FEED_HOSTS, tutorialImages } from "../apps/tutorial-images.ts";
+import { imageFolder } from "../apps/images.ts";
+import { FEED_HOSTS } from "../apps/recipes.ts";
 import type { Background, Lab } from "../hosts.ts";
 import { INTERNET, StockLan } from "../stock/stock-lan.ts";
 import { StockMachine, USER } from "../stock/stock-machine.ts";
@@ -52,7 +54,7 @@ async function laptop(lan: StockLan): Promise<StockMachine> {
 /** The VMs have the addresses 192.0.2.1 and 192.0.2.2. */
 export async function startScene(lab: Lab): Promise<Scene> {
   const lan = await StockLan.start(lab);
-  const images = await tutorialImages();
+  const images = await imageFolder("miniflux/miniflux");
   const feeds = lab.background(lan.router, [process.execPath, "-e", FEED_SERVER, join(images, "feeds.pem"), join(images, "feeds.key")]);
   const [a, b, own] = await Promise.all([server(lan, "a"), server(lan, "b"), laptop(lan)]);
   const key = await own.must("ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519 && cat ~/.ssh/id_ed25519.pub");

@@ -1,4 +1,5 @@
 // Shows the map of a made-up host in a real browser. The first two readings come together, so there are rates.
+// @needs map-page chromium
 import { readFileSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { type Browser, chromium, type Page } from "playwright-core";

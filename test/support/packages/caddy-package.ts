@@ -1,6 +1,7 @@
-// The package weft-caddy as `npm run package` makes it.
+// The package weft-caddy as `npm run package` makes it. Compiling Caddy takes minutes, so with WEFT_TEST_CADDY=debian, as in the gate,
+// the package has Debian's newest Caddy instead.
 import { createHash } from "node:crypto";
-import { readdirSync } from "node:fs";
+import { copyFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { addToHash } from "../../../scripts/build.mjs";
 import { makeOnce } from "../../../scripts/make-once.mjs";
@@ -8,16 +9,30 @@ import { debianArchitecture } from "../../../scripts/package.mjs";
 import { makeCaddyDeb } from "../../../scripts/package-caddy.mjs";
 import { ACME_SOURCE, caddyFor } from "../../../scripts/release/caddy.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { unpackPartner } from "./partners.ts";
 
 const INPUTS = ["package.json", "scripts/package-caddy.mjs", "scripts/bill-of-materials.mjs", "scripts/release/caddy.mjs", ACME_SOURCE];
 
+/** Fills a folder as `caddyFor` does. */
+async function withDebiansCaddy(folder: string): Promise<void> {
+  copyFileSync(join(await unpackPartner("door", "newest"), "bin/caddy"), join(folder, "caddy"));
+  writeFileSync(join(folder, "weft-acme"), "#!/bin/sh\necho 'this test needs WEFT_TEST_CADDY=own' >&2; exit 1\n", { mode: 0o755 });
+  writeFileSync(join(folder, "modules.json"), "[]");
+  writeFileSync(join(folder, "LICENSES"), "");
+}
+
 /** Returns the path of the package. */
 export async function caddyPackage(): Promise<string> {
-  const hash = createHash("sha256");
+  const isDebians = process.env.WEFT_TEST_CADDY === "debian";
+  const hash = createHash("sha256").update(isDebians ? "debian" : "");
   for (const path of INPUTS) addToHash(hash, path);
   const architecture = debianArchitecture();
   const folder = await makeOnce(join(ROOT, "build/caddy-packages", hash.digest("hex").slice(0, 16)), async (made) =>
-    makeCaddyDeb(architecture, await caddyFor(architecture), made),
+    makeCaddyDeb(
+      architecture,
+      await (isDebians ? makeOnce(join(ROOT, "build/debian-caddy"), withDebiansCaddy) : caddyFor(architecture)),
+      made,
+    ),
   );
   return join(folder, readdirSync(folder)[0]!);
 }

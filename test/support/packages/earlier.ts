@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 
 /**
@@ -32,12 +33,8 @@ function adoptPackages(folder: string): void {
   writeFileSync(list, JSON.stringify({ ...installed, packages }));
 }
 
-function checkOut(commit: string, folder: string): void {
-  try {
-    run("git", "cat-file", "-e", `${commit}^{commit}`);
-  } catch {
-    throw new Error(`commit ${commit} isn't in this clone, and tests build it: get the whole history with \`git fetch --unshallow\``);
-  }
+function checkOut(commit: Commit, folder: string): void {
+  requireCommit(commit);
   const unfinished = `${folder}.${process.pid}`;
   mkdirSync(join(unfinished, "native"), { recursive: true });
   try {
@@ -58,7 +55,7 @@ function checkOut(commit: string, folder: string): void {
 }
 
 /** Returns the program built from a commit. The build takes a minute, and stays in build/earlier-COMMIT. */
-export function earlierWeft(commit: string): string {
+export function earlierWeft(commit: Commit): string {
   const folder = join(ROOT, "build", `earlier-${commit}`);
   if (!existsSync(folder)) checkOut(commit, folder);
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });

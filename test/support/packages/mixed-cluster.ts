@@ -1,4 +1,5 @@
 // A cluster that also has a host of an earlier version, which can be upgraded, and one behind a NAT.
+// @needs release:9ff34374
 
 import { Daemon, eventually, WEFT } from "../daemon.ts";
 import type { Lab } from "../hosts.ts";

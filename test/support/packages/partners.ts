@@ -5,6 +5,7 @@
 // instead, and `npm run nightly` runs the files concerned a second time with it.
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { makeOnce } from "../../../scripts/make-once.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 
@@ -94,11 +95,18 @@ export async function unpackPackages(folder: string, source: Source, architectur
     "Dir::State::lists": join(apt, "lists"),
     "Dir::State::status": join(apt, "status"),
     "Dir::Cache": apt,
+    "Dir::Cache::pkgcache": "pkgcache.bin",
+    "Acquire::Languages": "none",
+    "Acquire::GzipIndexes": "false",
     "APT::Sandbox::User": "root",
     "APT::Default-Release": suites.at(-1)!,
   };
   const options = Object.entries(settings).flatMap(([key, value]) => ["-o", `${key}=${value}`]);
+  // Each partner of a suite needs the same lists. With a copy of them, apt only checks that they are current.
+  const lists = join(ROOT, "build/apt-lists", [...suites, architecture ?? "own"].join("-"));
+  if (existsSync(lists)) await run(["cp", "--archive", `${lists}/.`, join(apt, "lists")]);
   await run(["apt-get", "-q", ...options, "update"]);
+  await makeOnce(lists, (made) => run(["cp", "--archive", `${apt}/lists/.`, made]));
   await run(["apt-get", "-q", "-y", ...options, "install", "--download-only", "--no-install-recommends", ...packages]);
   const archives = join(apt, "archives");
   for (const file of readdirSync(archives).filter((one) => one.endsWith(".deb")))

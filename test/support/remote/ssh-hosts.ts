@@ -2,6 +2,7 @@
 //
 // The server has its own view of /etc, /usr and /run, so nothing of the machine changes. There, /usr/bin/weft is this checkout, the default
 // socket leads to the host's test daemon, and sudo works. The laptop's `ssh` is the system's, with the laptop's config file.
+// @needs sshd
 import { appendFileSync, chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";

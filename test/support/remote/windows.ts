@@ -2,6 +2,7 @@
 //
 // This isn't Windows: wine provides the named pipes and sockets, and ssh.exe is windows-ssh.c, which has Linux's OpenSSH do the work. Under
 // wine, Node can't use a pipe of Linux. So its output goes to files, which `tail` follows, and its input is empty.
+// @needs windows
 import { dirname, join } from "node:path";
 import { windowsPrograms } from "../../../scripts/tests/windows.mjs";
 import { ROOT } from "../../../src/base/paths.ts";

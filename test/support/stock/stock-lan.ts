@@ -1,5 +1,6 @@
 // The surroundings of stock machines (stock-machine.ts): the LAN 192.0.2.0/24, and its router, which leads nowhere. The router is also the
 // internet: it has the visitors, the DNS server, and the ACME authority pebble.
+// @needs partner:door:newest
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

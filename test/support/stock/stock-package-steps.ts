@@ -1,5 +1,7 @@
 // Debian's package on systems as their installers leave them: apt finds all that it needs, systemd starts the daemon, and the first
 // network of docs/sandboxes.md works there. With weft-caddy, so does a domain. It upgrades the last release without breaking a connection.
+// @needs debian-package caddy-package release:f6c00dad partner:door partner:door:debian12
+// @reads docs/sandboxes.md
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";

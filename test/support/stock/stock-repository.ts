@@ -1,4 +1,5 @@
 // What a tag publishes, served with HTTPS by the router of a StockLan. It has 0.3.0 or this checkout, and scripts/publish-files.mjs makes it.
+// @needs debian-package caddy-package release:16d71a77
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";

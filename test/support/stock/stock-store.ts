@@ -1,4 +1,5 @@
 // Two Compose projects as people run them without Weft: nginx on a shared network, and a store with PostgreSQL and redis behind it.
+// @needs chromium
 import { chmodSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Browser, chromium } from "playwright-core";

@@ -55,7 +55,7 @@ async function make(folder: string, suite: Suite): Promise<void> {
   ]);
 }
 
-/** Returns the root folder. Name the suite in quotes, so that scripts/tests/prerequisites.mjs finds it. */
+/** Returns the root folder. */
 export function stockSystem(suite: Suite): Promise<string> {
   const key = createHash("sha256").update(JSON.stringify(STOCK[suite])).digest("hex").slice(0, 8);
   return makeOnce(join(ROOT, "build/stock", `${suite}-${key}`), (made) => make(made, suite));

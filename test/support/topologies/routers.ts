@@ -1,5 +1,6 @@
 // BGP speakers of others in test hosts: bird, FRR and GoBGP. Each sees its own programs and libraries, and has its files in a separate
 // folder.
+// @needs partner:routers partner:routers:debian12
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
 // What programs of others find out about NATs: Debian's client for STUN tells their kinds apart, and aioice, an implementation of ICE (RFC
 // 8445), looks for a direct path between two hosts behind them.
+// @needs partner:traversal partner:traversal:debian12
 import { fileURLToPath } from "node:url";
 import type { Background, Host, Lab } from "../hosts.ts";
 import { EDITION, withPartner } from "../packages/partners.ts";

@@ -1,4 +1,5 @@
 // Captures of a link by tcpdump, decoded by Wireshark's dissectors, which check every byte that Weft sends.
+// @needs tcpdump tshark
 import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -2,6 +2,7 @@
 // as the lab, because scapy takes a quarter of a second to load.
 //
 // The interop tests use scapy because it is independent of this project: no offset and no checksum comes from Weft's code.
+// @needs python3-scapy
 import { fileURLToPath } from "node:url";
 import type { Background, Host, Lab } from "../hosts.ts";
 

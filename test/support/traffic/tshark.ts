@@ -1,4 +1,5 @@
 // Reads captures by tshark, as an independent check. The tests require tshark, and fail without it.
+// @needs tshark
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

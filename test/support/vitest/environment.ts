@@ -13,6 +13,8 @@ const REMOVED: readonly RegExp[] = [
   /_proxy$/i,
   // With the first, every start of Node takes twice as long.
   /^(NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR)|CURL_CA_BUNDLE)$/,
+  // This long list is only for vitest.
+  /^WEFT_TEST_FILES$/,
   // They would lead tests to the user's own daemons.
   /^WEFT_(HOST|SOCKET|STATE_DIR)$/,
   /^(DOCKER|COMPOSE|CONTAINERS?|CONTAINERD|CNI|ETCD|ETCDCTL|KUBERNETES)_/,

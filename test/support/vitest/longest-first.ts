@@ -4,7 +4,7 @@ import { basename } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** The host tests that take a minute or more, the longest first. */
-const LONGEST = ["journey", "journey-tutorial", "oldest-kernel", "host-events", "compose", "sleep", "earlier-release", "domains", "routed"];
+const LONGEST = ["sleep", "journey", "host-events", "docker-ports", "docker-bridge"];
 
 /**
  * Unit tests come last, because most take less than a second, and in one piece, because they share processes. The engine's are first among

@@ -1,4 +1,5 @@
 // Names that users choose (labels, options, auxiliary addresses) may have a special meaning in JavaScript.
+// @needs bundle
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

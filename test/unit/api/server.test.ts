@@ -1,3 +1,4 @@
+// @needs python3 python3-protobuf
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { renameSync, statSync, writeFileSync } from "node:fs";

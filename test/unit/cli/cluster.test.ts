@@ -391,10 +391,10 @@ describe("weft node", () => {
 
   it("update sends only what is given", async () => {
     const { id } = [...api.cluster.views.values()].find(({ node }) => node.name === "web-1")!.node;
-    expect(await weft("node update --availability drain --label-add a=1 --label-add b --label-rm c web-1")).toMatchObject({
+    expect(await weft("node update --availability active --label-add a=1 --label-add b --label-rm c web-1")).toMatchObject({
       ...{ code: 0, stdout: "web-1\n" },
     });
-    const changes = { availability: "drain", labelsAdd: { a: "1", b: "" }, labelsRemove: ["c"] };
+    const changes = { availability: "active", labelsAdd: { a: "1", b: "" }, labelsRemove: ["c"] };
     expect(api.cluster.requests.at(-1)).toEqual({ updateNode: id, ...changes });
   });
 

@@ -1,4 +1,5 @@
 // Variables of programs: how the command line and its files are read, what is stored and shown, and what a program gets.
+// @needs weft
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
 // How the engine's module is compiled, and kept for the next process.
+// @needs engine
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Script } from "node:vm";

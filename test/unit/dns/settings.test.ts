@@ -1,5 +1,6 @@
 // What surrounds a resolver: resolv.conf read and written, the sandbox's files and what their users changed in them, whom to
 // ask from where.
+// @needs addon
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

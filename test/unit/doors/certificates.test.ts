@@ -1,4 +1,5 @@
 // Certificates that users bring, as OpenSSL makes them, and those of Weft's authority for private names, as OpenSSL judges them.
+// @needs openssl
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
 // Leaked addresses: ten thousand creations and removals leave none, and those that a bug leaves are found.
+// @needs bundle
 import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 // The server of `weft map`: who gets the page, and who the connections.
+// @needs map-page
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { request } from "node:http";

@@ -1,4 +1,5 @@
 // Ports and services that fail while they start: no descriptor may stay open.
+// @needs addon
 import fs, { closeSync, existsSync, openSync, readlinkSync } from "node:fs";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { ResolverServer } from "../../../src/dns/server.ts";

@@ -1,4 +1,5 @@
 // Azure drops UDP from port 65330. native/src/fast_path/tables.rs tests the fast path's ports.
+// @needs addon
 import crypto from "node:crypto";
 import { afterEach, expect, it, vi } from "vitest";
 import { heardFrom, type OverlayProbing } from "../../../src/api/hosts/overlay-probe.ts";

@@ -1,4 +1,5 @@
 // What -H accepts, and what ssh gets of it. ssh itself says how it has read its arguments.
+// @needs openssh-client
 import { execFileSync } from "node:child_process";
 import { expect, it } from "vitest";
 import { chosenHost, loginOf, parseHost } from "../../../src/remote/host.ts";

@@ -1,4 +1,5 @@
 // Words on their way through a login shell. test/nightly/remote.test.ts also has csh.
+// @needs zsh fish
 import { execFileSync } from "node:child_process";
 import { expect, it } from "vitest";
 import { commandLine, decodedWords } from "../../../src/remote/words.ts";

@@ -1,4 +1,5 @@
 // The list of packages that scanners read (scripts/bill-of-materials.mjs), compared with what the product was made of.
+// @needs weft
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
 // bin/weft: how it starts Node, and one sentence that says what is needed if Node is missing or too old.
+// @needs weft
 import { spawnSync } from "node:child_process";
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

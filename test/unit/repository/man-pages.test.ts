@@ -1,5 +1,6 @@
 // The man pages that scripts/build-docs.mjs makes: that they have everything, and that they are proper roff.
 // groff reads them too.
+// @needs groff-base
 import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
 import { beforeAll, expect, it } from "vitest";

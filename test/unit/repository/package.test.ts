@@ -1,4 +1,5 @@
 // What Debian's package needs (scripts/package.mjs), compared with what its programs are linked with.
+// @needs weft binutils
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
 // What a tag publishes (scripts/publish-files.mjs), judged by apt and gpgv. The packages are empty, and nothing is installed:
 // test/nightly/installed-repository.test.ts does that. Each test continues where the last one ended.
+// @needs git apt-utils gpg gpg-agent gpgv
 import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

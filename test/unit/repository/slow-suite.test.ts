@@ -1,13 +1,13 @@
 // `npm run slow`: which files it chooses, how it divides them, and what it makes of their results.
-import { execFileSync, spawnSync } from "node:child_process";
-import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { AREAS, areasOf } from "../../../scripts/tests/areas.mjs";
 import { allJobs, selected } from "../../../scripts/tests/jobs.mjs";
 import { runQueue } from "../../../scripts/tests/queue.mjs";
-import { checkoutHash, codeOf, DURATIONS, Results } from "../../../scripts/tests/results.mjs";
+import { DURATIONS, Results } from "../../../scripts/tests/results.mjs";
 import { shards } from "../../../scripts/tests/shards.mjs";
 import { verdict } from "../../../scripts/tests/verdict.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
@@ -44,6 +44,7 @@ describe("the choice of files", () => {
     [["--shard", "9/8"], /--shard is "9\/8": .* such as 2\/8/],
     [["--jobs", "0"], /--jobs is "0"/],
     [["--format", "json"], /--format needs results, but --list runs no test/],
+    [["--base", "main"], /add --changed/],
     [["--sharde"], /Unknown option '--sharde'.*--help/],
   ])("refuses %j", (argv, message) => {
     const { status, stderr } = spawnSync(process.execPath, ["scripts/slow.mjs", "--list", ...argv], { cwd: ROOT, encoding: "utf8" });
@@ -81,26 +82,6 @@ describe("results", () => {
     new Results(path).add({ ...result, passed: false });
     const results = new Results(path);
     expect([results.last("keys", "1")?.passed, results.last("keys", "2"), results.of("keys").length]).toEqual([false, undefined, 2]);
-  });
-
-  it("are outdated by an uncommitted change of the product, but not by another test or a build", () => {
-    const root = temporaryFolder();
-    execFileSync("git", ["init", "--quiet", root]);
-    mkdirSync(join(root, "test"));
-    writeFileSync(join(root, ".gitignore"), "built\n");
-    const hashWith = (path: string): string => {
-      appendFileSync(join(root, path), "more");
-      return checkoutHash(root);
-    };
-    const first = hashWith("main.ts");
-    expect([hashWith("built"), hashWith("test/other.test.ts")]).toEqual([first, first]);
-    expect(new Set([first, hashWith("main.ts"), hashWith("test/helper.py")]).size).toBe(3);
-  });
-
-  it("are outdated by another source of the test, and by Weft's own variables", () => {
-    const [one, other] = JOBS.map(({ file }) => file) as [string, string];
-    expect(codeOf("", one, { TERM: "xterm" })).toBe(codeOf("", one, {}));
-    expect(new Set([codeOf("", one, {}), codeOf("", other, {}), codeOf("", one, { WEFT_WORLD: "tidy" })]).size).toBe(3);
   });
 });
 

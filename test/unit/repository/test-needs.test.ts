@@ -1,51 +1,52 @@
-// What `npm test -- FILE` and `npm run slow` set up for a test, which they find in its sources.
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
-import { expect, it } from "vitest";
-import { sourcesOf } from "../../../scripts/tests/imports.mjs";
-import { needsOf } from "../../../scripts/tests/needs.mjs";
-import { kindOf, prerequisitesOf } from "../../../scripts/tests/prerequisites.mjs";
+// What tests declare that they need, which command therefore runs them, and what `npm test` says of those that it can't run.
+import { spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
+import { describe, expect, it } from "vitest";
+import { sourcesOf, testFiles } from "../../../scripts/tests/imports.mjs";
+import { needsOf, packagesFor, prerequisitesOf, stagesFor, suiteOf } from "../../../scripts/tests/needs.mjs";
+import { LATEST_RELEASE } from "../../../scripts/tests/releases.mjs";
+import { Tally } from "../../../scripts/tests/tally.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { temporaryFolder } from "../../support/folders.ts";
 
 const made = (file: string, env: Record<string, string> = {}): string[] => prerequisitesOf(file, env).map(({ name }) => name);
+const inSuite = (suite: string): string[] => testFiles().filter((file) => suiteOf(file) === suite);
 
 it("has no unit test that needs root", () => {
-  const files = readdirSync(join(ROOT, "test/unit"), { recursive: true, encoding: "utf8" }).map((path) => `test/unit/${path}`);
   const privileged = (file: string): boolean =>
-    needsOf([file]).privileged || /\("(mount|nsenter|unshare)",/.test(sourcesOf(file).get(file)!);
-  expect(
-    files.filter((file) => file.endsWith(".test.ts") && privileged(file)),
-    "move these to test/kernel",
-  ).toEqual([]);
+    needsOf(file).includes("namespaces") || /\("(mount|nsenter|unshare)",/.test(sourcesOf(file).get(file)!);
+  const files = testFiles().filter((file) => file.startsWith("test/unit/"));
+  expect(files.filter(privileged), "move these to test/kernel").toEqual([]);
   expect(privileged("test/kernel/nat/rules.test.ts")).toBe(true);
 });
 
 it("sets up nothing for a test that only reads sources", () => {
-  expect(needsOf(["test/unit/repository/layout.test.ts"])).toEqual({ privileged: false, packages: {}, stages: new Set() });
-  expect(made("test/unit/repository/layout.test.ts")).toEqual([]);
+  expect(needsOf("test/unit/repository/layout.test.ts")).toEqual([]);
 });
 
-it("builds only the engine for a test of it, and installs only the programs that a test runs", () => {
-  expect(needsOf(["test/datapath/flood.test.ts"]).stages).toEqual(new Set(["wasm"]));
-  expect(needsOf(["test/unit/trust/authority.test.ts"]).packages).toEqual({ openssl: "openssl" });
+it("builds no addon for a test of the engine, and installs only the programs that a test runs", () => {
+  expect(stagesFor(needsOf("test/datapath/flood.test.ts"))).toEqual(new Set(["proto", "wasm"]));
+  expect(packagesFor(needsOf("test/unit/trust/authority.test.ts"))).toEqual({ openssl: "openssl" });
 });
 
 it("makes only the stock systems that a test boots", () => {
-  const systems = (file: string): string[] => made(file).flatMap((name) => /^a stock system \((\w+)\)$/.exec(name)?.[1] ?? []);
-  expect(systems("test/nightly/stock-systems.test.ts")).toEqual(["bookworm", "trixie"]);
-  expect(systems("test/nightly/stock-ubuntu.test.ts")).toEqual(["jammy"]);
+  const systems = (file: string): string[] => needsOf(file).filter((word) => word.startsWith("stock:"));
+  expect(systems("test/nightly/stock-systems.test.ts")).toEqual(["stock:bookworm", "stock:trixie"]);
+  expect(systems("test/nightly/stock-ubuntu.test.ts")).toEqual(["stock:jammy"]);
 });
 
-it("builds the journey's Caddy beside the downloads, and needs no other archive than Debian's", () => {
-  expect(Object.fromEntries(prerequisitesOf("test/e2e/journey.test.ts", {}).map((one) => [one.name, kindOf(one)]))).toEqual({
-    "Weft's Debian package": "builds",
-    "the package weft-caddy (Go)": "long builds",
-    "a stock system (trixie)": "downloads",
-    "door (newest)": "downloads",
-    "databases (debian12)": "downloads",
-    "nginx (debian12)": "downloads",
-  });
-  expect(made("test/e2e/journey-tutorial.test.ts")).toContain("the tutorial's images");
+it("compiles no Go for the gate, and only the latest release", () => {
+  const names = new Set(inSuite("gate").flatMap((file) => made(file, { WEFT_TEST_CADDY: "debian" })));
+  expect([...names].filter((name) => /\(Go\)|^Weft /.test(name))).toEqual([`Weft ${LATEST_RELEASE}`]);
+  expect(made("test/nightly/journey-tutorial.test.ts")).toContain("the package weft-caddy (Go)");
+});
+
+it("lists every release of the changelog, except for the one that is being made", () => {
+  const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
+  const [, ...earlier] = Array.from(read("CHANGELOG.md").matchAll(/^## \[(.*?)\].*\n\n(?!## )/gm), ([, version]) => version);
+  expect(earlier).toContain("0.4.0");
+  expect(earlier.filter((version) => !read("scripts/tests/releases.mjs").includes(`// ${version}`))).toEqual([]);
 });
 
 it("finds earlier versions and other programs behind the support files", () => {
@@ -54,4 +55,46 @@ it("finds earlier versions and other programs behind the support files", () => {
   expect(made("test/nightly/kubernetes-node.test.ts")).not.toContain("Kubernetes (Go)");
   expect(made("test/nightly/docker-plugin.test.ts")).not.toContain("docker (newest)");
   expect(made("test/nightly/docker-plugin.test.ts", { WEFT_PARTNERS: "newest" })).toContain("docker (newest)");
+});
+
+it.each(["tshrak", "release:12345678", "stok:trixie"])("refuses the need %s", (word) => {
+  const file = join(temporaryFolder(), "a.test.ts");
+  writeFileSync(file, `// @needs openssl ${word}\n`);
+  expect(() => needsOf(relative(ROOT, file))).toThrow(`needs "${word}", which is unknown`);
+});
+
+it("knows every need of the slow suite", () => {
+  expect(() => inSuite("slow").map(needsOf)).not.toThrow();
+});
+
+it("keeps a test from running a program that it hasn't declared", () => {
+  expect(spawnSync("openssl", ["version"], { encoding: "utf8" })).toMatchObject({
+    status: 127,
+    stderr: expect.stringContaining("@needs openssl"),
+  });
+});
+
+describe("npm test", () => {
+  it("has real traffic for the core, and all tests of the engine, of properties and of simulations", () => {
+    const core = ["bridge", "dns", "overlay", "policies", "service"].map((name) => `test/e2e/${name}.test.ts`);
+    const inMemory = testFiles().filter((file) => /^test\/(datapath|property|sim)\//.test(file));
+    const left = [...core, ...inMemory].filter((file) => suiteOf(file) !== "quick");
+    expect(left, "these have gained a need that only the gate meets").toEqual([]);
+  });
+
+  it.each([
+    [false, "Files not run: 2\n5 passed, 0 failed", 0],
+    [true, "Files not run: 2, which count as failures\n5 passed, 2 failed", 1],
+  ])("ends with what it couldn't run and why (strict: %s)", (isStrict, end, code) => {
+    const tally = new Tally();
+    const lacks = new Map(Object.entries({ namespaces: "no TUN", cargo: "no cargo" }));
+    const needs = { a: ["engine"], b: ["cargo"], c: ["cargo", "namespaces"] };
+    expect(Object.entries(needs).map(([name, words]) => tally.admits(name, words, lacks))).toEqual([true, false, false]);
+    tally.passed = 5;
+    expect(tally.summary(isStrict)).toEqual({ text: `Not run, because no cargo\n    b, c\nNot run, because no TUN\n    c\n${end}`, code });
+  });
+
+  it("fails if no test could run", () => {
+    expect(new Tally().summary(false).code).toBe(1);
+  });
 });

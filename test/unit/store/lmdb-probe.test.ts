@@ -1,4 +1,5 @@
 // Whether the file of a store is recognised as the one that a daemon closed.
+// @needs bundle
 import { appendFileSync, copyFileSync, existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 // The common tests for both stores, and then those for files.
+// @needs bundle
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {

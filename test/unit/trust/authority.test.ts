@@ -1,4 +1,5 @@
 // Certificates of a cluster, as openssl reads and verifies them.
+// @needs openssl
 import { execFileSync } from "node:child_process";
 import { createPublicKey, generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -20,6 +20,6 @@ export const START: Omissions = {
   },
   "docs/tutorial.md": {
     notRun: [{ reason: "stock machines reach no mirror, and have the packages in apt's cache", commands: ["sudo apt update"] }],
-    cannotRun: "test/e2e/journey-tutorial.test.ts runs the whole page, on the machines that it asks for",
+    cannotRun: "test/nightly/journey-tutorial.test.ts runs the whole page, on the machines that it asks for",
   },
 };

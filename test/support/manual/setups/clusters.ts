@@ -1,4 +1,5 @@
 // What tests prepare for the pages on several hosts.
+// @needs partner:etcd:newest
 import { join } from "node:path";
 import { expect } from "vitest";
 import { unpackPartner } from "../../packages/partners.ts";

@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { importImages } from "../../stock/stock-images.ts";
 import { INTERNET } from "../../stock/stock-lan.ts";
 import { exampleOf } from "../pages.ts";
-import { composeUp, CLUSTER, pointed, WAITING } from "./preparations.ts";
+import { CLUSTER, composeUp, pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 
 const SWARM = `

@@ -1,4 +1,5 @@
 // What tests prepare for the pages on installing and upgrading.
+// @needs release:f6c00dad
 import { expect } from "vitest";
 import { earlierPackage, earlierWeft } from "../../packages/earlier.ts";
 import { VERSION } from "../../packages/release.ts";

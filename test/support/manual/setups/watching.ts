@@ -1,6 +1,6 @@
 // What tests prepare for the pages on allowlists, the map and troubleshooting.
 import { expect } from "vitest";
-import { composeUp, CLUSTER, cluster, remoteHost, showMap, WAITING } from "./preparations.ts";
+import { CLUSTER, cluster, composeUp, remoteHost, showMap, WAITING } from "./preparations.ts";
 import type { Setups } from "./setup.ts";
 
 /** Starts the page's project, and waits until Weft knows its containers by their names. */

@@ -1,4 +1,5 @@
 // The choice of a cipher, and that one which is wrong in any way gets no key.
+// @needs engine
 import { beforeEach, describe, expect, it } from "vitest";
 import { ENGINE_RELEASE_PATH } from "../../../../src/base/paths.ts";
 import type { EngineExports } from "../../../../src/datapath/engine.ts";

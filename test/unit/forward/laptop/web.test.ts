@@ -1,4 +1,5 @@
 // Port 9480, with curl as the client.
+// @needs curl
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";

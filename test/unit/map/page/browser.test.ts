@@ -1,4 +1,5 @@
 // The page of `weft map` in Debian's Chromium. test/nightly/map.test.ts has all sizes, colours and speeds.
+// @needs map-page
 import { EventEmitter, once } from "node:events";
 import axe from "axe-core";
 import type { Browser } from "playwright-core";

@@ -1,4 +1,5 @@
 // The common tests for stores on a server of etcd, and then what can happen to such a server and on the way to it.
+// @needs curl
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";

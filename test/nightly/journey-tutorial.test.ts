@@ -2,13 +2,16 @@
 // test checks what the prose of its section promises. What the reader does in Miniflux's pages is done through its API.
 //
 // The option -u writes new output into the page. WEFT_SCREENSHOT=docs/map.png saves the map that the laptop shows.
+// @needs image:postgres:17
+// @reads docs/tutorial.md
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { parse, stringify } from "yaml";
 import { ROOT } from "../../src/base/paths.ts";
-import { POSTGRES, pull, tutorialImages } from "../support/apps/tutorial-images.ts";
+import { imageFolder, pull } from "../support/apps/images.ts";
+import { POSTGRES } from "../support/apps/recipes.ts";
 import { type Background, Host, Lab } from "../support/hosts.ts";
 import { blocksOf, codeOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/manual/pages.ts";
 import { DOMAIN, FEED_TITLE, type Scene, startScene } from "../support/manual/tutorial-scene.ts";
@@ -152,7 +155,12 @@ it("encrypts the database's answers between the hosts", async () => {
 
 it("lets the laptop query the database", async () => {
   await typeNext("laptop");
-  const psql = ["chroot", join(await tutorialImages(), "postgres"), `${POSTGRES}/psql`, `postgres://postgres:${password}@127.0.0.1:5432`];
+  const psql = [
+    "chroot",
+    join(await imageFolder("postgres:17"), "image"),
+    `${POSTGRES}/psql`,
+    `postgres://postgres:${password}@127.0.0.1:5432`,
+  ];
   expect((await scene.laptop.system.network.must([...psql, "-Atc", "select title from feeds"])).trim()).toBe(FEED_TITLE);
   await scene.laptop.must("kill -INT $(cat /tmp/running)");
   await running.ended;

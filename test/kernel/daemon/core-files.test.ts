@@ -1,4 +1,5 @@
 // Processes that may hold keys write no core files. The kernel says of a process that it has killed whether it wrote one.
+// @needs weft
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

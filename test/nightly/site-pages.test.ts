@@ -1,10 +1,11 @@
 // The site that scripts/site.mjs makes of the manual, in Chromium. test/nightly/site.test.ts repeats the slow checks for every page.
+// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md wasm/README.md scripts/oracle/differences.md
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { ROOT } from "../../../src/base/paths.ts";
-import { DESKTOP, overflowPx, PHONE, type ShownSite, showSite, violationsOf } from "../../support/manual/manual-site.ts";
+import { ROOT } from "../../src/base/paths.ts";
+import { DESKTOP, overflowPx, PHONE, type ShownSite, showSite, violationsOf } from "../support/manual/manual-site.ts";
 
 let site: ShownSite;
 let desktop: Page;

@@ -1,0 +1,77 @@
+// The gate, which .ci/run starts: `npm test`, the lint, and the other tests outside of test/nightly. Anything that can't run is a failure.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createInterface } from "node:readline";
+import { buildOnly } from "./build.mjs";
+import { onPath, provide, setup } from "./setup.mjs";
+import { ROOT, run, StepError, step } from "./steps.mjs";
+import { testFiles } from "./tests/imports.mjs";
+import { needsOf, packagesFor, stagesFor, suiteOf } from "./tests/needs.mjs";
+import { LATEST_RELEASE, requireCommit } from "./tests/releases.mjs";
+import { runFiles, SHORT } from "./tests/run-files.mjs";
+import { Tally } from "./tests/tally.mjs";
+
+const CLIPPY = "cargo clippy --quiet --release --locked";
+const LINTS = {
+  Biome: "node_modules/.bin/biome check --error-on-warnings .",
+  "types of product, tests and scripts": "node_modules/.bin/tsc -p tsconfig.tools.json",
+  "rustfmt, addon": "cargo fmt --manifest-path native/Cargo.toml --check",
+  "rustfmt, generator": "cargo fmt --manifest-path bench/sender/Cargo.toml --check",
+  "clang-format": "clang-format --dry-run --Werror native/bpf/*.[ch] test/support/*/*.c",
+  "clippy, addon": `${CLIPPY} --all-features --manifest-path native/Cargo.toml -- -D warnings`,
+  "clippy, generator": `${CLIPPY} --manifest-path bench/sender/Cargo.toml --target-dir build/sender -- -D warnings`,
+  gofmt: "! gofmt -d $(git ls-files '*.go') 2>&1 | grep .",
+};
+
+const tally = new Tally();
+
+/** Runs README.md's command, and takes over its counts. */
+async function npmTest() {
+  const child = spawn("npm", ["test"], { cwd: ROOT, env: { ...process.env, WEFT_TEST_STRICT: "1" }, stdio: ["ignore", "pipe", "inherit"] });
+  createInterface(child.stdout).on("line", (line) => {
+    const passed = /^(\d+) passed, \d+ failed$/.exec(line)?.[1];
+    tally.passed += Number(passed ?? 0);
+    console.log(passed === undefined ? line : `npm test: ${line}`);
+  });
+  const [code] = await once(child, "close");
+  if (code !== 0) tally.failures.push("npm test, see above");
+}
+
+/**
+ * Starts programs one after the other, at the lowest CPU priority. Their failures are reported when their results are awaited.
+ * @param {readonly string[][]} commands
+ */
+function inSpareTime(commands) {
+  /** @type {Promise<unknown>} */
+  let last = Promise.resolve();
+  return commands.map((argv) => {
+    const done = last.then(() => run(["nice", "-n", "19", ...argv]));
+    last = done.catch(() => {});
+    return done;
+  });
+}
+
+/** Downloads wait for the network, and host tests for timers, so other work runs beside them. */
+async function main() {
+  if (process.argv.length > 2) throw new StepError("the gate takes no arguments: choose tests with `npm test -- FILE`");
+  process.env.WEFT_TEST_CADDY ??= "debian";
+  const files = testFiles().filter((file) => suiteOf(file) === "gate");
+  const needs = files.flatMap(needsOf);
+  await provide({ privileged: true, compilers: false, packages: { git: "git" } });
+  await step("git history", () => requireCommit(LATEST_RELEASE));
+  // Only one process at a time can install packages, so this comes before the work in the background.
+  await setup({ packages: { ...packagesFor(needs), ...(onPath("gofmt") ? {} : { "golang-go": "gofmt" }) } });
+
+  const preparing = (/** @type {string} */ kind) => [process.execPath, "scripts/tests/prepare.mjs", kind, ...files];
+  const [downloaded] = inSpareTime([preparing("downloads")]);
+  await npmTest();
+  await step("downloads for the tests", () => downloaded?.then(() => "ready"));
+  await buildOnly(stagesFor(needs));
+  // Earlier versions copy cargo's folder, so clippy must wait for them.
+  await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
+  const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
+  await runFiles(tally, "gate", files, { env: SHORT });
+  for (const [at, name] of Object.keys(LINTS).entries()) await tally.check(`lint: ${name}`, async () => linted[at]);
+}
+
+await tally.conclude(true, main);

@@ -1,0 +1,51 @@
+// Finds out which needs of tests (needs.mjs) this machine can't meet, and why. It installs missing packages only as root with namespaces
+// and TUN. Anywhere else, such as in a container that builds a distribution's package, it changes nothing.
+import { failureOf, namespaceAccess, rootProblem } from "../namespaces.mjs";
+import { checkCargo, debianPackages, missingPackages } from "../setup.mjs";
+import { report, step } from "../steps.mjs";
+import { packagesFor } from "./needs.mjs";
+
+/** What the tests with real traffic use of the kernel. */
+const KERNEL = {
+  TAPs: "ip tuntap add probe mode tap",
+  veth: "ip link add probe type veth",
+  bridges: "ip link add probe type bridge",
+  VXLAN: "ip link add probe type vxlan id 1 dstport 4789",
+  macvlan: "ip link add probe type veth && ip link add link probe type macvlan",
+  IPv6: "ip address add fd00::1 dev lo",
+  nftables: "nft 'add table inet probe; add table bridge probe'",
+};
+
+/** @param {readonly string[]} prefix @returns {Promise<string | null>} */
+async function kernelProblem(prefix) {
+  for (const [name, command] of Object.entries(KERNEL)) {
+    const failure = await failureOf([...prefix, "unshare", "--net", "sh", "-c", command]);
+    if (failure !== null)
+      return `this kernel doesn't offer ${name} (\`${command}\` fails): load its module, or use a distribution's kernel`;
+  }
+  return null;
+}
+
+/**
+ * @param {readonly string[]} needs
+ * @returns {Promise<{ lacks: ReadonlyMap<string, string>, prefix: readonly string[] }>} the reason for each need that isn't met, and the
+ *   prefix of a command that creates namespaces
+ */
+export async function examineMachine(needs) {
+  /** @type {Map<string, string>} */
+  const lacks = new Map();
+  const note = (/** @type {string} */ need, /** @type {string | null} */ reason) => reason !== null && lacks.set(need, reason);
+  note("root", await rootProblem());
+  const { prefix, problem } = await namespaceAccess();
+  note("namespaces", problem);
+  if (needs.includes("cargo")) await checkCargo().catch((/** @type {Error} */ error) => note("cargo", error.message));
+
+  const packages = packagesFor(needs);
+  if (!lacks.has("root") && Object.keys(packages).length > 0) await step("Debian packages", () => debianPackages(packages)).catch(report);
+  const missing = await missingPackages(packages);
+  for (const name of missing) note(name, `packages are missing: on Debian, run \`sudo apt-get install ${missing.join(" ")}\``);
+
+  const canProbe = !["namespaces", "iproute2", "nftables"].some((need) => lacks.has(need));
+  if (needs.includes("namespaces") && canProbe) note("namespaces", await kernelProblem(prefix));
+  return { lacks, prefix };
+}

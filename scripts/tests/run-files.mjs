@@ -1,0 +1,41 @@
+// Runs test files in one vitest, for `npm test` and the gate, and looks for what they left behind.
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { hostState, leftovers } from "../leftovers.mjs";
+import { green, ROOT } from "../steps.mjs";
+import { verdict } from "./verdict.mjs";
+
+export const VITEST = "node_modules/vitest/vitest.mjs";
+
+/** The sizes of a whole run. WEFT_FUZZ counts frames for each fuzzed part of the engine, and `npm run nightly` uses millions. */
+export const SHORT = { WEFT_FUZZ: process.env.WEFT_FUZZ ?? "30000", WEFT_TEST_LENGTH: "short" };
+
+/**
+ * @param {import("./tally.mjs").Tally} tally
+ * @param {string} name of the report, build/NAME-report.json, which also has each test's duration
+ * @param {readonly string[]} files below ROOT
+ * @param {{ words?: readonly string[], env?: Record<string, string>, prefix?: readonly string[], allowSkipped?: boolean }} how
+ *   `words`: arguments for vitest. `prefix`: a command that starts it
+ */
+export async function runFiles(tally, name, files, { words = [], env = {}, prefix = [], allowSkipped = false }) {
+  const report = join(ROOT, `build/${name}-report.json`);
+  rmSync(report, { force: true });
+  const runId = randomUUID();
+  const before = hostState();
+  const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
+  const [program = "", ...argv] = [...prefix, process.execPath, VITEST, "run", ...reporters, ...words];
+  const child = spawn(program, argv, {
+    cwd: ROOT,
+    env: { ...process.env, ...env, WEFT_BUILT: "1", WEFT_TEST_RUN: runId, WEFT_TEST_FILES: files.join(" ") },
+    stdio: ["ignore", "inherit", "inherit"],
+  });
+  const [code] = await once(child, "close");
+  const { passed, failures } = verdict(report, code ?? 1, { allowSkipped });
+  const left = await leftovers(before, runId);
+  if (left.length === 0) console.log(green("nothing was left behind: no namespace, interface, mount or process"));
+  tally.passed += passed;
+  tally.failures.push(...failures, ...left.map((line) => `left behind: ${line}`));
+}

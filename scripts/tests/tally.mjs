@@ -1,0 +1,60 @@
+// Counts the results of `npm test` or the gate, and prints the end of their output. The last line is `N passed, N failed`.
+import { bold, red, report, step } from "../steps.mjs";
+
+const WIDTH = 100;
+
+/** @param {readonly string[]} names */
+const wrapped = (names) => names.join(", ").replaceAll(new RegExp(`(.{1,${WIDTH - 4}})(?: |$)`, "g"), "    $1\n");
+
+export class Tally {
+  passed = 0;
+  /** @type {string[]} */
+  failures = [];
+  /** By the reason. @type {Map<string, string[]>} */
+  #notRun = new Map();
+
+  /** Runs a check that counts as a test. @param {string} name @param {() => Promise<unknown>} work */
+  async check(name, work) {
+    try {
+      await step(name, () => work().then(() => undefined));
+      this.passed += 1;
+    } catch (error) {
+      report(error);
+      this.failures.push(name);
+    }
+  }
+
+  /**
+   * Reports whether a test can run, and otherwise notes each reason.
+   * @param {string} name @param {readonly string[]} needs @param {ReadonlyMap<string, string>} lacks see machine.mjs
+   */
+  admits(name, needs, lacks) {
+    const reasons = new Set(needs.flatMap((need) => lacks.get(need) ?? []));
+    for (const reason of reasons) this.#notRun.set(reason, [...(this.#notRun.get(reason) ?? []), name]);
+    return reasons.size === 0;
+  }
+
+  /** @param {boolean} isStrict whether a test that wasn't run is a failure @returns {{ text: string, code: number }} */
+  summary(isStrict) {
+    const notRun = new Set([...this.#notRun.values()].flat()).size;
+    const failed = this.failures.length + (isStrict ? notRun : 0);
+    const lines = [
+      ...[...this.#notRun].map(([reason, names]) => `${bold("Not run,")} because ${reason}\n${wrapped(names).trimEnd()}`),
+      ...this.failures.map((line) => red(`failed: ${line}`)),
+      ...(notRun === 0 ? [] : [`Files not run: ${notRun}${isStrict ? ", which count as failures" : ""}`]),
+      `${this.passed} passed, ${failed} failed`,
+    ];
+    return { text: lines.join("\n"), code: failed === 0 && this.passed > 0 ? 0 : 1 };
+  }
+
+  /** Runs the work, prints the summary, and sets the exit code. @param {boolean} isStrict @param {() => Promise<unknown>} work */
+  async conclude(isStrict, work) {
+    await work().catch((error) => {
+      report(error);
+      this.failures.push("the set-up, see above");
+    });
+    const { text, code } = this.summary(isStrict);
+    console.log(text);
+    process.exitCode = code;
+  }
+}
