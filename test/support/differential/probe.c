@@ -29,7 +29,9 @@ static long now_ms(void) {
   return time.tv_sec * 1000 + time.tv_nsec / 1000000;
 }
 
-static int awaited(int fd, short events, long ms) { return poll(&(struct pollfd){fd, events, 0}, 1, ms) > 0; }
+static int awaited(int fd, short events, long ms) {
+  return poll(&(struct pollfd){fd, events, 0}, 1, ms) > 0;
+}
 
 static void fail(const char *what) {
   perror(what);
@@ -97,11 +99,16 @@ static void answer_datagram(int fd, int is_dns) {
   ssize_t length = recvmsg(fd, &message, MSG_DONTWAIT);
   if (length < 0) return;
   void *info = CMSG_DATA(CMSG_FIRSTHDR(&message));
-  if (client.sin6_family == AF_INET) ((struct in_pktinfo *)info)->ipi_ifindex = 0;
-  else if (IN6_IS_ADDR_MULTICAST(&((struct in6_pktinfo *)info)->ipi6_addr)) message.msg_controllen = 0;
-  else ((struct in6_pktinfo *)info)->ipi6_ifindex = 0;
-  if (is_dns && length > DNS_HEADER) part.iov_len = dns_answer((unsigned char *)data);
-  else part.iov_len = sprintf(data, "%s %s", name, address_text(&client, message.msg_namelen, text));
+  if (client.sin6_family == AF_INET)
+    ((struct in_pktinfo *)info)->ipi_ifindex = 0;
+  else if (IN6_IS_ADDR_MULTICAST(&((struct in6_pktinfo *)info)->ipi6_addr))
+    message.msg_controllen = 0;
+  else
+    ((struct in6_pktinfo *)info)->ipi6_ifindex = 0;
+  if (is_dns && length > DNS_HEADER)
+    part.iov_len = dns_answer((unsigned char *)data);
+  else
+    part.iov_len = sprintf(data, "%s %s", name, address_text(&client, message.msg_namelen, text));
   sendmsg(fd, &message, MSG_DONTWAIT);
 }
 
@@ -123,7 +130,8 @@ static void serve(void) {
   // Even entries are TCP, odd ones UDP.
   for (int n = 0; n < (own == NULL ? 8 : 4); n++) {
     const char *host = own != NULL ? own : n < 4 ? "0.0.0.0" : "::";
-    all[count++] = (struct pollfd){listening(host, n < 4 ? AF_INET : AF_INET6, n % 2 ? SOCK_DGRAM : SOCK_STREAM, port + n / 2 % 2), POLLIN, 0};
+    all[count++] =
+        (struct pollfd){listening(host, n < 4 ? AF_INET : AF_INET6, n % 2 ? SOCK_DGRAM : SOCK_STREAM, port + n / 2 % 2), POLLIN, 0};
   }
   if (getenv("ZONE") != NULL) all[dns = count++] = (struct pollfd){listening("0.0.0.0", AF_INET, SOCK_DGRAM, 53), POLLIN, 0};
   struct sockaddr_un ready = ready_socket(name);
@@ -131,8 +139,10 @@ static void serve(void) {
   while (poll(all, count, -1) > 0) {
     for (int n = 0; n < count; n++) {
       if (all[n].revents == 0) continue;
-      if (n % 2 || n == dns) answer_datagram(all[n].fd, n == dns);
-      else answer_connection(all[n].fd);
+      if (n % 2 || n == dns)
+        answer_datagram(all[n].fd, n == dns);
+      else
+        answer_connection(all[n].fd);
     }
   }
 }
@@ -156,7 +166,8 @@ static void ask_tcp(const struct question *question, const struct addrinfo *to) 
   char text[TEXT] = {0};
   int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK, 0);
   connect(fd, to->ai_addr, to->ai_addrlen);
-  if (awaited(fd, POLLIN, question->expected ? LONG_MS : BRIEF_MS) && read(fd, text, TEXT - 1) > 0) printf("%d %s\n", question->number, text);
+  if (awaited(fd, POLLIN, question->expected ? LONG_MS : BRIEF_MS) && read(fd, text, TEXT - 1) > 0)
+    printf("%d %s\n", question->number, text);
 }
 
 static void ask_udp(const struct question *question, const struct addrinfo *to, int is_to_all) {
@@ -183,8 +194,10 @@ static void *ask_one(void *argument) {
   struct addrinfo *to = resolved(question->host, question->port, AF_UNSPEC);
   char text[TEXT];
   if (to == NULL) return NULL;
-  if (strcmp(question->kind, "tcp") == 0) ask_tcp(question, to);
-  else if (strcmp(question->kind, "name") != 0) ask_udp(question, to, strcmp(question->kind, "all") == 0);
+  if (strcmp(question->kind, "tcp") == 0)
+    ask_tcp(question, to);
+  else if (strcmp(question->kind, "name") != 0)
+    ask_udp(question, to, strcmp(question->kind, "all") == 0);
   else
     for (; to != NULL; to = to->ai_next) printf("%d %s\n", question->number, address_text(to->ai_addr, to->ai_addrlen, text));
   return NULL;
@@ -202,8 +215,12 @@ static void ask(int count, char **texts) {
 }
 
 int main(int count, char **words) {
-  if (count == 2 && strcmp(words[1], "serve") == 0) serve();
-  else if (count == 3 && strcmp(words[1], "ready") == 0) await_server(words[2]);
-  else if (count > 2 && strcmp(words[1], "ask") == 0) ask(count - 2, words + 2);
-  else return 2;
+  if (count == 2 && strcmp(words[1], "serve") == 0)
+    serve();
+  else if (count == 3 && strcmp(words[1], "ready") == 0)
+    await_server(words[2]);
+  else if (count > 2 && strcmp(words[1], "ask") == 0)
+    ask(count - 2, words + 2);
+  else
+    return 2;
 }
