@@ -16,14 +16,15 @@ export const AREAS = {
   lan: /^lan-/,
   machines: /^(machine|gvproxy|laptop)/,
   map: /^map|^observe|^grafana$/,
-  packages: /^(arm64|demo|first-examples|installed(-.*)?|journey-tutorial|laptop|pages|release|site(-pages)?|stock-systems|stock-ubuntu)$/,
+  packages:
+    /^(arm64|demo|first-examples|installed(-.*)?|journey-tutorial|laptop|pages|publish-files|release|site(-.*)?|stock-systems|stock-ubuntu)$/,
   podman: /^podman|^lan-containers$/,
   policies: /polic|^(changed-lists|forbidden)$|egress/,
   relay: /relay/,
   remote: /^(forward|remote|windows)/,
   rootless: /rootless/,
   routed: /^routed/,
-  services: /^(mesh|publish|service)-/,
+  services: /^(mesh|publish|service)-(?!files)/,
   sleep: /sleep/,
   versions: /-versions$|^way-back$/,
 };

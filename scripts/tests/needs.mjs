@@ -11,7 +11,7 @@ import { prerequisitesNamed } from "./prerequisites.mjs";
 
 /** `npm test` installs none of these. */
 const LARGE = ["chromium", "qemu-system-x86", "qemu-system-arm"];
-const FOR_GATE = ["root", ...LARGE, "tshark", "zsh", "fish", "apt-utils"];
+const FOR_GATE = ["root", ...LARGE, "tshark", "zsh", "fish"];
 const NETWORK_TOOLS = [...Object.keys(DEMO_PACKAGES), "procps"];
 
 /** `stages` are those of scripts/build.mjs. @type {Readonly<Record<string, { also?: string[], stages?: string[] }>>} */

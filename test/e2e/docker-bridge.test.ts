@@ -4,7 +4,7 @@ import { compareWithBridge } from "../support/differential/compare.ts";
 import { casesOf, GROUPS } from "../support/differential/corpus.ts";
 import { ROWS, SUBJECTS } from "../support/differential/differences.ts";
 
-const SAMPLE = ["three networks", "mail", "subnet rules"];
+const SAMPLE = ["three networks"];
 const ALL = GROUPS.flatMap(casesOf);
 
 it("has a case for each difference in the manual", () => {

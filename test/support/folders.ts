@@ -1,4 +1,4 @@
-// Temporary folders, which setup-unit.ts removes behind each test file.
+// Temporary folders, which vitest's set-up files remove behind each test file.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

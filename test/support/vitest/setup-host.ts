@@ -9,6 +9,7 @@ const env = { ...process.env };
 
 afterAll(async () => {
   (await import("../hosts.ts")).removeRemains();
+  (await import("../folders.ts")).removeFolders();
   for (const name of Object.keys(process.env)) if (!(name in env)) delete process.env[name];
   Object.assign(process.env, env);
 });

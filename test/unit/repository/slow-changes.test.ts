@@ -123,7 +123,7 @@ describe("--changed", () => {
     ["src/faults/faults.ts", ["fault-examples", "faults-cluster", "faults-versions", "faults"]],
     [GRAFANA, ["grafana"]],
     ["test/support/sleep/first-clients.py", ["sleep-protocols"]],
-    ["docs/metrics.md", ["first-examples", "grafana", "pages", "site-pages", "site"]],
+    ["docs/metrics.md", ["first-examples", "grafana", "pages", "site-command", "site-pages", "site"]],
     ["test/unit/dns/resolver.test.ts", []],
   ])("chooses for %s the tests %j", (path, names) => {
     expect(touchedBy([path], SLOW)[0]!.tests.map(shortName)).toEqual(names);

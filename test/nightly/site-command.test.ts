@@ -1,4 +1,5 @@
 // scripts/site.mjs as a maintainer runs it, on a small manual: its options, its errors, and what it does to the output folder.
+// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md wasm/README.md scripts/oracle/differences.md
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
@@ -6,10 +7,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { parseOptions } from "../../../scripts/site/options.mjs";
-import { writeOutput } from "../../../scripts/site/output.mjs";
-import { ROOT } from "../../../src/base/paths.ts";
-import { runSite, smallCheckout, writeFiles } from "../../support/manual/manual-site.ts";
+import { parseOptions } from "../../scripts/site/options.mjs";
+import { writeOutput } from "../../scripts/site/output.mjs";
+import { ROOT } from "../../src/base/paths.ts";
+import { runSite, smallCheckout, writeFiles } from "../support/manual/manual-site.ts";
 
 const FILES = {
   "README.md": '# Weft\n\n<img src="docs/map.png" alt="A map">\n\n[Install](docs/install.md#steps), [the manual](docs/)\n',

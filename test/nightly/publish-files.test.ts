@@ -1,6 +1,5 @@
 // What a tag publishes (scripts/publish-files.mjs), judged by apt and gpgv. The packages are empty, and nothing is installed:
 // test/nightly/installed-repository.test.ts does that. Each test continues where the last one ended.
-// @needs git apt-utils gpg gpg-agent gpgv
 import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -9,9 +8,9 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
-import { filesOf } from "../../support/manual/folder-server.mjs";
-import { newKey, PUBLISH_FILES, releaseWith, tamper } from "../../support/packages/publishing.ts";
-import { VERSION } from "../../support/packages/release.ts";
+import { filesOf } from "../support/manual/folder-server.mjs";
+import { newKey, PUBLISH_FILES, releaseWith, tamper } from "../support/packages/publishing.ts";
+import { VERSION } from "../support/packages/release.ts";
 
 interface Outcome {
   readonly isOk: boolean;
