@@ -1,4 +1,5 @@
 // The program of Docker's managed plugin, between a client as Docker's and daemons that come and go.
+// @needs addon
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
