@@ -20,7 +20,7 @@ const holding = (files: number): HostPorts => {
   return ports;
 };
 /** Addresses of the loopback that nothing else of this machine uses. */
-const at = (last: number, count = 1): HostPort => ({ protocol: "tcp", hostAddress: `127.9.9.${last}`, hostPort: 9, count });
+const at = (last: number, count = 1): HostPort => ({ protocol: "tcp", hostAddress: `127.9.9.${last}`, hostPort: 29_009, count });
 const published = (port: HostPort): Publication => ({
   ...port,
   ...{ family: 4, interfaceName: "br", mode: "nat", target: "10.0.0.2", targetPort: 9 },
@@ -30,7 +30,7 @@ it("holds no more than half of the files that may be open, and says what to do",
   const ports = holding(6);
   for (const last of [1, 2, 3]) ports.reserve(at(last));
   expect(() => ports.reserve(at(4))).toThrow(
-    /failed to bind host port 127\.9\.9\.4:9\/tcp: the daemon already reserves 3 ports, half of its open file limit: publish a port range/,
+    /failed to bind host port 127\.9\.9\.4:29009\/tcp: the daemon already reserves 3 ports, half of its open file limit: publish a port range/,
   );
   ports.reserve(at(4, 2)); // ranges are not held
   ports.reserve(at(3)); // it has that one
@@ -47,17 +47,17 @@ it("holds no more than half of the files that may be open, and says what to do",
 it("names a port that a program has", () => {
   holding(100).reserve(at(5));
   const other = holding(100);
-  expect(() => other.reserve(at(5))).toThrow("failed to bind host port 127.9.9.5:9/tcp: address already in use");
+  expect(() => other.reserve(at(5))).toThrow("failed to bind host port 127.9.9.5:29009/tcp: address already in use");
   expect(other.follow([published(at(5))], [])).toEqual([{ ...published(at(5)), reason: expect.stringContaining("EADDRINUSE") }]);
 });
 
 it("does not take what it holds itself for IPv6 for somebody's who has the port of IPv4", () => {
   const ports = holding(100);
-  const port = { protocol: "tcp", hostAddress: "::", hostPort: 9, count: 1 } as const;
-  const range = { protocol: "tcp", hostAddress: "0.0.0.0", hostPort: 8, count: 3 } as const;
+  const port = { protocol: "tcp", hostAddress: "::", hostPort: 29_009, count: 1 } as const;
+  const range = { protocol: "tcp", hostAddress: "0.0.0.0", hostPort: 29_008, count: 3 } as const;
   ports.reserve(port);
   ports.reserve(range);
-  expect(() => holding(100).reserve(range)).toThrow("failed to bind host port 0.0.0.0:9/tcp: address already in use");
+  expect(() => holding(100).reserve(range)).toThrow("failed to bind host port 0.0.0.0:29009/tcp: address already in use");
 });
 
 it("leaves a port to the container's engine, unless another program has it", () => {
@@ -67,7 +67,7 @@ it("leaves a port to the container's engine, unless another program has it", () 
   expect(ports.follow([published(shared)], [])).toEqual([]);
   // The engine can bind it.
   holding(100).reserve(at(6));
-  expect(() => ports.reserve(shared)).toThrow("failed to bind host port 127.9.9.6:9/tcp: address already in use");
+  expect(() => ports.reserve(shared)).toThrow("failed to bind host port 127.9.9.6:29009/tcp: address already in use");
 });
 
 /** Starts a program of this name that listens at two ports of 127.9.9.7, the second one by UDP too. */
@@ -75,8 +75,8 @@ async function listening(program: string, folder: string): Promise<ChildProcess>
   const path = join(folder, program);
   symlinkSync(process.execPath, path);
   const code = `const { createServer } = require("node:net");
-    createServer().listen(9, "127.9.9.7", () => createServer().listen(10, "127.9.9.7", () =>
-      require("node:dgram").createSocket("udp4").bind(10, "127.9.9.7", () => console.log("ready"))));`;
+    createServer().listen(29_009, "127.9.9.7", () => createServer().listen(29_010, "127.9.9.7", () =>
+      require("node:dgram").createSocket("udp4").bind(29_010, "127.9.9.7", () => console.log("ready"))));`;
   const child = spawn(path, ["-e", code], { stdio: ["ignore", "pipe", "inherit"] });
   await once(child.stdout, "data");
   return child;
@@ -84,7 +84,7 @@ async function listening(program: string, folder: string): Promise<ChildProcess>
 
 it("leaves ports to a podman that has bound them before it asks", async () => {
   const folder = mkdtempSync(join(tmpdir(), "weft-ports-"));
-  const wishes = [at(7), at(7, 2), { ...at(7), protocol: "udp", hostPort: 10 }] as const;
+  const wishes = [at(7), at(7, 2), { ...at(7), protocol: "udp", hostPort: 29_010 }] as const;
   try {
     for (const program of ["podman", ".podman-wrapped", "conmon", "nginx"]) {
       const child = await listening(program, folder);
