@@ -4,9 +4,9 @@
 import { existsSync } from "node:fs";
 import type { Said } from "../base/phrase.ts";
 import type { CnmController } from "../controller/controller.ts";
-import { DockerApi, isUnknown } from "../docker/api.ts";
-import { awaitHealth, type HealthConfig } from "../docker/early-health.ts";
-import { EngineSleeper, type StateAnswer, WAKING } from "../docker/engine-sleeper.ts";
+import { DockerApi, isUnknown } from "../docker/mirror/api.ts";
+import { awaitHealth, type HealthConfig } from "../docker/sleep/early-health.ts";
+import { EngineSleeper, type StateAnswer, WAKING } from "../docker/sleep/engine-sleeper.ts";
 import { isPod } from "../projects/labels.ts";
 import type { Id, SandboxRecord, SleepMode } from "../records/records.ts";
 import { applyPodmanLabels } from "./podman-labels.ts";

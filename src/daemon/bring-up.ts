@@ -11,7 +11,7 @@ import { JobWatch } from "../diagnostics/failing-jobs.ts";
 import type { Shown } from "../diagnostics/shown.ts";
 import type { EmbeddedDns } from "../dns/dns.ts";
 import { announceSuccessor } from "../dns/helper/processes.ts";
-import type { DockerPlugin } from "../docker/plugin.ts";
+import type { DockerPlugin } from "../docker/plugin/plugin.ts";
 import type { Doors } from "../doors/doors.ts";
 import { Faults } from "../faults/faults.ts";
 import { ForeignFaults } from "../faults/foreign-faults.ts";
@@ -200,7 +200,7 @@ const podHost = ({ containers, networks }: CnmController): PodHost => ({
 async function listenForDocker({ config, log, teardown, inherited }: Startup): Promise<DockerPlugin | null> {
   const { plugin, api } = config.docker;
   if (plugin === null && inherited.docker === null) return null;
-  const { DockerPlugin } = await import("../docker/plugin.ts");
+  const { DockerPlugin } = await import("../docker/plugin/plugin.ts");
   const opened = await DockerPlugin.listen({
     path: plugin ?? DOCKER_PLUGIN,
     inheritedFd: inherited.docker,

@@ -12,7 +12,7 @@ import { type Job, job } from "../base/jobs.ts";
 import type { Logger } from "../base/log.ts";
 import { IS_ROOTLESS } from "../base/rootless.ts";
 import type { Config } from "../config/load.ts";
-import { DockerApi } from "../docker/api.ts";
+import { DockerApi } from "../docker/mirror/api.ts";
 
 const GROUP = "docker";
 const MEMORY_FILE = "docker-group";

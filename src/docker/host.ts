@@ -3,9 +3,9 @@ import type { Logger } from "../base/log.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { SandboxView } from "../controller/types.ts";
 import type { NetworkRecord } from "../records/records.ts";
-import type { DockerApi } from "./api.ts";
+import type { DockerApi } from "./mirror/api.ts";
+import type { DockerSettings } from "./mirror/settings.ts";
 import type { DockerRecords } from "./records.ts";
-import type { DockerSettings } from "./settings.ts";
 
 export type DockerHost = Pick<
   CnmController,

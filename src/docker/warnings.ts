@@ -6,13 +6,13 @@ import { command, type Diagnostic, diagnostic, option, remedy, say } from "../di
 import { meantLabel, misspeltLists } from "../records/label-spelling.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
-import type { NetworkAnswer } from "./answers.ts";
-import { GATEWAY_BRIDGE } from "./files/container.ts";
 import { mayBeGateway } from "./gateway/join.ts";
 import { type DockerContext, networkOf } from "./host.ts";
-import { GATEWAY_OPTION } from "./options.ts";
+import type { NetworkAnswer } from "./mirror/answers.ts";
+import { GATEWAY_BRIDGE } from "./mirror/files/container.ts";
+import { CREATED_LABEL } from "./networks/shared-networks.ts";
+import { GATEWAY_OPTION } from "./plugin/options.ts";
 import type { DockerEndpoint } from "./records.ts";
-import { CREATED_LABEL } from "./shared-networks.ts";
 
 type Known = Pick<DockerContext, "host" | "records" | "networkName">;
 

@@ -4,7 +4,7 @@
 // A container may be gone within milliseconds, and the kernel only knows its cgroup by the folder's inode. So the parent is watched.
 import { existsSync, type FSWatcher, readdirSync, statSync, watch } from "node:fs";
 import { join } from "node:path";
-import type { DockerSettings } from "../docker/settings.ts";
+import type { DockerSettings } from "../docker/mirror/settings.ts";
 
 export const CGROUP_ROOT = "/sys/fs/cgroup";
 const OF_CONTAINER = /^(?:docker-([0-9a-f]{64})\.scope|([0-9a-f]{64}))$/;

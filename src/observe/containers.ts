@@ -1,7 +1,7 @@
 // What Docker knows of its containers and networks. Events tell a container's name even if it is gone before anybody can ask, and say which
 // containers to ask about. A container that has stopped is kept for a while, because its last packets are read later.
-import { type EndpointAnswer, type Listed, type NetworkAnswer, nameOf, ownerOf } from "../docker/answers.ts";
-import type { DockerApi, DockerEvent } from "../docker/api.ts";
+import { type EndpointAnswer, type Listed, type NetworkAnswer, nameOf, ownerOf } from "../docker/mirror/answers.ts";
+import type { DockerApi, DockerEvent } from "../docker/mirror/api.ts";
 import { formatAddress, tryParseAddress } from "../net/address.ts";
 import { type Prefix, prefixOf, tryParsePrefix } from "../net/prefix.ts";
 import { PrefixSet } from "../net/prefix-set.ts";

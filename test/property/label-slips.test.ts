@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
 import { KNOWN_LABELS } from "../../src/controller/views/label-warnings.ts";
-import { containerLists } from "../../src/docker/lists.ts";
+import { containerLists } from "../../src/docker/containers/lists.ts";
 import type { Lists } from "../../src/docker/records.ts";
 import { RESTRICTIONS } from "../../src/net/access.ts";
 import { type Domain, parseDomains, restrictedBy } from "../../src/net/domain.ts";

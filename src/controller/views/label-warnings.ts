@@ -76,7 +76,7 @@ export const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...
 const misspeltOf = ({ engine, labels, doubtful }: SandboxRecord): MisspeltList[] =>
   engine === "docker" ? misspeltLists({ ...doubtful?.labels, ...labels }).slice(0, KEYS_MAX) : [];
 
-/** Only containers that are older than the check start with such a label (docker/lists.ts). */
+/** Only containers that are older than the check start with such a label (docker/containers/lists.ts). */
 const ofMisspelt = (sandbox: SandboxRecord): Diagnostic[] =>
   misspeltOf(sandbox).map(({ shown, meant, value }) => {
     const warn = diagnostic("label-misspelt", sandbox.name);

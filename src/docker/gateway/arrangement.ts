@@ -4,9 +4,9 @@ import type { SandboxView } from "../../controller/types.ts";
 import { ANYWHERE, bareAddress } from "../../net/text.ts";
 import type { ContainerLayout } from "../../netns/container-kernel.ts";
 import type { ForeignNetwork } from "../../records/records.ts";
-import type { ByFamily, StoredContainer, StoredEndpoint } from "../files/container.ts";
+import type { ByFamily, StoredContainer, StoredEndpoint } from "../mirror/files/container.ts";
+import { type DockerSettings, translatedFamilies } from "../mirror/settings.ts";
 import type { DockerRecords } from "../records.ts";
-import { type DockerSettings, translatedFamilies } from "../settings.ts";
 import { type Treatments, takenPorts } from "./ports.ts";
 import { chooseRoutes, dockersChoice, FAMILIES, gatewaysOf, type Place } from "./routes.ts";
 

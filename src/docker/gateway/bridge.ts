@@ -4,12 +4,12 @@
 // a subnet such as 172.19.0.0/16 for good, which many Compose files ask for. Containers that Weft can't route really use the bridge, and
 // Docker only isolates them from each other if the bridge has enable_icc=false.
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import type { NetworkAnswer } from "../answers.ts";
-import type { DockerApi } from "../api.ts";
-import { GATEWAY_BRIDGE } from "../files/container.ts";
 import { type DockerContext, networkOf } from "../host.ts";
+import type { NetworkAnswer } from "../mirror/answers.ts";
+import type { DockerApi } from "../mirror/api.ts";
+import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
+import { BINDING_OPTION, DEFAULT_SETTINGS, isFalse } from "../mirror/settings.ts";
 import type { DockerNetwork } from "../records.ts";
-import { BINDING_OPTION, DEFAULT_SETTINGS, isFalse } from "../settings.ts";
 
 const ICC_OPTION = "com.docker.network.bridge.enable_icc";
 /** Without the option, containers that use the bridge would reach each other there. */

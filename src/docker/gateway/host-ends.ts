@@ -3,7 +3,7 @@
 import type { ContainerRoutes } from "../../controller/changes/containers/routes.ts";
 import type { ContainerKernel } from "../../netns/container-kernel.ts";
 import type { ForeignNetwork, SandboxRecord } from "../../records/records.ts";
-import type { StoredEndpoint } from "../files/container.ts";
+import type { StoredEndpoint } from "../mirror/files/container.ts";
 
 type LinkInfo = Awaited<ReturnType<ContainerKernel["links"]>>[number];
 

@@ -5,7 +5,7 @@
 // Docker doesn't know these names, so it would give "eth1" to another interface, too. If a container has such a name, Weft numbers all its
 // own interfaces there.
 import { invalidArgument } from "../../base/errors.ts";
-import type { StoredContainer } from "../files/container.ts";
+import type { StoredContainer } from "../mirror/files/container.ts";
 
 const PREFIX_OPTION = "com.docker.network.container_iface_prefix";
 const ETH = "eth";

@@ -3,13 +3,13 @@
 import { WeftError } from "../../base/errors.ts";
 import { parted } from "../../base/phrase.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import { GATEWAY_BRIDGE, type StoredContainer, type StoredNetwork } from "../files/container.ts";
+import { refuseOpenWay } from "../containers/lists.ts";
 import { type DockerHost, networkOf } from "../host.ts";
-import { refuseOpenWay } from "../lists.ts";
-import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../messages.ts";
-import type { DockerNetworks } from "../networks.ts";
+import { GATEWAY_BRIDGE, type StoredContainer, type StoredNetwork } from "../mirror/files/container.ts";
+import type { DockerNetworks } from "../networks/networks.ts";
+import { isOfSwarm } from "../networks/swarm.ts";
+import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../plugin/messages.ts";
 import type { DockerEndpoint, DockerNetwork, DockerRecords, Lists } from "../records.ts";
-import { isOfSwarm } from "../swarm.ts";
 import type { GatewayBridge } from "./bridge.ts";
 import type { Gateways } from "./gateways.ts";
 import { hasNumberedName, nameInterface } from "./interface-names.ts";

@@ -8,8 +8,8 @@
 import { closeSync, type FSWatcher, openSync, watch } from "node:fs";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
-import { hostsFile, isAboutToJoin } from "../files/container.ts";
-import { type DataRoot, orNull } from "../files/data-root.ts";
+import { hostsFile, isAboutToJoin } from "../mirror/files/container.ts";
+import { type DataRoot, orNull } from "../mirror/files/data-root.ts";
 import type { DockerRecords } from "../records.ts";
 
 export interface ReplaceableRoutesOptions {

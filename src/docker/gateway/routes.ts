@@ -7,7 +7,7 @@
 //   - It leaves the route to LAN networks and other drivers, unless its own network has a higher priority.
 //   - It leaves the route on docker_gwbridge if that isn't a stub, because another network needs it.
 import { compareText } from "../../base/text.ts";
-import type { ByFamily, StoredEndpoint } from "../files/container.ts";
+import type { ByFamily, StoredEndpoint } from "../mirror/files/container.ts";
 
 export const FAMILIES = [4, 6] as const;
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { Group } from "../../../src/base/groups.ts";
 import { DockerGroup, type DockerInfo } from "../../../src/daemon/docker-group.ts";
-import { DockerRefusal } from "../../../src/docker/api.ts";
+import { DockerRefusal } from "../../../src/docker/mirror/api.ts";
 
 const DOCKER_GID = 991;
 const OTHER_GID = 992;

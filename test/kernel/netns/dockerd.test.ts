@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { DockerApi } from "../../../src/docker/api.ts";
+import { DockerApi } from "../../../src/docker/mirror/api.ts";
 import { dockerdPid, namespaceOfDocker, noteDockerRuns } from "../../../src/netns/dockerd.ts";
 
 let folder: string;

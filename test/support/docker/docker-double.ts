@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pino from "pino";
 import { afterEach, beforeEach, expect } from "vitest";
-import { DockerPlugin } from "../../../src/docker/plugin.ts";
+import { DockerPlugin } from "../../../src/docker/plugin/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../fakes/controller.ts";
 import { NO_KERNEL } from "./docker-places.ts";

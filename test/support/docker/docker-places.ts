@@ -1,12 +1,12 @@
 // Endpoints and networks as Docker stores them, for the unit tests of src/docker/gateway.
 import pino from "pino";
-import type { StoredContainer, StoredEndpoint, StoredNetwork } from "../../../src/docker/files/container.ts";
-import { DataRoot } from "../../../src/docker/files/data-root.ts";
+import { KeptAddresses } from "../../../src/docker/addresses/kept.ts";
 import { Gateways } from "../../../src/docker/gateway/gateways.ts";
 import type { DockerHost } from "../../../src/docker/host.ts";
-import { KeptAddresses } from "../../../src/docker/kept.ts";
+import type { StoredContainer, StoredEndpoint, StoredNetwork } from "../../../src/docker/mirror/files/container.ts";
+import { DataRoot } from "../../../src/docker/mirror/files/data-root.ts";
+import { DEFAULT_SETTINGS } from "../../../src/docker/mirror/settings.ts";
 import type { DockerRecords } from "../../../src/docker/records.ts";
-import { DEFAULT_SETTINGS } from "../../../src/docker/settings.ts";
 import type { ContainerKernel } from "../../../src/netns/container-kernel.ts";
 
 /** Has no namespaces. Nothing else is called while Docker's files can't be read. */

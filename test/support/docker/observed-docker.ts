@@ -1,5 +1,5 @@
 // The parts of src/observe that follow a reading, with a Docker that is a list in memory and a clock that the test moves.
-import type { DockerEvent } from "../../../src/docker/api.ts";
+import type { DockerEvent } from "../../../src/docker/mirror/api.ts";
 import { History } from "../../../src/history/history.ts";
 import { Containers } from "../../../src/observe/containers.ts";
 import { Edges } from "../../../src/observe/edges.ts";

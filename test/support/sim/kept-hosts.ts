@@ -2,8 +2,8 @@
 import pino from "pino";
 import { Containers, NO_LIMIT } from "../../../src/cni/containers.ts";
 import type { Diagnostic } from "../../../src/diagnostics/diagnostic.ts";
-import { DockerIpam } from "../../../src/docker/ipam.ts";
-import { KeptAddresses } from "../../../src/docker/kept.ts";
+import { DockerIpam } from "../../../src/docker/addresses/ipam.ts";
+import { KeptAddresses } from "../../../src/docker/addresses/kept.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { bareAddress } from "../../../src/net/text.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";

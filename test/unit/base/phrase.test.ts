@@ -1,4 +1,4 @@
-// Steps in each syntax. What messages advise is carried out in test/unit/docker/networks.test.ts and test/unit/cni/cni.test.ts, and by Docker
+// Steps in each syntax. What messages advise is carried out in test/unit/docker/networks/networks.test.ts and test/unit/cni/cni.test.ts, and by Docker
 // and Compose themselves in test/nightly/docker-remedies.test.ts.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import pino from "pino";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
-import { DockerPlugin } from "../../../src/docker/plugin.ts";
+import { DockerPlugin } from "../../../src/docker/plugin/plugin.ts";
 
 const PLUGIN = join(ROOT, "build/docker-plugin");
 

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { nameInterface } from "../../../../src/docker/gateway/interface-names.ts";
 import { type Joining, stubOrGateway } from "../../../../src/docker/gateway/path.ts";
-import { BINDING_OPTION } from "../../../../src/docker/settings.ts";
+import { BINDING_OPTION } from "../../../../src/docker/mirror/settings.ts";
 import { startingOn, storedNetwork } from "../../../support/docker/docker-places.ts";
 
 const [OWN, OTHER, PROXY] = [storedNetwork("own"), storedNetwork("other"), storedNetwork("proxy", { driver: "bridge" })];

@@ -1,0 +1,101 @@
+// Describes a container to the controller: at Join from Docker's files, so that policies judge its first packet by its name, and again from
+// Docker's API when it runs (containers.ts).
+//
+// At Join, the API is only asked for the image's labels, and only before a container's first start. Labels that ask for a service follow
+// with the second description, because the container can't serve before it runs. Until it is a member, it is *provisional*: what closes
+// the service's members closes it too, and its refused packets are dropped silently, so that TCP repeats them.
+import { systemTimers, within } from "../../base/clock.ts";
+import { shortId } from "../../base/text.ts";
+import type { ContainerDescription } from "../../controller/changes/containers/description.ts";
+import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsService } from "../../projects/labels.ts";
+import type { ExtraHost, Id } from "../../records/records.ts";
+import type { DockerContext } from "../host.ts";
+import { type DockerApi, DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
+import { type DataRoot, orNull } from "../mirror/files/data-root.ts";
+import { readIdentity } from "../mirror/files/identity.ts";
+import { serviceNames } from "../networks/swarm.ts";
+import { extraHosts } from "./extra-hosts.ts";
+import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } from "./labels.ts";
+import { type ListSources, listSources } from "./lists.ts";
+
+/** Docker's API writes "/web" in some places. */
+export const bare = (name: string): string => name.replace(/^\//, "");
+
+interface Found {
+  /** Docker's id of the container. */
+  readonly id: string;
+  readonly container: LabelledContainer & { readonly Config: { readonly Hostname: string } };
+  readonly sorted: SortedLabels;
+  readonly hosts: readonly ExtraHost[];
+  readonly network: Id;
+  readonly aliases: readonly string[] | null;
+}
+
+export function descriptionOf({ id, container, sorted, hosts, network, aliases }: Found): ContainerDescription {
+  const { Hostname: hostname } = container.Config;
+  // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
+  const shownId = hostname === shortId(id) ? [] : [shortId(id)];
+  const { labels, doubtful } = sorted;
+  return {
+    name: bare(container.Name),
+    hostname,
+    labels,
+    ...(doubtful && { doubtful }),
+    extraHosts: hosts,
+    exposed: exposedPorts(container),
+    network,
+    aliases: [...new Set([...(aliases ?? []), ...shownId, ...serviceNames(labels)])],
+  };
+}
+
+/** The description until the container has joined the service that its labels ask for. It is the same object if they ask for none. */
+export function beforeService(description: ContainerDescription): ContainerDescription {
+  const { labels, doubtful = { labels: {}, names: [] } } = description;
+  if (!labels[SERVICE_LABEL] && !wantsService({ engine: "docker", labels })) return description;
+  const service = serviceNameOf(description);
+  const names = [...doubtful.names.filter((name) => name !== service), service];
+  return { ...description, isProvisional: true, doubtful: { ...doubtful, names } };
+}
+
+export interface Identity extends ListSources {
+  readonly description: ContainerDescription;
+}
+
+export interface IdentitiesOptions extends Pick<DockerContext, "records" | "settings"> {
+  readonly api: Pick<DockerApi, "get">;
+  readonly files: DataRoot;
+}
+
+/** Identifies a container that joins Docker's network `networkId`, which is Weft's `network`. Null: Docker's files can't be read. */
+export async function identify(
+  options: IdentitiesOptions,
+  namespacePath: string,
+  networkId: string,
+  network: Id,
+): Promise<Identity | null> {
+  const { files, records, settings } = options;
+  const stored = orNull(() => readIdentity(files, namespacePath, networkId));
+  if (stored === null) return null;
+  const { id, container, aliases } = stored;
+  let isComplete = aliases !== null;
+  const get = async <T>(path: string): Promise<T> => {
+    const answer = await within(systemTimers, PROMPT_MS, options.api.get<T>(path)).catch(() => null);
+    if (answer !== null) return answer;
+    isComplete = false;
+    throw new DockerRefusal(`Docker's API has no answer for ${path}`, 0);
+  };
+  let isServiceKnown = true;
+  const other = async (otherId: string): Promise<LabelledContainer | null> => {
+    const found = orNull(() => stored.other(otherId));
+    isServiceKnown &&= found !== null;
+    return found;
+  };
+  const sorted = await sortLabels({ get }, records, id, container, other);
+  if (!isServiceKnown) return null;
+  const hosts = await extraHosts(container.HostConfig.ExtraHosts, settings, async () => stored.bridgeGateways);
+  const whole = beforeService(descriptionOf({ id, container, sorted, hosts, network, aliases }));
+  const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
+  const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
+  const description = { ...whole, labels, ...(!isComplete && { isProvisional: true as const }) };
+  return { ...listSources(id, container, sorted), description };
+}

@@ -1,0 +1,135 @@
+// The allowlists of containers whose labels Weft couldn't read in Docker's files. Docker's API only answers once a container runs.
+//
+//   Join ─> closed ─> the program starts ─> the API describes the container ─┬─> open, with its lists or without any
+//                                                                            └─> stays closed, where Join would have refused it
+//
+// A closed container has the lists `none`, and a table in its namespace drops what other drivers' networks would carry. Its packets are
+// dropped silently and its DNS queries wait, so its first connections only take longer. The lists are stored, and outlast the daemon.
+import { setTimeout as wait } from "node:timers/promises";
+import { invalidArgument, WeftError } from "../../base/errors.ts";
+import type { Phrase, Said } from "../../base/phrase.ts";
+import { race } from "../../base/waiting.ts";
+import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
+import type { SandboxRecord } from "../../records/records.ts";
+import type { Gateways } from "../gateway/gateways.ts";
+import type { DockerContext } from "../host.ts";
+import type { Connected } from "../mirror/answers.ts";
+import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
+import type { Lists } from "../records.ts";
+import { containerLists, hasLists, type ListSources } from "./lists.ts";
+import { LEARN_MS } from "./names.ts";
+
+export const UNTIL_KNOWN: Lists = { egress: ["none"], ingress: ["none"] };
+
+export interface LateListsOptions extends Pick<DockerContext, "host" | "records" | "log"> {
+  readonly gateways: Pick<Gateways, "open">;
+}
+
+/** The maps are by the paths of containers' namespaces. */
+export class LateLists {
+  readonly #options: LateListsOptions;
+  /** Why containers stay closed. */
+  readonly #reasons = new Map<string, Said>();
+  /** For open containers with lists: a network of another driver that leads outside. */
+  readonly #otherWays = new Map<string, string>();
+  /** DNS queries that wait. */
+  readonly #queries = new Map<string, Set<() => void>>();
+
+  constructor(options: LateListsOptions) {
+    this.#options = options;
+  }
+
+  /** The ids of the endpoints of closed containers. */
+  get awaited(): readonly string[] {
+    const { records } = this.#options;
+    return records.joined.filter((id) => records.endpoint(id)!.awaitsLists);
+  }
+
+  #isClosed(path: string): boolean {
+    return this.#options.records.endpointsIn(path).some(([, { awaitsLists }]) => awaitsLists);
+  }
+
+  /** See `EngineNames.awaitLists`. */
+  wait({ namespacePath: path }: SandboxRecord): Promise<boolean> | null {
+    if (!this.#isClosed(path)) return null;
+    const queries = this.#queries.get(path) ?? new Set();
+    this.#queries.set(path, queries);
+    let release = (): void => {};
+    const opened = new Promise<void>((resolve) => {
+      release = resolve;
+    });
+    queries.add(release);
+    return race([opened, wait(LEARN_MS, undefined, { ref: false })]).then(() => {
+      if (queries.delete(release) && queries.size === 0) this.#queries.delete(path);
+      return !this.#isClosed(path);
+    });
+  }
+
+  /** Call this when Docker's API has failed for a while to describe the endpoint's container. */
+  unanswered(endpoint: string, reason: string): void {
+    const { joined, awaitsLists } = this.#options.records.endpoint(endpoint) ?? {};
+    if (joined && awaitsLists)
+      this.#reasons.set(
+        joined,
+        say`Weft can't read its allowlists in Docker's files, nor from Docker's API (${reason}): ${remedy`check that ${command("docker ps")} answers at the socket in Weft's setting docker.api`}`,
+      );
+  }
+
+  /** Call this with each answer of Docker's API about a running container. */
+  async apply({ id, namespacePath: path }: SandboxRecord, sources: ListSources, container: Connected): Promise<void> {
+    const { host, records, gateways, log } = this.#options;
+    const endpoints = records.endpointsIn(path).map(([, one]) => one);
+    const isClosed = this.#isClosed(path);
+    const way = this.#otherWay(path, container);
+    if (way === undefined) this.#otherWays.delete(path);
+    else this.#otherWays.set(path, way);
+    let lists: Lists;
+    try {
+      lists = await containerLists(records, endpoints, sources);
+      if (isClosed && hasLists(lists) && way !== undefined) throw invalidArgument(bypass(way));
+    } catch (error) {
+      if (!(error instanceof WeftError) || error.code !== "INVALID_ARGUMENT") throw error;
+      if (isClosed) this.#reasons.set(path, error);
+      return;
+    }
+    if (!isClosed) {
+      // Up to version 0.4.0, it would have started without its lists.
+      if (await host.containers.changeLists(id, (present) => ({ ...lists, ...present }))) await host.containers.refreshNames(id);
+      return;
+    }
+    await host.containers.changeLists(id, () => lists);
+    await gateways.open(path);
+    for (const [endpoint, { awaitsLists: _, ...rest }] of records.endpointsIn(path)) await records.setEndpoint(endpoint, rest);
+    this.#reasons.delete(path);
+    for (const release of this.#queries.get(path) ?? []) release();
+    // The queries that have waited need the present resolver for their answers.
+    wait(LEARN_MS, undefined, { ref: false })
+      .then(() => host.containers.refreshNames(id))
+      .catch(({ message }: Error) => log.warn({ reason: message }, "cannot unblock Docker's resolver in a container"));
+  }
+
+  /** Only Docker's files let Weft take the default route from such a network, and confine the container there. */
+  #otherWay(path: string, { NetworkSettings }: Connected): string | undefined {
+    const { records } = this.#options;
+    if (records.endpointsIn(path).some(([, one]) => one.path === "shared")) return GATEWAY_BRIDGE;
+    const others = Object.entries(NetworkSettings?.Networks ?? {}).filter(([, { NetworkID = "" }]) => !records.network(NetworkID));
+    return others.find(([, { Gateway, IPv6Gateway }]) => Gateway || IPv6Gateway)?.[0];
+  }
+
+  warnings(): Diagnostic[] {
+    const { host, records } = this.#options;
+    for (const path of this.#reasons.keys()) if (!this.#isClosed(path)) this.#reasons.delete(path);
+    for (const path of this.#otherWays.keys()) if (records.endpointsIn(path).length === 0) this.#otherWays.delete(path);
+    if (this.#reasons.size + this.#otherWays.size === 0) return [];
+    return host.sandboxes.list().flatMap(({ sandbox: { name, namespacePath: path, egress, ingress, foreign } }) => {
+      const [reason, way] = [this.#reasons.get(path), this.#otherWays.get(path)];
+      if (reason !== undefined) return diagnostic("container-closed", name)`container ${name} has no traffic: ${reason}`;
+      // It was connected while it ran. Networks that Docker's files show have their own warning.
+      const isBypassed = way !== undefined && foreign === undefined && (egress ?? ingress) !== undefined && !this.#isClosed(path);
+      return isBypassed ? diagnostic("rules-bypassed", name)`container ${name}: ${bypass(way)}` : [];
+    });
+  }
+}
+
+const bypass = (network: string): Phrase =>
+  say`Docker's network ${network} can carry its traffic past its allowlist, because Weft can't read Docker's files: ${remedy`connect it only to Weft's networks`}`;

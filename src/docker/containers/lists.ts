@@ -1,0 +1,154 @@
+// A container's own allowlists. They are read when it joins a network, so they apply from its first packet, on all its Weft networks.
+//
+//   driver_opts of a service's network   Docker sends them to the driver. Those of its other networks are in Docker's files
+//   labels                               for Compose before 2.27.1, which has no such driver_opts. They are in Docker's files, too
+//
+// The user's values have to agree. Without one, a container keeps the list of its last start, because Compose drops the driver_opts when it
+// reconnects containers to a changed network. A label that may come from the image counts last: a list only ever restricts.
+//
+// If Docker's files can't be read, the lists follow from its API, and the container has no traffic until then (late-lists.ts).
+import { invalidArgument, WeftError } from "../../base/errors.ts";
+import { label, option, remedy, say } from "../../base/phrase.ts";
+import { allowlistWords, requestedWords } from "../../policy/words.ts";
+import type { Labels } from "../../projects/labels.ts";
+import { composeReference } from "../../records/compose-references.ts";
+import { misspeltLists } from "../../records/label-spelling.ts";
+import { composeNamesOf } from "../../records/projects.ts";
+import type { NetworkRecord } from "../../records/records.ts";
+import type { StoredContainer } from "../mirror/files/container.ts";
+import type { DockerEndpoint, DockerRecords, Lists } from "../records.ts";
+import type { LabelledContainer, SortedLabels } from "./labels.ts";
+
+const DIRECTIONS = ["egress", "ingress"] as const;
+
+/** Reads the lists among options or labels. Throws INVALID_ARGUMENT. */
+export function listsIn(given: Readonly<Record<string, unknown>> | null | undefined, wanted: readonly (keyof Lists)[] = DIRECTIONS): Lists {
+  const lists: Lists = {};
+  for (const direction of wanted) {
+    const key = `weft.${direction}`;
+    const text = given?.[key];
+    if (typeof text !== "string") continue;
+    // Often a variable that isn't set.
+    if (allowlistWords(text).join("") === "")
+      throw invalidArgument(say`${key} is empty: ${remedy`write none to allow nothing, or remove it`}`);
+    try {
+      lists[direction] = requestedWords(direction, [text]);
+    } catch (error) {
+      throw error instanceof WeftError ? invalidArgument(say`cannot read ${key}: ${error}`) : error;
+    }
+  }
+  return lists;
+}
+
+export const hasLists = ({ egress, ingress }: Lists): boolean => egress !== undefined || ingress !== undefined;
+
+/** Throws unless all that have a list for a direction have the same one. */
+function agreed(all: readonly Lists[]): Lists {
+  const lists: Lists = {};
+  for (const direction of DIRECTIONS) {
+    const [first, ...others] = all.flatMap((one) => (one[direction] ? [one[direction]] : []));
+    if (first === undefined) continue;
+    const entries = (words: readonly string[]): string => [...new Set(words)].sort().join();
+    const other = others.find((words) => entries(words) !== entries(first));
+    if (other !== undefined)
+      throw invalidArgument(
+        say`the container has two values for weft.${direction}, "${first.join(", ")}" and "${other.join(", ")}": ${remedy`put all entries in one of them, and remove the other. It applies on all of the container's networks`}`,
+      );
+    lists[direction] = first;
+  }
+  return lists;
+}
+
+/** What Docker knows about a container's lists, from its files or its API. */
+export interface ListSources extends SortedLabels {
+  /** Docker's id of the container. */
+  readonly id: string;
+  /** For messages: "service shop/web" or "container web". */
+  readonly subject: string;
+  /** The `driver_opts` of its networks, whatever their drivers are. */
+  readonly driverOptions: readonly Labels[];
+}
+
+interface WithOptions extends LabelledContainer {
+  readonly NetworkSettings?: {
+    readonly Networks?: Readonly<Record<string, { readonly DriverOpts?: object | null | undefined } | null | undefined>> | null | undefined;
+  } | null;
+}
+
+export function listSources(id: string, { Name, Config, NetworkSettings }: WithOptions, sorted: SortedLabels): ListSources {
+  const names = composeNamesOf({ engine: "docker", labels: Config.Labels ?? {} });
+  const subject = names === null ? `container ${Name.replace(/^\//, "")}` : `service ${composeReference(names)}`;
+  const driverOptions = Object.values(NetworkSettings?.Networks ?? {}).map((one) => (one?.DriverOpts ?? {}) as Labels);
+  return { ...sorted, id, subject, driverOptions };
+}
+
+/** The lists in the options of these endpoints. Throws INVALID_ARGUMENT. */
+export const listsOfEndpoints = (endpoints: readonly DockerEndpoint[]): Lists => agreed(endpoints.flatMap(({ lists }) => lists ?? []));
+
+/** The lists of a container with these endpoints. Throws INVALID_ARGUMENT, also for a misspelt label. */
+export async function containerLists(
+  records: Pick<DockerRecords, "keptLists" | "keepLists" | "hasDamaged" | "predatesSpellingCheck">,
+  endpoints: readonly DockerEndpoint[],
+  sources: ListSources,
+): Promise<Lists> {
+  const { id, driverOptions, labels, doubtful, createdAt } = sources;
+  if (!records.predatesSpellingCheck(createdAt)) refuseMisspelt(sources);
+  const given = agreed([listsOfEndpoints(endpoints), ...[...driverOptions, labels].map((one) => listsIn(one))]);
+  if (!hasLists(given) && records.hasDamaged(`lists/${id}`))
+    throw invalidArgument(say`the allowlists of its last start are damaged in Weft's store: ${remedy`recreate the container`}`);
+  const lists = { ...records.keptLists(id), ...given };
+  if (hasLists(given)) await records.keepLists(id, lists);
+  const missing = DIRECTIONS.filter((direction) => lists[direction] === undefined);
+  return { ...listsIn(doubtful?.labels, missing), ...lists };
+}
+
+/** Docker doesn't say whose start a refused Join has failed. */
+export function refusedFor({ subject }: ListSources, error: unknown): never {
+  throw error instanceof WeftError && error.code === "INVALID_ARGUMENT" ? invalidArgument(say`${subject}: ${error}`) : error;
+}
+
+function refuseMisspelt({ driverOptions, labels, doubtful }: ListSources): void {
+  const [ofUser] = misspeltLists(labels);
+  const found = ofUser ?? misspeltLists(doubtful?.labels ?? {})[0];
+  if (found !== undefined) {
+    const ifInherited = ofUser ? "" : `. If it comes from the image, set ${found.shown} to an empty value`;
+    throw invalidArgument(
+      say`the label ${found.shown} looks like ${found.meant}, but would restrict nothing: ${remedy`replace it with ${label(found.meant, found.value)}${ifInherited}`}`,
+    );
+  }
+  // Docker's own drivers ignore options that they don't know.
+  const [misspelt] = driverOptions.flatMap(misspeltLists);
+  if (misspelt !== undefined)
+    throw invalidArgument(
+      say`the option ${misspelt.shown} in its driver_opts would restrict nothing: ${remedy`rename it to ${misspelt.meant}`}`,
+    );
+}
+
+export interface Way extends Pick<DockerEndpoint, "path" | "whyPath"> {
+  readonly network: Pick<NetworkRecord, "internal">;
+  /** Whether the network is internal for Docker, or the container leaves by the router of a LAN. */
+  readonly needsNoHost: boolean;
+  /** Null: Docker's files can't be read. */
+  readonly planned: StoredContainer["planned"] | null;
+  isOwn(network: string): boolean;
+}
+
+/** Throws if one of Docker's bridges would carry all of the container's traffic with the outside, past its lists. */
+export function refuseOpenWay(lists: Lists, { path, whyPath, network, needsNoHost, planned, isOwn }: Way): void {
+  if (!hasLists(lists)) return;
+  const cannot = `weft.${lists.egress === undefined ? "ingress" : "egress"} can't restrict this container`;
+  if (path === "shared" || (path === undefined && !needsNoHost && !network.internal))
+    throw invalidArgument(
+      say`${cannot}, because Docker's bridge docker_gwbridge would carry its traffic${whyPath ? ` (${whyPath})` : ""}: ${remedy`use a network with ${option("weft.gateway", "true")}`}`,
+    );
+  const ways = (planned ?? []).flatMap((one) => (one.network === undefined || one.network.isInternal ? [] : one.network));
+  if (
+    lists.egress !== undefined &&
+    path === undefined &&
+    ways.length > 0 &&
+    ways.every(({ id, driver }) => driver === "bridge" && !isOwn(id))
+  )
+    throw invalidArgument(
+      say`${cannot}, because its only way out is Docker's network ${ways[0]!.name}: ${remedy`also connect it to a Weft network that isn't internal`}`,
+    );
+}

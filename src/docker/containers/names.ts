@@ -1,0 +1,211 @@
+// What Docker's resolver knows in a container, from Docker's API: its neighbours on all networks, its links and its `--dns`.
+//
+// Docker is only asked when the container has a query, and an event has come since the last time. So the first query of a program finds a
+// neighbour that has just started, and a host where nothing changes asks nothing.
+
+import { setTimeout as wait } from "node:timers/promises";
+import { announceChange, nextGeneration } from "../../base/generation.ts";
+import { race } from "../../base/waiting.ts";
+import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../../records/engine-names.ts";
+import { PROJECT_LABEL } from "../../records/projects.ts";
+import type { Id, SandboxRecord } from "../../records/records.ts";
+import type { DockerContext } from "../host.ts";
+import { type Connected, type EndpointAnswer, endpointsOf, type Listed, type MemberAnswer, type NetworkAnswer } from "../mirror/answers.ts";
+
+/** Libraries repeat a query after 2.5 s at the earliest. */
+export const LEARN_MS = 2000;
+/** How long an answer counts without Docker's events, or if a part of it is missing. */
+const UNSURE_MS = 1000;
+/** How long a container counts as starting if Docker doesn't describe it. */
+const STARTING_MS = 10_000;
+/** Docker's own network without names. */
+const DEFAULT_BRIDGE = "bridge";
+
+interface ContainerAnswer extends Connected {
+  readonly Config: { readonly Hostname: string; readonly Labels?: Readonly<Record<string, string>> | null };
+  readonly HostConfig?: { readonly Dns?: readonly string[] | null; readonly DnsOptions?: readonly string[] | null };
+}
+
+type OtherNames = Pick<Neighbour, "aliases" | "hostname" | "project">;
+
+interface Known {
+  view?: EngineView;
+  /** The value of `#changes` when Docker was last asked. */
+  changes: number;
+  untilMs: number;
+  isFailing: boolean;
+  /** Ends with the answer, or when queries have waited long enough. Null: Docker isn't being asked. */
+  asking: Promise<void> | null;
+  /** By the ids of the neighbours' endpoints, whose aliases never change. */
+  names: ReadonlyMap<string, OtherNames>;
+}
+
+export interface DockerNamesOptions extends Pick<DockerContext, "records" | "ask"> {
+  /** Reports whether Docker's events lead to `changed`. */
+  isFollowing(): boolean;
+}
+
+export class DockerNames implements Omit<EngineNames, "awaitLists"> {
+  readonly #options: DockerNamesOptions;
+  readonly #known = new Map<Id, Known>();
+  /** Containers that have joined a network and aren't described yet, by the endpoint's id. */
+  readonly #starting = new Map<string, { readonly done: Promise<void>; readonly end: () => void }>();
+  /** Stopped containers, by Docker's ids. */
+  readonly #stopped = new Map<string, Connected>();
+  #changes = 0;
+
+  constructor(options: DockerNamesOptions) {
+    this.#options = options;
+  }
+
+  /** Call this when a container may have got or lost a name or a network. */
+  changed(): void {
+    this.#changes = nextGeneration(this.#changes);
+  }
+
+  /** Call this when a container has joined a network, and `described` when it has its names and its service. */
+  starting(endpoint: string): void {
+    this.described(endpoint);
+    const timer = setTimeout(() => this.described(endpoint), STARTING_MS).unref();
+    let end = (): void => {};
+    const done = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    announceChange();
+    this.#starting.set(endpoint, { done: done.then(() => clearTimeout(timer)), end });
+  }
+
+  described(endpoint: string): void {
+    this.#starting.get(endpoint)?.end();
+    if (this.#starting.delete(endpoint)) announceChange();
+  }
+
+  awaitNeighbours({ namespacePath }: SandboxRecord): Promise<void> | null {
+    if (this.#starting.size === 0) return null;
+    const { records } = this.#options;
+    const own = records.endpointsIn(namespacePath).map(([, { networkId }]) => networkId);
+    const others = [...this.#starting].flatMap(([id, { done }]) => {
+      const { joined = null, networkId = "" } = records.endpoint(id) ?? {};
+      return joined !== null && joined !== namespacePath && own.includes(networkId) ? done : [];
+    });
+    return others.length === 0 ? null : race([Promise.all(others).then(() => {}), wait(LEARN_MS, undefined, { ref: false })]);
+  }
+
+  forgetOthers(sandboxes: ReadonlySet<Id>): void {
+    for (const id of this.#known.keys()) if (!sandboxes.has(id)) this.#known.delete(id);
+  }
+
+  known({ id }: SandboxRecord): EngineView | undefined {
+    return this.#known.get(id)?.view;
+  }
+
+  learn(sandbox: SandboxRecord): Promise<void> | null {
+    const known = this.#known.get(sandbox.id) ?? { changes: -1, untilMs: 0, isFailing: false, asking: null, names: new Map() };
+    this.#known.set(sandbox.id, known);
+    if (known.asking === null && (known.changes !== this.#changes || performance.now() >= known.untilMs)) {
+      const asked = this.#askUntilCurrent(sandbox, known).finally(() => {
+        known.asking = null;
+      });
+      known.asking = race([asked, wait(LEARN_MS, undefined, { ref: false })]);
+    }
+    // While Docker is in trouble, its last answer will do.
+    return known.isFailing && known.view !== undefined ? null : known.asking;
+  }
+
+  /** A query that joins later mustn't get an answer from before the last event. */
+  async #askUntilCurrent(sandbox: SandboxRecord, known: Known): Promise<void> {
+    const endMs = performance.now() + LEARN_MS;
+    do {
+      known.changes = this.#changes;
+      const isFollowed = this.#options.isFollowing();
+      const isComplete = await this.#ask(sandbox, known).catch(() => false);
+      known.isFailing = !isComplete;
+      known.untilMs = isComplete && isFollowed ? Number.POSITIVE_INFINITY : known.view === undefined ? 0 : performance.now() + UNSURE_MS;
+    } while (known.changes !== this.#changes && performance.now() < endMs);
+  }
+
+  /** Reports whether Docker has answered everything. */
+  async #ask({ namespacePath }: SandboxRecord, known: Known): Promise<boolean> {
+    const { records, ask } = this.#options;
+    const [endpoint, { networkId = "" } = {}] = records.endpointsIn(namespacePath)[0] ?? [];
+    const first = await ask<NetworkAnswer>(`/networks/${networkId}`);
+    const [id] = membersOf(first).find(([, { EndpointID }]) => EndpointID === endpoint) ?? [];
+    const container = id === undefined ? null : await ask<ContainerAnswer>(`/containers/${id}/json`);
+    if (container === null) return false;
+    const places = endpointsOf(container).flatMap(({ NetworkID = "", ...place }) => (place.EndpointID ? { NetworkID, ...place } : []));
+    const answers = await Promise.all(
+      places.map(({ NetworkID }) => (NetworkID === networkId ? first : ask<NetworkAnswer>(`/networks/${NetworkID}`))),
+    );
+    const networks = places.flatMap((place, at) => (answers[at] ? { place, network: answers[at] } : []));
+    const named = networks.filter(({ network }) => network.Name !== DEFAULT_BRIDGE && !network.Ingress);
+    const { Dns, DnsOptions } = container.HostConfig ?? {};
+    const stopped = await this.#stoppedNames();
+    const publish = (): void => {
+      known.view = {
+        networks: named.map(({ place, network }) => ({
+          ...engineNetwork(network, place, known.names),
+          stopped: stopped.get(place.NetworkID) ?? [],
+        })),
+        dns: { servers: Dns ?? [], search: [], options: DnsOptions ?? [] },
+        hasOtherEgress: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
+      };
+    };
+    // Docker doesn't describe a container while it starts or stops it, so the aliases may take a while.
+    publish();
+    const members = named.flatMap(({ network }) => membersOf(network));
+    const found = await Promise.all(
+      members.map(async ([member, { EndpointID }]): Promise<[string, OtherNames][]> => {
+        const names = known.names.get(EndpointID) ?? (await this.#otherNames(member, EndpointID));
+        return names === null ? [] : [[EndpointID, names]];
+      }),
+    );
+    known.names = new Map(found.flat());
+    publish();
+    return networks.length === places.length && known.names.size === members.length;
+  }
+
+  /** The names of containers that aren't running, by Docker's id of each of their networks. */
+  async #stoppedNames(): Promise<Map<string, string[]>> {
+    const { ask, records } = this.#options;
+    const filters = encodeURIComponent(JSON.stringify({ status: ["exited", "restarting"] }));
+    const listed = (await ask<Listed[]>(`/containers/json?all=1&filters=${filters}`)) ?? [];
+    const own = listed.filter((one) => endpointsOf(one).some(({ NetworkID = "" }) => records.network(NetworkID)));
+    for (const id of this.#stopped.keys()) if (!own.some(({ Id }) => Id === id)) this.#stopped.delete(id);
+    const names = new Map<string, string[]>();
+    await Promise.all(
+      own.map(async ({ Id, Names }) => {
+        // The list leaves out the aliases.
+        const container = this.#stopped.get(Id) ?? (await ask<Connected>(`/containers/${Id}/json`));
+        if (container !== null) this.#stopped.set(Id, { NetworkSettings: container.NetworkSettings ?? null });
+        for (const { NetworkID = "", Aliases } of endpointsOf(container))
+          names.set(NetworkID, [...(names.get(NetworkID) ?? []), ...(Names ?? []).map((name) => name.slice(1)), ...(Aliases ?? [])]);
+      }),
+    );
+    return names;
+  }
+
+  async #otherNames(container: string, endpoint: string): Promise<OtherNames | null> {
+    const answer = await this.#options.ask<ContainerAnswer>(`/containers/${container}/json`);
+    const place = endpointsOf(answer).find(({ EndpointID }) => EndpointID === endpoint);
+    if (answer === null || place === undefined) return null;
+    const project = answer.Config.Labels?.[PROJECT_LABEL];
+    return { aliases: place.Aliases ?? [], hostname: answer.Config.Hostname, ...(project && { project }) };
+  }
+}
+
+/** Docker also lists endpoints without a container, such as "ep-ID" and "lb-NETWORK". */
+const membersOf = (network: NetworkAnswer | null): [string, MemberAnswer][] =>
+  Object.entries(network?.Containers ?? {}).filter(([id]) => !id.includes("-"));
+
+function engineNetwork(network: NetworkAnswer, { Links }: EndpointAnswer, names: ReadonlyMap<string, OtherNames>): EngineNetwork {
+  const neighbours = membersOf(network).map(([id, { Name = id, EndpointID, IPv4Address, IPv6Address }]) => ({
+    ...{ id, name: Name, ipv4: IPv4Address || null, ipv6: IPv6Address || null },
+    ...(names.get(EndpointID) ?? { aliases: [], hostname: Name }),
+  }));
+  // "db", "db:store" or "/db:/app/store"
+  const links = (Links ?? []).map((text) => {
+    const [target = "", alias = target] = text.split(":").map((part) => part.slice(part.lastIndexOf("/") + 1));
+    return { target, alias };
+  });
+  return { name: network.Name, neighbours, links };
+}

@@ -1,0 +1,69 @@
+// Who a container is, as Docker has stored it (data-root.ts). The files have the fields of `docker inspect`, from Docker 20.10 to 29.
+import { z } from "zod";
+import { bareAddress } from "../../../net/text.ts";
+import { CONTAINER_ID, containerFile, type DataRoot, orNull } from "./data-root.ts";
+
+const texts = z.array(z.string()).nullish();
+
+const place = z.object({ Aliases: texts, DriverOpts: z.record(z.string(), z.string()).nullish() }).nullish();
+
+const configFile = z.object({
+  Name: z.string(),
+  Created: z.string().exactOptional(),
+  Image: z.string(),
+  ImageManifest: z.object({ platform: z.object({ architecture: z.string(), variant: z.string().exactOptional() }).nullish() }).nullish(),
+  Config: z.object({
+    Hostname: z.string(),
+    Labels: z.record(z.string(), z.string()).nullable().default(null),
+    ExposedPorts: z.record(z.string(), z.object({})).nullable().default(null),
+  }),
+  NetworkSettings: z.object({ Networks: z.record(z.string(), place).nullish() }),
+});
+const hostConfigFile = z.object({ ExtraHosts: texts, VolumesFrom: texts });
+
+/** libnetwork keeps these as JSON within JSON. */
+const nested = <T extends z.ZodType>(type: T) => z.preprocess((text) => JSON.parse(String(text)), type);
+const pools = nested(z.array(z.object({ IPAMData: nested(z.object({ Gateway: z.string().nullish() })) })).nullable());
+const networkRecord = z.object({ id: z.string(), name: z.string(), ipamV4Info: z.string().nullish(), ipamV6Info: z.string().nullish() });
+
+export type StoredDescription = ReturnType<typeof readDescription>;
+
+export interface StoredIdentity {
+  /** Docker's id of the container. */
+  readonly id: string;
+  readonly container: StoredDescription;
+  /** On the network that it joins. Null: Docker connects a running container before it stores them. */
+  readonly aliases: readonly string[] | null;
+  /** The host's addresses on Docker's network `bridge`. */
+  readonly bridgeGateways: readonly string[];
+  /** Reads another container by its id. Throws if its files can't be read. */
+  other(id: string): StoredDescription;
+}
+
+function readDescription(root: string, id: string) {
+  const { ImageManifest, ...config } = containerFile(root, id, "config.v2.json", configFile);
+  const { ExtraHosts, VolumesFrom } = containerFile(root, id, "hostconfig.json", hostConfigFile);
+  const ImageManifestDescriptor = { platform: ImageManifest?.platform ?? null };
+  return { ...config, ImageManifestDescriptor, HostConfig: { ExtraHosts: ExtraHosts ?? [], VolumesFrom: VolumesFrom ?? [] } };
+}
+
+/** `networkId`: Docker's id of the network that the container joins. Throws if Docker's files can't be read. */
+export const readIdentity = (files: DataRoot, namespacePath: string, networkId: string): StoredIdentity =>
+  files.read(namespacePath, ({ root, sandbox: { Cid: id } }, find) => {
+    const container = readDescription(root, id);
+    const networks = find("network/", networkRecord);
+    // A user may have named a network by its id.
+    const idOf = (key: string): string | undefined =>
+      (networks.find(({ name }) => name === key) ?? networks.find((one) => one.id.startsWith(key)))?.id;
+    const places = Object.entries(container.NetworkSettings.Networks ?? {}).filter(([key]) => idOf(key) === networkId);
+    return {
+      ...{ id, container, aliases: places.length === 0 ? null : places.flatMap(([, one]) => one?.Aliases ?? []) },
+      bridgeGateways: networks.filter(({ name }) => name === "bridge").flatMap(gatewaysOf),
+      other: (other) => readDescription(root, z.string().regex(CONTAINER_ID).parse(other)),
+    };
+  });
+
+const gatewaysOf = ({ ipamV4Info, ipamV6Info }: z.output<typeof networkRecord>): string[] =>
+  [ipamV4Info, ipamV6Info]
+    .flatMap((text) => orNull(() => pools.parse(text)) ?? [])
+    .flatMap(({ IPAMData: { Gateway } }) => (Gateway ? bareAddress(Gateway) : []));

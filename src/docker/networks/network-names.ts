@@ -1,0 +1,86 @@
+// Finds out to which project a new Docker network belongs. Docker only gives its drivers an id, and its API doesn't know the network before
+// it has been created. So Weft asks before the first endpoint, when the API answers questions about networks. While dockerd restores its
+// containers, the API doesn't answer at all, but their networks have their names by then.
+//
+// The name also tells which kind of network the project had (network-kinds.ts).
+import { setTimeout as wait } from "node:timers/promises";
+import { unavailable } from "../../base/errors.ts";
+import { shortId } from "../../base/text.ts";
+import { race } from "../../base/waiting.ts";
+import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
+import { DRIVER_OPTION } from "../../controller/views/engine-options.ts";
+import { type ComposeNames, PROJECT_LABEL } from "../../records/projects.ts";
+import type { DockerContext } from "../host.ts";
+import type { NetworkAnswer } from "../mirror/answers.ts";
+import type { DockerApi } from "../mirror/api.ts";
+import { PROMPT_MS } from "../mirror/api.ts";
+import type { NetworkKinds } from "./network-kinds.ts";
+import type { DockerNetworks } from "./networks.ts";
+
+export const namesOfNetwork = ({ Name, Labels }: NetworkAnswer): ComposeNames => ({
+  project: Labels?.[PROJECT_LABEL] || Name,
+  composeName: Name,
+});
+
+export interface NetworkNamesOptions extends Pick<DockerContext, "host" | "records"> {
+  readonly api: Pick<DockerApi, "get">;
+  readonly kinds: NetworkKinds;
+  readonly networks: Pick<DockerNetworks, "replaceWithBridge">;
+}
+
+export class NetworkNames {
+  readonly #options: NetworkNamesOptions;
+  readonly #locks = new KeyedLocks();
+
+  constructor(options: NetworkNamesOptions) {
+    this.#options = options;
+  }
+
+  /** Call this before each endpoint. Throws if the network might lack policies that its project has kept, or be of the wrong kind. */
+  async require(id: string): Promise<void> {
+    const { host, records, kinds } = this.#options;
+    if (records.network(id)?.isNamed !== false) return;
+    await this.#name(id).catch((error: Error) => {
+      if (records.network(id)?.request !== undefined && kinds.hasBridges) {
+        throw unavailable(
+          `Weft can't give Docker's network ${shortId(id)} the driver that it had before: ${error.message}. Start the container again, or set \`${DRIVER_OPTION}\` in the network's driver_opts`,
+        );
+      }
+      if (!host.projects.keepsPolicies()) return;
+      throw unavailable(
+        `Weft can't find out which policies belong to Docker's network ${shortId(id)}: ${error.message}. Start the container again`,
+      );
+    });
+  }
+
+  /** Call this from time to time while Docker is running. Names the networks that have no endpoint yet, and those of earlier versions. */
+  async catchUp(): Promise<void> {
+    // The next call tries again.
+    for (const id of [...this.#options.records.networks.keys()]) await this.#name(id).catch(() => {});
+  }
+
+  #name(id: string): Promise<void> {
+    const { api, host, records, kinds, networks } = this.#options;
+    const isDue = (): boolean => {
+      const { isOwn = false, isRemoved, isNamed } = records.network(id) ?? {};
+      return isOwn && !isRemoved && !isNamed;
+    };
+    return this.#locks.run([exclusive(id)], async () => {
+      if (!isDue()) return;
+      const answer = await race([api.get<NetworkAnswer>(`/networks/${id}`), wait(PROMPT_MS, null, { ref: false })]);
+      if (answer === null) throw new Error(`Docker's API hasn't answered for ${PROMPT_MS / 1000} s`);
+      if (!isDue()) return;
+      const names = namesOfNetwork(answer);
+      const wasBridge = kinds.wasBridge(names.composeName);
+      if (wasBridge || records.network(id)!.isReplaced) await networks.replaceWithBridge(id);
+      if (!isDue()) return;
+      const { network, whyBridge } = records.network(id)!;
+      await host.projects.nameNetwork(network, names);
+      // A bridge that only stands in while no manager answers isn't the project's kind.
+      if (whyBridge === undefined) await kinds.note(names, host.networks.inspect(network).network.driver);
+      if (!isDue()) return;
+      const { request: _, isReplaced: __, whyBridge: why, ...rest } = records.network(id)!;
+      await records.setNetwork(id, { ...rest, ...(why !== undefined && !wasBridge && { whyBridge: why }), isNamed: true });
+    });
+  }
+}

@@ -1,0 +1,102 @@
+// Describes a Compose project's services and networks as Docker has them, whatever their drivers are. `weft policy suggest` and `check`
+// need it, and can't read the Compose file or ask Docker themselves, because they may run on a laptop.
+import { networkInterfaces } from "node:os";
+import { forbidden } from "../../base/errors.ts";
+import type { ComposeLayout, LayoutNetwork, LayoutService } from "../../controller/state/engines.ts";
+import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
+import { isOneOff } from "../../projects/labels.ts";
+import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
+import { type DockerContext, networkOf } from "../host.ts";
+import { type Connected, endpointsOf, type Listed, type NetworkAnswer, nameOf, ownerOf } from "../mirror/answers.ts";
+
+interface Inspected extends Connected {
+  readonly HostConfig?: { readonly ExtraHosts?: readonly string[] | null };
+}
+
+/** Compose also writes its project and service into the images that it builds, but not the hash. */
+const projectOf = ({ Labels }: Listed): string => (Labels?.["com.docker.compose.config-hash"] && Labels[PROJECT_LABEL]) || "";
+const serviceOf = (one: Listed): string => (projectOf(one) ? `${projectOf(one)}/${one.Labels![COMPOSE_SERVICE_LABEL]}` : nameOf(one));
+const networksOf = (one: Connected): string[] => Object.keys(one.NetworkSettings?.Networks ?? {}).filter((name) => !MODES.includes(name));
+const MODES = ["bridge", "host", "none"];
+/** Their addresses come and go with containers and networks. */
+const TRANSIENT = /^(br-|veth|wf|weft|docker_gwbridge)/;
+
+/** Also has the services of other projects that share a network or a namespace with this one. */
+export async function composeLayout(context: DockerContext, project: string): Promise<ComposeLayout> {
+  const { api, host, records } = context;
+  const cannotAsk = ({ message }: Error): never => {
+    throw forbidden(`cannot ask Docker for the containers of project ${project} (${message}): start Docker`);
+  };
+  const [containers, networks] = await Promise.all([
+    api.get<Listed[]>("/containers/json?all=1"),
+    api.get<NetworkAnswer[]>("/networks"),
+  ]).catch(cannotAsk);
+  const all = containers.filter(({ Labels }) => !isOneOff({ labels: Labels ?? {} }));
+  const own = all.filter((one) => projectOf(one) === project);
+  const used = new Set(own.flatMap(networksOf));
+  const sharedWith = (one: Listed): Listed | undefined => {
+    const owner = ownerOf(one);
+    return owner === undefined ? undefined : all.find((other) => nameOf(other) === owner || other.Id.startsWith(owner));
+  };
+  const isNear = (one: Listed | undefined): boolean =>
+    one !== undefined && (projectOf(one) === project || networksOf(one).some((name) => used.has(name)));
+  const replicas = new Map<string, Listed[]>();
+  for (const one of all)
+    if (isNear(one) || isNear(sharedWith(one))) replicas.set(serviceOf(one), [...(replicas.get(serviceOf(one)) ?? []), one]);
+
+  const services: LayoutService[] = [];
+  // Docker lists the newest container first.
+  for (const [name, members] of replicas) {
+    const inspected = await api.find<Inspected>(`/containers/${members[0]!.Id}/json`).catch(cannotAsk);
+    const owner = sharedWith(members[0]!);
+    if (inspected !== null) services.push({ name, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
+  }
+  const described = networks
+    .filter(({ Name }) => used.has(Name))
+    .map(({ Id, Name, Driver, Internal, EnableIPv6, IPAM, Labels, Options }): LayoutNetwork => {
+      const weft = networkOf(host, records.network(Id)?.network);
+      const lists = Object.entries(weft?.options ?? {}).filter(([key]) => LIMIT_OPTIONS.includes(key));
+      return {
+        ...{ name: Name, driver: weft === undefined ? Driver : "weft", internal: Boolean(Internal || weft?.internal) },
+        key: Labels?.[PROJECT_LABEL] === project ? keyOf(Name, Labels) : "",
+        shared: all.some((one) => projectOf(one) !== project && networksOf(one).includes(Name)),
+        ...{ options: { ...Object.fromEntries(lists), ...Options }, ipv6: EnableIPv6 === true, ipamDriver: IPAM?.Driver ?? "default" },
+        pools: (IPAM?.Config ?? []).map(({ Subnet = "", Gateway = "", IPRange = "" }) => ({
+          subnet: Subnet,
+          gateway: Gateway,
+          ipRange: IPRange,
+        })),
+      };
+    });
+  const hostAddresses = Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
+    TRANSIENT.test(name) ? [] : addresses.flatMap(({ address, internal, scopeid }) => (internal || scopeid ? [] : address)),
+  );
+  return { services, networks: described, hostAddresses };
+}
+
+/** Compose 1 labels a network that has a `name:` with that name, so its key is unknown. */
+function keyOf(name: string, labels: NonNullable<NetworkAnswer["Labels"]>): string {
+  const key = labels["com.docker.compose.network"] ?? "";
+  return key === name && labels["com.docker.compose.version"]?.startsWith("1.") ? "" : key;
+}
+
+function describe(members: readonly Listed[], inspected: Inspected): Omit<LayoutService, "name" | "sharesWith"> {
+  const [{ Labels, HostConfig }] = members as [Listed];
+  const mode = HostConfig?.NetworkMode ?? "";
+  const places = Object.entries(inspected.NetworkSettings?.Networks ?? {}).map(
+    ([network, { DriverOpts }]) => [network, DriverOpts] as const,
+  );
+  const addresses = members.flatMap(endpointsOf).flatMap(({ IPAddress, GlobalIPv6Address }) => [IPAddress || [], GlobalIPv6Address || []]);
+  const extraHosts = (inspected.HostConfig?.ExtraHosts ?? []).map((text) => /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(text));
+  return {
+    aliases: [...new Set([...members.map(nameOf), ...endpointsOf(inspected).flatMap(({ Aliases }) => Aliases ?? [])])],
+    addresses: addresses.flat(),
+    composeVersion: Labels?.["com.docker.compose.version"] ?? "",
+    networkMode: mode.startsWith("container:") ? "container" : MODES.includes(mode) ? mode : "",
+    networks: networksOf(inspected),
+    lists: [...places, ["", Labels] as const].flatMap(([network, given]) =>
+      Object.entries(given ?? {}).flatMap(([key, text]) => (LIMIT_OPTIONS.includes(key) ? { key, network, text: String(text) } : [])),
+    ),
+    extraHosts: Object.fromEntries(extraHosts.flatMap((found) => (found === null ? [] : [[found[1]!, found[2]!]]))),
+  };
+}

@@ -1,0 +1,111 @@
+// What is special about putting Docker's containers to sleep: its health checks, updaters, and the tasks of a swarm.
+import { type Said, say } from "../../base/phrase.ts";
+import type { SleeperPlace } from "../../controller/changes/sleep/placeholders.ts";
+import type { NotReady } from "../../controller/state/members.ts";
+import { ADD_PAUSE } from "../../controller/views/sleep.ts";
+import { SERVICE_LABEL, wantsService } from "../../projects/labels.ts";
+import type { Id, SandboxRecord, SleepMode } from "../../records/records.ts";
+import type { DockerListing } from "../containers/listing.ts";
+import type { DockerContext } from "../host.ts";
+import { awaitHealth, type HealthConfig } from "./early-health.ts";
+import { EngineSleeper, type StateAnswer, WAKING } from "./engine-sleeper.ts";
+import { Successors } from "./successors.ts";
+
+/** No client waits longer. */
+const EARLY_MS = 600_000;
+
+/** On a cluster's network, it only becomes a member when a manager has created the service. */
+function asksForService(config: HealthConfig = {}): boolean {
+  const labels = config.Labels ?? {};
+  return wantsService({ engine: "docker", labels }) || Boolean(labels[SERVICE_LABEL]);
+}
+
+export interface DockerSleeperOptions extends Pick<DockerContext, "api" | "host" | "records" | "isDockerRunning"> {
+  readonly listing: DockerListing;
+  /** Asks Docker for the container's state, which leads to `noted`. */
+  readonly learnState: (container: string) => Promise<void>;
+}
+
+export class DockerSleeper extends EngineSleeper {
+  readonly successors: Successors;
+  readonly #options: DockerSleeperOptions;
+  /** Docker calls a container unhealthy from its pause until its next check, which may be half a minute away. */
+  readonly #resumed = new Set<string>();
+  /** Members of services for which Docker has no result yet, and whether Weft's own run of their check has succeeded. */
+  readonly #early = new Map<string, { hasPassed: boolean }>();
+
+  constructor(options: DockerSleeperOptions) {
+    const { api, host, records, isDockerRunning } = options;
+    super({ engine: "docker", api, sleep: host.sleep, absence: () => (isDockerRunning() ? null : "Docker isn't running") });
+    this.#options = options;
+    this.successors = new Successors({ api, records, sleep: host.sleep, taken: (name) => this.replaced(name) });
+  }
+
+  protected learn(container: string): Promise<void> {
+    return this.#options.learnState(container);
+  }
+
+  /** Notes Docker's answer about a container. Returns why it isn't ready, instead of the `usual` one. */
+  noted(container: string, sandbox: Id, answer: StateAnswer & { readonly Config?: HealthConfig }, usual: NotReady | null): NotReady | null {
+    const { Running, Paused, Health } = answer.State ?? {};
+    const isMember = (): boolean => this.#options.host.sandboxes.list().some((one) => one.sandbox.id === sandbox && one.sandbox.service);
+    if (Health?.Status !== "starting" || !Running) this.#early.delete(container);
+    else if (!this.#early.has(container) && (this.placeholderOf(container) !== undefined || asksForService(answer.Config) || isMember()))
+      void this.#checkEarly(container, answer.Config ?? {});
+    if (this.note(container, sandbox, answer)) return WAKING;
+    if (!Paused && this.#early.get(container)?.hasPassed) return null;
+    const isUnchecked = !Paused && Health?.Status === "unhealthy" && Health.FailingStreak === 0;
+    if (!isUnchecked && !Paused) this.#resumed.delete(container);
+    return isUnchecked && this.#resumed.has(container) ? null : usual;
+  }
+
+  async #checkEarly(container: string, config: HealthConfig): Promise<void> {
+    const [early, endMs] = [{ hasPassed: false }, performance.now() + EARLY_MS];
+    this.#early.set(container, early);
+    const isNeeded = (): boolean => this.#early.get(container) === early && performance.now() < endMs;
+    early.hasPassed = await awaitHealth(this.#options.api, container, config, isNeeded);
+    if (early.hasPassed) await this.learn(container).catch(() => {});
+  }
+
+  /** Its ports may have changed with its networks, and others may have joined its namespace. */
+  async prepare(sandbox: SandboxRecord): Promise<void> {
+    const container = this.find(sandbox);
+    if (container !== undefined) await this.asked(() => Promise.all([this.learn(container), this.#options.listing.read()]));
+  }
+
+  /** Call this when a container runs, before its state is noted. */
+  running(container: string, name: string): Promise<void> {
+    return this.successors.running(container, name, () => this.placeholderOf(container));
+  }
+
+  /** Call this when the container has ended. */
+  ended(container: string): void {
+    this.#early.delete(container);
+  }
+
+  whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): Said | null {
+    const container = this.find(sandbox) ?? "";
+    if (!this.known.has(container)) return "Docker hasn't identified the container yet";
+    const [sharer] = this.#options.listing.sharersOf(container);
+    if (sharer !== undefined) return `container ${sharer} uses its network, and would lose it`;
+    if (mode === "stop" && "com.docker.swarm.task.id" in sandbox.labels) return say`its swarm would replace it when it stops: ${ADD_PAUSE}`;
+    return this.whyNoStop(container, mode);
+  }
+
+  override async wake(sandbox: SandboxRecord, mode: SleepMode): Promise<null> {
+    if (mode === "pause") this.#resumed.add(this.idOf(sandbox));
+    this.successors.forget(this.idOf(sandbox));
+    return await super.wake(sandbox, mode);
+  }
+
+  override async removed(container: string, wasMissed = false): Promise<void> {
+    this.#resumed.delete(container);
+    this.ended(container);
+    this.successors.forget(container);
+    await super.removed(container, wasMissed);
+  }
+
+  protected override vacated(place: SleeperPlace): Promise<void> {
+    return this.successors.vacated(place);
+  }
+}
