@@ -137,14 +137,28 @@ export function addToHash(hash, path) {
   }
 }
 
+/**
+ * Has cargo optimise less, and on all cores. No quick test measures speed, and full optimisation takes minutes. A checkout that has a full
+ * build keeps it, because a change would compile all crates again.
+ */
+export function optimiseLess() {
+  const stamp = join(ROOT, "build/stamps/native");
+  if (existsSync(stamp) && !readFileSync(stamp, "utf8").includes(" ")) return;
+  Object.assign(process.env, {
+    CARGO_PROFILE_RELEASE_OPT_LEVEL: "1",
+    CARGO_PROFILE_RELEASE_CODEGEN_UNITS: "4",
+    CARGO_PROFILE_RELEASE_LTO: "off",
+  });
+}
+
 /** @param {Stage} stage */
 async function runStage(stage) {
   const stamp = join(ROOT, "build/stamps", stage.key);
   const hash = createHash("sha256");
   for (const path of stage.inputs) addToHash(hash, path);
-  // The gate optimises less. A package or a benchmark mustn't get that build.
-  if (["native", "sender"].includes(stage.key)) hash.update(process.env.CARGO_PROFILE_RELEASE_OPT_LEVEL ?? "");
-  const digest = hash.digest("hex");
+  // A package or a benchmark mustn't get the build of `optimiseLess`.
+  const level = ["native", "sender"].includes(stage.key) ? process.env.CARGO_PROFILE_RELEASE_OPT_LEVEL : undefined;
+  const digest = hash.digest("hex") + (level === undefined ? "" : ` ${level}`);
   const complete = stage.outputs.every((path) => existsSync(join(ROOT, path)));
   if (complete && existsSync(stamp) && readFileSync(stamp, "utf8") === digest) return null;
   rmSync(stamp, { force: true });

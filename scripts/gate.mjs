@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { buildOnly } from "./build.mjs";
+import { buildOnly, optimiseLess } from "./build.mjs";
 import { onPath, provide, setup } from "./setup.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
 import { testFiles } from "./tests/imports.mjs";
@@ -54,6 +54,7 @@ function inSpareTime(commands) {
 /** Downloads wait for the network, and host tests for timers, so other work runs beside them. */
 async function main() {
   if (process.argv.length > 2) throw new StepError("the gate takes no arguments: choose tests with `npm test -- FILE`");
+  optimiseLess();
   process.env.WEFT_TEST_CADDY ??= "debian";
   const files = testFiles().filter((file) => suiteOf(file) === "gate");
   const needs = files.flatMap(needsOf);

@@ -2,7 +2,7 @@
 // named at the end. Files that don't load and skipped tests are failures.
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join, normalize, relative } from "node:path";
-import { buildOnly } from "./build.mjs";
+import { buildOnly, optimiseLess } from "./build.mjs";
 import { setup } from "./setup.mjs";
 import { ROOT, run, StepError } from "./steps.mjs";
 import { testFiles } from "./tests/imports.mjs";
@@ -68,8 +68,11 @@ async function main() {
   const files = chosen.filter((file) => tally.admits(file.slice("test/".length, -".test.ts".length), needsOf(file), lacks));
   if (files.length === 0) return;
 
+  if (!files.some((file) => suiteOf(file) === "slow")) {
+    optimiseLess();
+    process.env.WEFT_TEST_CADDY ??= "debian";
+  }
   await buildOnly(new Set([...stagesFor(files.flatMap(needsOf)), ...(whole ? ["dist"] : [])]));
-  if (!files.some((file) => suiteOf(file) === "slow")) process.env.WEFT_TEST_CADDY ??= "debian";
   const missing = await prepare(files.flatMap((file) => prerequisitesOf(file, process.env)));
   if (missing.size > 0) throw new StepError(`the tests need what could not be made: ${[...missing].join(", ")}`);
   if (whole && tally.admits("native/", withImplied(["addon"]), lacks)) await testAddon();

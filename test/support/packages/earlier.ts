@@ -17,7 +17,10 @@ const WITHOUT_TEST_ENGINES = '/{ name: "testing\\./d';
 /** Tests don't measure the speed of earlier versions, and optimising takes most of the build. */
 const UNOPTIMISED_ENGINE = 's/"optimizeLevel": 3/"optimizeLevel": 0/; s/"converge": true, //';
 /** Without LTO, as today, cargo can reuse the other crates. */
-const QUICK_BUILD = { CARGO_PROFILE_RELEASE_LTO: "false", RUSTC_WORKSPACE_WRAPPER: join(ROOT, "test/support/packages/quick-rustc.sh") };
+const QUICK_BUILD = {
+  CARGO_PROFILE_RELEASE_LTO: process.env.CARGO_PROFILE_RELEASE_LTO ?? "false",
+  RUSTC_WORKSPACE_WRAPPER: join(ROOT, "test/support/packages/quick-rustc.sh"),
+};
 
 const run = (program: string, ...argv: readonly string[]): unknown => execFileSync(program, argv, { cwd: ROOT, stdio: "pipe" });
 
