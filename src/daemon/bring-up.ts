@@ -11,6 +11,8 @@ import { JobWatch } from "../diagnostics/failing-jobs.ts";
 import type { Shown } from "../diagnostics/shown.ts";
 import type { EmbeddedDns } from "../dns/dns.ts";
 import { announceSuccessor } from "../dns/helper/processes.ts";
+import { dockerdAt } from "../docker/mirror/dockerd.ts";
+import { DockerMirror } from "../docker/mirror/mirror.ts";
 import type { DockerPlugin } from "../docker/plugin/plugin.ts";
 import type { Doors } from "../doors/doors.ts";
 import { Faults } from "../faults/faults.ts";
@@ -62,7 +64,9 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   announceSuccessor(config.stateDir);
   const mtuBytes = await checkHost(startup);
   const { datapath, options, ahead } = await lock(startup);
-  const docker = await listenForDocker(startup);
+  const mirror = new DockerMirror(dockerdAt(config.docker.api));
+  teardown.push("mirror of Docker", () => mirror.end());
+  const docker = await listenForDocker(startup, mirror);
   const store = await openStore(startup, ahead);
   const host = watchHost(startup);
   const underlay = new HostUnderlay(config.underlayAddresses, config.vxlanPort, mtuBytes, { managers: managerPlaces(config) });
@@ -92,7 +96,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const keys = await startKeys(startup, store, datapath, underlay, cluster, machine);
   const kubernetes: OpenNode | null = await openNode(startup, store, datapath, cluster, underlay);
   const view = kubernetes?.view ?? cluster;
-  const rights = containerRights(config, kubernetes?.node, docker);
+  const rights = containerRights(config, kubernetes?.node, mirror.capabilities, docker);
   const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay, rights });
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
   await startUpkeep(startup, controller, nat, host, datapath);
@@ -101,7 +105,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   teardown.push("further MACs and addresses", startSecondaries(store, controller));
   const { history, warnings: historyWarnings } = await openHistory(startup, controller, (name) => observation?.containers.serviceOf(name));
   const isOn = isTurnedOn(config.stateDir);
-  observation = new Observer({ isOn, docker: config.docker, native: native(), engine: controller, recorder: history, log });
+  observation = new Observer({ isOn, mirror, docker: config.docker, native: native(), engine: controller, recorder: history, log });
   const observe = (wanted: boolean): Promise<void> => turnObservation(observation, config.stateDir, wanted);
   teardown.push("observation of containers", () => observation?.end());
   await addition?.({ controller, names, datapath }, startup);
@@ -197,14 +201,14 @@ const podHost = ({ containers, networks }: CnmController): PodHost => ({
 });
 
 /** Answers Docker from here on, because Docker waits for its plugins when it starts. Without Docker, this costs nothing. */
-async function listenForDocker({ config, log, teardown, inherited }: Startup): Promise<DockerPlugin | null> {
-  const { plugin, api } = config.docker;
+async function listenForDocker({ config, log, teardown, inherited }: Startup, docker: DockerMirror): Promise<DockerPlugin | null> {
+  const { plugin } = config.docker;
   if (plugin === null && inherited.docker === null) return null;
   const { DockerPlugin } = await import("../docker/plugin/plugin.ts");
   const opened = await DockerPlugin.listen({
     path: plugin ?? DOCKER_PLUGIN,
     inheritedFd: inherited.docker,
-    api,
+    docker,
     clusterPort: config.cluster.port,
     log,
   });

@@ -3,11 +3,9 @@ import { OWN_NAMESPACE } from "../base/paths.ts";
 import { vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
-import { DockerCapabilities } from "../docker/mirror/files/capabilities.ts";
-import { DataRoot } from "../docker/mirror/files/data-root.ts";
+import type { DockerCapabilities } from "../docker/mirror/files/capabilities.ts";
 import type { DockerPlugin } from "../docker/plugin/plugin.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
-import { dockerdPid } from "../netns/dockerd.ts";
 import { findNetAdmins } from "../netns/net-admins.ts";
 import { native } from "../ports/native.ts";
 
@@ -15,9 +13,9 @@ import { native } from "../ports/native.ts";
 export function containerRights(
   config: Config,
   kubernetes: Pick<KubernetesNode, "netAdminRisk"> | undefined,
+  docker: DockerCapabilities,
   plugin: Pick<DockerPlugin, "givesVeth"> | null,
 ): ContainerRights {
-  const docker = new DockerCapabilities(new DataRoot(() => dockerdPid(config.docker.api)));
   return {
     areTrusted: config.datapath.trustContainers,
     // podman and other CNI runtimes ask for interfaces before a container has its capabilities, and don't say which it will get.

@@ -3,7 +3,7 @@ import type { Logger } from "../base/log.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { SandboxView } from "../controller/types.ts";
 import type { NetworkRecord } from "../records/records.ts";
-import type { DockerApi } from "./mirror/api.ts";
+import type { DockerMirror, Snapshot } from "./mirror/mirror.ts";
 import type { DockerSettings } from "./mirror/settings.ts";
 import type { DockerRecords } from "./records.ts";
 
@@ -16,13 +16,10 @@ export interface DockerContext {
   readonly host: DockerHost;
   readonly records: DockerRecords;
   readonly log: Logger;
-  readonly api: DockerApi;
+  readonly docker: DockerMirror;
   /** The name by which Docker knows the plugin. */
   readonly driver: string;
   settings(): DockerSettings;
-  isDockerRunning(): boolean;
-  /** Asks Docker's API. Null: Docker doesn't answer, or has no such object. */
-  ask<T>(path: string): Promise<T | null>;
   /** The name that users have for one of Docker's networks, or its id. */
   networkName(id: string): string;
 }
@@ -35,3 +32,10 @@ export const containerIn = (
   namespacePath: string | null | undefined,
 ): SandboxView | undefined =>
   sandboxes.list().find(({ sandbox }) => sandbox.engine === "docker" && sandbox.namespacePath === namespacePath);
+
+/**
+ * Docker's lists, for code that removes what they lack. Null: they are unknown or outdated, or Docker runs with other data than that of
+ * Weft's records (networks/installations.ts).
+ */
+export const completeLists = ({ docker, records }: Pick<DockerContext, "docker" | "records">): Snapshot | null =>
+  docker.isFollowed && docker.isCurrent && docker.snapshot?.installation === records.installation.id ? docker.snapshot : null;

@@ -98,7 +98,7 @@ const chosen = z.object({ addresses: z.array(z.string()) });
 const given = z.object({ keys: z.array(z.string()) });
 /** By Docker's id of a network that Weft has created there, which Docker may have removed since. */
 const created = z.object({ name: z.string() });
-/** By Docker's id of a container whose start failed because Weft was down. */
+/** By Docker's id of a container whose start failed because of Weft. */
 const failedStart = z.object({
   name: z.string(),
   /** Docker's time of its last start. Another one shows that it has run since. */
@@ -111,9 +111,16 @@ const failedStart = z.object({
   lackedManager: z.literal(true).optional(),
   /** Set if Weft ran, and had no address for it: the reason, with its remedy. */
   whyRefused: z.string().optional(),
+  /** Set if Weft has refused it for another reason. */
+  reason: z.string().optional(),
+  /** Set if Weft is going to start it. */
+  isWanted: z.boolean().optional(),
 });
 export type FailedStart = Readonly<z.infer<typeof failedStart>>;
 const engine = z.object({ version: z.string() });
+/** See networks/installations.ts. The networks and containers, by Docker's ids, are those that it may list again. */
+const installation = z.object({ id: z.string().nullable(), networks: z.record(z.string(), network), containers: z.array(z.string()) });
+export type Installation = Readonly<z.infer<typeof installation>>;
 /** When this host began to refuse misspelt allowlists. */
 const spelling = z.object({ sinceMs: z.number() });
 /** If there are more, the oldest are forgotten. */
@@ -134,6 +141,7 @@ export class DockerRecords {
   /** The keys of the records that can't be read. */
   readonly #damaged = new Set<string>();
 
+  installation: Installation = { id: null, networks: {}, containers: [] };
   #version: string | null = null;
   #spellingSinceMs: number | null = null;
 
@@ -153,6 +161,7 @@ export class DockerRecords {
         else if (key.startsWith("created/")) records.#created.set(id, readBy(created, value).name);
         else if (key.startsWith("failed/")) records.#failedStarts.set(id, readBy(failedStart, value));
         else if (key === "engine/docker") records.#version = readBy(engine, value).version;
+        else if (key === "engine/installation") records.installation = readBy(installation, value);
         else if (key === "engine/spelling") records.#spellingSinceMs = readBy(spelling, value).sinceMs;
         else if (key.startsWith("released/")) records.#used.add(id);
       } catch {
@@ -176,6 +185,11 @@ export class DockerRecords {
     if (version === this.#version) return;
     this.#version = version;
     await this.#write("engine/docker", { version });
+  }
+
+  async setInstallation(record: Installation): Promise<void> {
+    await this.#write("engine/installation", record);
+    this.installation = record;
   }
 
   /** Call this when the plugin starts. Only the first call on a host counts. */
@@ -216,6 +230,10 @@ export class DockerRecords {
 
   endpoint(id: string): DockerEndpoint | undefined {
     return this.#endpoints.get(id);
+  }
+
+  get endpoints(): ReadonlyMap<string, DockerEndpoint> {
+    return this.#endpoints;
   }
 
   /** The endpoints of the container with this namespace. */

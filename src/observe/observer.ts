@@ -10,15 +10,12 @@ import { existsSync, mkdirSync } from "node:fs";
 import { basename } from "node:path";
 import { threadsMs } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
-import { ignore, type Job, job } from "../base/jobs.ts";
+import { type Job, job } from "../base/jobs.ts";
 import { IS_ROOTLESS } from "../base/rootless.ts";
 import { someOf } from "../base/text.ts";
-import { unlessAborted } from "../base/waiting.ts";
-import { DockerApi, PROMPT_MS } from "../docker/mirror/api.ts";
-import { settingsOf } from "../docker/mirror/settings.ts";
+import type { DockerMirror } from "../docker/mirror/mirror.ts";
 import type { Recorder } from "../history/types.ts";
 import { allOwnAddresses } from "../net/own-addresses.ts";
-import { dockerdPid } from "../netns/dockerd.ts";
 import type { Observing } from "../ports/observed.ts";
 import { Cgroups, hasCgroupV2, parentOf } from "./cgroups.ts";
 import { type Container, Containers } from "./containers.ts";
@@ -28,8 +25,6 @@ import { type Engine, Peers } from "./peers.ts";
 const READING_MS = 1000;
 const EXPIRY_MS = 5000;
 const RETRY_MS = 60_000;
-/** Events come in bursts. */
-const EVENTS_PAUSE_MS = 100;
 /** How often a view lists the containers that can't be observed. */
 const LIST_MS = 3000;
 /** How long a running container may lack its cgroup, and how long the views tell of missed packets. */
@@ -40,16 +35,15 @@ const MISSED_MS = 60_000;
 export interface Machine {
   readonly isRootless: boolean;
   readonly hasCgroupV2: () => boolean;
-  readonly isDockerRunning: (api: DockerApi) => boolean;
-  readonly dockerdPid: typeof dockerdPid;
   readonly parentOf: typeof parentOf;
 }
 
-const THIS_MACHINE: Machine = { isRootless: IS_ROOTLESS, hasCgroupV2, isDockerRunning: (api) => api.isDockerRunning, dockerdPid, parentOf };
+const THIS_MACHINE: Machine = { isRootless: IS_ROOTLESS, hasCgroupV2, parentOf };
 
 export interface ObserverOptions {
   readonly machine?: Machine;
   readonly isOn: boolean;
+  readonly mirror: DockerMirror;
   readonly docker: { readonly api: string; readonly plugin: string | null };
   readonly native: Observing;
   readonly engine: Engine;
@@ -71,10 +65,8 @@ export class Observer {
   /** When the kernel was last read, by the clock of the lines. */
   readMs = 0;
   readonly #options: ObserverOptions;
-  readonly #api: DockerApi;
   readonly #machine: Machine;
   #obstacle: string | null;
-  readonly #lists: Job;
   #readings: Job | null = null;
   #attached: { readonly cgroups: Cgroups; readonly edges: Edges } | null = null;
   #failure: { readonly reason: string; readonly atMs: number } | null = null;
@@ -89,10 +81,7 @@ export class Observer {
     this.#options = options;
     this.#machine = options.machine ?? THIS_MACHINE;
     this.#obstacle = obstacle(this.#machine, options.isOn);
-    this.#api = new DockerApi(options.docker.api);
-    this.containers = new Containers(this.#api, basename(options.docker.plugin ?? "weft", ".sock"), threadsMs);
-    this.#lists = job("observed-containers", () => this.#list(), { pauseMs: EVENTS_PAUSE_MS, failed: ignore });
-    this.containers.changed = this.#lists.cause;
+    this.containers = new Containers(options.mirror, basename(options.docker.plugin ?? "weft", ".sock"), threadsMs);
     if (this.#obstacle === null) this.#startReading();
   }
 
@@ -123,13 +112,20 @@ export class Observer {
     return this.#obstacle ?? this.#failure?.reason ?? null;
   }
 
-  /** Views call this before each reading. Without observation, Docker is only asked while a view is open. */
+  /** Views call this before each reading. Without observation or the plugin, Docker is only asked while a view is open. */
   async look(): Promise<void> {
     if (this.containers.isFollowed || threadsMs() - this.#listedMs < LIST_MS) return;
     const isFirst = threadsMs() - this.#listedMs > 2 * LIST_MS;
     this.#listedMs = threadsMs();
-    const listed = this.#lists.next();
-    if (isFirst) this.#isDockerSilent ||= (await unlessAborted(listed, AbortSignal.timeout(PROMPT_MS))) === null;
+    const { mirror, docker } = this.#options;
+    // A rootless Docker has no process that we could find, and neither has one beside the daemon's container.
+    if (mirror.isRunning || (this.#machine.isRootless && existsSync(docker.api))) {
+      const listed = mirror.promptly().then((snapshot) => (this.#isDockerSilent = snapshot === null));
+      if (isFirst) await listed;
+      return;
+    }
+    this.#isDockerSilent = false;
+    if (this.#attached === null) for (const one of this.containers.all.values()) this.containers.stopped(one);
   }
 
   /** Sentences on what the live views lack, and why. None: they show every container. The engine reports what is on Weft's networks. */
@@ -147,8 +143,7 @@ export class Observer {
   }
 
   async end(): Promise<void> {
-    this.#api.close();
-    await Promise.all([this.#lists.end(), this.#readings?.end()]);
+    await this.#readings?.end();
     await this.#detach();
   }
 
@@ -162,7 +157,9 @@ export class Observer {
   }
 
   #sentences(missed: readonly Container[], lack: (names: string) => string): string[] {
-    if (this.#isDockerSilent) return ["Weft may not see all containers, because Docker's API doesn't answer"];
+    const { mirror } = this.#options;
+    if ((this.#isDockerSilent && mirror.snapshot === null) || (mirror.failure !== null && mirror.isRunning))
+      return ["Weft may not see all containers, because Docker's API doesn't answer"];
     const folder = this.#dockerd?.parent.folder ?? "Docker's cgroup";
     const reason =
       this.blindness ?? `only containers directly below ${folder} are observed: remove \`cgroup_parent\` or \`--cgroup-parent\``;
@@ -173,25 +170,11 @@ export class Observer {
     ];
   }
 
-  async #list(): Promise<void> {
-    // A rootless Docker has no process that we could find, and neither has one beside the daemon's container.
-    const { isRootless, isDockerRunning } = this.#machine;
-    const isRunning = this.containers.isFollowed || isDockerRunning(this.#api) || (isRootless && existsSync(this.#options.docker.api));
-    try {
-      if (isRunning) await (this.#attached === null ? this.containers.list() : this.containers.refresh());
-      else if (this.#attached === null) for (const one of this.containers.all.values()) this.containers.stopped(one);
-      this.#isDockerSilent = false;
-    } catch {
-      this.#isDockerSilent = true;
-    }
-    if (this.#attached === null) this.containers.expire();
-  }
-
   async #read(): Promise<void> {
     if (this.#attached?.cgroups.exists === false) await this.#detach();
     if (this.#attached === null || !this.containers.isFollowed) await this.#attach();
     if (this.#attached === null) return;
-    if (!this.containers.isFollowed || this.#isDockerSilent) this.#lists.cause();
+    this.#options.mirror.follow();
     const { cgroups, edges } = this.#attached;
     const { ignored, gone } = edges.orders();
     const reading = await this.#options.native.readObserved(ignored, gone, IDLE_MS);
@@ -213,13 +196,13 @@ export class Observer {
 
   /** Attaches the programs where the running dockerd puts its containers, unless they are there. */
   async #attach(): Promise<void> {
-    const { docker, native, engine, recorder, log } = this.#options;
+    const { docker, mirror, native, engine, recorder, log } = this.#options;
     if (this.#failure !== null && threadsMs() - this.#failure.atMs < RETRY_MS) return;
-    const pid = this.#machine.isDockerRunning(this.#api) ? this.#machine.dockerdPid(docker.api) : null;
+    const pid = mirror.isRunning ? mirror.dockerd.pid() : null;
     const runsSystemd = existsSync("/run/systemd/system");
     // At boot, systemd holds Docker's socket before dockerd starts. Its settings are unknown then, and most hosts have the defaults.
     if (pid === null && (this.#dockerd !== null || !runsSystemd || !existsSync(docker.api))) return;
-    if (pid !== this.#dockerd?.pid) this.#dockerd = { pid, parent: this.#machine.parentOf(settingsOf(pid), runsSystemd) };
+    if (pid !== this.#dockerd?.pid) this.#dockerd = { pid, parent: this.#machine.parentOf(mirror.dockerd.settings(), runsSystemd) };
     const { folder, isOfSystemd } = this.#dockerd.parent;
     if (this.#attached?.cgroups.folder === folder || (isOfSystemd && !existsSync(folder))) return;
     await this.#detach();

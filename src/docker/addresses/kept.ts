@@ -23,8 +23,8 @@ import { bareAddress } from "../../net/text.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { DockerContext, DockerHost } from "../host.ts";
 import { endpointsOf, type Listed, nameOf } from "../mirror/answers.ts";
-import type { DockerApi } from "../mirror/api.ts";
 import type { ListedContainer } from "../mirror/files/stored-containers.ts";
+import type { DockerMirror } from "../mirror/mirror.ts";
 import { Requesters } from "../mirror/requester.ts";
 import type * as messages from "../plugin/messages.ts";
 import type { DockerEndpoint } from "../records.ts";
@@ -38,9 +38,11 @@ const TRY_MS = 500;
 /** For all tries. Docker gives up after 30 s. */
 const TURN_MS = 18_000;
 
-export interface KeptAddressesOptions extends Pick<DockerContext, "records" | "ask"> {
+export interface KeptAddressesOptions extends Pick<DockerContext, "records"> {
   readonly host: Pick<DockerHost, "networks" | "engines">;
-  readonly api: Pick<DockerApi, "get">;
+  readonly docker: Pick<DockerMirror, "inspect">;
+  /** All of Docker's containers. Null: they are unknown. */
+  readonly listed: () => readonly Listed[] | null;
   /** Both return null if Docker's files can't be read. */
   readonly files: { list(): readonly ListedContainer[] | null; nameIn(sandboxKey: string): string | null };
   readonly timers?: Timers;
@@ -58,9 +60,9 @@ export class KeptAddresses {
   #joined = new AbortController();
 
   constructor(options: KeptAddressesOptions) {
-    const { api, timers = systemTimers } = options;
+    const { docker, timers = systemTimers } = options;
     this.#options = options;
-    this.#requesters = new Requesters(api, timers);
+    this.#requesters = new Requesters(docker, timers);
     this.#reviews = job("docker-addresses", () => this.review(), { pauseMs: PAUSE_MS, timers });
   }
 
@@ -210,7 +212,7 @@ export class KeptAddresses {
     });
   }
 
-  /** Call this from time to time, and when a container was removed or renamed. */
+  /** Call this when Docker's containers have changed. */
   changed(): void {
     this.#reviews.cause();
   }
@@ -221,10 +223,10 @@ export class KeptAddresses {
 
   /** Compares the kept addresses with Docker's containers. Without their list, nothing changes. */
   async review(): Promise<void> {
-    const { host, records, ask } = this.#options;
+    const { host, records } = this.#options;
     const isKeeping = host.networks.list().some(({ id }) => host.engines.keptAddresses(id, ENGINE).length > 0);
     if (!isKeeping && records.joined.length === 0) return;
-    const listed = await ask<readonly Listed[]>("/containers/json?all=1");
+    const listed = this.#options.listed();
     if (listed === null) return;
     const networksOf = new Map<string, string[]>();
     for (const container of listed) {

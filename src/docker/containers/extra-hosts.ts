@@ -5,34 +5,27 @@ import { tryParsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { ExtraHost } from "../../records/records.ts";
 import type { NetworkAnswer } from "../mirror/answers.ts";
-import { type DockerApi, ifRefused } from "../mirror/api.ts";
 import type { DockerSettings } from "../mirror/settings.ts";
 
 /** Docker's word for the host's address on its network `bridge`, or for those in its setting host-gateway-ips. */
 const HOST_GATEWAY = "host-gateway";
 
-/** `given`: "registry.local:192.0.2.7", as in Docker's API. `ofBridge` returns the host's addresses on the network `bridge`. */
-export async function extraHosts(
-  given: readonly string[],
-  settings: () => DockerSettings,
-  ofBridge: () => Promise<readonly string[]>,
-): Promise<ExtraHost[]> {
+/** `given`: "registry.local:192.0.2.7", as in Docker's API. `ofBridge`: the host's addresses on the network `bridge`. */
+export function extraHosts(given: readonly string[], settings: () => DockerSettings, ofBridge: readonly string[]): ExtraHost[] {
   const hosts = given.flatMap((text) => {
     const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(text) ?? [];
     return name === undefined || address === undefined ? [] : { name, address };
   });
   if (!hosts.some(({ address }) => address === HOST_GATEWAY)) return hosts;
   const { hostGateways } = settings();
-  const gateways = hostGateways.length > 0 ? hostGateways : await ofBridge();
+  const gateways = hostGateways.length > 0 ? hostGateways : ofBridge;
   return hosts.flatMap(({ name, address }) =>
     address === HOST_GATEWAY ? gateways.map((one) => ({ name, address: one })) : [{ name, address }],
   );
 }
 
-/** Asks Docker's API for the host's addresses on the network `bridge`. */
-export async function bridgeGateways(api: DockerApi): Promise<readonly string[]> {
-  // If Docker doesn't have this network, it has no such address.
-  const bridge = await api.get<NetworkAnswer>("/networks/bridge").catch(ifRefused);
+/** The host's addresses on one of Docker's bridges. */
+export function bridgeGateways(bridge: NetworkAnswer | undefined): string[] {
   return (bridge?.IPAM?.Config ?? []).flatMap(({ Gateway, Subnet = "" }) => {
     if (Gateway) return bareAddress(Gateway);
     // Older Dockers leave it out until their first restart. They have then taken the subnet's first address.

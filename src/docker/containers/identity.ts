@@ -1,5 +1,5 @@
 // Describes a container to the controller: at Join from Docker's files, so that policies judge its first packet by its name, and again from
-// Docker's API when it runs (containers.ts).
+// Docker's API when it runs (descriptions.ts).
 //
 // At Join, the API is only asked for the image's labels, and only before a container's first start. Labels that ask for a service follow
 // with the second description, because the container can't serve before it runs. Until it is a member, it is *provisional*: what closes
@@ -10,8 +10,8 @@ import type { ContainerDescription } from "../../controller/changes/containers/d
 import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsService } from "../../projects/labels.ts";
 import type { ExtraHost, Id } from "../../records/records.ts";
 import type { DockerContext } from "../host.ts";
-import { type DockerApi, DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
-import { type DataRoot, orNull } from "../mirror/files/data-root.ts";
+import { DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
+import { orNull } from "../mirror/files/data-root.ts";
 import { readIdentity } from "../mirror/files/identity.ts";
 import { serviceNames } from "../networks/swarm.ts";
 import { extraHosts } from "./extra-hosts.ts";
@@ -61,25 +61,19 @@ export interface Identity extends ListSources {
   readonly description: ContainerDescription;
 }
 
-export interface IdentitiesOptions extends Pick<DockerContext, "records" | "settings"> {
-  readonly api: Pick<DockerApi, "get">;
-  readonly files: DataRoot;
-}
-
 /** Identifies a container that joins Docker's network `networkId`, which is Weft's `network`. Null: Docker's files can't be read. */
 export async function identify(
-  options: IdentitiesOptions,
+  { docker, records, settings }: DockerContext,
   namespacePath: string,
   networkId: string,
   network: Id,
 ): Promise<Identity | null> {
-  const { files, records, settings } = options;
-  const stored = orNull(() => readIdentity(files, namespacePath, networkId));
+  const stored = orNull(() => readIdentity(docker.files, namespacePath, networkId));
   if (stored === null) return null;
   const { id, container, aliases } = stored;
   let isComplete = aliases !== null;
   const get = async <T>(path: string): Promise<T> => {
-    const answer = await within(systemTimers, PROMPT_MS, options.api.get<T>(path)).catch(() => null);
+    const answer = await within(systemTimers, PROMPT_MS, docker.api.get<T>(path)).catch(() => null);
     if (answer !== null) return answer;
     isComplete = false;
     throw new DockerRefusal(`Docker's API has no answer for ${path}`, 0);
@@ -92,7 +86,7 @@ export async function identify(
   };
   const sorted = await sortLabels({ get }, records, id, container, other);
   if (!isServiceKnown) return null;
-  const hosts = await extraHosts(container.HostConfig.ExtraHosts, settings, async () => stored.bridgeGateways);
+  const hosts = extraHosts(container.HostConfig.ExtraHosts, settings, stored.bridgeGateways);
   const whole = beforeService(descriptionOf({ id, container, sorted, hosts, network, aliases }));
   const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));

@@ -21,6 +21,7 @@ import {
 } from "../../projects/labels.ts";
 import type { Doubtful } from "../../records/doubtful.ts";
 import { ADVERTISE_LABEL } from "../../records/settings.ts";
+import type { Inspected } from "../mirror/answers.ts";
 import { type DockerApi, ifRefused, ifUnknown } from "../mirror/api.ts";
 import { serviceNames } from "../networks/swarm.ts";
 import type { DockerRecords } from "../records.ts";
@@ -50,9 +51,7 @@ export interface LabelledContainer {
   readonly Config: { readonly Labels: Labels | null; readonly ExposedPorts?: Readonly<Record<string, object>> | null };
 }
 
-interface HookContainer extends LabelledContainer {
-  readonly HostConfig?: { readonly VolumesFrom?: readonly string[] | null };
-}
+type HookContainer = LabelledContainer & Pick<Inspected, "HostConfig">;
 
 export interface SortedLabels {
   /** Those that the user has given. */

@@ -1,14 +1,6 @@
-// The allowlists of containers whose labels Weft couldn't read in Docker's files. Docker's API only answers once a container runs.
-//
-//   Join ─> closed ─> the program starts ─> the API describes the container ─┬─> open, with its lists or without any
-//                                                                            └─> stays closed, where Join would have refused it
-//
-// A closed container has the lists `none`, and a table in its namespace drops what other drivers' networks would carry. Its packets are
-// dropped silently and its DNS queries wait, so its first connections only take longer. The lists are stored, and outlast the daemon.
-import { setTimeout as wait } from "node:timers/promises";
+import { pause, systemTimers, within } from "../../base/clock.ts";
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import type { Phrase, Said } from "../../base/phrase.ts";
-import { race } from "../../base/waiting.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { Gateways } from "../gateway/gateways.ts";
@@ -39,12 +31,6 @@ export class LateLists {
     this.#options = options;
   }
 
-  /** The ids of the endpoints of closed containers. */
-  get awaited(): readonly string[] {
-    const { records } = this.#options;
-    return records.joined.filter((id) => records.endpoint(id)!.awaitsLists);
-  }
-
   #isClosed(path: string): boolean {
     return this.#options.records.endpointsIn(path).some(([, { awaitsLists }]) => awaitsLists);
   }
@@ -59,7 +45,7 @@ export class LateLists {
       release = resolve;
     });
     queries.add(release);
-    return race([opened, wait(LEARN_MS, undefined, { ref: false })]).then(() => {
+    return within(systemTimers, LEARN_MS, opened).then(() => {
       if (queries.delete(release) && queries.size === 0) this.#queries.delete(path);
       return !this.#isClosed(path);
     });
@@ -103,7 +89,7 @@ export class LateLists {
     this.#reasons.delete(path);
     for (const release of this.#queries.get(path) ?? []) release();
     // The queries that have waited need the present resolver for their answers.
-    wait(LEARN_MS, undefined, { ref: false })
+    pause(systemTimers, LEARN_MS)
       .then(() => host.containers.refreshNames(id))
       .catch(({ message }: Error) => log.warn({ reason: message }, "cannot unblock Docker's resolver in a container"));
   }

@@ -3,14 +3,13 @@
 // Docker is only asked when the container has a query, and an event has come since the last time. So the first query of a program finds a
 // neighbour that has just started, and a host where nothing changes asks nothing.
 
-import { setTimeout as wait } from "node:timers/promises";
+import { systemTimers, within } from "../../base/clock.ts";
 import { announceChange, nextGeneration } from "../../base/generation.ts";
-import { race } from "../../base/waiting.ts";
 import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../../records/engine-names.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
-import type { Id, SandboxRecord } from "../../records/records.ts";
+import type { SandboxRecord } from "../../records/records.ts";
 import type { DockerContext } from "../host.ts";
-import { type Connected, type EndpointAnswer, endpointsOf, type Listed, type MemberAnswer, type NetworkAnswer } from "../mirror/answers.ts";
+import { type EndpointAnswer, endpointsOf, type Listed, type MemberAnswer, type NetworkAnswer, nameOf } from "../mirror/answers.ts";
 
 /** Libraries repeat a query after 2.5 s at the earliest. */
 export const LEARN_MS = 2000;
@@ -20,11 +19,6 @@ const UNSURE_MS = 1000;
 const STARTING_MS = 10_000;
 /** Docker's own network without names. */
 const DEFAULT_BRIDGE = "bridge";
-
-interface ContainerAnswer extends Connected {
-  readonly Config: { readonly Hostname: string; readonly Labels?: Readonly<Record<string, string>> | null };
-  readonly HostConfig?: { readonly Dns?: readonly string[] | null; readonly DnsOptions?: readonly string[] | null };
-}
 
 type OtherNames = Pick<Neighbour, "aliases" | "hostname" | "project">;
 
@@ -38,23 +32,21 @@ interface Known {
   asking: Promise<void> | null;
   /** By the ids of the neighbours' endpoints, whose aliases never change. */
   names: ReadonlyMap<string, OtherNames>;
+  stopped?: ReadonlyMap<string, string[]>;
 }
 
-export interface DockerNamesOptions extends Pick<DockerContext, "records" | "ask"> {
-  /** Reports whether Docker's events lead to `changed`. */
-  isFollowing(): boolean;
-}
+/** Waits for the work as long as a DNS query may. */
+export const briefly = async (work: Promise<unknown>): Promise<void> => void (await within(systemTimers, LEARN_MS, work));
 
 export class DockerNames implements Omit<EngineNames, "awaitLists"> {
-  readonly #options: DockerNamesOptions;
-  readonly #known = new Map<Id, Known>();
+  readonly #options: Pick<DockerContext, "docker" | "records">;
+  /** By the paths of containers' namespaces. */
+  readonly #known = new Map<string, Known>();
   /** Containers that have joined a network and aren't described yet, by the endpoint's id. */
   readonly #starting = new Map<string, { readonly done: Promise<void>; readonly end: () => void }>();
-  /** Stopped containers, by Docker's ids. */
-  readonly #stopped = new Map<string, Connected>();
   #changes = 0;
 
-  constructor(options: DockerNamesOptions) {
+  constructor(options: Pick<DockerContext, "docker" | "records">) {
     this.#options = options;
   }
 
@@ -66,13 +58,13 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
   /** Call this when a container has joined a network, and `described` when it has its names and its service. */
   starting(endpoint: string): void {
     this.described(endpoint);
-    const timer = setTimeout(() => this.described(endpoint), STARTING_MS).unref();
+    const cancel = systemTimers.after(STARTING_MS, () => this.described(endpoint));
     let end = (): void => {};
     const done = new Promise<void>((resolve) => {
       end = resolve;
     });
     announceChange();
-    this.#starting.set(endpoint, { done: done.then(() => clearTimeout(timer)), end });
+    this.#starting.set(endpoint, { done: done.then(cancel), end });
   }
 
   described(endpoint: string): void {
@@ -88,25 +80,25 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
       const { joined = null, networkId = "" } = records.endpoint(id) ?? {};
       return joined !== null && joined !== namespacePath && own.includes(networkId) ? done : [];
     });
-    return others.length === 0 ? null : race([Promise.all(others).then(() => {}), wait(LEARN_MS, undefined, { ref: false })]);
+    return others.length === 0 ? null : briefly(Promise.all(others));
   }
 
-  forgetOthers(sandboxes: ReadonlySet<Id>): void {
-    for (const id of this.#known.keys()) if (!sandboxes.has(id)) this.#known.delete(id);
+  forgetOthers(namespaces: ReadonlySet<string | null>): void {
+    for (const path of this.#known.keys()) if (!namespaces.has(path)) this.#known.delete(path);
   }
 
-  known({ id }: SandboxRecord): EngineView | undefined {
-    return this.#known.get(id)?.view;
+  known({ namespacePath }: SandboxRecord): EngineView | undefined {
+    return this.#known.get(namespacePath)?.view;
   }
 
   learn(sandbox: SandboxRecord): Promise<void> | null {
-    const known = this.#known.get(sandbox.id) ?? { changes: -1, untilMs: 0, isFailing: false, asking: null, names: new Map() };
-    this.#known.set(sandbox.id, known);
+    const known = this.#known.get(sandbox.namespacePath) ?? { changes: -1, untilMs: 0, isFailing: false, asking: null, names: new Map() };
+    this.#known.set(sandbox.namespacePath, known);
     if (known.asking === null && (known.changes !== this.#changes || performance.now() >= known.untilMs)) {
       const asked = this.#askUntilCurrent(sandbox, known).finally(() => {
         known.asking = null;
       });
-      known.asking = race([asked, wait(LEARN_MS, undefined, { ref: false })]);
+      known.asking = briefly(asked);
     }
     // While Docker is in trouble, its last answer will do.
     return known.isFailing && known.view !== undefined ? null : known.asking;
@@ -117,7 +109,7 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
     const endMs = performance.now() + LEARN_MS;
     do {
       known.changes = this.#changes;
-      const isFollowed = this.#options.isFollowing();
+      const { isFollowed } = this.#options.docker;
       const isComplete = await this.#ask(sandbox, known).catch(() => false);
       known.isFailing = !isComplete;
       known.untilMs = isComplete && isFollowed ? Number.POSITIVE_INFINITY : known.view === undefined ? 0 : performance.now() + UNSURE_MS;
@@ -126,25 +118,24 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
 
   /** Reports whether Docker has answered everything. */
   async #ask({ namespacePath }: SandboxRecord, known: Known): Promise<boolean> {
-    const { records, ask } = this.#options;
+    const { records, docker } = this.#options;
+    // A container that has just joined shows that Docker is running.
+    if (!docker.isRunning && this.#starting.size === 0) return false;
     const [endpoint, { networkId = "" } = {}] = records.endpointsIn(namespacePath)[0] ?? [];
-    const first = await ask<NetworkAnswer>(`/networks/${networkId}`);
+    const first = await docker.network(networkId);
     const [id] = membersOf(first).find(([, { EndpointID }]) => EndpointID === endpoint) ?? [];
-    const container = id === undefined ? null : await ask<ContainerAnswer>(`/containers/${id}/json`);
+    const container = id === undefined ? null : await docker.inspect(id);
     if (container === null) return false;
     const places = endpointsOf(container).flatMap(({ NetworkID = "", ...place }) => (place.EndpointID ? { NetworkID, ...place } : []));
-    const answers = await Promise.all(
-      places.map(({ NetworkID }) => (NetworkID === networkId ? first : ask<NetworkAnswer>(`/networks/${NetworkID}`))),
-    );
+    const answers = await Promise.all(places.map(({ NetworkID }) => (NetworkID === networkId ? first : docker.network(NetworkID))));
     const networks = places.flatMap((place, at) => (answers[at] ? { place, network: answers[at] } : []));
     const named = networks.filter(({ network }) => network.Name !== DEFAULT_BRIDGE && !network.Ingress);
     const { Dns, DnsOptions } = container.HostConfig ?? {};
-    const stopped = await this.#stoppedNames();
     const publish = (): void => {
       known.view = {
         networks: named.map(({ place, network }) => ({
           ...engineNetwork(network, place, known.names),
-          stopped: stopped.get(place.NetworkID) ?? [],
+          stopped: known.stopped?.get(place.NetworkID) ?? [],
         })),
         dns: { servers: Dns ?? [], search: [], options: DnsOptions ?? [] },
         hasOtherEgress: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
@@ -161,31 +152,27 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
     );
     known.names = new Map(found.flat());
     publish();
+    known.stopped = await this.#stoppedNames();
+    publish();
     return networks.length === places.length && known.names.size === members.length;
   }
 
   /** The names of containers that aren't running, by Docker's id of each of their networks. */
   async #stoppedNames(): Promise<Map<string, string[]>> {
-    const { ask, records } = this.#options;
-    const filters = encodeURIComponent(JSON.stringify({ status: ["exited", "restarting"] }));
-    const listed = (await ask<Listed[]>(`/containers/json?all=1&filters=${filters}`)) ?? [];
-    const own = listed.filter((one) => endpointsOf(one).some(({ NetworkID = "" }) => records.network(NetworkID)));
-    for (const id of this.#stopped.keys()) if (!own.some(({ Id }) => Id === id)) this.#stopped.delete(id);
+    const { docker, records } = this.#options;
+    const stopped = (await docker.current()).containers.filter(({ State }) => State === "exited" || State === "restarting");
     const names = new Map<string, string[]>();
-    await Promise.all(
-      own.map(async ({ Id, Names }) => {
-        // The list leaves out the aliases.
-        const container = this.#stopped.get(Id) ?? (await ask<Connected>(`/containers/${Id}/json`));
-        if (container !== null) this.#stopped.set(Id, { NetworkSettings: container.NetworkSettings ?? null });
-        for (const { NetworkID = "", Aliases } of endpointsOf(container))
-          names.set(NetworkID, [...(names.get(NetworkID) ?? []), ...(Names ?? []).map((name) => name.slice(1)), ...(Aliases ?? [])]);
-      }),
-    );
+    const add = async (one: Listed): Promise<void> => {
+      // The list leaves out the aliases.
+      for (const { NetworkID = "", Aliases } of endpointsOf(await docker.details(one.Id).catch(() => one)))
+        names.set(NetworkID, [...(names.get(NetworkID) ?? []), nameOf(one), ...(Aliases ?? [])]);
+    };
+    await Promise.all(stopped.filter((one) => docker.networksOf(one).some((id) => records.network(id))).map(add));
     return names;
   }
 
   async #otherNames(container: string, endpoint: string): Promise<OtherNames | null> {
-    const answer = await this.#options.ask<ContainerAnswer>(`/containers/${container}/json`);
+    const answer = await this.#options.docker.inspect(container).catch(() => null);
     const place = endpointsOf(answer).find(({ EndpointID }) => EndpointID === endpoint);
     if (answer === null || place === undefined) return null;
     const project = answer.Config.Labels?.[PROJECT_LABEL];

@@ -1,20 +1,12 @@
 // Why a container can't serve, according to Docker's description of its state.
 import type { NotReady } from "../../controller/state/members.ts";
-
-export interface DockerState {
-  readonly Paused?: boolean;
-  readonly Health?: {
-    readonly Status: string;
-    /** The last checks, the oldest first. */
-    readonly Log?: readonly { readonly ExitCode?: number; readonly Output?: string }[] | null;
-  } | null;
-}
+import type { Inspected } from "../mirror/answers.ts";
 
 /** In characters. */
 const OUTPUT_MAX = 160;
 
 /** Null: it can serve. */
-export function notReadyIn({ Paused, Health }: DockerState = {}): NotReady | null {
+export function notReadyIn({ Paused, Health }: Inspected["State"] = {}): NotReady | null {
   if (Paused) return { state: "unhealthy", reason: "it is paused" };
   if (Health?.Status === "starting") return { state: "starting", reason: "Docker's health check hasn't succeeded yet" };
   if (Health?.Status !== "unhealthy") return null;

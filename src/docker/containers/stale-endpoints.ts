@@ -11,29 +11,22 @@
 // restarts, and only if that endpoint is gone by then.
 
 import type { DockerContext } from "../host.ts";
-import type { NetworkAnswer } from "../mirror/answers.ts";
 import type { DockerApi } from "../mirror/api.ts";
 import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
+import type { Snapshot } from "../mirror/mirror.ts";
 
 const RENAMED = "-renamed-by-weft";
 
-interface ContainerAnswer {
-  readonly Id: string;
-  readonly Name: string;
-  readonly State: { readonly Running: boolean };
-}
-
-/** `networks`: Docker's ids of those that have Weft's driver. Never call this during a request from Docker. */
-export async function removeStaleEndpoints(options: DockerContext, networks: readonly string[]): Promise<void> {
-  const { api, log } = options;
-  const filters = encodeURIComponent(JSON.stringify({ name: [`${RENAMED}$`] }));
-  for (const { Id, Names } of await api.get<{ Id: string; Names: string[] }[]>(`/containers/json?all=1&filters=${filters}`)) {
-    const name = Names.find((one) => one.endsWith(RENAMED))?.slice(1, -RENAMED.length);
+/** Never call this during a request from Docker. */
+export async function removeStaleEndpoints(options: DockerContext, { containers, networks }: Snapshot): Promise<void> {
+  const { docker, records, log } = options;
+  for (const { Id, Names } of containers) {
+    const name = Names?.find((one) => one.endsWith(RENAMED))?.slice(1, -RENAMED.length);
     // Another container may have taken the name.
-    if (name !== undefined && (await containerCalled(api, name)) === null) await rename(api, Id, name);
+    if (name !== undefined && (await docker.inspect(name)) === null) await rename(docker.api, Id, name);
   }
   let hasRemoved = false;
-  for (const network of networks) {
+  for (const { Id: network } of networks.filter(({ Id }) => records.network(Id))) {
     for (const name of await staleOn(options, network)) {
       if (!(await remove(options, network, name))) continue;
       log.info({ container: name }, "removed an endpoint that Docker kept while Weft was down");
@@ -45,10 +38,10 @@ export async function removeStaleEndpoints(options: DockerContext, networks: rea
 }
 
 /** The names of endpoints that have no container, and that Weft has removed. */
-async function staleOn({ api, records }: DockerContext, network: string): Promise<string[]> {
+async function staleOn({ docker, records }: DockerContext, network: string): Promise<string[]> {
   // An endpoint also has no container while Docker creates or removes it. Weft knows those, before or after Docker's answer.
   const known = records.endpointsOf(network).map(([id]) => id);
-  const { Containers } = (await api.find<NetworkAnswer>(`/networks/${network}`)) ?? {};
+  const { Containers } = (await docker.network(network)) ?? {};
   return Object.entries(Containers ?? {})
     .filter(([key, { EndpointID }]) => key.startsWith("ep-") && !known.includes(EndpointID) && records.endpoint(EndpointID) === undefined)
     .map(([, { Name }]) => Name);
@@ -56,22 +49,18 @@ async function staleOn({ api, records }: DockerContext, network: string): Promis
 
 /** Reports whether it has removed the endpoint. */
 async function remove(options: DockerContext, network: string, name: string): Promise<boolean> {
-  const { api } = options;
-  const holder = await containerCalled(api, name);
-  if (holder !== null && (holder.Name !== `/${name}` || holder.State.Running)) return false;
-  if (holder !== null) await rename(api, holder.Id, `${name}${RENAMED}`);
+  const { docker } = options;
+  const holder = await docker.inspect(name);
+  if (holder !== null && (holder.Name !== `/${name}` || holder.State?.Running)) return false;
+  if (holder !== null) await rename(docker.api, holder.Id, `${name}${RENAMED}`);
   try {
-    if (!(await staleOn(options, network)).includes(name) || (await containerCalled(api, name)) !== null) return false;
-    await api.send("POST", `/networks/${network}/disconnect`, { Container: name, Force: true });
+    if (!(await staleOn(options, network)).includes(name) || (await docker.inspect(name)) !== null) return false;
+    await docker.api.send("POST", `/networks/${network}/disconnect`, { Container: name, Force: true });
     return true;
   } finally {
-    if (holder !== null) await rename(api, holder.Id, name);
+    if (holder !== null) await rename(docker.api, holder.Id, name);
   }
 }
-
-/** Docker also takes a name such as "db" for the start of another container's id. */
-const containerCalled = (api: DockerApi, name: string): Promise<ContainerAnswer | null> =>
-  api.find<ContainerAnswer>(`/containers/${name}/json`);
 
 const rename = (api: DockerApi, container: string, name: string): Promise<string> =>
   api.send("POST", `/containers/${container}/rename?name=${name}`);

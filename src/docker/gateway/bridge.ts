@@ -20,7 +20,7 @@ const PING_MS = 3000;
 /** Weft 0.3.0 advised to set them on the bridge. */
 const OF_OUTBOUND = ["com.docker.network.host_ipv4", "com.docker.network.bridge.enable_ip_masquerade"];
 
-export interface GatewayBridgeOptions extends Pick<DockerContext, "host" | "records" | "ask" | "networkName" | "settings"> {
+export interface GatewayBridgeOptions extends Pick<DockerContext, "host" | "records" | "networkName" | "settings"> {
   readonly api: Pick<DockerApi, "send">;
 }
 
@@ -77,9 +77,10 @@ export class GatewayBridge {
   }
 
   /** Call this when Docker's networks may have changed, and from time to time. */
-  async check(): Promise<void> {
-    const { records, ask, settings } = this.#options;
-    this.#bridge = [...records.networks.values()].some(mayUseBridge) ? await ask<NetworkAnswer>(`/networks/${GATEWAY_BRIDGE}`) : null;
+  async check(networks: readonly NetworkAnswer[]): Promise<void> {
+    const { records, settings } = this.#options;
+    const isUsed = [...records.networks.values()].some(mayUseBridge);
+    this.#bridge = networks.find(({ Name }) => isUsed && Name === GATEWAY_BRIDGE) ?? null;
     if (this.#bridge !== null) this.#settings = settings();
     // The next check tries again.
     this.#routeWarning = await this.#checkRoutes().catch(() => this.#routeWarning);

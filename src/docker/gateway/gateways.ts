@@ -1,29 +1,12 @@
-// Makes Weft the gateway of Docker's containers, after Docker has connected them and before their programs start.
-//
-//   Join ─> the container is closed ─> Docker adds its interfaces ─> arrange ─> it is open ─> the program starts
-//
-// `arrange` takes the stub off docker_gwbridge (path.ts), publishes the ports that Docker has bound (ports.ts), sets the default routes
-// (routes.ts), and renames interfaces (interface-names.ts). The stub stays in the container, because Docker finds it by name.
-//
-// From version 28.1, Docker sends EndpointOperInfo after each change to a container's networks, and waits for the answer. Earlier versions
-// don't if the container has a stub, so Weft also watches Docker's store. Docker starts the program whatever happens, so a failure or a
-// crash must leave the container closed:
-//
-//   Docker 28 and newer   a table in the namespace drops its packets, until `arrange` removes it
-//   up to Docker 27       the namespace comes later. Until the stub is off the bridge or that table is in place, the interface is held: it
-//                         has another name, so the start would fail
-//
-// Routes are only set when their inputs change. A container's programs may have deleted the default route on purpose, as VPN clients do.
-import { setTimeout as wait } from "node:timers/promises";
+import { pause, systemTimers } from "../../base/clock.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { DockerHost } from "../host.ts";
 import { containerIn, type DockerContext } from "../host.ts";
-import { DockerCapabilities } from "../mirror/files/capabilities.ts";
 import { isConnected, readContainer, type StoredContainer, type StoredEndpoint } from "../mirror/files/container.ts";
-import { type DataRoot, orNull } from "../mirror/files/data-root.ts";
+import { orNull } from "../mirror/files/data-root.ts";
 import type { DockerEndpoint } from "../records.ts";
 import { type Arrangement, arrangementOf, defaultRoutes } from "./arrangement.ts";
 import { withHostEnds } from "./host-ends.ts";
@@ -35,9 +18,8 @@ const START_MS = 120_000;
 /** Docker takes at least ten times as long from its last change of the store to the start of the program. */
 const WATCH_MS = 8;
 
-export interface GatewaysOptions extends Pick<DockerContext, "records" | "log" | "settings"> {
+export interface GatewaysOptions extends Pick<DockerContext, "docker" | "records" | "log" | "settings"> {
   readonly host: Pick<DockerHost, "containers" | "sandboxes">;
-  readonly files: DataRoot;
   readonly kernel: ContainerKernel;
 }
 
@@ -47,7 +29,6 @@ const isClosed = (endpoint: DockerEndpoint): boolean => endpoint.isClosed === tr
 /** All maps and sets are by the paths of containers' namespaces. */
 export class Gateways {
   readonly #options: GatewaysOptions;
-  readonly #capabilities: DockerCapabilities;
   readonly #replaceable: ReplaceableRoutes;
   readonly #locks = new KeyedLocks();
   /** Containers that Docker is connecting, and until when Weft waits for that. */
@@ -62,18 +43,17 @@ export class Gateways {
 
   constructor(options: GatewaysOptions) {
     this.#options = options;
-    this.#capabilities = new DockerCapabilities(options.files);
-    this.#replaceable = new ReplaceableRoutes(options);
+    this.#replaceable = new ReplaceableRoutes({ ...options, files: options.docker.files });
   }
 
   /** Reports whether the container's programs may be able to change its routes. */
   hasNetAdmin(namespacePath: string): boolean {
-    return this.#capabilities.riskIn(namespacePath) !== null;
+    return this.#options.docker.capabilities.riskIn(namespacePath) !== null;
   }
 
   /** Throws if Docker's files can't be read. */
   read(namespacePath: string): StoredContainer {
-    return readContainer(this.#options.files, namespacePath);
+    return readContainer(this.#options.docker.files, namespacePath);
   }
 
   /** Call this before Join is answered. `hostName`: of the interface that Docker is about to move. */
@@ -94,9 +74,9 @@ export class Gateways {
 
   /** Like `close`, for a container whose lists aren't known: other drivers' networks mustn't carry its traffic either. */
   async closeIfPossible(id: string, hostName: string): Promise<void> {
-    const { records, kernel, files, log } = this.#options;
+    const { records, kernel, docker, log } = this.#options;
     // Without dockerd's process, the namespace may appear where Weft can't see it. A held interface would then fail the start.
-    if (kernel.namespaceInode(records.endpoint(id)!.joined!) === null && !files.hasDockerd) return;
+    if (kernel.namespaceInode(records.endpoint(id)!.joined!) === null && docker.dockerd.pid() === null) return;
     await this.close(id, hostName).catch(async ({ message }: Error) => {
       log.warn({ reason: message }, "cannot close a container's namespace: only Weft's networks wait for its allowlists");
       await this.#update(id, ({ isClosed: _, ...rest }) => rest);
@@ -173,13 +153,13 @@ export class Gateways {
   }
 
   async #followStore(): Promise<void> {
-    const { files, records } = this.#options;
+    const { docker, records } = this.#options;
     this.#isWatching = true;
     const seen = new Map<string, bigint | null>();
     const busy = new Set<string>();
     while (this.#watched.size > 0) {
-      await wait(WATCH_MS, undefined, { ref: false });
-      const { revision } = files;
+      await pause(systemTimers, WATCH_MS);
+      const { revision } = docker.files;
       for (const [path, endMs] of this.#watched) {
         const isOpen = !records.endpointsIn(path).some(([, one]) => isClosed(one));
         const isLate = !isOpen && performance.now() > endMs;

@@ -1,4 +1,4 @@
-// What Weft reads of the networks and lists of containers in Docker's API. Go writes null for empty lists and maps.
+// What Weft reads of the networks and containers in Docker's API. Go writes null for empty lists and maps.
 import type { Labels } from "../../projects/labels.ts";
 
 /** An endpoint, as its network lists it. */
@@ -16,6 +16,7 @@ export interface NetworkAnswer {
   readonly Name: string;
   readonly Driver: string;
   readonly Internal?: boolean;
+  readonly EnableIPv4?: boolean;
   readonly EnableIPv6?: boolean;
   /** The network of a swarm's published ports. */
   readonly Ingress?: boolean;
@@ -53,8 +54,52 @@ export interface Listed extends Connected {
   readonly Names?: readonly string[] | null;
   readonly State: string;
   readonly Labels?: Labels | null;
+  readonly Image?: string;
   readonly HostConfig?: { readonly NetworkMode?: string };
+  readonly Ports?: readonly { readonly PrivatePort: number; readonly Type: string }[] | null;
+  readonly Mounts?: readonly { readonly Type: string; readonly Source: string; readonly RW: boolean }[] | null;
 }
+
+type Texts = readonly string[] | null;
+/** By the container's port: "80/tcp". */
+export type Bindings = Readonly<Record<string, readonly { readonly HostIp?: string; readonly HostPort?: string }[] | null>> | null;
+
+/** The answer of `docker inspect`. */
+export interface Inspected {
+  readonly Id: string;
+  readonly Name: string;
+  readonly Created?: string;
+  readonly Image: string;
+  readonly Config: { readonly Hostname: string; readonly Labels: Labels | null; readonly StopSignal?: string };
+  readonly State?: {
+    readonly Status?: string;
+    readonly Running?: boolean;
+    readonly Paused?: boolean;
+    readonly Pid?: number;
+    /** Why its last start failed. */
+    readonly Error?: string;
+    readonly StartedAt?: string;
+    readonly Health?: {
+      readonly Status: string;
+      readonly FailingStreak?: number;
+      /** The last checks, the oldest first. */
+      readonly Log?: readonly { readonly ExitCode?: number; readonly Output?: string }[] | null;
+    } | null;
+  };
+  readonly HostConfig?: {
+    readonly AutoRemove?: boolean;
+    readonly PortBindings?: Bindings;
+    readonly PublishAllPorts?: boolean;
+    readonly RestartPolicy?: { readonly Name: string };
+    readonly ExtraHosts?: Texts;
+    readonly VolumesFrom?: Texts;
+    readonly Dns?: Texts;
+    readonly DnsOptions?: Texts;
+  };
+  readonly NetworkSettings?: NonNullable<Connected["NetworkSettings"]> & { readonly Ports?: Bindings };
+}
+
+export const isRunning = ({ State }: Listed): boolean => State === "running" || State === "paused";
 
 export const endpointsOf = (container: Connected | null): EndpointAnswer[] => Object.values(container?.NetworkSettings?.Networks ?? {});
 
@@ -64,3 +109,9 @@ export const nameOf = ({ Id, Names }: Listed): string => Names?.find((name) => n
 /** The id or name of the container whose namespace this one uses, as with Compose's `network_mode: service:vpn`. */
 export const ownerOf = ({ HostConfig }: Pick<Listed, "HostConfig">): string | undefined =>
   /^container:(.+)$/.exec(HostConfig?.NetworkMode ?? "")?.[1];
+
+/** That container in a list. */
+export function ownerAmong(all: readonly Listed[], container: Listed): Listed | undefined {
+  const owner = ownerOf(container);
+  return owner === undefined ? undefined : all.find((one) => nameOf(one) === owner || one.Id.startsWith(owner));
+}

@@ -4,7 +4,8 @@
 // suspect that can be inspected is ruled out. That finds a container that starts by itself, however many others are stopped, and however
 // long ago it stopped. Containers that start at the same time can't be told apart, and while dockerd restores them its API is silent.
 import type { Timers } from "../../base/clock.ts";
-import { type DockerApi, DockerRefusal, PROMPT_MS } from "./api.ts";
+import { DockerRefusal, PROMPT_MS } from "./api.ts";
+import type { DockerMirror } from "./mirror.ts";
 
 /** After Docker's API was silent, it isn't asked for this long. */
 const SILENT_MS = 5000;
@@ -17,14 +18,14 @@ export interface Suspect {
 }
 
 export class Requesters {
-  readonly #api: Pick<DockerApi, "get">;
+  readonly #docker: Pick<DockerMirror, "inspect">;
   readonly #timers: Timers;
   /** Ends the search that is in progress on a network. */
   readonly #searches = new Map<string, () => void>();
   #isSilent = false;
 
-  constructor(api: Pick<DockerApi, "get">, timers: Timers) {
-    this.#api = api;
+  constructor(docker: Pick<DockerMirror, "inspect">, timers: Timers) {
+    this.#docker = docker;
     this.#timers = timers;
   }
 
@@ -57,7 +58,7 @@ export class Requesters {
           left.delete(suspect);
           if (!isOpen()) end();
         };
-        this.#api.get(`/containers/${suspect.id}/json`).then(answered, (error) => (error instanceof DockerRefusal ? answered() : end()));
+        this.#docker.inspect(suspect.id).then(answered, (error) => (error instanceof DockerRefusal ? answered() : end()));
       }
     });
   }

@@ -1,17 +1,6 @@
-// Docker's networks with `ipam: { driver: weft }`, which lead to the overlay of their project on all hosts. That overlay is found by the
-// network's name, which Docker only tells once it has created the network:
-//
-//   RequestPool ─> an open pool (open-pools.ts)        CreateNetwork ─> checked and stored, without a Weft network
-//   the first RequestAddress ─> Docker's API: the name ─> the claim ─> from here on, like a network with `weft.network`
-//   DeleteNetwork ─> the claim is withdrawn
-//
-// Later starts need neither Docker's API nor a claim, unless the overlay is gone, as after this host has left its cluster. Docker's
-// `default-network-opts` don't apply, because they differ between hosts.
-import { setTimeout as wait } from "node:timers/promises";
 import { forbidden, invalidArgument, notFound, unavailable } from "../../base/errors.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { shortId } from "../../base/text.ts";
-import { race } from "../../base/waiting.ts";
 import { DRIVER_OPTION, limitIn, NETWORK_OPTION } from "../../controller/views/engine-options.ts";
 import { formatAddress, isSameAddress, parseAddress } from "../../net/address.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
@@ -21,9 +10,7 @@ import type { ComposeNames } from "../../records/projects.ts";
 import type { IpamConfig, NetworkRecord } from "../../records/records.ts";
 import { ADDRESS_SPACES, type DockerIpam, findNetwork, GATEWAY } from "../addresses/ipam.ts";
 import type { DockerContext } from "../host.ts";
-import type { NetworkAnswer } from "../mirror/answers.ts";
-import type { DockerApi } from "../mirror/api.ts";
-import { PROMPT_MS } from "../mirror/api.ts";
+import type { DockerMirror } from "../mirror/mirror.ts";
 import type * as messages from "../plugin/messages.ts";
 import {
   ENABLE_IPV4,
@@ -44,7 +31,7 @@ import { isOfSwarm, withoutNetwork } from "./swarm.ts";
 type CreateNetworkMessage = messages.Message<typeof messages.createNetwork>;
 
 export interface ClaimedNetworksOptions extends Pick<DockerContext, "host" | "records" | "log"> {
-  readonly api: Pick<DockerApi, "get">;
+  readonly docker: Pick<DockerMirror, "network">;
   /** They get all requests that concern no open pool. */
   readonly networks: Pick<DockerNetworks, "create" | "gatewayOn">;
   readonly ipam: Pick<DockerIpam, "requestPool" | "requestAddress" | "releaseAddress">;
@@ -216,10 +203,9 @@ export class ClaimedNetworks {
   async #namesOf(id: string): Promise<ComposeNames> {
     const stored = this.#record(id).claim!.names;
     if (stored !== undefined) return stored;
-    const asking = this.#options.api.get<NetworkAnswer>(`/networks/${id}`).catch((error: Error) => error);
-    const answer = await race([asking, wait(PROMPT_MS, new Error(`it hasn't answered for ${PROMPT_MS / 1000} s`), { ref: false })]);
-    if (!(answer instanceof Error)) return namesOfNetwork(answer);
-    throw unavailable(`Weft can't get the name of network ${shortId(id)} from Docker's API: ${answer.message}. Start the container again`);
+    return await namesOfNetwork(this.#options.docker, id).catch(({ message }: Error) => {
+      throw unavailable(`Weft can't get the name of network ${shortId(id)} from Docker's API: ${message}. Start the container again`);
+    });
   }
 
   async #claim(id: string, names: ComposeNames): Promise<NetworkRecord> {

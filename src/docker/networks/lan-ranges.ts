@@ -9,62 +9,48 @@ import { sharesDockersRange, unknownRange } from "../../records/docker-ranges.ts
 import { isDoor } from "../../records/doors.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { DOCKER_NETWORK_LABEL } from "../../records/roles.ts";
-import type { DockerContext } from "../host.ts";
-import { endpointsOf, type Listed, type NetworkAnswer } from "../mirror/answers.ts";
+import type { DockerContext, DockerHost } from "../host.ts";
+import { endpointsOf, type NetworkAnswer } from "../mirror/answers.ts";
+import type { Snapshot } from "../mirror/mirror.ts";
 import { RECREATE } from "../warnings.ts";
 
-export class LanRanges {
-  readonly #options: Pick<DockerContext, "host" | "ask" | "networkName">;
-
-  constructor(options: Pick<DockerContext, "host" | "ask" | "networkName">) {
-    this.#options = options;
+/** Call this before a container's labels take effect, and never during a request from Docker. */
+export async function learnLanRanges(host: DockerHost, { networks, containers }: Snapshot): Promise<void> {
+  for (const network of host.networks.list().filter(sharesDockersRange)) {
+    const answer = networks.find(({ Id }) => Id === network.labels[DOCKER_NETWORK_LABEL]);
+    if (answer === undefined) continue;
+    const places = containers.flatMap(endpointsOf);
+    const fixed = places.flatMap(({ IPAMConfig }) => [IPAMConfig?.IPv4Address || [], IPAMConfig?.IPv6Address || []].flat());
+    const ranges = new Map(network.ipam.map(({ subnet }) => [subnet, rangeIn(answer, subnet)]));
+    await host.engines.takeDockersRanges(network.id, { ranges, fixed });
   }
+}
 
-  /** Call this before a container's labels take effect, and never during a request from Docker. `only`: Docker's id of a network. */
-  async learn(only?: string): Promise<void> {
-    const { host, ask } = this.#options;
-    for (const network of host.networks.list().filter(sharesDockersRange)) {
-      const id = network.labels[DOCKER_NETWORK_LABEL];
-      const answer = only === undefined || only === id ? await ask<NetworkAnswer>(`/networks/${id}`) : null;
-      if (answer === null) continue;
-      const containers = (await ask<readonly Listed[]>("/containers/json?all=1")) ?? [];
-      const places = containers.flatMap(endpointsOf);
-      const fixed = places.flatMap(({ IPAMConfig }) => [IPAMConfig?.IPv4Address || [], IPAMConfig?.IPv6Address || []].flat());
-      const ranges = new Map(network.ipam.map(({ subnet }) => [subnet, rangeIn(answer, subnet)]));
-      await host.engines.takeDockersRanges(network.id, { ranges, fixed });
-    }
-  }
+export function lanRangeWarnings({ host, networkName }: Pick<DockerContext, "host" | "networkName">): Diagnostic[] {
+  const networks = host.networks.list().filter(sharesDockersRange);
+  return networks.flatMap((network) => {
+    const taken = takenOn(host, network);
+    return network.ipam.flatMap(({ subnet, ipRange }) => {
+      const isIn = (prefix: string, address: string): boolean => containsAddress(parsePrefix(prefix), parseAddress(address));
+      const stray = taken.filter((one) => isIn(subnet, one) && (ipRange === null || !isIn(ipRange, one)));
+      if (stray.length === 0) return [];
+      const name = networkName(network.labels[DOCKER_NETWORK_LABEL]!);
+      const start = `Weft uses ${stray.join(", ")} for services and the front door on Docker's network ${name}`;
+      const warn = diagnostic("lan-ip-range", name);
+      return ipRange === null
+        ? warn`${start}, which a DHCP server may give to other machines: ${remedy`set ${option("ip-range")} to a part of ${subnet} that no other machine uses, and ${RECREATE}`}`
+        : warn`${start}, outside its ip_range ${ipRange}: ${remedy`${RECREATE}`}`;
+    });
+  });
+}
 
-  warnings(): Diagnostic[] {
-    const { host, networkName } = this.#options;
-    return host.networks
-      .list()
-      .filter(sharesDockersRange)
-      .flatMap((network) => {
-        const taken = this.#taken(network);
-        return network.ipam.flatMap(({ subnet, ipRange }) => {
-          const isIn = (prefix: string, address: string): boolean => containsAddress(parsePrefix(prefix), parseAddress(address));
-          const stray = taken.filter((one) => isIn(subnet, one) && (ipRange === null || !isIn(ipRange, one)));
-          if (stray.length === 0) return [];
-          const name = networkName(network.labels[DOCKER_NETWORK_LABEL]!);
-          const start = `Weft uses ${stray.join(", ")} for services and the front door on Docker's network ${name}`;
-          const warn = diagnostic("lan-ip-range", name);
-          return ipRange === null
-            ? warn`${start}, which a DHCP server may give to other machines: ${remedy`set ${option("ip-range")} to a part of ${subnet} that no other machine uses, and ${RECREATE}`}`
-            : warn`${start}, outside its ip_range ${ipRange}: ${remedy`${RECREATE}`}`;
-        });
-      });
-  }
-
-  /** The addresses of services and doors. */
-  #taken({ id }: NetworkRecord): string[] {
-    const { networks, sandboxes } = this.#options.host;
-    const doors = new Set(sandboxes.list().flatMap(({ sandbox }) => (isDoor(sandbox) ? sandbox.id : [])));
-    const endpoints = networks.inspect(id).endpoints.map(({ endpoint }) => endpoint);
-    return endpoints
-      .filter(({ service, sandboxId }) => service || doors.has(sandboxId ?? ""))
-      .flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text ? bareAddress(text) : [])));
-  }
+/** The addresses of services and doors. */
+function takenOn({ networks, sandboxes }: DockerHost, { id }: NetworkRecord): string[] {
+  const doors = new Set(sandboxes.list().flatMap(({ sandbox }) => (isDoor(sandbox) ? sandbox.id : [])));
+  const endpoints = networks.inspect(id).endpoints.map(({ endpoint }) => endpoint);
+  return endpoints
+    .filter(({ service, sandboxId }) => service || doors.has(sandboxId ?? ""))
+    .flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text ? bareAddress(text) : [])));
 }
 
 /** Docker repeats the user's text, which may have host bits, as in 192.0.2.250/28. Null: there is no range. */

@@ -1,29 +1,24 @@
-// Finds out to which project a new Docker network belongs. Docker only gives its drivers an id, and its API doesn't know the network before
-// it has been created. So Weft asks before the first endpoint, when the API answers questions about networks. While dockerd restores its
-// containers, the API doesn't answer at all, but their networks have their names by then.
-//
-// The name also tells which kind of network the project had (network-kinds.ts).
-import { setTimeout as wait } from "node:timers/promises";
+import { systemTimers, within } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
 import { shortId } from "../../base/text.ts";
-import { race } from "../../base/waiting.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import { DRIVER_OPTION } from "../../controller/views/engine-options.ts";
 import { type ComposeNames, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
-import type { NetworkAnswer } from "../mirror/answers.ts";
-import type { DockerApi } from "../mirror/api.ts";
 import { PROMPT_MS } from "../mirror/api.ts";
+import type { DockerMirror } from "../mirror/mirror.ts";
 import type { NetworkKinds } from "./network-kinds.ts";
 import type { DockerNetworks } from "./networks.ts";
 
-export const namesOfNetwork = ({ Name, Labels }: NetworkAnswer): ComposeNames => ({
-  project: Labels?.[PROJECT_LABEL] || Name,
-  composeName: Name,
-});
+/** Rejects within seconds, so Docker may be waiting for Weft. */
+export async function namesOfNetwork(docker: Pick<DockerMirror, "network">, id: string): Promise<ComposeNames> {
+  const answer = await within(systemTimers, PROMPT_MS, docker.network(id));
+  if (answer === null) throw new Error(`Docker's API hasn't described it within ${PROMPT_MS / 1000} s`);
+  return { project: answer.Labels?.[PROJECT_LABEL] || answer.Name, composeName: answer.Name };
+}
 
 export interface NetworkNamesOptions extends Pick<DockerContext, "host" | "records"> {
-  readonly api: Pick<DockerApi, "get">;
+  readonly docker: Pick<DockerMirror, "network">;
   readonly kinds: NetworkKinds;
   readonly networks: Pick<DockerNetworks, "replaceWithBridge">;
 }
@@ -60,17 +55,15 @@ export class NetworkNames {
   }
 
   #name(id: string): Promise<void> {
-    const { api, host, records, kinds, networks } = this.#options;
+    const { docker, host, records, kinds, networks } = this.#options;
     const isDue = (): boolean => {
       const { isOwn = false, isRemoved, isNamed } = records.network(id) ?? {};
       return isOwn && !isRemoved && !isNamed;
     };
     return this.#locks.run([exclusive(id)], async () => {
       if (!isDue()) return;
-      const answer = await race([api.get<NetworkAnswer>(`/networks/${id}`), wait(PROMPT_MS, null, { ref: false })]);
-      if (answer === null) throw new Error(`Docker's API hasn't answered for ${PROMPT_MS / 1000} s`);
+      const names = await namesOfNetwork(docker, id);
       if (!isDue()) return;
-      const names = namesOfNetwork(answer);
       const wasBridge = kinds.wasBridge(names.composeName);
       if (wasBridge || records.network(id)!.isReplaced) await networks.replaceWithBridge(id);
       if (!isDue()) return;

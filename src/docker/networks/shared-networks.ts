@@ -15,7 +15,7 @@ import { isIpv6 } from "../../net/text.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isSharedWithDocker } from "../../records/roles.ts";
 import type { DockerContext } from "../host.ts";
-import type { Connected, Listed, NetworkAnswer } from "../mirror/answers.ts";
+import type { Connected, NetworkAnswer } from "../mirror/answers.ts";
 import { DockerRefusal } from "../mirror/api.ts";
 
 /** On Docker's network, with the id of Weft's. */
@@ -60,7 +60,7 @@ export class SharedNetworks {
   /** Docker's refusals become warnings. Rejects if Docker doesn't answer. */
   compare(): Promise<void> {
     return this.#locks.run([exclusive("networks")], async () => {
-      const { api, records, isDockerRunning } = this.#options;
+      const { docker, records } = this.#options;
       const warnings = new Map<Id, Diagnostic>();
       const attempt = (id: Id, name: string, what: string, work: Promise<unknown>, advice: Phrase = []): Promise<unknown> =>
         work.catch((error: Error) => {
@@ -70,8 +70,8 @@ export class SharedNetworks {
           if (!warnings.has(id)) warnings.set(id, diagnostic("docker-network-conflict", name)`${what}: ${reason}${advice}`);
         });
       this.#compared = this.#wanted.map(({ id }) => id).join();
-      if (this.#isInUse && isDockerRunning()) {
-        let listed = await api.get<NetworkAnswer[]>("/networks");
+      if (this.#isInUse && docker.isRunning) {
+        let listed = (await docker.read()).networks;
         const wanted = this.#wanted;
         for (const one of listed) {
           const { Id, Name, Labels, Driver } = one;
@@ -83,7 +83,7 @@ export class SharedNetworks {
             if (record.network !== successor.id) await records.setNetwork(Id, { ...record, network: successor.id });
             continue;
           }
-          const removal = api.send("DELETE", `/networks/${Id}`).then(() => (listed = listed.filter((other) => other.Id !== Id)));
+          const removal = docker.api.send("DELETE", `/networks/${Id}`).then(() => (listed = listed.filter((other) => other.Id !== Id)));
           const stop = successor === undefined ? "stop its containers" : "stop its containers, and start them when Weft has recreated it";
           const why = successor === undefined ? "whose Weft network is gone" : "whose Weft network now has other subnets or options";
           await attempt(owner, Name, `cannot remove Docker's network ${Name}, ${why}`, removal, say`. ${remedy`To continue, ${stop}`}`);
@@ -114,10 +114,10 @@ export class SharedNetworks {
 
   /** With its subnets named, because Docker chooses none that the host has a route to. Returns Docker's id. */
   async #create({ id, name, ipam, internal }: NetworkRecord): Promise<string> {
-    const { api, driver, log } = this.#options;
+    const { docker, driver, log } = this.#options;
     const [ipv4, ipv6] = [false, true].map((family) => ipam.find(({ subnet }) => isIpv6(subnet) === family));
     const Options = { [NETWORK_OPTION]: name };
-    const answer = await api.send("POST", "/networks/create", {
+    const answer = await docker.api.send("POST", "/networks/create", {
       ...{ Name: name, CheckDuplicate: true, Driver: driver, Internal: internal, Options, Labels: { [CREATED_LABEL]: id } },
       ...{ EnableIPv4: ipv4 !== undefined, EnableIPv6: ipv6 !== undefined },
       IPAM: { Driver: driver, Options, Config: [ipv4, ipv6].flatMap((one) => (one === undefined ? [] : { Subnet: one.subnet })) },
@@ -128,14 +128,14 @@ export class SharedNetworks {
 
   /** `docker network prune` removes a network that only has stopped containers. These remember its id, and could never start again. */
   async #reconnect(name: string, id: string, earlier: readonly string[]): Promise<void> {
-    const { api } = this.#options;
+    const { docker } = this.#options;
     const isLeft = ({ NetworkSettings }: Connected): boolean => earlier.includes(NetworkSettings?.Networks?.[name]?.NetworkID ?? "");
-    for (const { Id: Container } of (await api.get<Listed[]>("/containers/json?all=1")).filter(isLeft)) {
+    for (const { Id: Container } of (await docker.current()).containers.filter(isLeft)) {
       // The list leaves out the aliases.
-      const { NetworkSettings } = await api.get<Connected>(`/containers/${Container}/json`);
+      const { NetworkSettings } = (await docker.inspect(Container)) ?? {};
       const { Aliases, Links, IPAMConfig, DriverOpts, GwPriority } = NetworkSettings?.Networks?.[name] ?? {};
-      await api.send("POST", `/networks/${name}/disconnect`, { Container, Force: true });
-      await api.send("POST", `/networks/${id}/connect`, {
+      await docker.api.send("POST", `/networks/${name}/disconnect`, { Container, Force: true });
+      await docker.api.send("POST", `/networks/${id}/connect`, {
         Container,
         EndpointConfig: { Aliases, Links, IPAMConfig, DriverOpts, GwPriority },
       });

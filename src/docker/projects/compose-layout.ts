@@ -7,11 +7,7 @@ import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { isOneOff } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type DockerContext, networkOf } from "../host.ts";
-import { type Connected, endpointsOf, type Listed, type NetworkAnswer, nameOf, ownerOf } from "../mirror/answers.ts";
-
-interface Inspected extends Connected {
-  readonly HostConfig?: { readonly ExtraHosts?: readonly string[] | null };
-}
+import { type Connected, endpointsOf, type Inspected, type Listed, type NetworkAnswer, nameOf, ownerAmong } from "../mirror/answers.ts";
 
 /** Compose also writes its project and service into the images that it builds, but not the hash. */
 const projectOf = ({ Labels }: Listed): string => (Labels?.["com.docker.compose.config-hash"] && Labels[PROJECT_LABEL]) || "";
@@ -23,32 +19,25 @@ const TRANSIENT = /^(br-|veth|wf|weft|docker_gwbridge)/;
 
 /** Also has the services of other projects that share a network or a namespace with this one. */
 export async function composeLayout(context: DockerContext, project: string): Promise<ComposeLayout> {
-  const { api, host, records } = context;
+  const { docker, host, records } = context;
   const cannotAsk = ({ message }: Error): never => {
     throw forbidden(`cannot ask Docker for the containers of project ${project} (${message}): start Docker`);
   };
-  const [containers, networks] = await Promise.all([
-    api.get<Listed[]>("/containers/json?all=1"),
-    api.get<NetworkAnswer[]>("/networks"),
-  ]).catch(cannotAsk);
+  const { containers, networks } = await docker.read().catch(cannotAsk);
   const all = containers.filter(({ Labels }) => !isOneOff({ labels: Labels ?? {} }));
   const own = all.filter((one) => projectOf(one) === project);
   const used = new Set(own.flatMap(networksOf));
-  const sharedWith = (one: Listed): Listed | undefined => {
-    const owner = ownerOf(one);
-    return owner === undefined ? undefined : all.find((other) => nameOf(other) === owner || other.Id.startsWith(owner));
-  };
   const isNear = (one: Listed | undefined): boolean =>
     one !== undefined && (projectOf(one) === project || networksOf(one).some((name) => used.has(name)));
   const replicas = new Map<string, Listed[]>();
   for (const one of all)
-    if (isNear(one) || isNear(sharedWith(one))) replicas.set(serviceOf(one), [...(replicas.get(serviceOf(one)) ?? []), one]);
+    if (isNear(one) || isNear(ownerAmong(all, one))) replicas.set(serviceOf(one), [...(replicas.get(serviceOf(one)) ?? []), one]);
 
   const services: LayoutService[] = [];
   // Docker lists the newest container first.
   for (const [name, members] of replicas) {
-    const inspected = await api.find<Inspected>(`/containers/${members[0]!.Id}/json`).catch(cannotAsk);
-    const owner = sharedWith(members[0]!);
+    const inspected = await docker.inspect(members[0]!.Id).catch(cannotAsk);
+    const owner = ownerAmong(all, members[0]!);
     if (inspected !== null) services.push({ name, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
   }
   const described = networks

@@ -12,6 +12,7 @@ import { portsAt } from "../../nat/listeners.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { PROTOCOLS } from "../../net/port-spec.ts";
 import type { Id, PublishedPort, SandboxRecord, SleepMode } from "../../records/records.ts";
+import type { Bindings, Inspected } from "../mirror/answers.ts";
 import { type DockerApi, DockerRefusal } from "../mirror/api.ts";
 
 /** A container may have a stop timeout of its own. */
@@ -19,20 +20,7 @@ const ACTION_MS = 120_000;
 export const WAKING: NotReady = { state: "starting", reason: "it is waking" };
 
 /** What is used of the engine's description of a container. */
-export interface StateAnswer {
-  readonly State?: {
-    readonly Status?: string;
-    readonly Running?: boolean;
-    readonly Paused?: boolean;
-    readonly Pid?: number;
-    readonly Health?: { readonly Status: string; readonly FailingStreak?: number } | null;
-  };
-  readonly HostConfig?: { readonly AutoRemove?: boolean; readonly PortBindings?: Bindings; readonly PublishAllPorts?: boolean };
-  readonly NetworkSettings?: { readonly Ports?: Bindings };
-}
-
-/** By the container's port: "80/tcp". */
-type Bindings = Readonly<Record<string, readonly { readonly HostIp?: string; readonly HostPort?: string }[] | null>> | null;
+export type StateAnswer = Pick<Inspected, "State" | "HostConfig" | "NetworkSettings">;
 
 const listed = (bindings: Bindings | undefined) =>
   Object.entries(bindings ?? {}).flatMap(([port, all]) => (all ?? []).map((one) => ({ port, ...one })));
@@ -153,11 +141,11 @@ export abstract class EngineSleeper implements Sleeper {
   }
 
   /** Call this from time to time. Finds sleeping containers that were removed while the engine's events weren't followed. */
-  async findRemoved(): Promise<void> {
+  async findRemoved(listed?: readonly { readonly Id: string }[]): Promise<void> {
     const { api, absence } = this.#options;
     const sleeping = this.#placeholders().map((placeholder) => this.idOf(placeholder));
     if (sleeping.length === 0 || absence() !== null) return;
-    const present = new Set((await api.get<{ Id: string }[]>("/containers/json?all=true")).map(({ Id }) => Id));
+    const present = new Set((listed ?? (await api.get<{ Id: string }[]>("/containers/json?all=true"))).map(({ Id }) => Id));
     for (const container of sleeping) if (!present.has(container)) await this.removed(container, true);
   }
 

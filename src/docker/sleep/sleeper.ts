@@ -5,8 +5,8 @@ import type { NotReady } from "../../controller/state/members.ts";
 import { ADD_PAUSE } from "../../controller/views/sleep.ts";
 import { SERVICE_LABEL, wantsService } from "../../projects/labels.ts";
 import type { Id, SandboxRecord, SleepMode } from "../../records/records.ts";
-import type { DockerListing } from "../containers/listing.ts";
 import type { DockerContext } from "../host.ts";
+import { isRunning, nameOf, ownerAmong } from "../mirror/answers.ts";
 import { awaitHealth, type HealthConfig } from "./early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "./engine-sleeper.ts";
 import { Successors } from "./successors.ts";
@@ -20,8 +20,7 @@ function asksForService(config: HealthConfig = {}): boolean {
   return wantsService({ engine: "docker", labels }) || Boolean(labels[SERVICE_LABEL]);
 }
 
-export interface DockerSleeperOptions extends Pick<DockerContext, "api" | "host" | "records" | "isDockerRunning"> {
-  readonly listing: DockerListing;
+export interface DockerSleeperOptions extends Pick<DockerContext, "docker" | "host" | "records"> {
   /** Asks Docker for the container's state, which leads to `noted`. */
   readonly learnState: (container: string) => Promise<void>;
 }
@@ -35,10 +34,10 @@ export class DockerSleeper extends EngineSleeper {
   readonly #early = new Map<string, { hasPassed: boolean }>();
 
   constructor(options: DockerSleeperOptions) {
-    const { api, host, records, isDockerRunning } = options;
-    super({ engine: "docker", api, sleep: host.sleep, absence: () => (isDockerRunning() ? null : "Docker isn't running") });
+    const { docker, host, records } = options;
+    super({ engine: "docker", api: docker.api, sleep: host.sleep, absence: () => (docker.isRunning ? null : "Docker isn't running") });
     this.#options = options;
-    this.successors = new Successors({ api, records, sleep: host.sleep, taken: (name) => this.replaced(name) });
+    this.successors = new Successors({ docker, records, sleep: host.sleep, taken: (name) => this.replaced(name) });
   }
 
   protected learn(container: string): Promise<void> {
@@ -63,14 +62,14 @@ export class DockerSleeper extends EngineSleeper {
     const [early, endMs] = [{ hasPassed: false }, performance.now() + EARLY_MS];
     this.#early.set(container, early);
     const isNeeded = (): boolean => this.#early.get(container) === early && performance.now() < endMs;
-    early.hasPassed = await awaitHealth(this.#options.api, container, config, isNeeded);
+    early.hasPassed = await awaitHealth(this.#options.docker.api, container, config, isNeeded);
     if (early.hasPassed) await this.learn(container).catch(() => {});
   }
 
   /** Its ports may have changed with its networks, and others may have joined its namespace. */
   async prepare(sandbox: SandboxRecord): Promise<void> {
     const container = this.find(sandbox);
-    if (container !== undefined) await this.asked(() => Promise.all([this.learn(container), this.#options.listing.read()]));
+    if (container !== undefined) await this.asked(() => Promise.all([this.learn(container), this.#options.docker.current()]));
   }
 
   /** Call this when a container runs, before its state is noted. */
@@ -86,8 +85,9 @@ export class DockerSleeper extends EngineSleeper {
   whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): Said | null {
     const container = this.find(sandbox) ?? "";
     if (!this.known.has(container)) return "Docker hasn't identified the container yet";
-    const [sharer] = this.#options.listing.sharersOf(container);
-    if (sharer !== undefined) return `container ${sharer} uses its network, and would lose it`;
+    const running = this.#options.docker.snapshot?.containers.filter(isRunning) ?? [];
+    const sharer = running.find((one) => ownerAmong(running, one)?.Id === container);
+    if (sharer !== undefined) return `container ${nameOf(sharer)} uses its network, and would lose it`;
     if (mode === "stop" && "com.docker.swarm.task.id" in sandbox.labels) return say`its swarm would replace it when it stops: ${ADD_PAUSE}`;
     return this.whyNoStop(container, mode);
   }

@@ -12,17 +12,12 @@ import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/
 import { canonicalAddress } from "../../net/address.ts";
 import { isMadeByLabels, readOptions, SERVICE_LABEL, serviceNameOf, wantsOptions, wantsService } from "../../projects/labels.ts";
 import type { PublishedPort, SandboxRecord } from "../../records/records.ts";
-import { type LabelledContainer, sortLabels } from "../containers/labels.ts";
+import { sortLabels } from "../containers/labels.ts";
 import type { DockerContext, DockerHost } from "../host.ts";
-import type { Connected } from "../mirror/answers.ts";
-import type { StateAnswer } from "./engine-sleeper.ts";
+import type { Inspected } from "../mirror/answers.ts";
 
 /** As long as a service that labels made outlives its last member. */
 const VACANT_MS = 5 * 60_000;
-
-interface Candidate extends LabelledContainer, Connected, Pick<StateAnswer, "State" | "HostConfig"> {
-  readonly Id: string;
-}
 
 interface Vacancy {
   readonly place: SleeperPlace;
@@ -31,7 +26,7 @@ interface Vacancy {
   refusal: string | null;
 }
 
-export interface SuccessorsOptions extends Pick<DockerContext, "api" | "records"> {
+export interface SuccessorsOptions extends Pick<DockerContext, "docker" | "records"> {
   readonly sleep: DockerHost["sleep"];
   /** Called with the name of a container that has taken a place. */
   readonly taken: (name: string) => void;
@@ -98,7 +93,7 @@ export class Successors {
 
   /** Reports whether the place is no longer vacant, or gone with its service. */
   async #fill(name: string, vacancy: Vacancy): Promise<boolean> {
-    const { api, records, taken } = this.#options;
+    const { docker, records, taken } = this.#options;
     const { place } = vacancy;
     const service = place.service();
     if (service === null) return true;
@@ -106,11 +101,11 @@ export class Successors {
       vacancy.refusal = reason;
       return false;
     };
-    const found = await api.find<Candidate>(`/containers/${name}/json`);
+    const found = await docker.inspect(name);
     // Docker also takes the name for the start of an id.
     if (found?.Name !== `/${name}`) return refuse(null);
     if (found.State?.Status !== "created") return true;
-    const asking = { engine: "docker" as const, name, labels: (await sortLabels(api, records, found.Id, found)).labels };
+    const asking = { engine: "docker" as const, name, labels: (await sortLabels(docker.api, records, found.Id, found)).labels };
     const isMember = wantsOptions(asking) && (wantsService(asking) || Boolean(asking.labels[SERVICE_LABEL]));
     if (!isMember || serviceNameOf(asking) !== service.name) return refuse(`its labels don't name service ${service.name}`);
     const maySleep = service.sleep !== undefined && (!isMadeByLabels(service) || "weft.sleep" in readOptions(asking.labels).texts);
@@ -131,15 +126,15 @@ export class Successors {
   }
 
   /** Until a container has started, Docker only lists the names of its networks. */
-  async #sharesNetwork({ NetworkSettings }: Candidate, { networks }: SleeperPlace): Promise<boolean> {
-    const names = Object.keys(NetworkSettings?.Networks ?? {});
-    const own = await Promise.all(names.map((name) => this.#options.api.find<{ Id: string }>(`/networks/${encodeURIComponent(name)}`)));
-    return own.some((one) => networks.some(({ network }) => network === this.#options.records.network(one?.Id ?? "")?.network));
+  async #sharesNetwork({ NetworkSettings }: Inspected, { networks }: SleeperPlace): Promise<boolean> {
+    const { docker, records } = this.#options;
+    const own = await Promise.all(Object.keys(NetworkSettings?.Networks ?? {}).map((name) => docker.network(encodeURIComponent(name))));
+    return own.some((one) => networks.some(({ network }) => network === records.network(one?.Id ?? "")?.network));
   }
 }
 
 /** A port that the new container doesn't publish mustn't stay open. */
-function publishes({ HostConfig }: Candidate, { protocol, hostAddress, hostPort, port, count }: PublishedPort): boolean {
+function publishes({ HostConfig }: Inspected, { protocol, hostAddress, hostPort, port, count }: PublishedPort): boolean {
   return Array.from({ length: count }, (_, n) => n).every((n) =>
     HostConfig?.PortBindings?.[`${port + n}/${protocol}`]?.some(
       ({ HostIp, HostPort }) =>

@@ -35,7 +35,7 @@ async function start(): Promise<void> {
   docker = new ObservedDocker();
   docker.start(1, "app", "172.18.0.2", "fd18::2");
   docker.start(2, "db", "172.18.0.3", "fd18::3");
-  await docker.containers.refresh();
+  await docker.mirror.current();
   cgroups?.close();
   cgroups = new Cgroups(parent);
   docker.edges.follow(cgroups.news(), false, docker.nowMs);
@@ -49,7 +49,7 @@ async function read(idleMs = IDLE_MS): Promise<Observed> {
   docker.nowMs += 3000;
   docker.edges.follow(cgroups.news(), true, docker.nowMs);
   docker.edges.take(reading, docker.nowMs);
-  await docker.containers.refresh();
+  await docker.mirror.current();
   return reading;
 }
 

@@ -5,6 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pino from "pino";
 import { afterEach, beforeEach, expect } from "vitest";
+import type { Inspected } from "../../../src/docker/mirror/answers.ts";
+import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
+import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { DockerPlugin } from "../../../src/docker/plugin/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../fakes/controller.ts";
@@ -26,6 +29,19 @@ export const held = new Map<string, () => Promise<void>>();
 export let events: ServerResponse | null;
 
 let hasFiles = false;
+/** The ids of the networks that Docker has created. */
+const created = new Set<string>();
+
+/** Unless a test has set the lists, they follow from the other answers. */
+function answerTo(url: string): unknown {
+  if (url === "/networks")
+    return known[url] ?? Array.from(created, (Id) => ({ Id, Name: "shop", Driver: "weft", ...(known[`/networks/${Id}`] as object) }));
+  if (!url.startsWith("/containers/json")) return known[url];
+  const all = Object.values(known) as Partial<Inspected>[];
+  return all
+    .filter(({ Id, Config }) => Id && Config)
+    .map((one) => ({ ...one, Names: [one.Name], Labels: one.Config!.Labels, State: one.State?.Status ?? "running" }));
+}
 
 /** Call this at the top of a test file. `isDockerd`: this process counts as dockerd, so Weft reads the files that it has open. */
 export function useDocker(isDockerd = false): void {
@@ -33,6 +49,7 @@ export function useDocker(isDockerd = false): void {
     hasFiles = isDockerd;
     folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-docker-`));
     known = {};
+    created.clear();
     events = null;
     docker = createServer(async ({ url = "" }, response) => {
       if (url.startsWith("/events?")) {
@@ -42,8 +59,9 @@ export function useDocker(isDockerd = false): void {
       if (lost.delete(url)) return void response.destroy();
       const work = held.get(url);
       if (held.delete(url)) await work!();
-      response.statusCode = failing.has(url) ? 500 : url in known ? 200 : 404;
-      response.end(JSON.stringify(known[url] ?? { message: "not found" }));
+      const answer = answerTo(url);
+      response.statusCode = failing.has(url) ? 500 : answer === undefined ? 404 : 200;
+      response.end(JSON.stringify(answer ?? { message: "not found" }));
     });
     await new Promise<void>((done) => docker.listen(join(folder, "api.sock"), done));
     bench = await startController();
@@ -61,11 +79,10 @@ export function useDocker(isDockerd = false): void {
 export async function listen(times: { patienceMs?: number; lookMs?: number } = {}): Promise<void> {
   plugin = await DockerPlugin.listen({
     path: join(folder, "weft.sock"),
-    api: join(folder, "api.sock"),
+    docker: new DockerMirror(dockerdAt(join(folder, "api.sock"), hasFiles ? () => process.pid : undefined)),
     clusterPort: 7946,
     log: pino({ level: "silent" }),
     kernel: NO_KERNEL,
-    ...(hasFiles && { findDockerd: () => process.pid }),
     ...times,
   });
 }
@@ -93,6 +110,13 @@ export const send = (path: string, body: string): Promise<{ status: number; answ
 
 export async function ask(method: string, message: object = {}): Promise<Record<string, unknown>> {
   const { status, answer } = await send(`/${method}`, JSON.stringify(message));
+  const { NetworkID = "" } = message as { NetworkID?: string };
+  if (method.endsWith("Network") && !answer.Err) {
+    created[method.endsWith("CreateNetwork") ? "add" : "delete"](NetworkID);
+    events?.write(
+      `${JSON.stringify({ Type: "network", Action: created.has(NetworkID) ? "create" : "destroy", Actor: { ID: NetworkID } })}\n`,
+    );
+  }
   expect(status).toBe(200);
   return answer;
 }
@@ -134,14 +158,17 @@ export function list(name: string, config: object = {}, ofImage: object | null =
   known["/images/sha256:1/json"] = { Config: { Labels: ofImage } };
   known[`/networks/${SHOP.NetworkID}`] = { Containers: { c1: { EndpointID: ENDPOINT.EndpointID } } };
   known["/containers/c1/json"] = {
+    Id: "c1",
     Name: `/${name}`,
     Image: "sha256:1",
     Config: { Hostname: "c1", Labels: {}, StopSignal: "SIGQUIT", ...config },
-    NetworkSettings: { Networks: { shop: { EndpointID: ENDPOINT.EndpointID, Aliases: ["www"] } } },
+    NetworkSettings: { Networks: { shop: { ...ENDPOINT, Aliases: ["www"] } } },
     ...more,
+    State: { Running: true, ...(more as Partial<Inspected>).State },
   };
+  if (events !== null) tell("start", { name });
 }
 
-export const tell = (Action: string, Attributes: object): void => {
-  events!.write(`${JSON.stringify({ Type: "container", Action, Actor: { ID: "c1", Attributes } })}\n`);
+export const tell = (Action: string, Attributes: object, ID = "c1"): void => {
+  events!.write(`${JSON.stringify({ Type: "container", Action, Actor: { ID, Attributes } })}\n`);
 };

@@ -3,8 +3,9 @@ import pino from "pino";
 import { KeptAddresses } from "../../../src/docker/addresses/kept.ts";
 import { Gateways } from "../../../src/docker/gateway/gateways.ts";
 import type { DockerHost } from "../../../src/docker/host.ts";
+import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
 import type { StoredContainer, StoredEndpoint, StoredNetwork } from "../../../src/docker/mirror/files/container.ts";
-import { DataRoot } from "../../../src/docker/mirror/files/data-root.ts";
+import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { DEFAULT_SETTINGS } from "../../../src/docker/mirror/settings.ts";
 import type { DockerRecords } from "../../../src/docker/records.ts";
 import type { ContainerKernel } from "../../../src/netns/container-kernel.ts";
@@ -12,6 +13,7 @@ import type { ContainerKernel } from "../../../src/netns/container-kernel.ts";
 /** Has no namespaces. Nothing else is called while Docker's files can't be read. */
 export const NO_KERNEL = {
   namespaceInode: () => null,
+  links: async () => [],
   renameLink: async () => false,
   openNamespace: async () => {},
 } as unknown as ContainerKernel;
@@ -21,7 +23,7 @@ export const gatewaysWithoutFiles = (host: DockerHost, records: DockerRecords): 
   new Gateways({
     host,
     records,
-    files: new DataRoot(() => null),
+    docker: new DockerMirror(dockerdAt("", () => null)),
     kernel: NO_KERNEL,
     log: pino({ level: "silent" }),
     settings: () => DEFAULT_SETTINGS,
@@ -52,5 +54,6 @@ export const keptWithoutApi = (
 ): KeptAddresses =>
   new KeptAddresses({
     ...{ host, records, failed: () => {}, files: { list: () => null, nameIn } },
-    ...{ api: { get: () => Promise.reject(new Error("Docker isn't running")) }, ask: async () => null },
+    docker: { inspect: () => Promise.reject(new Error("Docker isn't running")) },
+    listed: () => null,
   });

@@ -1,5 +1,7 @@
 // The parts of src/observe that follow a reading, with a Docker that is a list in memory and a clock that the test moves.
 import type { DockerEvent } from "../../../src/docker/mirror/api.ts";
+import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
+import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { History } from "../../../src/history/history.ts";
 import { Containers } from "../../../src/observe/containers.ts";
 import { Edges } from "../../../src/observe/edges.ts";
@@ -8,7 +10,10 @@ import { type Engine, Peers } from "../../../src/observe/peers.ts";
 export const HOST_ADDRESS = "192.168.7.2";
 export const NO_ENGINE: Engine = { networks: { list: () => [], ends: () => [] }, policies: { judge: () => ({ by: "", isAllowed: true }) } };
 const SUBNETS = [{ Subnet: "172.18.0.0/16", Gateway: "172.18.0.1" }, { Subnet: "fd18::/64" }];
-const NETWORKS = [{ Id: "n1", Name: "shop_default", Driver: "bridge", IPAM: { Config: SUBNETS } }];
+const NETWORKS = [
+  { Id: "n1", Name: "shop_default", Driver: "bridge", IPAM: { Config: SUBNETS } },
+  { Id: "n2", Name: "docker_gwbridge", Driver: "bridge" },
+];
 
 export const containerId = (number: number): string => number.toString(16).padStart(64, "0");
 
@@ -17,25 +22,28 @@ export class ObservedDocker {
   /** How many containers Docker has described, in all answers. */
   described = 0;
   readonly history = new History(() => this.nowMs);
+  readonly mirror = new DockerMirror(dockerdAt("", () => null));
   readonly containers: Containers;
   readonly edges: Edges;
   readonly #listed = new Map<string, object>();
   #tell: (event: DockerEvent) => void = () => {};
 
   constructor(engine: Engine = NO_ENGINE) {
-    const get = async <T>(path: string): Promise<T> => {
+    this.mirror.api.get = async <T>(path: string): Promise<T> => {
+      if (path === "/version") return {} as T;
       if (path === "/networks") return NETWORKS as T;
       const filters = new URL(path, "http://docker").searchParams.get("filters");
       const ids = filters === null ? [...this.#listed.keys()] : (JSON.parse(filters) as { id: string[] }).id;
       this.described += ids.length;
       return ids.flatMap((id) => this.#listed.get(id) ?? []) as T;
     };
-    const follow = (_: readonly string[], begun: () => void, each: (event: DockerEvent) => void): Promise<void> => {
+    this.mirror.api.events = (_, each, begun): Promise<void> => {
       this.#tell = each;
-      begun();
+      begun!();
       return new Promise(() => {});
     };
-    this.containers = new Containers({ get, follow }, "weft", () => this.nowMs);
+    this.mirror.follow();
+    this.containers = new Containers(this.mirror, "weft", () => this.nowMs);
     this.edges = new Edges(this.containers, new Peers(this.containers, engine, () => [HOST_ADDRESS]), this.history);
   }
 

@@ -4,6 +4,7 @@ import { Containers, NO_LIMIT } from "../../../src/cni/containers.ts";
 import type { Diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { DockerIpam } from "../../../src/docker/addresses/ipam.ts";
 import { KeptAddresses } from "../../../src/docker/addresses/kept.ts";
+import type { Inspected, Listed } from "../../../src/docker/mirror/answers.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { bareAddress } from "../../../src/net/text.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
@@ -64,8 +65,8 @@ export class EngineHost {
     for (const { sandbox } of controller.sandboxes.list()) if (sandbox.engine === "docker") await controller.containers.end(sandbox.id);
     const kept = new KeptAddresses({
       ...{ host: controller, records, timers: world.time.timersOf(host.process) },
-      api: { get: <T>(path: string) => this.#inspect(path.split("/")[2]!) as Promise<T> },
-      ask: async <T>() => (this.isApiSilent ? null : (this.#list() as T)),
+      docker: { inspect: (id) => this.#inspect(id) as Promise<Inspected> },
+      listed: () => (this.isApiSilent ? null : (this.#list() as Listed[])),
       files: {
         list: () =>
           [...this.containers].flatMap(([name, { id, run }]) =>

@@ -153,7 +153,7 @@ async function connect(digit: string, Options: object): Promise<object> {
   const { Interface } = await ask("NetworkDriver.CreateEndpoint", { ...ids, Interface: { Address: `10.${digit}.0.2/24` }, Options: {} });
   const { InterfaceName } = await ask("NetworkDriver.Join", { ...ids, SandboxKey: KEY, Options: PORTS });
   if (sandboxes()[0]!.endpoints.length > 1) return ids;
-  list("web");
+  list("web", {}, null, { NetworkSettings: { Networks: { first: ids } } });
   known[`/networks/${ids.NetworkID}`] = { Name: "first", Containers: { c1: ids } };
   move((InterfaceName as { SrcName: string }).SrcName, (Interface as { MacAddress: string }).MacAddress);
   await named();

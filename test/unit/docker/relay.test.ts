@@ -9,6 +9,8 @@ import { join } from "node:path";
 import pino from "pino";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
+import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
+import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { DockerPlugin } from "../../../src/docker/plugin/plugin.ts";
 
 const PLUGIN = join(ROOT, "build/docker-plugin");
@@ -60,7 +62,7 @@ it("says without a daemon what it can do, and the same as the daemon", async () 
   const answers = await Promise.all(constant.map((method) => ask(`/${method}`)));
   const daemon = await DockerPlugin.listen({
     path: join(folder, "daemon.sock"),
-    api: "",
+    docker: new DockerMirror(dockerdAt("")),
     clusterPort: 7946,
     log: pino({ level: "silent" }),
   });

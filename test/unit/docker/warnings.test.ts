@@ -8,7 +8,6 @@ import {
   bench,
   ENDPOINT,
   KEY,
-  known,
   list,
   POOL,
   plugin,
@@ -67,9 +66,6 @@ it("names a container whose routes it can't set up until it is restarted", async
 it("names a container that has lost its network until it is restarted", async () => {
   await run("web");
   await named("web");
-  const Networks = { shop: { EndpointID: ENDPOINT.EndpointID } };
-  known["/containers/json"] = [{ Id: "c1", Names: ["/app/link", "/web"], NetworkSettings: { Networks } }];
-  known["/networks"] = [{ Id: SHOP.NetworkID, Name: "shop" }];
   await restartAfter(() => bench.controller.containers.end(sandboxes()[0]!.sandbox.id));
   expect(commands(await expectRemedy("container-disconnected", warnings, () => restart("web")))).toEqual(["docker restart web"]);
 });

@@ -27,10 +27,10 @@ const edge = (cgroup: number, peer: string, more: Partial<ObservedEdge>): Observ
 });
 
 async function start(docker: ObservedDocker, number: number, service: string, address?: string): Promise<void> {
-  await docker.containers.refresh();
+  await docker.mirror.current();
   docker.edges.follow({ added: [{ id: number, container: containerId(number) }], gone: [] }, true, docker.nowMs);
   docker.start(number, service, address);
-  await docker.containers.refresh();
+  await docker.mirror.current();
 }
 
 function read(docker: ObservedDocker, edges: readonly ObservedEdge[] = [], afterMs = 1000): void {
@@ -229,10 +229,10 @@ describe("a public peer that may be a client", () => {
     ["the same at port 123", { ...DATAGRAM, local: HOST_ADDRESS, localPort: 3478, port: 123 }, true, "udp"],
   ])("isn't recorded by address: %s", async (_, seen, fromStart, protocol) => {
     const docker = new ObservedDocker();
-    await docker.containers.refresh();
+    await docker.mirror.current();
     docker.edges.follow({ added: [{ id: 1, container: containerId(1) }], gone: [] }, fromStart, docker.nowMs);
     docker.start(1, "vpn", "172.18.0.2");
-    await docker.containers.refresh();
+    await docker.mirror.current();
     read(docker, [edge(1, "198.51.100.7", seen)]);
     expect(docker.rows()).toEqual([`shop/vpn -> internet 0/${protocol}: 1 ok, 32+0 bytes`]);
     expect(select(docker.history, [], 0).overflowed).toEqual([]);

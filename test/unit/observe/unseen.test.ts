@@ -5,6 +5,8 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
+import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { type Machine, Observer } from "../../../src/observe/observer.ts";
 import type { Observing } from "../../../src/ports/observed.ts";
 import { type CliResult, cli } from "../../support/cli.ts";
@@ -28,10 +30,7 @@ interface Started {
 /** Only the cgroup of app is below Docker's. The history knows all three services from earlier containers. */
 async function start(isRootless: boolean, startObserving: Observing["startObserving"]): Promise<Started> {
   const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
-  const machine: Machine = {
-    ...{ isRootless, hasCgroupV2: () => true, isDockerRunning: () => !isRootless },
-    ...{ dockerdPid: () => process.pid, parentOf: () => ({ folder, isOfSystemd: false }) },
-  };
+  const machine: Machine = { isRootless, hasCgroupV2: () => true, parentOf: () => ({ folder, isOfSystemd: false }) };
   mkdirSync(join(folder, containerId(0)));
   const docker = { api: join(folder, "docker.sock"), plugin: null };
   const server = createServer(({ url = "" }, answer) => {
@@ -40,11 +39,12 @@ async function start(isRootless: boolean, startObserving: Observing["startObserv
   });
   await once(server.listen(docker.api), "listening");
   const native = { startObserving, async stopObserving() {}, readObserved: async () => ({ edges: [], answers: [], missedPackets: 0 }) };
-  const observer = new Observer({ machine, isOn: true, docker, native, engine: NO_ENGINE, recorder: null, log: { info() {} } });
+  const mirror = new DockerMirror({ ...dockerdAt(docker.api, () => process.pid), isRunning: () => !isRootless });
+  const observer = new Observer({ machine, mirror, isOn: true, docker, native, engine: NO_ENGINE, recorder: null, log: { info() {} } });
   const api = await serveApi(undefined, observer);
   onTestFinished(async () => {
     await api.close();
-    await observer.end();
+    await Promise.all([observer.end(), mirror.end()]);
     server.close().closeAllConnections();
     rmSync(folder, { recursive: true });
   });

@@ -181,7 +181,6 @@ describe("with Docker", () => {
     await replaceController();
     await bench.controller.restore();
     known["/networks"] = [{ Id: ENDPOINT.NetworkID }];
-    known["/containers/json?all=1"] = [{ Id: "c1" }];
     await start(20);
     await restart();
     expect(container()!.sandbox).toMatchObject({ labels: { stage: "test" }, doubtful: { labels: { app: "db" } } });
@@ -189,7 +188,7 @@ describe("with Docker", () => {
     await ask("NetworkDriver.DeleteEndpoint", ENDPOINT);
     const stored = async () => (await bench.store.survey("docker/given/")).entries.length;
     expect(await stored()).toBe(1);
-    known["/containers/json?all=1"] = [];
+    delete known["/containers/c1/json"];
     await expect.poll(stored).toBe(0);
   });
 

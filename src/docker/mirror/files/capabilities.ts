@@ -1,13 +1,7 @@
-// Finds out whether a program in a container's network namespace can have NET_ADMIN (controller/plan/veths.ts says why that matters).
-//
-// The answer is needed while Docker waits for an interface, and up to Docker 27 the container has no process yet. So this reads Docker's
-// files (data-root.ts). Whatever can't be found or read counts as a risk.
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
 import { z } from "zod";
 import { shortId } from "../../../base/text.ts";
 import { givesNetAdmin } from "../../../net/capabilities.ts";
-import { containerFile, type DataRoot } from "./data-root.ts";
+import { containerFile, type DataRoot, type Root } from "./data-root.ts";
 
 const SHARED = "container:";
 
@@ -48,9 +42,9 @@ export class DockerCapabilities {
   }
 
   /** The container, and all that share a namespace with it or with one of those. Stopped ones count, because Compose starts them later. */
-  #companyOf(root: string, id: string): readonly string[] {
+  #companyOf(root: Root, id: string): readonly string[] {
     const rights = new Map([[id, readRights(root, id)]]);
-    for (const other of readdirSync(join(root, "containers"))) {
+    for (const other of root.containers()) {
       const found = rights.get(other) ?? this.#rights.get(other) ?? ifComplete(() => readRights(root, other));
       if (found !== null) rights.set(other, found);
     }
@@ -78,7 +72,7 @@ function ifComplete<T>(read: () => T): T | null {
   }
 }
 
-function readRights(root: string, id: string): Rights {
+function readRights(root: Root, id: string): Rights {
   const data = containerFile(root, id, "hostconfig.json", hostConfig);
   return {
     hasNetAdmin: data.Privileged || (data.CapAdd ?? []).some(givesNetAdmin),
@@ -86,5 +80,5 @@ function readRights(root: string, id: string): Rights {
   };
 }
 
-const nameOf = (root: string, id: string): string | null =>
+const nameOf = (root: Root, id: string): string | null =>
   ifComplete(() => containerFile(root, id, "config.v2.json", z.object({ Name: z.string() })).Name.replace(/^\//, ""));

@@ -1,6 +1,6 @@
 // A container's networks and ports, as Docker has stored them (data-root.ts). The records are libnetwork's Endpoint and Network, and its
 // bridge driver's bridgeEndpoint. Their fields are the same from Docker 20.10 to 29.
-import { basename, join } from "node:path";
+import { basename } from "node:path";
 import { z } from "zod";
 import { GENERIC, INTERFACE_NAME } from "../../plugin/options.ts";
 import { containerFile, type DataRoot, type FindRecords } from "./data-root.ts";
@@ -128,7 +128,7 @@ export const isAboutToJoin = (files: DataRoot, namespacePath: string, isOwn: (ne
 
 /** Returns the path of the container's /etc/hosts. */
 export const hostsFile = (files: DataRoot, namespacePath: string): string =>
-  files.read(namespacePath, ({ root, sandbox }) => join(root, "containers", sandbox.Cid, "hosts"));
+  files.read(namespacePath, ({ root, sandbox }) => root.pathOf(sandbox.Cid, "hosts"));
 
 /** Reports whether Docker has added all of the container's endpoints. `own`: the ids of those that Weft has been asked to join. */
 export function isConnected({ isStarting, planned, endpoints }: StoredContainer, own: readonly string[]): boolean {

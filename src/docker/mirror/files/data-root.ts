@@ -8,7 +8,7 @@ import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "n
 import { basename, join } from "node:path";
 import { z } from "zod";
 import { settingsOf } from "../settings.ts";
-import { lastTransaction, readBucket } from "./bolt.ts";
+import { lastTransaction, readBucket, type Scan } from "./bolt.ts";
 
 /** dockerd opens it before it starts containers, and keeps it open. That shows which data root it really uses. */
 const ALWAYS_OPEN = "/volumes/metadata.db";
@@ -31,37 +31,38 @@ const sandboxRecord = z.object({
   EpPriority: z.record(z.string(), z.number()).nullish(),
 });
 
+/** The files of one data root. Each method throws if it can't read them. */
+export interface Root {
+  readonly storePath: string;
+  store<T>(read: (scan: Scan) => T): T;
+  revision(): bigint;
+  containers(): readonly string[];
+  pathOf(container: string, file: string): string;
+  text(container: string, file: string): string;
+}
+
 export interface Located {
-  readonly root: string;
+  readonly root: Root;
   readonly sandbox: z.output<typeof sandboxRecord>;
 }
 
 export class DataRoot {
-  readonly #findDockerd: () => number | null;
-  #root: string | null = null;
+  /** Throws if it can't be found. */
+  readonly findRoot: () => Root;
+  #root: Root | null = null;
 
-  /** `findDockerd` returns its pid. */
-  constructor(findDockerd: () => number | null) {
-    this.#findDockerd = findDockerd;
+  constructor(findRoot: () => Root) {
+    this.findRoot = findRoot;
   }
 
   /** Null: Docker's network store hasn't been found. */
   get storePath(): string | null {
-    return this.#root && join(this.#root, NETWORK_STORE);
-  }
-
-  get hasDockerd(): boolean {
-    return this.#findDockerd() !== null;
-  }
-
-  /** Throws if it can't be found. */
-  findRoot(): string {
-    return rootOf(this.#findDockerd());
+    return this.#root?.storePath ?? null;
   }
 
   /** Changes with Docker's network store. Null: that hasn't been found. */
   get revision(): bigint | null {
-    return orNull(() => lastTransaction(this.storePath!));
+    return orNull(() => this.#root!.revision());
   }
 
   /**
@@ -70,8 +71,8 @@ export class DataRoot {
    */
   read<T>(namespacePath: string, read: (located: Located, find: FindRecords) => T): T {
     const namespace = basename(namespacePath);
-    const readIn = (root: string): T =>
-      readBucket(join(root, NETWORK_STORE), BUCKET, (scan) => {
+    const readIn = (root: Root): T =>
+      root.store((scan) => {
         const find: FindRecords = (prefix, type, text = "") =>
           scan(KEYS + prefix)
             .filter((value) => value.includes(text))
@@ -85,9 +86,23 @@ export class DataRoot {
     } catch {
       // Docker may have been restarted.
     }
-    this.#root = rootOf(this.#findDockerd());
+    this.#root = this.findRoot();
     return readIn(this.#root);
   }
+}
+
+export function findRoot(pid: number | null): Root {
+  const root = rootOf(pid);
+  const storePath = join(root, NETWORK_STORE);
+  const pathOf = (container: string, file: string): string => join(root, "containers", container, file);
+  return {
+    storePath,
+    store: (read) => readBucket(storePath, BUCKET, read),
+    revision: () => lastTransaction(storePath),
+    containers: () => readdirSync(join(root, "containers")),
+    pathOf,
+    text: (container, file) => readFileSync(pathOf(container, file), "utf8"),
+  };
 }
 
 /** The path leads through dockerd's own root, because either daemon may have a mount namespace of its own. */
@@ -114,8 +129,8 @@ function isSameFile(one: string, other: string): boolean {
 }
 
 /** Reads a file in a container's folder. */
-export const containerFile = <T extends z.ZodType>(root: string, id: string, file: string, type: T): z.output<T> =>
-  parsed(type, readFileSync(join(root, "containers", id, file), "utf8"), `${file} of container ${id.slice(0, 12)}`);
+export const containerFile = <T extends z.ZodType>(root: Root, id: string, file: string, type: T): z.output<T> =>
+  parsed(type, root.text(id, file), `${file} of container ${id.slice(0, 12)}`);
 
 function parsed<T extends z.ZodType>(type: T, json: string, what: string): z.output<T> {
   const result = type.safeParse(orNull(() => JSON.parse(json)));

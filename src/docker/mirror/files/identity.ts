@@ -1,7 +1,7 @@
 // Who a container is, as Docker has stored it (data-root.ts). The files have the fields of `docker inspect`, from Docker 20.10 to 29.
 import { z } from "zod";
 import { bareAddress } from "../../../net/text.ts";
-import { CONTAINER_ID, containerFile, type DataRoot, orNull } from "./data-root.ts";
+import { CONTAINER_ID, containerFile, type DataRoot, orNull, type Root } from "./data-root.ts";
 
 const texts = z.array(z.string()).nullish();
 
@@ -40,7 +40,7 @@ export interface StoredIdentity {
   other(id: string): StoredDescription;
 }
 
-function readDescription(root: string, id: string) {
+function readDescription(root: Root, id: string) {
   const { ImageManifest, ...config } = containerFile(root, id, "config.v2.json", configFile);
   const { ExtraHosts, VolumesFrom } = containerFile(root, id, "hostconfig.json", hostConfigFile);
   const ImageManifestDescriptor = { platform: ImageManifest?.platform ?? null };

@@ -1,8 +1,5 @@
-// The names and networks of all containers, as Docker has stored them (data-root.ts).
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
 import { z } from "zod";
-import { containerFile, type DataRoot, orNull } from "./data-root.ts";
+import { containerFile, type DataRoot, orNull, type Root } from "./data-root.ts";
 
 const configFile = z.object({
   Name: z.string(),
@@ -18,7 +15,7 @@ export interface ListedContainer {
   readonly networks: readonly string[];
 }
 
-function readListed(root: string, id: string): ListedContainer {
+function readListed(root: Root, id: string): ListedContainer {
   const { Name, State, NetworkSettings } = containerFile(root, id, "config.v2.json", configFile);
   const networks = Object.values(NetworkSettings.Networks ?? {}).map((one) => one?.NetworkID ?? "");
   return { id, name: Name.replace(/^\//, ""), isRunning: State.Running, networks };
@@ -28,7 +25,7 @@ function readListed(root: string, id: string): ListedContainer {
 export const listStored = (files: DataRoot): ListedContainer[] | null =>
   orNull(() => {
     const root = files.findRoot();
-    return readdirSync(join(root, "containers")).flatMap((id) => orNull(() => readListed(root, id)) ?? []);
+    return root.containers().flatMap((id) => orNull(() => readListed(root, id)) ?? []);
   });
 
 /** The name of the container with this namespace. Null: the files don't say. */

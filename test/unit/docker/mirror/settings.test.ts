@@ -10,7 +10,6 @@ import { describe, expect, it } from "vitest";
 import { bridgeGateways, extraHosts } from "../../../../src/docker/containers/extra-hosts.ts";
 import { GatewayBridge } from "../../../../src/docker/gateway/bridge.ts";
 import type { DockerHost } from "../../../../src/docker/host.ts";
-import type { DockerApi } from "../../../../src/docker/mirror/api.ts";
 import { DEFAULT_SETTINGS, type DockerSettings, settingsOf, translatedFamilies } from "../../../../src/docker/mirror/settings.ts";
 import { DockerNetworks } from "../../../../src/docker/networks/networks.ts";
 import { DockerDriver } from "../../../../src/docker/plugin/driver.ts";
@@ -125,18 +124,12 @@ it.each<[Partial<DockerSettings>, string | null, number[]]>([
   expect(translatedFamilies({ ...DEFAULT_SETTINGS, ...settings }, version)).toEqual(families);
 });
 
-it("host-gateway has the addresses of the setting, or else those of Docker's bridge", async () => {
-  const api = { get: async () => ({ IPAM: { Config: [{ Gateway: "172.17.0.1" }] } }) } as unknown as DockerApi;
-  const addresses = async (hostGateways: string[]): Promise<string[]> =>
-    (
-      await extraHosts(
-        ["pc:host-gateway"],
-        () => ({ ...DEFAULT_SETTINGS, hostGateways }),
-        () => bridgeGateways(api),
-      )
-    ).map(({ address }) => address);
-  expect(await addresses(["192.0.2.9", "2001:db8::9"])).toEqual(["192.0.2.9", "2001:db8::9"]);
-  expect(await addresses([])).toEqual(["172.17.0.1"]);
+it("host-gateway has the addresses of the setting, or else those of Docker's bridge", () => {
+  const ofBridge = bridgeGateways({ Id: "b", Name: "bridge", Driver: "bridge", IPAM: { Config: [{ Gateway: "172.17.0.1" }] } });
+  const addresses = (hostGateways: string[]): string[] =>
+    extraHosts(["pc:host-gateway"], () => ({ ...DEFAULT_SETTINGS, hostGateways }), ofBridge).map(({ address }) => address);
+  expect(addresses(["192.0.2.9", "2001:db8::9"])).toEqual(["192.0.2.9", "2001:db8::9"]);
+  expect(addresses([])).toEqual(["172.17.0.1"]);
 });
 
 interface Project {
@@ -176,9 +169,8 @@ async function project(changed: Partial<DockerSettings>, egress = true): Promise
         records,
         settings,
         api: { send: async () => "" },
-        ask: async <T>() => ({ Options }) as T,
       });
-      await bridge.check();
+      await bridge.check([{ Id: "g", Name: "docker_gwbridge", Driver: "bridge", Options }]);
       return sentences(bridge.warnings());
     },
   };

@@ -53,7 +53,7 @@ class Docker {
       return { Name, Labels: { "com.docker.compose.project": project } } as T;
     };
     const ipam = new DockerIpam(host, records, async () => 0, keptWithoutApi(host, records));
-    this.#plugin = { networks, claimed: new ClaimedNetworks({ api: { get }, host, records, log, networks, ipam }) };
+    this.#plugin = { networks, claimed: new ClaimedNetworks({ docker: { network: get }, host, records, log, networks, ipam }) };
     return this;
   }
 

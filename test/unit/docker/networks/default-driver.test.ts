@@ -49,7 +49,7 @@ async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: P
         if (Name === null) throw new Error("Docker is busy");
         return { Name, Labels: { "com.docker.compose.project": Name.split("_")[0] } } as T;
       };
-      await finish(new NetworkNames({ api: { get }, host, records, kinds, networks }).require(id));
+      await finish(new NetworkNames({ docker: { network: get }, host, records, kinds, networks }).require(id));
       return await networks.find(id);
     },
     async up(options = {}, Pool = FIRST) {

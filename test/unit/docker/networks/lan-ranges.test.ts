@@ -2,7 +2,8 @@
 
 import pino from "pino";
 import { beforeEach, expect, it } from "vitest";
-import { LanRanges } from "../../../../src/docker/networks/lan-ranges.ts";
+import type { Snapshot } from "../../../../src/docker/mirror/mirror.ts";
+import { lanRangeWarnings, learnLanRanges } from "../../../../src/docker/networks/lan-ranges.ts";
 import { DockerNetworks } from "../../../../src/docker/networks/networks.ts";
 import { DockerRecords } from "../../../../src/docker/records.ts";
 import { partOf } from "../../../../src/store/part.ts";
@@ -14,13 +15,13 @@ const LAN = "docker-aaaaaaaaaaaa";
 const [FOUR, SIX] = ["198.51.100.0/24", "2001:db8:5::/64"];
 
 let bench: Bench;
-let known: Record<string, unknown>;
-const ask = async <T>(path: string): Promise<T | null> => (known[path] as T) ?? null;
-const ranges = (): LanRanges => new LanRanges({ host: bench.controller, ask, networkName: () => "pi_lan" });
+let known: { networks: object[]; containers: object[] };
+const learn = (): Promise<void> => learnLanRanges(bench.controller, known as unknown as Snapshot);
+const warnings = () => lanRangeWarnings({ host: bench.controller, networkName: () => "pi_lan" });
 
 beforeEach(async () => {
   bench = await startController();
-  known = {};
+  known = { networks: [], containers: [] };
 });
 
 async function create(driver = "macvlan"): Promise<void> {
@@ -38,8 +39,8 @@ async function report(four?: string, six?: string): Promise<void> {
     { Subnet: FOUR, IPRange: four },
     { Subnet: "2001:DB8:5:0::/64", IPRange: six },
   ];
-  known[`/networks/${ID}`] = { IPAM: { Config } };
-  await ranges().learn();
+  known.networks = [{ Id: ID, IPAM: { Config } }];
+  await learn();
 }
 
 /** Creates a service, and returns its addresses. */
@@ -53,21 +54,21 @@ it.each(["macvlan", "ipvlan"])(
   "takes none on %s until it knows the range, and then its last ones, also after a restart",
   async (driver) => {
     await create(driver);
-    await ranges().learn();
+    await learn();
     await expect(vips("one")).rejects.toThrow(/Docker hasn't reported the ip_range yet/);
     await report("198.51.100.70/28", "2001:db8:5::100/120");
     expect(await vips("one")).toBe("198.51.100.79/24 2001:db8:5::1ff/64");
     bench = await startController({ store: bench.store, namespaces: bench.namespaces });
     await bench.controller.restore();
     expect(await vips("two")).toBe("198.51.100.78/24 2001:db8:5::1fe/64");
-    expect(ranges().warnings()).toEqual([]);
+    expect(warnings()).toEqual([]);
   },
 );
 
 it("leaves out the addresses of containers that don't run yet, and refuses when the range is full", async () => {
   await create();
   const IPAMConfig = { IPv4Address: "198.51.100.65", IPv6Address: "2001:db8:5::1ff" };
-  known["/containers/json?all=1"] = [{ NetworkSettings: { Networks: { pi_lan: { IPAMConfig } } } }];
+  known.containers = [{ NetworkSettings: { Networks: { pi_lan: { IPAMConfig } } } }];
   await report("198.51.100.64/31", "2001:db8:5::100/120");
   expect(await vips("one")).toBe("198.51.100.64/24 2001:db8:5::1fe/64");
   await expect(vips("two")).rejects.toThrow(/no free address in 198\.51\.100\.64\/31 .* with a larger ip_range/);
@@ -76,12 +77,12 @@ it("leaves out the addresses of containers that don't run yet, and refuses when 
 it("warns of addresses that no range covers", async () => {
   await create();
   await report();
-  expect(ranges().warnings()).toEqual([]);
+  expect(warnings()).toEqual([]);
   expect(await vips("one")).toBe("198.51.100.254/24 2001:db8:5:0:ffff:ffff:ffff:ff7f/64");
-  expect(sentences(ranges().warnings())).toEqual([FOUR, SIX].map((one) => expect.stringContaining(`set --ip-range to a part of ${one} `)));
+  expect(sentences(warnings())).toEqual([FOUR, SIX].map((one) => expect.stringContaining(`set --ip-range to a part of ${one} `)));
   // Earlier versions stored a range of their own.
   await report("198.51.100.64/28", SIX);
-  expect(sentences(ranges().warnings())).toEqual([
+  expect(sentences(warnings())).toEqual([
     expect.stringMatching(/^Weft uses 198\.51\.100\.254 .* network pi_lan, outside its ip_range 198\.51\.100\.64\/28: recreate/),
   ]);
   expect(await vips("two")).toMatch(/^198\.51\.100\.79\//);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { DockerCapabilities } from "../../../../../src/docker/mirror/files/capabilities.ts";
-import { DataRoot } from "../../../../../src/docker/mirror/files/data-root.ts";
+import { DataRoot, findRoot } from "../../../../../src/docker/mirror/files/data-root.ts";
 import { networkStore } from "../../../../support/docker/bolt.ts";
 
 const UNKNOWN = /^Weft can't tell from Docker's files/;
@@ -28,7 +28,7 @@ beforeEach(() => {
   opened = [openSync(write("volumes/metadata.db", ""), "r")];
   stored = new Map();
   dockerdPid = process.pid;
-  docker = new DockerCapabilities(new DataRoot(() => dockerdPid));
+  docker = new DockerCapabilities(new DataRoot(() => findRoot(dockerdPid)));
 });
 afterEach(() => {
   for (const fd of opened) closeSync(fd);

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { DataRoot } from "../../../../../src/docker/mirror/files/data-root.ts";
+import { findRoot } from "../../../../../src/docker/mirror/files/data-root.ts";
 
 let folder: string;
 beforeEach(() => {
@@ -25,7 +25,7 @@ async function found(used: string, configured: string): Promise<string> {
   const child = spawn("/bin/sh", ["-c", script, "dockerd", "--config-file=none", `--data-root=${folder}/${configured}`]);
   try {
     await once(child.stdout, "data");
-    return new DataRoot(() => child.pid!).findRoot().replace(`/proc/${child.pid}/root${folder}/`, "");
+    return join(findRoot(child.pid!).storePath, "../../..").replace(`/proc/${child.pid}/root${folder}/`, "");
   } finally {
     child.stdin.end();
     await once(child, "close");

@@ -13,7 +13,6 @@ import {
   lost,
   plugin,
   run,
-  SHOP,
   sandboxes,
   start,
   tell,
@@ -238,29 +237,6 @@ describe("a member of a service", () => {
       })
       .toMatchObject({ state: "unhealthy" });
   });
-});
-
-it("doesn't warn of the labels of a container that has ended, when its network is removed", async () => {
-  const Labels = { "weft.sleep": "2s" };
-  const listed = (name: string, NetworkID: string) => ({ Id: name, Labels, NetworkSettings: { Networks: { one: { NetworkID } } } });
-  /** Docker lists these from now on. Resolves when Weft has asked. */
-  const lists = (containers: object[], event: string): Promise<void> =>
-    new Promise((asked) => {
-      known["/containers/json"] = containers;
-      held.set("/containers/json", async () => asked());
-      tell(event, Labels);
-    });
-  const warnings = (): string => sentences(bench.controller.warnings()).join("\n");
-  await run("web");
-  await expect.poll(() => events).not.toBeNull();
-  await lists([listed("stray", "other"), listed("web", SHOP.NetworkID)], "start");
-  await expect.poll(warnings).toContain("container stray (weft.sleep) have no effect");
-  await lists([listed("web", SHOP.NetworkID)], "die");
-  await expect.poll(warnings).not.toContain("have no effect");
-  await lists([], "die");
-  for (const method of ["Leave", "DeleteEndpoint"]) await ask(`NetworkDriver.${method}`, ENDPOINT);
-  await ask("NetworkDriver.DeleteNetwork", SHOP);
-  await expect.poll(warnings).not.toContain("have no effect");
 });
 
 it("finds a container by the id that Docker shows, whatever its host name is", async () => {

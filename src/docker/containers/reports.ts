@@ -1,0 +1,101 @@
+// Names the containers whose state Weft can't repair (states.ts), each with its cure.
+//
+// Weft doesn't reconnect a running container. Docker can only disconnect and connect in two steps, and a container whose address is taken
+// by then, or a crash in between, would lose the network and its aliases for good. A restart keeps them.
+import { someOf } from "../../base/text.ts";
+import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
+import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
+import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
+import type { DockerContext } from "../host.ts";
+import { endpointsOf, isRunning, type Listed, nameOf } from "../mirror/answers.ts";
+import { RECREATE } from "../warnings.ts";
+import type { Compared } from "./comparison.ts";
+
+export function reportsOf(context: DockerContext, all: readonly Compared[]): Diagnostic[] {
+  /** The names of the containers in a state, by what they have in common. */
+  const grouped = (state: Compared["state"], keysOf: (one: Compared) => readonly string[]): [string, string[]][] => {
+    const some = all.filter((one) => one.state === state);
+    const namesFor = (key: string): string[] => some.flatMap((one) => (keysOf(one).includes(key) ? nameOf(one.container) : [])).sort();
+    return Array.from(new Set(some.flatMap(keysOf)), (key) => [key, namesFor(key)]);
+  };
+  return [
+    ...all.flatMap((one) => (isRunning(one.container) ? ofIdleLabels(context, one) : ofFailure(context, one))),
+    ...grouped("disconnected", ({ lost }) => lost).map(([network, names]) => ofLostNetwork(context, network, names)),
+    ...grouped("left-behind", ({ owner }) => [nameOf(owner!)]).map(([owner, names]) => {
+      const warn = diagnostic("sidecar-disconnected", owner);
+      return warn`${who(names)} lost the network of container ${owner} when it restarted: ${remedy`run ${restart(names)}`}`;
+    }),
+    ...grouped("hidden", ({ container }) => [nameOf(container)]).map(([name]) => {
+      const warn = diagnostic("container-hidden", name);
+      return warn`container ${name} has its network namespace where Weft can't see it, so its name and labels have no effect, and policies block it: ${remedy`run Weft where it sees dockerd's process, set docker.api to dockerd's own socket, and restart the container`}`;
+    }),
+  ];
+}
+
+const who = (names: readonly string[]): string => `${names.length === 1 ? "container" : "containers"} ${someOf(names)}`;
+const restart = (names: readonly string[]): Phrase => say`${command(`docker restart ${names.join(" ")}`)}`;
+
+function ofLostNetwork({ host, records, networkName }: DockerContext, id: string, names: readonly string[]): Diagnostic {
+  const record = records.network(id);
+  const warn = diagnostic("container-disconnected", networkName(id));
+  const lost = `${who(names)} ${names.length === 1 ? "was" : "were"} disconnected from network ${networkName(id)}`;
+  // A project's overlay is claimed again by the next start.
+  const exists = record?.claim !== undefined || host.networks.list().some((one) => one.id === record?.network || one.name === record?.name);
+  if (exists) return warn`${lost}: ${remedy`run ${restart(names)}`}`;
+  const cure = record?.name
+    ? remedy`create Weft network ${record.name} or join its cluster, and run ${restart(names)}`
+    : remedy`${RECREATE}`;
+  return warn`${lost}, which this host no longer has: ${cure}`;
+}
+
+function ofFailure({ host, records }: DockerContext, { container, owner }: Compared): Diagnostic | [] {
+  const [name, record] = [nameOf(container), records.failedStarts.get(container.Id)];
+  if (record === undefined) return [];
+  const { refusal, isPortKept, lackedManager, whyRefused, reason, isWanted } = record;
+  const [warn, start] = [diagnostic("container-not-started", name), command(`docker start ${name}`)];
+  if (whyRefused !== undefined)
+    return diagnostic("container-no-address", name)`container ${name} didn't start: ${whyRefused}. ${remedy`Then run ${start}`}`;
+  if (reason !== undefined) {
+    const next = isWanted ? remedy`Weft tries again every minute, or run ${start}` : remedy`Then remove or recreate it, or run ${start}`;
+    return diagnostic("container-refused", name)`container ${name} didn't start: ${reason}. ${next}`;
+  }
+  if (lackedManager && host.engines.lacksManager()) return warn`container ${name} can't start until a manager of the cluster answers`;
+  if (isWanted && owner !== undefined) return warn`container ${name} can't start until container ${nameOf(owner)} does`;
+  if (isPortKept)
+    return warn`container ${name} didn't start because Weft was down, and Docker still holds the ports of its last run: ${remedy`run ${command("systemctl restart docker")}. With live-restore, other containers keep running`}`;
+  const failed = `container ${name} didn't start because ${lackedManager ? "no manager of the cluster answered" : "Weft was down"}`;
+  if (refusal === null) return warn`${failed}: ${remedy`start it with ${start}`}`;
+  return warn`${failed}, and its next start failed too (${refusal}): ${remedy`fix that, and run ${start}`}`;
+}
+
+/** Docker's own drivers ignore allowlists in `driver_opts`. */
+function ofIdleLabels({ docker }: DockerContext, { container, state, owner }: Compared): Diagnostic | [] {
+  if (state !== "elsewhere" && owner === undefined) return [];
+  const [name, given, places] = [nameOf(container), container.Labels ?? {}, endpointsOf(docker.known(container.Id) ?? null)];
+  const labels = isOneOff({ labels: given }) ? [] : [...KNOWN_LABELS, ...LIMIT_OPTIONS].filter((key) => given[key]);
+  const options = LIMIT_OPTIONS.filter((key) => places.some(({ DriverOpts }) => key in (DriverOpts ?? {})));
+  if (labels.length + options.length === 0) return [];
+  const what = [...(labels.length > 0 ? ["labels"] : []), ...(options.length > 0 ? ["driver_opts"] : [])].join(" and ");
+  const warn = diagnostic("labels-without-network", name);
+  return warn`the ${what} of container ${name} (${[...labels, ...options].join(", ")}) have no effect, because ${whyElsewhere(container, owner)}`;
+}
+
+/** With an older Compose, `up` alone keeps an existing network, whatever its driver in the file. */
+const APPLY = say`, then run ${command("docker compose down")} and ${command("docker compose up -d")}`;
+
+/** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
+function whyElsewhere({ HostConfig, Labels }: Listed, owner: Listed | undefined): Phrase {
+  if (owner !== undefined) return say`it uses the network of container ${nameOf(owner)}: ${remedy`move the labels there`}`;
+  const mode = HostConfig?.NetworkMode ?? "";
+  const isOfCompose = COMPOSE_LABELS.every((key) => Labels?.[key]);
+  const apply = isOfCompose ? APPLY : "";
+  const move = !isOfCompose
+    ? say`run it with --network NAME, after ${command("docker network create -d weft NAME")}`
+    : ["host", "bridge", "none"].includes(mode)
+      ? "replace its network_mode with a network that has `driver: weft`"
+      : "set `driver: weft` for one of its networks";
+  if (mode === "host" && Labels?.[DOMAIN_LABEL])
+    return say`it uses the host's network: ${remedy`remove ${DOMAIN_LABEL} and run ${command("weft service create --domain DOMAIN,to=host:PORT NAME")}, or ${move}${apply}`}`;
+  return say`${mode === "host" ? "it uses the host's network" : "it isn't on a Weft network"}: ${remedy`${move}${apply}`}`;
+}

@@ -1,0 +1,110 @@
+// Decides what it means if Docker doesn't list one of Weft's networks. It may have removed it while Weft was down. Or it runs with other
+// data: its disk wasn't mounted, `data-root` has a typo, or userns-remap is on.
+//
+//   the installation of Weft's records     the network is removed
+//   another one                            nothing changes, until that installation uses Weft. Its networks need the names and subnets then
+//   Docker lists a removed network again   it is rebuilt, and gets its project's policies as after `docker compose down`
+//
+// A network that Weft has no trace of isn't rebuilt, because its policies would be missing.
+import { SerialQueue } from "../../base/serial-queue.ts";
+import { parseAddress } from "../../net/address.ts";
+import { containsAddress, formatPrefix, parsePrefix } from "../../net/prefix.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { type DockerContext, networkOf } from "../host.ts";
+import type { NetworkAnswer } from "../mirror/answers.ts";
+import type { Snapshot } from "../mirror/mirror.ts";
+import { ENABLE_IPV4, ENABLE_IPV6, GENERIC, INTERNAL } from "../plugin/options.ts";
+import type { DockerNetwork } from "../records.ts";
+import type { DockerNetworks } from "./networks.ts";
+import { isOfSwarm } from "./swarm.ts";
+
+/** If there are more networks or containers, the oldest are forgotten. */
+const REMEMBERED_MAX = 500;
+
+export interface InstallationsOptions extends Pick<DockerContext, "host" | "records" | "log"> {
+  readonly networks: Pick<DockerNetworks, "create">;
+  /** Does what Docker's request DeleteNetwork does. */
+  readonly remove: (id: string) => Promise<unknown>;
+  /** Removes the placeholders of sleeping containers that the lists lack, because they keep their networks. */
+  readonly vacate: (snapshot: Snapshot) => Promise<void>;
+}
+
+export class Installations {
+  readonly #options: InstallationsOptions;
+  readonly #queue = new SerialQueue();
+
+  constructor(options: InstallationsOptions) {
+    this.#options = options;
+  }
+
+  /** Call this before Docker creates a network. */
+  async use(snapshot: Snapshot | null): Promise<void> {
+    if (snapshot !== null && !this.#isHome(snapshot)) await this.#queue.run(() => this.#moveTo(snapshot));
+  }
+
+  /** `older`: records from well before the snapshot. Docker may be about to store a newer network that it doesn't list. */
+  compare(snapshot: Snapshot, older: ReadonlyMap<string, DockerNetwork>): Promise<void> {
+    return this.#queue.run(async () => {
+      const { records, log } = this.#options;
+      const returned = snapshot.networks.filter(({ Id }) => Id in records.installation.networks);
+      const isUsed = returned.length > 0 || records.networks.size === 0 || snapshot.networks.some(({ Id }) => records.network(Id));
+      if (isUsed) await this.#moveTo(snapshot, records.installation.id === null ? older : undefined);
+      if (!this.#isHome(snapshot)) return;
+      await this.#removeUnlisted(snapshot, older);
+      // Its containers can't start meanwhile, and `weft status` names them.
+      for (const one of returned)
+        await this.#rebuild(one).catch(({ message }: Error) =>
+          log.warn({ network: one.Name, reason: message }, "cannot rebuild a network"),
+        );
+    });
+  }
+
+  #isHome({ installation }: Snapshot): boolean {
+    return installation === this.#options.records.installation.id;
+  }
+
+  async #moveTo(snapshot: Snapshot, older = this.#options.records.networks): Promise<void> {
+    const { records, vacate } = this.#options;
+    if (this.#isHome(snapshot)) return;
+    const networks = new Map(older);
+    await vacate(snapshot);
+    await this.#removeUnlisted(snapshot, networks);
+    const containers = records.labelled.filter((id) => !snapshot.containers.some(({ Id }) => Id === id)).slice(-REMEMBERED_MAX);
+    await records.setInstallation({ ...records.installation, id: snapshot.installation, containers });
+  }
+
+  async #removeUnlisted(snapshot: Snapshot, older: ReadonlyMap<string, DockerNetwork>): Promise<void> {
+    const { host, records, remove } = this.#options;
+    for (const [id, record] of older) {
+      if (records.network(id) !== record || record.isRemoved || snapshot.networks.some(({ Id }) => Id === id)) continue;
+      // Docker's list may lack the gateways. A swarm creates its networks again by itself.
+      const gateways = record.gateways ?? networkOf(host, record.network)?.ipam.flatMap(({ gateway }) => gateway ?? []) ?? [];
+      const all = Object.entries({ ...records.installation.networks, [id]: record.isOwn ? { ...record, gateways } : record });
+      if (!isOfSwarm(id))
+        await records.setInstallation({ ...records.installation, networks: Object.fromEntries(all.slice(-REMEMBERED_MAX)) });
+      await remove(id);
+    }
+  }
+
+  async #rebuild({ Id, Name, IPAM, Options, Internal, EnableIPv4, EnableIPv6 }: NetworkAnswer): Promise<void> {
+    const { records, networks, log } = this.#options;
+    const { [Id]: record, ...others } = records.installation.networks;
+    const left = records.network(Id);
+    if (left !== undefined || !record!.isOwn) await records.setNetwork(Id, { ...(left ?? record!), isRemoved: false });
+    else {
+      const pools = (IPAM?.Config ?? []).map(({ Subnet = "", AuxiliaryAddresses }) => ({
+        Pool: formatPrefix(parsePrefix(Subnet)),
+        Gateway: record!.gateways?.find((one) => containsAddress(parsePrefix(Subnet), parseAddress(bareAddress(one)))),
+        AuxAddresses: AuxiliaryAddresses,
+      }));
+      await networks.create({
+        NetworkID: Id,
+        Options: { [GENERIC]: Options, [INTERNAL]: Internal, [ENABLE_IPV4]: EnableIPv4, [ENABLE_IPV6]: EnableIPv6 },
+        IPv4Data: pools.filter(({ Pool }) => !isIpv6(Pool)),
+        IPv6Data: pools.filter(({ Pool }) => isIpv6(Pool)),
+      });
+    }
+    await records.setInstallation({ ...records.installation, networks: others });
+    log.info({ network: Name }, "rebuilt a network that Docker lists again");
+  }
+}
