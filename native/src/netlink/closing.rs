@@ -63,7 +63,8 @@ pub fn close_coming_namespace(
     })
 }
 
-fn close(present: &[u32]) -> SystemResult<()> {
+/// `present`: the indexes of the interfaces that stay open.
+pub fn close(present: &[u32]) -> SystemResult<()> {
     let meta = |key| expression("meta", &[number(1, REGISTER), number(2, key)]);
     let is_new = |key| {
         let tests = present.iter().flat_map(|index| is_unequal(&index.to_ne_bytes()));

@@ -27,6 +27,8 @@ use crate::node::visit::{Netns, in_coming_namespace, in_namespace};
 const RTM_NEWLINKPROP: u16 = 108;
 const IFLA_PROP_LIST: u16 = 52;
 const IFLA_ALT_IFNAME: u16 = 53;
+/// The metric of a VPN's default route while it makes room for the engine's. No record is needed to find it again after a crash.
+const SET_ASIDE_METRIC: u32 = 1087;
 const PAUSE: Duration = Duration::from_millis(2);
 
 #[napi(object)]
@@ -84,10 +86,17 @@ pub fn await_container(
     })
 }
 
-/// Only changes the metrics of those of these routes that the container has.
+/// Makes room for a default route of the engine if these routes aren't replaceable, and otherwise undoes that.
 #[napi(catch_unwind)]
 pub fn set_route_metrics(env: &Env, namespace: String, routes: Vec<DefaultRoute>) -> napi::Result<Object<'_>> {
-    in_namespace(env, Some(namespace), move |place| set_metrics(&mut Netlink::open()?, &routes, &place.object("all")))
+    in_namespace(env, Some(namespace), move |place| {
+        let (netlink, object) = (&mut Netlink::open()?, &place.object("all"));
+        if routes.iter().all(|one| !one.is_replaceable) {
+            return set_aside(netlink, &routes, object);
+        }
+        put_back(netlink, &routes, object)?;
+        closing::open()
+    })
 }
 
 /// Takes a veth of the daemon's namespace off its bridge, and sets it down. Does nothing unless its other end has the index `peer`.
@@ -140,16 +149,25 @@ fn arrange(netlink: &mut Netlink, layout: &ContainerLayout, place: &Netns) -> Sy
     let present = default_routes(netlink, object)?;
     let is_dropped =
         |route: &&RouteInfo| route.gateway.as_ref().is_some_and(|one| layout.dropped_gateways.contains(one));
-    // Weft's routes come first, so that a running container always has one.
-    for DefaultRoute { mac, gateway, .. } in &layout.routes {
-        if !present.iter().any(|route| route.gateway.as_ref() == Some(gateway)) {
-            routes::add(netlink, find(mac)?, &default_via(gateway), Some(metric_of(gateway, false)), object)?;
+    // Weft's routes come first, so that a running container keeps one. A route that is dropped may still have their metric.
+    let mut blocked = Vec::new();
+    for wanted @ DefaultRoute { mac, gateway, is_replaceable } in &layout.routes {
+        // A route beside a VPN's would carry the traffic if the tunnel fails.
+        let is_kept = |route: &RouteInfo| *is_replaceable && !is_dropped(&route) && is_of_vpn(route, wanted, &all);
+        if !present.iter().any(|route| route.gateway.as_ref() == Some(gateway) || is_kept(route)) {
+            let route = RouteConfig { metric: Some(metric_of(gateway, false)), ..default_via(gateway) };
+            if !routes::add_unmarked(netlink, find(mac)?.index, &route, object)? {
+                blocked.push((find(mac)?.index, route));
+            }
         }
     }
     for route in present.iter().filter(is_dropped) {
         delete(netlink, route, object)?;
     }
-    set_metrics(netlink, &layout.routes, object)?;
+    for (index, route) in blocked {
+        routes::add_unmarked(netlink, index, &route, object)?;
+    }
+    put_back(netlink, &layout.routes, object)?;
     if let Some(link) = layout.unused_mac.as_deref().map(find).transpose()? {
         if layout.keeps_addresses != Some(true) {
             addresses::set(netlink, link, &[], object)?;
@@ -159,18 +177,56 @@ fn arrange(netlink: &mut Netlink, layout: &ContainerLayout, place: &Netns) -> Sy
     closing::open()
 }
 
-/// Gives Weft's routes through these gateways their metrics, unless another route has them.
-fn set_metrics(netlink: &mut Netlink, wanted: &[DefaultRoute], object: &str) -> SystemResult<()> {
-    for route in default_routes(netlink, object)?.iter().filter(|route| route.own) {
-        let Some(one) = wanted.iter().find(|one| route.gateway.as_ref() == Some(&one.gateway)) else { continue };
-        let metric = metric_of(&one.gateway, one.is_replaceable);
-        let Some(index) = route.interface_index.filter(|_| route.metric.unwrap_or(0) != metric) else { continue };
-        let link = links::at(netlink, index, object)?;
-        if routes::add(netlink, &link, &default_via(&one.gateway), Some(metric), object)? {
-            delete(netlink, route, object)?;
+/// Reports whether a program has put this route in the place of `wanted`: into a tunnel, or through a neighbour.
+fn is_of_vpn(route: &RouteInfo, wanted: &DefaultRoute, all: &[LinkInfo]) -> bool {
+    let is_way = |link: &LinkInfo| {
+        [links::TUN, "wireguard", "ovpn"].contains(&link.kind.as_str()) || link.mac.eq_ignore_ascii_case(&wanted.mac)
+    };
+    route.destination.contains(':') == wanted.gateway.contains(':')
+        && route.gateway.as_ref() != Some(&wanted.gateway)
+        && all.iter().any(|link| Some(link.index) == route.interface_index && is_way(link))
+}
+
+/// Frees the kernel's default metrics. The engine's route then comes before a VPN's, so new interfaces are closed until `put_back`.
+fn set_aside(netlink: &mut Netlink, wanted: &[DefaultRoute], object: &str) -> SystemResult<()> {
+    let all = links::list(netlink, object)?;
+    for route in default_routes(netlink, object)? {
+        for one in wanted.iter().filter(|one| route.metric.unwrap_or(0) == metric_of(&one.gateway, true)) {
+            if route.gateway.as_ref() == Some(&one.gateway) {
+                set_metric(netlink, &route, metric_of(&one.gateway, false), object)?;
+            } else if is_of_vpn(&route, one, &all) {
+                closing::close(&all.iter().filter(|link| link.up).map(|link| link.index).collect::<Vec<_>>())?;
+                set_metric(netlink, &route, SET_ASIDE_METRIC, object)?;
+            }
         }
     }
     Ok(())
+}
+
+/// Gives the kernel's default metrics to the replaceable routes, or to those that have replaced them.
+fn put_back(netlink: &mut Netlink, wanted: &[DefaultRoute], object: &str) -> SystemResult<()> {
+    let present = default_routes(netlink, object)?;
+    for DefaultRoute { gateway, .. } in wanted.iter().filter(|one| one.is_replaceable) {
+        let own = present.iter().find(|route| route.gateway.as_ref() == Some(gateway));
+        let is_aside = |route: &&RouteInfo| {
+            route.metric == Some(SET_ASIDE_METRIC) && route.destination.contains(':') == gateway.contains(':')
+        };
+        let aside = present.iter().find(is_aside);
+        if let (Some(_), Some(route)) = (aside, own.filter(|own| own.metric.unwrap_or(0) == metric_of(gateway, true))) {
+            delete(netlink, route, object)?;
+        }
+        if let Some(route) = aside.or(own.filter(|own| own.metric == Some(metric_of(gateway, false)))) {
+            set_metric(netlink, route, metric_of(gateway, true), object)?;
+        }
+    }
+    Ok(())
+}
+
+/// Does nothing if another route has the metric.
+fn set_metric(netlink: &mut Netlink, route: &RouteInfo, metric: u32, object: &str) -> SystemResult<()> {
+    let Some(index) = route.interface_index else { return Ok(()) };
+    let moved = RouteConfig { metric: Some(metric), source: route.source.clone(), ..config_of(route) };
+    if routes::add_unmarked(netlink, index, &moved, object)? { delete(netlink, route, object) } else { Ok(()) }
 }
 
 /// Docker uses the kernel's default metrics, and fails to add its own route if another one has the same.
@@ -179,8 +235,11 @@ fn metric_of(gateway: &str, is_replaceable: bool) -> u32 {
 }
 
 fn delete(netlink: &mut Netlink, route: &RouteInfo, object: &str) -> SystemResult<()> {
-    let config = RouteConfig { metric: route.metric, ..default_via(route.gateway.as_deref().unwrap_or_default()) };
-    routes::delete(netlink, &config, libc::RTPROT_UNSPEC, route.interface_index, object).map(drop)
+    routes::delete(netlink, &config_of(route), libc::RTPROT_UNSPEC, route.interface_index, object).map(drop)
+}
+
+fn config_of(RouteInfo { destination, gateway, metric, .. }: &RouteInfo) -> RouteConfig {
+    RouteConfig { destination: destination.clone(), gateway: gateway.clone(), metric: *metric, ..default_via("") }
 }
 
 fn default_via(gateway: &str) -> RouteConfig {

@@ -250,6 +250,17 @@ pub fn add(
     send(netlink, libc::NLM_F_REPLACE).map(|()| true)
 }
 
+/// Adds a route as `ip route add` does, without Weft's protocol number. Returns false if one has this destination and metric.
+pub fn add_unmarked(netlink: &mut Netlink, index: u32, route: &RouteConfig, object: &str) -> SystemResult<bool> {
+    let scope = if route.gateway.is_some() { libc::RT_SCOPE_UNIVERSE } else { libc::RT_SCOPE_LINK };
+    let flags = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
+    let change = Change { kind: libc::RTM_NEWROUTE, flags, protocol: libc::RTPROT_BOOT, scope };
+    match netlink.change(request(&change, route, Some(index), object)?, "RTM_NEWROUTE", object) {
+        Err(error) if error.errno == Errno::EEXIST => Ok(false),
+        answer => answer.map(|()| true),
+    }
+}
+
 fn described(route: &RouteConfig) -> String {
     match &route.gateway {
         Some(gateway) => format!("{} via {gateway}", route.destination),
