@@ -45,6 +45,8 @@ const network = z.object({
   request: z.string().exactOptional(),
   /** Set while that happens. `network` may be gone then. */
   isReplaced: z.literal(true).exactOptional(),
+  /** The MACs that its containers have asked for, the newest last. */
+  pinnedMacs: z.array(z.string()).exactOptional(),
 });
 export type DockerNetwork = Readonly<z.infer<typeof network>>;
 

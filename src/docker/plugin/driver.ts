@@ -12,7 +12,7 @@ import { option, type Said, say } from "../../base/phrase.ts";
 import { shortId } from "../../base/text.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import { canonicalAddress, parseAddress } from "../../net/address.ts";
-import { macFromAddress } from "../../net/mac.ts";
+import { macFromAddress, macFromNumber } from "../../net/mac.ts";
 import { type PortSpec, PROTOCOL_NUMBERS, PROTOCOLS } from "../../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { sharesDockersRange } from "../../records/docker-ranges.ts";
@@ -33,6 +33,7 @@ import { PORT_MAP } from "./messages.ts";
 import { readEndpointOptions } from "./options.ts";
 
 const ENGINE = "docker";
+const PINNED_MAX = 128;
 
 export interface DockerDriverOptions extends Pick<DockerContext, "host" | "records" | "log"> {
   readonly networks: DockerNetworks;
@@ -72,7 +73,7 @@ export class DockerDriver {
     const [ipv4, ipv6] = [bareAddress(Interface?.Address ?? ""), bareAddress(Interface?.AddressIPv6 ?? "")];
     if (ipv4 === "" && ipv6 === "") throw invalidArgument("an endpoint needs an address: create the network with IPv4 or IPv6");
     const given = Interface?.MacAddress ?? "";
-    const mac = given || macFromAddress(parseAddress(ipv4 || ipv6));
+    const mac = await this.#inTurn(networkId, () => this.#macFor(networkId, ipv4 || ipv6, given));
     // Docker gives an address to one endpoint at a time, but doesn't always report that the previous one has ended.
     for (const [other, { ipv4: four, ipv6: six }] of records.endpointsOf(networkId)) {
       if (other !== id && ((ipv4 !== "" && ipv4 === four) || (ipv6 !== "" && ipv6 === six))) {
@@ -83,6 +84,23 @@ export class DockerDriver {
     await records.setEndpoint(id, { networkId, ipv4, ipv6, mac, ...chosen, joined, stopSignal });
     // Values that Docker has chosen must not be in the answer.
     return { Interface: given === "" ? { MacAddress: mac } : {} };
+  }
+
+  /**
+   * A MAC that follows from the address keeps the neighbours' caches right. But panels copy a container's MAC into its replacement, which
+   * may get another address. So no other container gets a MAC that one has asked for.
+   */
+  async #macFor(networkId: string, address: string, given: string): Promise<string> {
+    const { records } = this.#options;
+    const record = records.network(networkId)!;
+    const { pinnedMacs = [] } = record;
+    if (given !== "" && !pinnedMacs.includes(given))
+      await records.setNetwork(networkId, { ...record, pinnedMacs: [...pinnedMacs, given].slice(-PINNED_MAX) });
+    const others = records.endpointsOf(networkId).flatMap(([, { ipv4, ipv6, mac }]) => ((ipv4 || ipv6) === address ? [] : mac));
+    let mac = macFromAddress(parseAddress(address));
+    while ([...pinnedMacs, ...others].includes(mac))
+      mac = `02${macFromNumber(Number.parseInt(mac.replaceAll(":", ""), 16) + 2 ** 32).slice(2)}`;
+    return given || mac;
   }
 
   async join({ NetworkID: networkId, EndpointID: id, SandboxKey, Options }: messages.Message<typeof messages.join>): Promise<object> {
