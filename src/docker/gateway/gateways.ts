@@ -13,7 +13,7 @@ import { withHostEnds } from "./host-ends.ts";
 import { ReplaceableRoutes } from "./replaceable-routes.ts";
 import { dockersChoice } from "./routes.ts";
 
-/** How long Docker may take from Join until it has configured the namespace. */
+/** After this time, Weft only goes on waiting for a namespace if Docker is still starting its container. */
 const START_MS = 120_000;
 /** Docker takes at least ten times as long from its last change of the store to the start of the program. */
 const WATCH_MS = 8;
@@ -56,6 +56,19 @@ export class Gateways {
     return readContainer(this.#options.docker.files, namespacePath);
   }
 
+  /** Docker may need many minutes for that, as for thousands of ports. */
+  isStarting(path: string): boolean {
+    return orNull(() => this.read(path).isStarting) === true;
+  }
+
+  /** Repeats a wait that has timed out. */
+  async #patiently(path: string, wait: () => Promise<void>): Promise<void> {
+    const lateMs = performance.now() + START_MS / 2;
+    await wait().catch((error) =>
+      performance.now() > lateMs && this.isStarting(path) ? this.#patiently(path, wait) : Promise.reject(error),
+    );
+  }
+
   /** Call this before Join is answered. `hostName`: of the interface that Docker is about to move. */
   close(id: string, hostName: string): Promise<void> {
     const { records, kernel } = this.#options;
@@ -65,7 +78,7 @@ export class Gateways {
       await this.#update(id, (one) => ({ ...one, ...(exists ? { isClosed: true } : { held: hostName }) }));
       if (exists) await kernel.closeNamespace(path, records.endpoint(id)?.awaitsLists === true);
       else if (await kernel.renameLink(hostName, heldName(hostName))) {
-        const closing = kernel.closeComingNamespace(path, heldName(hostName), hostName, START_MS);
+        const closing = this.#patiently(path, () => kernel.closeComingNamespace(path, heldName(hostName), hostName, START_MS));
         this.#closing.set(path, Promise.allSettled([this.#closing.get(path), closing]));
       }
       this.#watch(path);
@@ -106,7 +119,8 @@ export class Gateways {
       for (const path of known.keys()) if (!all.has(path)) known.delete(path);
     this.#replaceable.keepOnly(all);
     for (const { joined } of endpoints.filter(isClosed)) if (!this.#failures.has(joined!)) this.#watch(joined!);
-    const unfinished = endpoints.flatMap((one) => (one.arranged === undefined || isClosed(one) ? one.joined! : []));
+    // A route that has made room for Docker's stays aside if Docker then fails.
+    const unfinished = endpoints.flatMap((one) => (one.arranged === undefined || isClosed(one) || one.hasNetAdmin ? one.joined! : []));
     for (const path of isThorough ? all : new Set([...unfinished, ...this.#failures.keys(), ...this.#conflicts.keys()]))
       await this.#attempt(path, false);
   }
@@ -162,7 +176,8 @@ export class Gateways {
       const { revision } = docker.files;
       for (const [path, endMs] of this.#watched) {
         const isOpen = !records.endpointsIn(path).some(([, one]) => isClosed(one));
-        const isLate = !isOpen && performance.now() > endMs;
+        if (performance.now() > endMs && this.isStarting(path)) this.#watched.set(path, endMs + START_MS);
+        const isLate = !isOpen && performance.now() > this.#watched.get(path)!;
         if (isLate && !this.#failures.has(path)) this.#failed(path, "Docker hasn't finished connecting it");
         if (isOpen || isLate) for (const known of [this.#watched, seen]) known.delete(path);
         else if (!busy.has(path) && seen.get(path) !== revision) {
@@ -244,7 +259,8 @@ export class Gateways {
     const macs = endpoints.flatMap(({ mac }) => mac || []);
     // This waits for Docker, so Docker must not wait for a lease meanwhile.
     this.#replaceable.forget(path);
-    const arranging = this.#replaceable.keep(path, layout.routes, () => this.#options.kernel.awaitContainer(layout, macs, START_MS));
+    const wait = (): Promise<void> => this.#options.kernel.awaitContainer(layout, macs, START_MS);
+    const arranging = this.#replaceable.keep(path, layout.routes, () => this.#patiently(path, wait));
     Promise.all([arranging, routing])
       .then(() => this.#inTurn(path, () => this.#finish(path, ids, arrangement)))
       .catch(({ message }: Error) => this.#failed(path, message))

@@ -3,7 +3,7 @@
 //
 // But Docker can't add its own route beside that one, which it tries when a user connects the running container to a bridge, or disconnects
 // it. It doesn't tell the plugin beforehand, but it stores the new endpoint, and then writes the container's /etc/hosts. So Weft holds a
-// lease on that file, which makes Docker wait while Weft gives its route the next metric, until it has arranged the container again. Docker
+// lease on that file, which makes Docker wait while Weft sets that route or the VPN's aside, until the container is arranged again. Docker
 // 29 writes the file too late. There, Weft sees the change of Docker's store, and has some tens of milliseconds.
 import { closeSync, type FSWatcher, openSync, watch } from "node:fs";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";

@@ -11,6 +11,7 @@ import { addressInUse, forbidden, invalidArgument, WeftError } from "../../base/
 import { option, type Said, say } from "../../base/phrase.ts";
 import { shortId } from "../../base/text.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
+import type { SandboxView } from "../../controller/types.ts";
 import { canonicalAddress, parseAddress } from "../../net/address.ts";
 import { macFromAddress, macFromNumber } from "../../net/mac.ts";
 import { type PortSpec, PROTOCOL_NUMBERS, PROTOCOLS } from "../../net/port-spec.ts";
@@ -276,7 +277,10 @@ export class DockerDriver {
   /** Removes containers that ended while Docker couldn't report that. Returns how many. */
   async removeEnded(): Promise<number> {
     const { host, records, gateways, log } = this.#options;
-    const ended = host.sandboxes.list().filter(({ sandbox }) => sandbox.engine === ENGINE && host.containers.hasEnded(sandbox.id));
+    const isSlow = ({ sandbox, endpoints }: SandboxView): boolean =>
+      endpoints.some(({ endpoint }) => endpoint.guest?.isMoved === false) && gateways.isStarting(sandbox.namespacePath);
+    const all = host.sandboxes.list();
+    const ended = all.filter((one) => one.sandbox.engine === ENGINE && host.containers.hasEnded(one.sandbox.id) && !isSlow(one));
     for (const { sandbox } of ended) {
       const { id, name, namespacePath } = sandbox;
       for (const [endpoint] of records.endpointsIn(namespacePath)) await gateways.leave(endpoint);
