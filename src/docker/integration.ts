@@ -82,7 +82,7 @@ export class Integration {
     [this.networks, this.gateways] = [networks, gateways];
     this.networkNames = new NetworkNames(parts);
     this.descriptions = new Descriptions(parts);
-    this.#bridge = new GatewayBridge({ ...context, api: docker.api });
+    this.#bridge = new GatewayBridge(context);
     this.#shared = new SharedNetworks(context);
     this.#reviews = job("docker-networks", () => docker.api.unlessStopping(() => this.#reviewNetworks()), { pauseMs: PAUSE_MS });
     this.#starts = new FailedStarts(context, this.#reviews.next);

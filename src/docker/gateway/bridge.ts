@@ -3,11 +3,16 @@
 // Weft creates that bridge before Docker would. Docker would leave out its `default-network-opts`, such as the address for ports, and take
 // a subnet such as 172.19.0.0/16 for good, which many Compose files ask for. Containers that Weft can't route really use the bridge, and
 // Docker only isolates them from each other if the bridge has enable_icc=false.
+
+import { basename } from "node:path";
+import { systemTimers } from "../../base/clock.ts";
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 import type { NetworkAnswer } from "../mirror/answers.ts";
-import type { DockerApi } from "../mirror/api.ts";
 import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
+import { orNull } from "../mirror/files/data-root.ts";
+import { readGatewayBridge } from "../mirror/files/identity.ts";
+import type { DockerMirror } from "../mirror/mirror.ts";
 import { BINDING_OPTION, DEFAULT_SETTINGS, isFalse } from "../mirror/settings.ts";
 import type { DockerNetwork } from "../records.ts";
 
@@ -21,7 +26,7 @@ const PING_MS = 3000;
 const OF_OUTBOUND = ["com.docker.network.host_ipv4", "com.docker.network.bridge.enable_ip_masquerade"];
 
 export interface GatewayBridgeOptions extends Pick<DockerContext, "host" | "records" | "networkName" | "settings"> {
-  readonly api: Pick<DockerApi, "send">;
+  readonly docker: Pick<DockerMirror, "api" | "files">;
 }
 
 const mayUseBridge = ({ hasGateway, leavesByLan, isRemoved }: DockerNetwork): boolean => !hasGateway && !leavesByLan && !isRemoved;
@@ -36,6 +41,8 @@ export class GatewayBridge {
   #settings = DEFAULT_SETTINGS;
   #routeWarning: Diagnostic | null = null;
   #creating: Promise<void> | null = null;
+  /** The namespaces that `admit` has counted, while their endpoints aren't stored yet. */
+  readonly #admitted = new Set<string>();
 
   constructor(options: GatewayBridgeOptions) {
     this.#options = options;
@@ -59,10 +66,23 @@ export class GatewayBridge {
     await this.#creating;
   }
 
+  /** Reports whether the bridge has an address for this container. It has one subnet of Docker's pools, which may be small. */
+  admit(namespacePath: string): boolean {
+    const { docker, records } = this.#options;
+    const { size = Number.POSITIVE_INFINITY, users = [] } = orNull(() => readGatewayBridge(docker.files, namespacePath)) ?? {};
+    // Docker only takes the address after Join. Records from before a power cut have been arranged.
+    const coming = [...records.endpoints.values()].flatMap(({ path, arranged, joined }) => (path === "stub" && !arranged ? joined! : []));
+    const all = new Set([...users, ...[...coming, ...this.#admitted].map((path) => basename(path))]);
+    if (all.size >= size && !all.has(basename(namespacePath))) return false;
+    this.#admitted.add(namespacePath);
+    systemTimers.after(0, () => this.#admitted.delete(namespacePath));
+    return true;
+  }
+
   async #create(): Promise<void> {
-    const { api, host, settings } = this.#options;
+    const { docker, host, settings } = this.#options;
     // Docker completes a request even if Weft stops waiting for it, so the request is only sent to a Docker that answers.
-    await api.send("GET", "/_ping", undefined, PING_MS);
+    await docker.api.send("GET", "/_ping", undefined, PING_MS);
     const Config = settings().hasOwnPools ? [] : [{ Subnet: await host.engines.freeSubnet("bridge", 4) }];
     const Options = { "com.docker.network.bridge.name": GATEWAY_BRIDGE, [ICC_OPTION]: "false" };
     const request = {
@@ -73,7 +93,7 @@ export class GatewayBridge {
       IPAM: { Driver: "default", Config },
       Options,
     };
-    await api.send("POST", "/networks/create", request);
+    await docker.api.send("POST", "/networks/create", request);
   }
 
   /** Call this when Docker's networks may have changed, and from time to time. */

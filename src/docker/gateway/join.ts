@@ -20,7 +20,7 @@ interface Plugin {
   readonly records: DockerRecords;
   readonly networks: Pick<DockerNetworks, "defaultBinding">;
   readonly gateways: Pick<Gateways, "read" | "hasNetAdmin">;
-  readonly gatewayBridge?: Pick<GatewayBridge, "create" | "settled">;
+  readonly gatewayBridge?: GatewayBridge;
 }
 
 interface Request extends Pick<Message<typeof join>, "Options"> {
@@ -30,6 +30,8 @@ interface Request extends Pick<Message<typeof join>, "Options"> {
   readonly namespacePath: string;
   readonly lists: Lists;
 }
+
+const FULL = `the subnet of ${GATEWAY_BRIDGE} is full. The ports work. A larger subnet needs that network to be recreated`;
 
 type Path = Pick<DockerEndpoint, "path" | "whyPath" | "hasDockersVeth">;
 
@@ -115,6 +117,8 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
     exposesPorts,
     hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
   });
+  const wasFull = records.endpointsIn(namespacePath).some(([, { whyPath }]) => whyPath === FULL);
+  if (path === "stub" && (wasFull || plugin.gatewayBridge?.admit(namespacePath) === false)) return { path: "gateway", whyPath: FULL };
   // Any other network has a gateway, so that Docker adds no stub.
   const isOnBridge = container.planned.every(
     ({ network: one }) => one !== undefined && (one.isInternal || one.driver === "bridge" || isAlike(one)),

@@ -44,7 +44,7 @@ export interface DockerDriverOptions extends Pick<DockerContext, "host" | "recor
   /** See identity.ts. Absent: containers are unnamed until they run. */
   readonly identify?: (namespacePath: string, networkId: string, network: string) => Promise<Identity | null>;
   /** Creates docker_gwbridge. Absent: Docker does. */
-  readonly gatewayBridge?: Pick<GatewayBridge, "create" | "settled">;
+  readonly gatewayBridge?: GatewayBridge;
   /** Returns the path under which this daemon finds a namespace that Docker names. Default: the same path. */
   readonly locate?: (sandboxKey: string) => string;
 }

@@ -1,6 +1,7 @@
 // Who a container is, as Docker has stored it (data-root.ts). The files have the fields of `docker inspect`, from Docker 20.10 to 29.
 import { z } from "zod";
 import { bareAddress } from "../../../net/text.ts";
+import { GATEWAY_BRIDGE } from "./container.ts";
 import { CONTAINER_ID, containerFile, type DataRoot, orNull, type Root } from "./data-root.ts";
 
 const texts = z.array(z.string()).nullish();
@@ -67,3 +68,11 @@ const gatewaysOf = ({ ipamV4Info, ipamV6Info }: z.output<typeof networkRecord>):
   [ipamV4Info, ipamV6Info]
     .flatMap((text) => orNull(() => pools.parse(text)) ?? [])
     .flatMap(({ IPAMData: { Gateway } }) => (Gateway ? bareAddress(Gateway) : []));
+
+/** How many containers docker_gwbridge has addresses for, and the names of the namespaces of those that have one. */
+export const readGatewayBridge = (files: DataRoot, namespacePath: string): { readonly size: number; readonly users: string[] } =>
+  files.read(namespacePath, (_, find) => {
+    const { id, ipamV4Info } = find("network/", networkRecord, GATEWAY_BRIDGE).find(({ name }) => name === GATEWAY_BRIDGE)!;
+    const size = pools.parse(ipamV4Info)!.reduce((sum, { IPAMData }) => sum + 2 ** (32 - Number(IPAMData.Gateway!.split("/")[1])) - 3, 0);
+    return { size, users: find(`endpoint/${id}/`, networkRecord).map(({ name }) => name.replace("gateway_", "")) };
+  });

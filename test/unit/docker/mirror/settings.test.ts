@@ -10,6 +10,8 @@ import { describe, expect, it } from "vitest";
 import { bridgeGateways, extraHosts } from "../../../../src/docker/containers/extra-hosts.ts";
 import { GatewayBridge } from "../../../../src/docker/gateway/bridge.ts";
 import type { DockerHost } from "../../../../src/docker/host.ts";
+import { dockerdAt } from "../../../../src/docker/mirror/dockerd.ts";
+import { DockerMirror } from "../../../../src/docker/mirror/mirror.ts";
 import { DEFAULT_SETTINGS, type DockerSettings, settingsOf, translatedFamilies } from "../../../../src/docker/mirror/settings.ts";
 import { DockerNetworks } from "../../../../src/docker/networks/networks.ts";
 import { DockerDriver } from "../../../../src/docker/plugin/driver.ts";
@@ -168,7 +170,7 @@ async function project(changed: Partial<DockerSettings>, egress = true): Promise
         networkName: () => "shop",
         records,
         settings,
-        api: { send: async () => "" },
+        docker: new DockerMirror(dockerdAt("")),
       });
       await bridge.check([{ Id: "g", Name: "docker_gwbridge", Driver: "bridge", Options }]);
       return sentences(bridge.warnings());
