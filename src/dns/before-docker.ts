@@ -65,6 +65,13 @@ export const afterNeighbours = (resolver: Answering, awaitNeighbours: () => Prom
   },
 });
 
+/** Turns "no such name" into SERVFAIL, which programs neither cache nor take for final. */
+export async function withoutDenial(bytes: Uint8Array, answering: ReturnType<Answering["answer"]>): Promise<Uint8Array | null> {
+  const [query, answer] = [parseQuery(bytes), await answering];
+  if (query === null || isBad(query) || answer === null || rcodeOf(answer) !== RCODE.NXDOMAIN) return answer;
+  return encodeAnswer(query, RCODE.SERVFAIL, 0, [], [], UDP_BYTES_MIN);
+}
+
 function isOfDocker(networks: readonly NetworkNames[], name: string): boolean {
   const hosts = networks.flatMap((one) => one.hosts.get(name) ?? []);
   if (hosts.length === 0) return findAddress(networks, name)?.dockerNames !== undefined;

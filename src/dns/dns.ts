@@ -13,7 +13,7 @@ import { ipv6Of } from "../records/ipv6.ts";
 import { ownFiles } from "../records/own-files.ts";
 import { type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
 import { addressText } from "./allowlists.ts";
-import { afterNeighbours, beforeDocker } from "./before-docker.ts";
+import { afterNeighbours, beforeDocker, withoutDenial } from "./before-docker.ts";
 import type { DockerResolver } from "./docker-resolver.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
 import { Forwarder } from "./forwarder.ts";
@@ -324,6 +324,11 @@ export class EmbeddedDns implements NameService {
     return sandbox && this.#engine?.known(sandbox);
   }
 
+  /** Reports whether Docker has yet to tell some names on the container's other networks, as after a restart of the daemon. */
+  #lacksNames(id: Id): boolean {
+    return Boolean(this.#engine && this.#replacing(id)?.foreign?.length) && this.#engineView(id)?.isPartial !== false;
+  }
+
   #beforeDocker(id: Id, docker: DockerResolver): Answering {
     const sandbox = (): SandboxRecord | undefined => this.#followed.sandbox(id);
     const known = (): EngineView | undefined => sandbox() && this.#engine?.known(sandbox()!);
@@ -350,7 +355,8 @@ export class EmbeddedDns implements NameService {
       answer: (bytes, overTcp) => {
         // The container may have ended in the meantime.
         const answer = () => (this.#followed.sandbox(id) === undefined ? null : resolver.answer(bytes, overTcp));
-        const learnt = () => this.#learn(id)?.then(answer) ?? answer();
+        const honest = () => (this.#lacksNames(id) ? withoutDenial(bytes, answer()) : answer());
+        const learnt = () => this.#learn(id)?.then(honest) ?? honest();
         const sandbox = this.#followed.sandbox(id);
         // Programs give up after "no such name", but repeat a query that has no answer.
         return (sandbox && this.#engine?.awaitLists(sandbox))?.then((areKnown) => (areKnown ? learnt() : null)) ?? learnt();

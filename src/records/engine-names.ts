@@ -27,6 +27,8 @@ export interface EngineView {
   readonly dns: DnsSettings;
   /** Whether a network of another driver connects it with the outside, past Weft's lists. */
   readonly hasOtherEgress: boolean;
+  /** Whether the aliases of a neighbour on such a network are still unknown. */
+  readonly isPartial?: boolean;
 }
 
 export interface EngineNames {

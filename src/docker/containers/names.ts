@@ -131,6 +131,7 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
     const networks = places.flatMap((place, at) => (answers[at] ? { place, network: answers[at] } : []));
     const named = networks.filter(({ network }) => network.Name !== DEFAULT_BRIDGE && !network.Ingress);
     const { Dns, DnsOptions } = container.HostConfig ?? {};
+    const foreign = named.flatMap(({ place, network }) => (records.network(place.NetworkID) ? [] : membersOf(network)));
     const publish = (): void => {
       known.view = {
         networks: named.map(({ place, network }) => ({
@@ -138,6 +139,7 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
           stopped: known.stopped?.get(place.NetworkID) ?? [],
         })),
         dns: { servers: Dns ?? [], search: [], options: DnsOptions ?? [] },
+        isPartial: foreign.some(([, { EndpointID }]) => !known.names.has(EndpointID)),
         hasOtherEgress: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
       };
     };
