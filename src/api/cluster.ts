@@ -9,6 +9,7 @@ import type { HostPath } from "../cluster/host-path.ts";
 import { holderOf, tunnelAddresses } from "../cluster/node-places.ts";
 import type { Availability, NodeRole, NodeRow, TokenRow } from "../cluster/rows.ts";
 import { isStationary } from "../cluster/sites.ts";
+import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { roamingAddress } from "../net/roaming-address.ts";
 import { hasFounded, hasJoined } from "./cluster-repeats.ts";
@@ -209,7 +210,11 @@ function hostHandlers(
   };
 }
 
-export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "warningsAboutHost">): AllHandlers["cluster"] {
+export function clusterHandlers(
+  cluster: ClusterAdmin,
+  doors: Pick<DoorAdmin, "warningsAboutHost">,
+  ofHost: () => readonly Diagnostic[],
+): AllHandlers["cluster"] {
   const status = (): ClusterStatusResponse => clusterStatusMessage(cluster.status());
   return {
     async Init({ advertiseAddress, advertiseEspPort, store, ifMissing }) {
@@ -234,7 +239,8 @@ export function clusterHandlers(cluster: ClusterAdmin, doors: Pick<DoorAdmin, "w
       const warnings = existed ? [] : await cluster.join(request);
       await cluster.readFirewall?.();
       const joined = status();
-      return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings] }, existed };
+      const ofProjects = ofHost().flatMap(({ code, phrase }) => (code === "project-not-joined" ? render(phrase) : []));
+      return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings, ...ofProjects] }, existed };
     },
     async Leave({ force }) {
       return { warnings: [...(await cluster.leave(force))] };

@@ -46,7 +46,7 @@ export function allHandlers(
     fault: faultHandlers(faults, controller),
     staticPeer: staticPeerHandlers(controller),
     key: keyHandlers(controller, keys, cluster),
-    cluster: clusterHandlers(cluster, doors),
+    cluster: clusterHandlers(cluster, doors, () => controller.warnings()),
     diagnostics: diagnosticsHandlers(controller, datapath, keys, cluster, faults, facts.history ?? null, facts.observation ?? null),
   };
   return withShownNames(handlers, controller.names.shown);

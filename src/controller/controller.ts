@@ -35,6 +35,7 @@ import { joinAgain } from "./changes/endpoints/host.ts";
 import { ensurePredefined } from "./changes/networks/predefined.ts";
 import { removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
 import { brokenWarnings } from "./plan/broken-interfaces.ts";
+import { copyWarnings } from "./plan/copies.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings } from "./plan/peers.ts";
 import { attempt } from "./state/commit.ts";
@@ -259,6 +260,7 @@ export class CnmController {
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
       ...pluginWarnings(this.#context),
+      ...copyWarnings(this.#context),
       ...allLabelWarnings(this.#context),
       ...(keys?.warnings ?? []),
     ];

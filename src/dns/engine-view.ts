@@ -37,6 +37,11 @@ export function withEngineNames(view: EngineView | undefined, networks: readonly
   return [{ network: "", hosts: { get }, addresses: new Map() }, ...zones, ...networks.map(withoutOthers)];
 }
 
+export const withoutContainer = (view: EngineView, container: string): EngineView => ({
+  ...view,
+  networks: view.networks.map((one) => ({ ...one, neighbours: one.neighbours.filter(({ name }) => name !== container) })),
+});
+
 const zonesOf = memo((view: EngineView): readonly NetworkNames[] =>
   view.networks.map((one) => withLinks(networkNames(one, one.neighbours.map(memberOf)), one.links)),
 );

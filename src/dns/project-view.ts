@@ -79,10 +79,12 @@ export interface ProjectParts {
   readonly zones: readonly Zone[];
   readonly own: readonly ProjectZone[];
   readonly linkAliases: readonly string[];
+  /** The names with which Docker would lead to a second copy of a service (src/projects/copies.ts), in lower case. */
+  readonly withheld?: ReadonlySet<string>;
 }
 
-export function projectNames({ project, services, zones, own, linkAliases }: ProjectParts): ProjectNames {
-  const sets = [services, ...own.map(({ declared }) => declared)];
+export function projectNames({ project, services, zones, own, linkAliases, withheld = new Set() }: ProjectParts): ProjectNames {
+  const sets = [services, withheld, ...own.map(({ declared }) => declared)];
   const isDeclared = (name: string): boolean =>
     sets.some((set) => set.has(name)) && !linkAliases.some((alias) => alias.toLowerCase() === name);
   const hostsIn = (some: readonly Zone[], name: string): Host[] => some.flatMap(({ hosts }) => hosts.get(name) ?? []);
@@ -93,8 +95,8 @@ export function projectNames({ project, services, zones, own, linkAliases }: Pro
   return {
     names: () => [...new Set(sets.flatMap((set) => [...set]))].filter(isDeclared),
     isDeclared,
-    isContested: (name) => isDeclared(name) && others(name).some(({ dockerNames }) => dockerNames?.includes(name)),
-    isSpecial: (name) => others(name).length > 0 || hostsIn(zones, name).length !== hostsIn(own, name).length,
+    isContested: (name) => withheld.has(name) || (isDeclared(name) && others(name).some(({ dockerNames }) => dockerNames?.includes(name))),
+    isSpecial: (name) => withheld.has(name) || others(name).length > 0 || hostsIn(zones, name).length !== hostsIn(own, name).length,
   };
 }
 

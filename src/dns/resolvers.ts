@@ -12,7 +12,7 @@ import { ipv6Of } from "../records/ipv6.ts";
 import { composeNamesOf } from "../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { AnswerCache } from "./cache.ts";
-import { withEngineDns, withEngineNames } from "./engine-view.ts";
+import { withEngineDns, withEngineNames, withoutContainer } from "./engine-view.ts";
 import type { Outlook } from "./helper/snapshot.ts";
 import { LookedUpNames } from "./looked-up.ts";
 import type { LookupLimits, NamedAttachment, NameRecords } from "./names.ts";
@@ -60,6 +60,7 @@ export class Resolvers {
   readonly #zones = new Map<Id, Zone>();
   /** By the name of a Compose project: the names of its services, and its part of each network. */
   readonly #projects = new Map<string, { readonly services: ReadonlySet<string>; readonly zones: Map<Id, ProjectZone> }>();
+  #withheld: ReturnType<NonNullable<NameRecords["withheld"]>> = [];
   #zonesGeneration = -1;
   /** Names visible to all sandboxes, looked up before those of their networks. */
   readonly #added: NetworkNames[] = [];
@@ -118,6 +119,7 @@ export class Resolvers {
     if (this.#zonesGeneration !== records.generation) {
       this.#zones.clear();
       this.#projects.clear();
+      this.#withheld = records.withheld?.() ?? [];
       this.#zonesGeneration = records.generation;
     }
     return records;
@@ -146,6 +148,7 @@ export class Resolvers {
     const links = [...named.map(({ endpoint }) => endpoint), ...(engine?.networks ?? [])].flatMap((one) => one.links);
     return {
       ...{ project, services: known.services, linkAliases: links.map(({ alias }) => alias) },
+      withheld: new Set(this.#withheld.flatMap((one) => (one.project === project ? one.names.map((name) => name.toLowerCase()) : []))),
       zones: named.map(({ network }) => this.#zoneOf(network)),
       own: named.map(({ network }) => known.zones.get(network.id)!),
     };
@@ -177,7 +180,9 @@ export class Resolvers {
     };
   }
 
-  view(id: Id, engine = this.#options.engineView(id)): View & { readonly project?: ProjectNames } {
+  view(id: Id, ofDocker = this.#options.engineView(id)): View & { readonly project?: ProjectNames } {
+    this.#current();
+    const engine = ofDocker && this.#withheld.reduce((rest, { container }) => withoutContainer(rest, container), ofDocker);
     const [sandbox, named] = [this.#sandbox(id), this.#named(id)];
     const networks = named.map(({ network, endpoint }) => withLinks(seenFrom(this.#zoneOf(network), endpoint), endpoint.links));
     const view = { sandbox, networks: withEngineNames(engine, [...this.#added, ...networks]), isClosed: this.#isClosed(id) };

@@ -23,6 +23,8 @@ export interface RunningContainer {
 export interface ListedContainer extends ComposeNames {
   /** Weft's networks. Empty: it is on none, or has never started. */
   readonly networks: readonly Id[];
+  /** Whether it can write to a volume. */
+  readonly hasVolume?: boolean;
 }
 
 export interface Containers {

@@ -52,6 +52,10 @@ const serviceClaim = row({
 /** What the containers of one service of a Compose file ask for on one host, or a container outside of Compose. */
 export type ServiceClaim = Readonly<z.infer<typeof serviceClaim>>;
 
+/** A host's part in a service with a writable volume (copies.ts). `since`: when its running copy started, or was removed. */
+const copy = row({ name: text, role: text, since: time.exactOptional() });
+export type Copy = Readonly<z.infer<typeof copy>>;
+
 const claim = row({
   /** Absent: it is this host's own record. */
   node: z.string().exactOptional(),
@@ -66,6 +70,7 @@ const claim = row({
   /** Set if their engine lists stopped containers. Otherwise only running ones count. */
   isListed: z.literal(true).exactOptional(),
   services: z.array(serviceClaim).max(CLAIM_LIMITS.services),
+  copies: z.array(copy).max(CLAIM_LIMITS.services).exactOptional(),
 });
 export type Claim = Readonly<z.infer<typeof claim>>;
 

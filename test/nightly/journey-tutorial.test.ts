@@ -135,6 +135,7 @@ it("allows the known feed, and refuses another", async () => {
 
 it("moves the database to the second host, with its data and the allowlist", async () => {
   for (let block = 0; block < 3; block++) await typeNext("second host");
+  for (const machine of [scene.a, scene.b]) await machine.must("cd news && docker compose up -d");
   expect([await containers(scene.a), await containers(scene.b)]).toEqual(["news-app-1", "news-db-1"]);
   await expectRefresh();
   await expectRefusal();

@@ -11,6 +11,7 @@ import { composeNamesOf } from "../../records/projects.ts";
 import { DEFAULT_BRIDGE, isEgress, policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { projectsOf } from "../state/projects.ts";
+import { isSecondElsewhere, secondCopies } from "./copies.ts";
 import { viewEndpoints } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { routeOrder } from "./interfaces.ts";
@@ -46,14 +47,20 @@ export function nameRecords(
       })),
     declared,
     defaultBridge: () => state.networkByName(DEFAULT_BRIDGE),
+    withheld: () =>
+      secondCopies(context).map((sandbox) => {
+        const aliases = state.endpointsOfSandbox(sandbox.id).flatMap((endpoint) => endpoint.aliases);
+        return { container: sandbox.name, ...replicaNamesOf(sandbox)!, names: [sandbox.name, sandbox.hostname, ...aliases] };
+      }),
     members: (networkId) => {
+      const [seconds, isSecond] = [secondCopies(context), isSecondElsewhere(context)];
       const own = state.endpointsOfNetwork(networkId).flatMap((endpoint): Member[] => {
         const sandbox = endpoint.sandboxId === null ? undefined : state.sandboxes.get(endpoint.sandboxId);
-        if (sandbox === undefined || pending.has(endpoint.id) || pending.has(sandbox.id)) return [];
+        if (sandbox === undefined || pending.has(endpoint.id) || pending.has(sandbox.id) || seconds.includes(sandbox)) return [];
         const project = composeNamesOf(sandbox)?.project;
         return [{ endpoint, sandbox, hasEnded: hasEnded(context, sandbox), ...(project && { project }), ...replicaNamesOf(sandbox) }];
       });
-      const remote = (cluster?.endpointsOf(networkId) ?? []).filter((row) => !isOfHost(row));
+      const remote = (cluster?.endpointsOf(networkId) ?? []).filter((row) => !isOfHost(row) && !isSecond(row));
       if (remote.length === 0) return own;
       const network = state.networks.get(networkId);
       const distances = cluster!.distances(network !== undefined && isEncrypted(context, network));

@@ -100,5 +100,11 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
   const networks = claim.networks.filter((id) => isOfCluster(context, id));
   return networks.length + shared.length === 0
     ? null
-    : { names: networks.length === 0 ? [] : claim.names, networks, services: shared, ...(claim.isRunning && { isRunning: true }) };
+    : {
+        names: networks.length === 0 ? [] : claim.names,
+        networks,
+        services: shared,
+        ...(claim.isRunning && { isRunning: true }),
+        ...(claim.copies && { copies: claim.copies }),
+      };
 }

@@ -24,6 +24,8 @@ export const CONTAINERS = {
   "egress-address-idle": ["warning", "sandbox", "A sandbox's connections don't use its egress address, or get no replies there."],
   "rules-bypassed": ["warning", "sandbox", "Another network carries a container's traffic past its allowlists or policies."],
   "fault-bypassed": ["warning", "sandbox", "One of Docker's networks carries a container's traffic past a fault."],
+  "second-copy": ["error", "sandbox", "A service with a volume has started on a second host, and its name stays with the first."],
+  "project-not-joined": ["error", "network", "A project started before its host joined the cluster, so it can't reach other hosts."],
   "service-not-restored": ["error", "service", "A service can't return to the recreated network of its Compose project."],
   "gwbridge-subnet": ["error", "network", "The subnet of docker_gwbridge hides a part of one of the host's routes."],
   "gwbridge-open": ["error", "network", "Containers on docker_gwbridge reach each other, or publish ports on all addresses."],

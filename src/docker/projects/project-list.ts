@@ -6,13 +6,20 @@ import { isOneOff, type Labels } from "../../projects/labels.ts";
 import { composeNamesOf, PROJECT_LABEL } from "../../records/projects.ts";
 import { completeLists, type DockerContext } from "../host.ts";
 
+/** Few people mount Docker's socket or /etc/localtime read-only. */
+const NO_DATA = /^\/(run|var\/run|etc|dev|proc|sys)(\/|$)/;
+
 /** Without a complete list, the controller keeps what it has. */
 export function listProjects(context: DockerContext): void {
   const { host, docker, records } = context;
   const containers = completeLists(context)?.containers.flatMap((one): ListedContainer | [] => {
     const labels = one.Labels ?? {};
     const names = isOneOff({ labels }) ? null : composeNamesOf({ engine: "docker", labels });
-    return names === null ? [] : { ...names, networks: docker.networksOf(one).flatMap((id) => records.network(id)?.network || []) };
+    const networks = docker.networksOf(one).flatMap((id) => records.network(id)?.network || []);
+    const hasVolume = (one.Mounts ?? []).some(
+      ({ Type, Source, RW }) => RW && (Type === "volume" || (Type === "bind" && !NO_DATA.test(Source))),
+    );
+    return names === null ? [] : { ...names, networks, hasVolume };
   });
   // The order of the snapshot changes with each event.
   const keyOf = ({ project, composeName }: ListedContainer): string => `${project} ${composeName}`;

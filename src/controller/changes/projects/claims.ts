@@ -22,6 +22,7 @@ import { CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../../projects/r
 import type { Facts } from "../../../projects/wanted.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
+import { copiesHere } from "../../plan/copies.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
 import { changeProject, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
@@ -70,7 +71,11 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
   const isAsleep = ({ container }: ServiceClaim): boolean => sleeping.has(container);
   const exists = (id: Id): boolean => state.networks.has(id);
   const claims = claimsOf({ running, listed: book.listed, exists, isAsleep }, book.claims);
-  return await storeClaims(context, new Map(Array.from(claims, ([project, claim]) => [project, withOtherNames(context, project, claim)])));
+  for (const [project, claim] of claims) {
+    const copies = claim.networks.some((id) => state.networks.get(id)?.cluster) ? copiesHere(context, project, context.clock.nowIso()) : [];
+    claims.set(project, { ...withOtherNames(context, project, claim), ...(copies.length > 0 && { copies }) });
+  }
+  return await storeClaims(context, claims);
 }
 
 /** A service whose containers are removed stays one of the project's. Otherwise its name would lead to another project's database. */

@@ -1,6 +1,6 @@
 import { notFound, type WeftError } from "../../../base/errors.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
-import { command, diagnostic, remedy, say } from "../../../diagnostics/diagnostic.ts";
+import { command, type Diagnostic, diagnostic, remedy, say } from "../../../diagnostics/diagnostic.ts";
 import { isDoor } from "../../../records/doors.ts";
 import { isOfProject } from "../../../records/project-networks.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
@@ -25,6 +25,11 @@ const missingService = (name: string): WeftError =>
   notFound(
     say`the cluster has no service ${name}, but this host does: the manager was restored from an older backup. ${remedy`Remove it with ${command(`weft service rm ${name}`)} on this host, and create it again`}`,
   );
+
+function notJoined({ name, project = name }: NetworkRecord): Diagnostic {
+  const warn = diagnostic("project-not-joined", name);
+  return warn`project ${project} started before this host joined the cluster, so its network ${name} doesn't reach the other hosts: ${remedy`run ${command("docker compose down")} in that project, and start its services again`}`;
+}
 
 /** A network that this host lacks, or couldn't change the last time, needs the whole step. */
 export async function followPolicies(context: Context, cluster: ClusterView, due: Due, id: Id): Promise<void> {
@@ -60,9 +65,10 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
       await dropNetwork(context, id);
     });
   }
-  // A project that runs here on its own overlay gets the cluster's with its next `up`, so there is nothing to warn about.
+  // A project that runs here on its own overlay gets the cluster's with its next `up` after a `down`.
   const waits = (network: NetworkRecord): boolean => isOfProject(network) && keptInTheWay(context, network) !== undefined;
   const waiting = new Set(networks.filter(waits).map(({ id }) => id));
+  for (const network of networks) if (waiting.has(network.id)) warnings.set(WARNING_KEY + network.id, notJoined(network));
   for (const network of networks.filter(({ id }) => (isDue(id) || !state.networks.has(id)) && !waiting.has(id))) {
     const isNew = !state.networks.has(network.id);
     due.networks.add(network.id);

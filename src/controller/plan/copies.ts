@@ -1,0 +1,71 @@
+// Applies src/projects/copies.ts to this host's containers. The roles are computed on demand, so a second copy has no name from its Join
+// on, before the claim is stored.
+import type { EndpointRow } from "../../cluster/rows.ts";
+import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import { copiesOf, isHeld, roleIn } from "../../projects/copies.ts";
+import { DOMAIN_LABEL, SERVICE_LABEL } from "../../projects/labels.ts";
+import { CLAIM_LIMITS, type Copy } from "../../projects/records.ts";
+import { replicaNamesOf } from "../../records/compose-references.ts";
+import type { SandboxRecord } from "../../records/records.ts";
+import type { ViewContext } from "../state/context.ts";
+import { otherClaims, projectsOf } from "../state/projects.ts";
+
+type Records = Pick<ViewContext, "state" | "cluster" | "features">;
+
+/** The Compose containers on the cluster's networks. */
+function sharedContainers({ state, cluster }: Records): { sandbox: SandboxRecord; project: string; composeName: string }[] {
+  return (cluster?.self ? [...state.sandboxes.values()] : []).flatMap((sandbox) => {
+    const names = replicaNamesOf(sandbox);
+    const isShared = names !== null && state.endpointsOfSandbox(sandbox.id).some(({ networkId }) => state.networks.get(networkId)?.cluster);
+    return isShared ? { ...names, sandbox } : [];
+  });
+}
+
+/** A host that may not deploy could otherwise take any name away from the project. */
+const claimsFor = (context: Records, project: string): ReturnType<typeof otherClaims> =>
+  otherClaims(context).filter((one) => one.project === project && one.mayDeploy);
+
+export function copiesHere(context: Records, project: string, now?: string, containers = sharedContainers(context)): Copy[] {
+  const { claims, listed } = projectsOf(context);
+  const running = new Map<string, { startedAt: string; isBalanced: boolean }>();
+  for (const { composeName, sandbox } of containers.filter((one) => one.project === project)) {
+    const [startedAt = ""] = [sandbox.createdAt, running.get(composeName)?.startedAt].sort();
+    running.set(composeName, { startedAt, isBalanced: Boolean(sandbox.labels[SERVICE_LABEL] || sandbox.labels[DOMAIN_LABEL]) });
+  }
+  const own = listed?.filter((one) => one.project === project);
+  return copiesOf({
+    now,
+    before: claims.get(project),
+    others: context.cluster?.isConnected ? claimsFor(context, project).map(({ claim }) => claim) : null,
+    running,
+    listed: own === undefined ? null : new Map(own.map(({ composeName, hasVolume = false }) => [composeName, hasVolume])),
+  }).slice(0, CLAIM_LIMITS.services);
+}
+
+/** The containers on this host that no name leads to. */
+export function secondCopies(context: Records): SandboxRecord[] {
+  const all = sharedContainers(context);
+  return [...new Set(all.map(({ project }) => project))].flatMap((project) => {
+    const seconds = copiesHere(context, project, undefined, all).flatMap(({ name, role }) => (role === "second" ? name : []));
+    return all.flatMap((one) => (one.project === project && seconds.includes(one.composeName) ? one.sandbox : []));
+  });
+}
+
+/** Returns the same test for the containers of other hosts. */
+export function isSecondElsewhere(context: Records): (row: EndpointRow) => boolean {
+  const claims = otherClaims(context).filter(({ claim }) => claim.copies?.some(({ role }) => role === "second"));
+  return ({ node, project, composeName = "" }) =>
+    claims.some((one) => one.claim.node === node && one.project === project && roleIn(one.claim, composeName) === "second");
+}
+
+export const copyWarnings = (context: Records): Diagnostic[] =>
+  secondCopies(context).map((sandbox) => {
+    const [{ name }, { project, composeName }] = [sandbox, replicaNamesOf(sandbox)!];
+    const hosts = claimsFor(context, project).flatMap(({ claim, hostName }) => (isHeld(roleIn(claim, composeName)) ? hostName : []));
+    const [remove, restart] = [command(`docker rm -f ${name}`), command(`docker restart ${name}`)];
+    const warn = diagnostic("second-copy", name);
+    const what = `container ${name} is a second copy of ${project}/${composeName} with a volume of its own, so the name ${composeName}`;
+    if (hosts.length === 0)
+      return warn`${what} doesn't lead to it: ${remedy`start the copy that was in use. To use this one's data instead, run ${restart} while a manager answers`}`;
+    return warn`${what} stays with the one on ${hosts.sort().join(" and ")}: ${remedy`run ${remove}. To use this copy instead, remove the other one and restart this one. To use both, give them the label ${SERVICE_LABEL}`}`;
+  });
