@@ -1,4 +1,4 @@
-// A host as most users have it, for the benchmarks `connections`, `dockerGateway` and `footprint`: Docker, and Weft with the Node of its
+// A host as most users have it, for the benchmarks that compare with its bridge, and `footprint`: Docker, and Weft with the Node of its
 // package, in the cgroups that systemd would give them. The image has Debian's nginx, redis and wrk.
 //
 //   LAB/weft.service   the daemon and what it starts: the CPU weight of packaging/systemd/weft.service, and the memory of a small VM
@@ -66,12 +66,12 @@ export class DockerHost {
     this.lab = new OracleLab(name);
     this.machine = new Machine(this.lab, "a");
     this.daemon = 0;
+    this.dockerd = 0;
   }
 
   /** `lab.tearDown` removes the host. */
   async start() {
     await dockerPackages();
-    const side = new DockerSide(this.machine, engine("debian"));
     const [image, node] = [await imageArchive(), await nodeFor(debianArchitecture())];
     await this.lab.claim();
     try {
@@ -82,7 +82,7 @@ export class DockerHost {
         await this.must(["sh", "-ec", `mkdir ${HIDDEN}; mount --rbind ${CGROUPS} ${HIDDEN}; mount -t cgroup2 none ${CGROUPS}`]);
       await this.#install(join(node, "bin/node"));
       await this.startWeft();
-      await side.start(["--cgroup-parent", `/${this.lab.name}/docker`]);
+      await this.startDocker();
       await this.docker("import", image, IMAGE);
     } catch (error) {
       await this.lab.tearDown();
@@ -135,6 +135,17 @@ export class DockerHost {
     const settings = ["--set", "docker.plugin=/run/docker/plugins/weft.sock", "--set", "docker.api=/run/docker.sock"];
     this.daemon = this.machine.serve(["sh", "-ec", enter, "sh", this.command, "daemon", ...settings, ...more], "weft");
     await this.weft("status", "--wait", "60s");
+  }
+
+  async startDocker() {
+    const side = new DockerSide(this.machine, engine("debian"));
+    await side.start(["--cgroup-parent", `/${this.lab.name}/docker`], 300_000);
+    this.dockerd = side.daemon;
+  }
+
+  async stopDocker() {
+    await this.must(["sh", "-c", "kill $(cat /run/docker.pid)"]);
+    await this.lab.ended(this.dockerd);
   }
 
   async stopWeft() {

@@ -113,6 +113,10 @@ export const TARGETS = [
     .concat("docker run -p")
     .map((subject) => ({ figure: `${subject} / Docker's bridge`, question: "dockerGateway", subject, metric: "bridge", atLeast: 0.9 })),
   ...[
+    { figure: "40 containers start, time / Docker's bridge", metric: "up" },
+    { figure: "they return at a boot, time / Docker's bridge", metric: "boot" },
+  ].map((target) => ({ question: "dockerStarts", subject: "forty containers", atMost: 1.15, ...target })),
+  ...[
     { figure: "idle with ten containers and a domain, MB", metric: "memoryMb", atMost: 100 },
     { figure: "the same, % of a core", metric: "percentOfCore", atMost: 0.3 },
   ].map((target) => ({ question: "footprint", subject: "ten containers and a domain", ...target })),

@@ -20,6 +20,7 @@ import * as dns from "./dns.mjs";
 import * as dnsDocker from "./dns-docker.mjs";
 import * as docker from "./docker.mjs";
 import * as dockerGateway from "./docker-gateway.mjs";
+import * as dockerStarts from "./docker-starts.mjs";
 import * as encrypted from "./encrypted.mjs";
 import * as fastPath from "./fast-path.mjs";
 import * as fdb from "./fdb.mjs";
@@ -91,6 +92,7 @@ const OWN_QUESTIONS = {
   fastPath,
   docker,
   dockerGateway,
+  dockerStarts,
   connections,
   footprint,
   observe,
