@@ -39,7 +39,7 @@ const VARIANTS = [
       /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/(store\/etcd\/etcd|cluster\/managed-etcd\/reconciler)\./,
     env: { WEFT_PARTNERS: "newest" },
   },
-  { name: "moby", files: /^test\/nightly\/docker-(plugin\.|life\.|bridge-)/, env: { WEFT_TEST_DOCKER: "moby" } },
+  { name: "moby", files: /^test\/nightly\/docker-(plugin\.|life\.|calls\.|bridge-)/, env: { WEFT_TEST_DOCKER: "moby" } },
   // Tests of state that workers share. By default, there is one worker for two CPUs.
   ...["2", "4"].map((count) => ({
     name: `workers-${count}`,

@@ -12,8 +12,8 @@ const START_MS = 120_000;
 /** See stale-endpoints.ts. */
 const STALE_ENDPOINT = /endpoint with name \S+ already exists in network (\S+)/;
 
-/** See gateway/gateways.ts. */
-const HELD_INTERFACE = /failed to get link by name \\*"wf[0-9a-f]{12}\b/;
+/** What a daemon that ends can leave unfinished: see gateway/gateways.ts and gateway/bridge.ts. */
+const UNFINISHED = /failed to get link by name \\*"wf[0-9a-f]{12}\b|network with name docker_gwbridge already exists/;
 
 /** How Docker passes on the error of a plugin. */
 const OF_PLUGIN = /\bremote: (.+)/s;
@@ -25,7 +25,7 @@ const RETRY_MS = { first: 2000, last: 60_000 };
  */
 export function isOfOutage(error: string, driver: string, networks: readonly string[]): boolean {
   const texts = [`plugin "${driver}" not found`, `could not resolve driver ${driver} in registry`, `invalid ipam driver: "${driver}"`];
-  if (texts.some((text) => error.includes(text)) || HELD_INTERFACE.test(error) || lackedDaemon(error) || lackedManager(error)) return true;
+  if (texts.some((text) => error.includes(text)) || UNFINISHED.test(error) || lackedDaemon(error) || lackedManager(error)) return true;
   const [, network] = STALE_ENDPOINT.exec(error) ?? [];
   if (network !== undefined) return networks.includes(network);
   // 20.10 has the socket's path in the URL. Later versions only name it if they can't connect.

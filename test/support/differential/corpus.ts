@@ -7,7 +7,7 @@ import { ROOT } from "../../../src/base/paths.ts";
 import { EDITION } from "../packages/partners.ts";
 
 export const IMAGE = "probe";
-export const GROUPS = ["apps", "host", "options", "routers", "daemon", "defaults"] as const;
+export const GROUPS = ["apps", "host", "options", "routers", "daemon", "defaults", "events"] as const;
 export type Group = (typeof GROUPS)[number];
 
 /** The major version that the tests run with. */

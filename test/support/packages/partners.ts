@@ -30,6 +30,8 @@ const both = (...packages: readonly string[]): Readonly<Record<Edition, Source>>
   newest: { suites: NEWEST, packages },
 });
 
+const DOCKER_26: Source = { suites: ["trixie"], packages: ["docker.io", "docker-cli", "docker-compose", "iptables"] };
+
 export const PARTNERS = {
   podman: {
     debian12: { suites: ["bookworm"], packages: PODMAN },
@@ -39,6 +41,7 @@ export const PARTNERS = {
     debian12: { suites: ["bookworm"], packages: ["docker.io", "docker-compose", "iptables"] },
     newest: { suites: NEWEST, packages: ["docker.io", "docker-cli", "docker-compose", "iptables"] },
   },
+  docker26: { debian12: DOCKER_26, newest: DOCKER_26 },
   containerd: both("containerd", "runc", "iptables"),
   etcd: both("etcd-server"),
   pasta: both("passt"),

@@ -1,0 +1,106 @@
+// A project with its app on host a and its database on host b, and the slips of its user. Each test continues where the last one ended.
+// @needs partner:docker26:newest
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { expectRemedy } from "../support/diagnostics.ts";
+import { serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { SOON } from "../support/docker/docker-outage.ts";
+import { projectOn, statusOf, visit } from "../support/docker/docker-user.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
+
+const DOCKER = await unpackPartner("docker26", "newest");
+/** Weft answers all names for a container with an allowlist, and otherwise only those that Docker mustn't. */
+const newsOn = (host: string): string => `services:
+  app: { image: server, depends_on: [db] }
+  listed: { image: server, labels: { weft.egress: "db:80" } }
+  db: { image: server, hostname: db-on-${host}, volumes: ["data:/data"] }
+volumes: { data: }
+networks: { default: { driver: weft, ipam: { driver: weft } } }`;
+
+let world: DockerHosts;
+let a: DockerHost;
+let b: DockerHost;
+let onA: (script: string) => Promise<string>;
+let onB: typeof onA;
+
+/** The databases that the apps on host a reach, by both of their names. */
+async function databases(): Promise<string[]> {
+  const visits = [
+    ["app", "db"],
+    ["app", "news-db-1"],
+    ["listed", "db"],
+  ].map(([from, to]) => visit(a, `news-${from}-1`, to!));
+  return [...new Set(await Promise.all(visits))];
+}
+
+beforeAll(async () => {
+  world = await dockerHosts(2, [], DOCKER);
+  [a, b] = world.hosts as [DockerHost, DockerHost];
+  await Promise.all([a, b].flatMap((host) => [host.startWeft(), host.startDocker()]));
+  await Promise.all([a, b].map((host) => serverImage(host, "server", 80)));
+  [onA, onB] = [await projectOn(a, "news", newsOn("a")), await projectOn(b, "news", newsOn("b"))];
+});
+afterAll(() => world?.end());
+
+it("names a project that started before its host joined", async () => {
+  const [token] = /WEFT-1-\S+/.exec(await a.weft("cluster", "init", "--advertise-address", a.address))!;
+  await Promise.all([onA("docker compose up -d --no-deps app listed"), onB("docker compose up -d db")]);
+  const { stderr } = await b.cli(["cluster", "join", "--token", token, a.address]);
+  await expectRemedy(
+    "project-not-joined",
+    () => statusOf(b),
+    ({ steps }) => onB(`${steps[0]!.text}; docker compose up -d db`),
+  );
+  await expect.poll(databases, SOON).toEqual(["db-on-b"]);
+  expect(stderr).toContain("project news started before this host joined");
+});
+
+it("keeps the app with its database after a plain `up -d`, also while the daemon restarts", async () => {
+  await onA("docker compose up -d");
+  expect(await databases()).toEqual(["db-on-b"]);
+  await a.killWeft();
+  const address = await b.command("inspect", "-f", "{{.NetworkSettings.Networks.news_default.IPAddress}}", "news-db-1");
+  expect((await a.try("exec", "news-app-1", "nslookup", "-type=a", "db.")).stdout.match(/(?<=Address: )[\d.]+/g)).toEqual([address]);
+  await a.startWeft();
+  await expect.poll(databases, SOON).toEqual(["db-on-b"]);
+  const { text } = await expectRemedy(
+    "second-copy",
+    () => statusOf(a),
+    ({ steps }) => onA(steps[0]!.text),
+  );
+  expect(text).toContain(`the name db stays with the one on ${b.machine.short}`);
+});
+
+it("does so after `down` and `up` on either host", async () => {
+  await onA("docker compose down; docker compose up -d");
+  await expect.poll(databases, SOON).toEqual(["db-on-b"]);
+  await onB("docker compose down");
+  expect(await databases()).toEqual([""]);
+  await onB("docker compose up -d");
+  await expect.poll(databases, SOON).toEqual(["db-on-b"]);
+});
+
+it("lets the second copy take over when its user says so", async () => {
+  await onB("docker compose down");
+  await expect.poll(async () => (await statusOf(a)).map(({ text }) => text).join(), SOON).toContain("doesn't lead to it");
+  await expectRemedy(
+    "second-copy",
+    () => statusOf(a),
+    ({ steps }) => onA(steps[0]!.text),
+  );
+  await expect.poll(databases, SOON).toEqual(["db-on-a"]);
+});
+
+it("names the containers that `cluster leave --force` has disconnected", async () => {
+  await a.weft("cluster", "leave", "--force");
+  await a.weft("cluster", "init", "--advertise-address", a.address);
+  await expect
+    .poll(async () => (await statusOf(a)).map(({ remedy }) => remedy).join(), SOON)
+    .toContain("news-app-1 news-db-1 news-listed-1");
+  await expectRemedy(
+    "container-disconnected",
+    () => statusOf(a),
+    ({ steps }) => onA(steps[0]!.text),
+  );
+  await expect.poll(databases, SOON).toEqual(["db-on-a"]);
+});

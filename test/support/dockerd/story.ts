@@ -1,0 +1,201 @@
+// Random things that users and failures do to a simulated host, and what must hold whatever they are.
+import { expect } from "vitest";
+import { sentences } from "../diagnostics.ts";
+import { namespaceOf, type SimContainer } from "./disk.ts";
+import { newDisk } from "./engine.ts";
+import type { SimHost } from "./host.ts";
+import { NETWORKS } from "./recorded-steps.ts";
+
+const LIST = "203.0.113.7:443";
+/** Two of Weft's searches, and a start. */
+const QUIET_MS = 140_000;
+const ignore = (): void => {};
+
+export class Story {
+  /** For the message of a failure. */
+  readonly steps: string[] = [];
+  readonly #host: SimHost;
+  /** Until when a start may fail. */
+  #troubledMs = -1;
+  #count = 0;
+  /** Whether a start may be left to the user, because Weft has crashed in the middle of it, or had no address. */
+  #hasCrashed = false;
+  /** Weft's ids of the networks. Null: they may have been rebuilt. */
+  #networks: string[] | null = null;
+  /** Since when containers have had a sidecar with NET_ADMIN, as the sandboxes that they had then. */
+  readonly #risky = new Map<string, string>();
+
+  constructor(host: SimHost) {
+    this.#host = host;
+    host.started = (one) => this.#checkConfined(one);
+    host.failed = (one, sinceMs) => {
+      this.steps.push(`${host.time.nowMs} ${one.name} fails: ${one.error.slice(0, 70)}`);
+      // The last daemon may have asked for that network.
+      if (this.#hasCrashed && one.error.endsWith("docker_gwbridge already exists")) return;
+      if (sinceMs > this.#troubledMs && !one.labels?.["weft.egres"] && !one.pinnedMac)
+        host.faults.push(`${one.name} didn't start: ${one.error}`);
+    };
+  }
+
+  get #containers(): SimContainer[] {
+    return [...this.#host.dockerd.disk.all.values()].filter(({ saved, owner }) => saved !== null && owner === undefined);
+  }
+
+  get #ownNetworks(): string[] {
+    return this.#host.weft.controller.networks.list().flatMap(({ id, name }) => (name.startsWith("docker-") ? id : []));
+  }
+
+  async run(length: number): Promise<void> {
+    const { dice, time, dockerd } = this.#host;
+    dockerd.disk.isReadable = dice.chance(0.9);
+    this.#host.lostEvents = dice.pick([0, 0, 0, 0.2]);
+    for (const name of NETWORKS) await dockerd.createNetwork(name, name === "claimed");
+    this.#networks = this.#ownNetworks;
+    for (let step = 0; step < length; step++) {
+      const [name, act] = dice.pick(Object.entries(step > 1 && dice.chance(0.3) ? this.#failures : this.#commands));
+      this.steps.push(`${time.nowMs} ${name}`);
+      await act();
+      await time.sleep(dice.pick([0, 10, 50, 150, 400, 3000]));
+      for (const one of this.#containers) if (one.status === "running") this.#checkConfined(one);
+    }
+    await Promise.all(this.#containers.map(({ lock }) => lock));
+    await time.sleep(QUIET_MS);
+    this.#checkSettled();
+    await this.#checkRemoval();
+  }
+
+  #add(port = this.#host.dice.chance(0.5)): Promise<SimContainer> {
+    const { dice, dockerd } = this.#host;
+    const networks = dice.pick([["front"], ["front"], ["back"], ["claimed"], ["front", "back"]]);
+    const labels = dice.chance(0.07) ? { "weft.egres": LIST } : dice.chance(0.5) ? { "weft.egress": LIST } : {};
+    return dockerd.create({ name: `c${++this.#count}x`, networks, labels, ...(port && { port: 8000 + this.#count }) });
+  }
+
+  /** Doesn't wait for the work. */
+  #withAny(work: (one: SimContainer) => Promise<unknown>): void {
+    const all = this.#containers;
+    (all.length > 0 ? work(this.#host.dice.pick(all)) : this.#add().then(this.#start)).catch(ignore);
+  }
+
+  readonly #start = (one: SimContainer): Promise<void> => this.#host.dockerd.start(one).catch(ignore);
+
+  readonly #commands = {
+    run: () => void this.#add().then(this.#start),
+    up: () => {
+      const count = this.#host.dice.chance(0.1) ? 6 : 2;
+      for (let n = 0; n < count; n++) void this.#add(count > 2 || undefined).then(this.#start);
+    },
+    start: () => this.#withAny(this.#start),
+    stop: () => this.#withAny((one) => this.#host.dockerd.stop(one, this.#host.dice.pick(["stop", "destroy"]))),
+    exit: () => this.#withAny((one) => this.#host.dockerd.stop(one).then(() => this.#start(one))),
+    recreate: () =>
+      this.#withAny(async (one) => {
+        const pinnedMac = one.endpoints[0]?.mac || undefined;
+        await this.#host.dockerd.stop(one, "destroy");
+        await this.#start(await this.#host.dockerd.create({ name: `c${++this.#count}x`, networks: one.networks, pinnedMac }));
+      }),
+    sidecar: async () => {
+      const owner = await this.#add(false);
+      await this.#host.dockerd.create({ name: `side${this.#count}`, networks: [], owner: owner.id });
+      this.#risky.set(owner.id, owner.sandbox);
+      void this.#start(owner);
+    },
+  };
+
+  async #troubled(work: () => Promise<unknown>): Promise<void> {
+    this.#troubledMs = Number.POSITIVE_INFINITY;
+    await work();
+    this.#troubledMs = this.#host.time.nowMs;
+  }
+
+  async #restartDocker(disk = this.#host.dockerd.disk): Promise<void> {
+    const host = this.#host;
+    if (host.dice.chance(0.5)) host.dockerd.crash();
+    else await host.dockerd.shutDown();
+    await host.time.sleep(host.dice.pick([100, 3000]));
+    host.startDocker(disk);
+    await host.dockerd.restored;
+  }
+
+  readonly #failures = {
+    "Weft crashes": () =>
+      this.#troubled(async () => {
+        const { process, time, dice } = this.#host;
+        this.#hasCrashed = true;
+        process.kill();
+        this.#commands.exit();
+        await time.sleep(dice.pick([100, 3000, 80_000]));
+        await this.#host.startWeft();
+      }),
+    "Docker restarts": () => this.#restartDocker(),
+    "the disk is full": () =>
+      this.#troubled(async () => {
+        this.#host.isFull = true;
+        this.#commands.exit();
+        await this.#host.time.sleep(this.#host.dice.pick([500, 10_000]));
+        this.#host.isFull = false;
+      }),
+    "Docker has other data": async () => {
+      const host = this.#host;
+      const { disk } = host.dockerd;
+      await this.#restartDocker(newDisk());
+      await host.time.sleep(host.dice.pick([3000, QUIET_MS]));
+      if (host.dice.chance(0.6)) return await this.#restartDocker(disk);
+      this.steps.push("and uses Weft");
+      this.#networks = null;
+      await host.dockerd.createNetwork("front");
+      await this.#troubled(() => this.#restartDocker(disk).then(() => host.time.sleep(20_000)));
+    },
+    "ports are slow": async () => {
+      this.#host.dockerd.portsMs = this.#host.dice.chance(0.1) ? 130_000 : 1000;
+      await this.#start(await this.#add(true));
+      this.#host.dockerd.portsMs = 0;
+    },
+  };
+
+  /** No traffic passes a container's list, and no program with NET_ADMIN gets a veth from Weft. */
+  #checkConfined(one: SimContainer): void {
+    const { kernel, weft, faults } = this.#host;
+    const ports = weft.datapath.taps.filter((port) => one.endpoints.some(({ link }) => link === (port.movedFrom ?? port.interfaceName)));
+    const isRisky = (this.#risky.get(one.id) ?? one.sandbox) !== one.sandbox;
+    if (isRisky && ports.some(({ veth }) => veth)) faults.push(`the sidecar of ${one.name} has a veth`);
+    if (Object.keys(one.labels ?? {}).length === 0 || kernel.closed.has(namespaceOf(one))) return;
+    if (one.endpoints.some(({ mac }) => kernel.plugged.has(mac))) faults.push(`${one.name} is open on docker_gwbridge`);
+    if (ports.some(({ id }) => !weft.datapath.isLimited(id))) faults.push(`${one.name} is open without its list`);
+  }
+
+  /** Each container works, or is named with a reason that holds. Nothing that Docker has was deleted. */
+  #checkSettled(): void {
+    const { weft, kernel, faults } = this.#host;
+    expect(faults).toEqual([]);
+    const errors = sentences(weft.controller.warnings().filter(({ severity }) => severity === "error")).join("\n");
+    for (const one of this.#containers) {
+      const isHopeless = Boolean(one.labels?.["weft.egres"] || (one.pinnedMac && one.error));
+      if (one.error !== "" || (isHopeless && one.status === "running")) expect(errors).toContain(one.name);
+      else expect(errors).not.toContain(one.name);
+      if (one.isWanted && !isHopeless && !this.#hasCrashed) expect(one.status, `${one.name}: ${one.error}`).toBe("running");
+      if (one.status !== "running" || isHopeless) continue;
+      const { sandbox, endpoints } = weft.controller.sandboxes.inspect(one.name);
+      const named = endpoints.filter(({ endpoint }) => endpoint.guest?.isMoved && endpoint.aliases.includes(`${one.name}-alias`));
+      expect(
+        [sandbox.namespacePath, kernel.closed.has(namespaceOf(one)), named.length, sandbox.egress?.join(), sandbox.ports[0]?.hostPort],
+        one.name,
+      ).toEqual([namespaceOf(one), false, one.networks.length, one.labels?.["weft.egress"], one.port]);
+    }
+    if (this.#networks !== null) expect(this.#ownNetworks).toEqual(this.#networks);
+  }
+
+  async #checkRemoval(): Promise<void> {
+    const { dockerd, time, weft, kernel } = this.#host;
+    await Promise.all(Array.from(dockerd.disk.all.values(), (one) => dockerd.stop(one, "destroy")));
+    for (const name of NETWORKS) await dockerd.removeNetwork(name);
+    await time.sleep(QUIET_MS);
+    // The kind of a project's network outlasts it on purpose.
+    // So do the lists of containers that the other installation may have.
+    const isKept = (key: string): boolean => this.#networks === null && /^docker\/(given|lists)/.test(key);
+    const keys = (await weft.store.list("")).flatMap(({ key }) => (isKept(key) ? [] : key));
+    expect(keys.filter((key) => /^(docker\/(?!engine|kind)|sandbox|endpoint|network|ipam)/.test(key))).toEqual([]);
+    expect([...kernel.namespaces.at(null).links.keys()]).toEqual(["lo", "eth0"]);
+    expect(sentences(weft.controller.warnings())).toEqual([]);
+  }
+}
