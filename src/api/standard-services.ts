@@ -65,20 +65,20 @@ export function standardServices(): StandardServices {
 
 const { FileDescriptorProto } = descriptor;
 
-/** Corrects the descriptors of a definition that was read with `keepCase`. */
+/**
+ * Corrects the descriptors of a definition that was read with `keepCase`. Each of its hundreds of types lists all files, and the library
+ * would decode them all again, which blocks the daemon for seconds. So only the first type keeps each file.
+ */
 function corrected(definition: PackageDefinition): PackageDefinition {
-  const files = new Map<Buffer, Buffer>();
-  const correct = (file: Buffer): Buffer => {
-    const known =
-      files.get(file) ??
-      Buffer.from(FileDescriptorProto.encode(correctFile(FileDescriptorProto.decode(file) as IFileDescriptorProto)).finish());
-    files.set(file, known);
-    return known;
-  };
+  const seen = new Set<Buffer>();
+  const correct = (file: Buffer): Buffer =>
+    Buffer.from(FileDescriptorProto.encode(correctFile(FileDescriptorProto.decode(file) as IFileDescriptorProto)).finish());
   return Object.fromEntries(
     Object.entries(definition).map(([name, entry]) => {
       if (!("fileDescriptorProtos" in entry)) return [name, entry];
-      return [name, { ...entry, fileDescriptorProtos: (entry.fileDescriptorProtos as Buffer[]).map(correct) }];
+      const files = (entry.fileDescriptorProtos as Buffer[]).filter((file) => !seen.has(file));
+      for (const file of files) seen.add(file);
+      return [name, { ...entry, fileDescriptorProtos: files.map(correct) }];
     }),
   );
 }
