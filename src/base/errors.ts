@@ -82,3 +82,12 @@ export function cannotWrite(path: string, error: unknown): WeftError {
   const [kind, remedy] = DISK_ERRORS[code] ?? ["UNAVAILABLE", "check the daemon's state directory"];
   return new WeftError(kind, `cannot write ${path}: ${message}; ${remedy}`, { cause: error });
 }
+
+/** Null: `read` has failed, so the value is unknown. */
+export function orNull<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch {
+    return null;
+  }
+}

@@ -1,6 +1,6 @@
 // Finds the labels of podman's containers, which podman doesn't tell its plugins. Its API only answers once the container has started.
 import type { CnmController } from "../controller/controller.ts";
-import { exposedPorts, type LabelledContainer, sortLabels } from "../docker/containers/labels.ts";
+import { exposedPorts, type LabelledContainer, sortLabels } from "../docker/labels.ts";
 import type { DockerApi } from "../docker/mirror/api.ts";
 import { COMPOSE_LABELS, type Labels, ONE_OFF_LABEL, SERVICE_LABEL, wantsService } from "../projects/labels.ts";
 import type { SandboxRecord } from "../records/records.ts";

@@ -13,7 +13,7 @@ import type { EmbeddedDns } from "../dns/dns.ts";
 import { announceSuccessor } from "../dns/helper/processes.ts";
 import { dockerdAt } from "../docker/mirror/dockerd.ts";
 import { DockerMirror } from "../docker/mirror/mirror.ts";
-import type { DockerPlugin } from "../docker/plugin/plugin.ts";
+import type { DockerPlugin } from "../docker/plugin.ts";
 import type { Doors } from "../doors/doors.ts";
 import { Faults } from "../faults/faults.ts";
 import { ForeignFaults } from "../faults/foreign-faults.ts";
@@ -204,7 +204,7 @@ const podHost = ({ containers, networks }: CnmController): PodHost => ({
 async function listenForDocker({ config, log, teardown, inherited }: Startup, docker: DockerMirror): Promise<DockerPlugin | null> {
   const { plugin } = config.docker;
   if (plugin === null && inherited.docker === null) return null;
-  const { DockerPlugin } = await import("../docker/plugin/plugin.ts");
+  const { DockerPlugin } = await import("../docker/plugin.ts");
   const opened = await DockerPlugin.listen({
     path: plugin ?? DOCKER_PLUGIN,
     inheritedFd: inherited.docker,

@@ -4,7 +4,7 @@ import { vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { ContainerRights } from "../controller/state/rights.ts";
 import type { DockerCapabilities } from "../docker/mirror/files/capabilities.ts";
-import type { DockerPlugin } from "../docker/plugin/plugin.ts";
+import type { DockerPlugin } from "../docker/plugin.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { findNetAdmins } from "../netns/net-admins.ts";
 import { native } from "../ports/native.ts";

@@ -1,6 +1,6 @@
 // Connects the parts that serve Docker with the mirror and the controller, and decides when each runs.
 //
-//   Docker's requests ─> plugin/ ─> networks/, addresses/, gateway/ ─> the controller
+//   Docker's requests ─> plugin.ts ─> driver.ts, networks/, addresses/, gateway/ ─> the controller
 //   Docker's events   ─> mirror/ ─> containers/ compares the containers, `#reviewNetworks` the networks
 //   each minute       ─> `#search` lists everything, and removes what Docker no longer has
 
@@ -18,11 +18,12 @@ import { FailedStarts } from "./containers/failed-starts.ts";
 import { identify } from "./containers/identity.ts";
 import { reportsOf } from "./containers/reports.ts";
 import { removeStaleEndpoints } from "./containers/stale-endpoints.ts";
+import { DockerDriver } from "./driver.ts";
 import { GatewayBridge } from "./gateway/bridge.ts";
 import { Gateways } from "./gateway/gateways.ts";
 import { completeLists, type DockerContext } from "./host.ts";
 import type { DockerEvent } from "./mirror/api.ts";
-import { containerNameIn, listStored } from "./mirror/files/stored-containers.ts";
+import { containerNameIn, listStored } from "./mirror/files/identity.ts";
 import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
 import { Installations } from "./networks/installations.ts";
@@ -31,7 +32,6 @@ import type { NetworkKinds } from "./networks/network-kinds.ts";
 import { NetworkNames } from "./networks/network-names.ts";
 import { DockerNetworks } from "./networks/networks.ts";
 import { SharedNetworks } from "./networks/shared-networks.ts";
-import { DockerDriver } from "./plugin/driver.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
 import { labelsOfProject, listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
@@ -64,6 +64,7 @@ export class Integration {
   readonly #bridge: GatewayBridge;
   readonly #shared: SharedNetworks;
   readonly #reviews: Job;
+  readonly #keeping: Job = job("docker-addresses", () => this.kept.review(), { pauseMs: 4 * PAUSE_MS });
   readonly #jobs: readonly Job[];
   readonly #closing = new AbortController();
   /** The networks of the last daemon, until Docker's first answer. */
@@ -129,8 +130,7 @@ export class Integration {
   async end(): Promise<void> {
     this.#closing.abort();
     this.gateways.end();
-    this.kept.end();
-    await Promise.all([this.context.docker, this.comparison, this.#reviews, ...this.#jobs].map((one) => one.end()));
+    await Promise.all([this.context.docker, this.comparison, this.#reviews, this.#keeping, ...this.#jobs].map((one) => one.end()));
   }
 
   readonly #failed = (error: Error): void =>
@@ -197,7 +197,7 @@ export class Integration {
     if (!isDeepStrictEqual(snapshot.networks, before?.networks)) this.#reviews.cause();
     this.comparison.changed(before === null);
     listProjects(this.context);
-    this.kept.changed();
+    this.#keeping.cause();
   }
 
   async #reviewNetworks(older = this.#inherited): Promise<void> {
@@ -230,7 +230,6 @@ export class Integration {
       leases: [...host.engines.leasedAddresses()],
     };
     await this.ipam.review();
-    await this.driver.removeEnded();
     await this.gateways.review(false);
     await host.containers.settle();
     await host.containers.enlistRefused();

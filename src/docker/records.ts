@@ -128,6 +128,8 @@ const spelling = z.object({ sinceMs: z.number() });
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 
+const put = <T>(map: Map<string, T>, id: string, value: T | null): void => void (value === null ? map.delete(id) : map.set(id, value));
+
 export class DockerRecords {
   readonly #store: Store;
   readonly #networks = new Map<string, DockerNetwork>();
@@ -143,6 +145,13 @@ export class DockerRecords {
   /** The keys of the records that can't be read. */
   readonly #damaged = new Set<string>();
 
+  /** By Docker's ids. Each `setNetwork` creates a new record object. */
+  readonly networks: ReadonlyMap<string, DockerNetwork> = this.#networks;
+  readonly endpoints: ReadonlyMap<string, DockerEndpoint> = this.#endpoints;
+  /** The names of the networks that Weft has created in Docker, by Docker's ids. */
+  readonly created: ReadonlyMap<string, string> = this.#created;
+  /** By Docker's ids of the containers. */
+  readonly failedStarts: ReadonlyMap<string, FailedStart> = this.#failedStarts;
   installation: Installation = { id: null, networks: {}, containers: [] };
   #version: string | null = null;
   #spellingSinceMs: number | null = null;
@@ -215,11 +224,6 @@ export class DockerRecords {
     return this.#networks.get(id);
   }
 
-  /** By Docker's ids. Each `setNetwork` creates a new record object. */
-  get networks(): ReadonlyMap<string, DockerNetwork> {
-    return this.#networks;
-  }
-
   /** Reports whether Docker's containers are or were on this Weft network. */
   knows(network: string): boolean {
     return this.#chosen.has(network) || this.#used.has(network) || [...this.#networks.values()].some((one) => one.network === network);
@@ -232,10 +236,6 @@ export class DockerRecords {
 
   endpoint(id: string): DockerEndpoint | undefined {
     return this.#endpoints.get(id);
-  }
-
-  get endpoints(): ReadonlyMap<string, DockerEndpoint> {
-    return this.#endpoints;
   }
 
   /** The endpoints of the container with this namespace. */
@@ -255,38 +255,24 @@ export class DockerRecords {
   /** `record` null: it was removed. */
   async setNetwork(id: string, record: DockerNetwork | null): Promise<void> {
     await this.#write(`network/${id}`, record);
-    if (record === null) this.#networks.delete(id);
-    else this.#networks.set(id, record);
-  }
-
-  /** The names of the networks that Weft has created in Docker, by Docker's ids. */
-  get created(): ReadonlyMap<string, string> {
-    return this.#created;
+    put(this.#networks, id, record);
   }
 
   /** `name` null: it is gone, and no container remembers it. */
   async setCreated(id: string, name: string | null): Promise<void> {
     await this.#write(`created/${id}`, name === null ? null : { name });
-    if (name === null) this.#created.delete(id);
-    else this.#created.set(id, name);
-  }
-
-  /** By Docker's ids of the containers. */
-  get failedStarts(): ReadonlyMap<string, FailedStart> {
-    return this.#failedStarts;
+    put(this.#created, id, name);
   }
 
   /** `record` null: the container has run, or was removed. */
   setFailedStart(container: string, record: FailedStart | null): Promise<void> {
-    if (record === null) this.#failedStarts.delete(container);
-    else this.#failedStarts.set(container, record);
+    put(this.#failedStarts, container, record);
     return this.#write(`failed/${container}`, record);
   }
 
   /** Changes the memory first, so that no other request restores an endpoint while it is being removed. */
   setEndpoint(id: string, record: DockerEndpoint | null): Promise<void> {
-    if (record === null) this.#endpoints.delete(id);
-    else this.#endpoints.set(id, record);
+    put(this.#endpoints, id, record);
     return this.#write(`endpoint/${id}`, record);
   }
 
@@ -303,8 +289,7 @@ export class DockerRecords {
   /** `keys` null: the container was removed. */
   async setGivenLabels(container: string, keys: readonly string[] | null): Promise<void> {
     await this.#write(`given/${container}`, keys && { keys });
-    if (keys === null) this.#given.delete(container);
-    else this.#given.set(container, keys);
+    put(this.#given, container, keys);
     if (keys === null && this.#lists.delete(container)) await this.#write(`lists/${container}`, null);
   }
 

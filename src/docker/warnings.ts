@@ -2,7 +2,7 @@
 import { subnetForIpv6 } from "../controller/plan/service-ports.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
-import { command, type Diagnostic, diagnostic, option, remedy, say } from "../diagnostics/diagnostic.ts";
+import { command, type Diagnostic, diagnostic, option, remedy } from "../diagnostics/diagnostic.ts";
 import { meantLabel, misspeltLists } from "../records/label-spelling.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
@@ -10,14 +10,13 @@ import { mayBeGateway } from "./gateway/join.ts";
 import { type DockerContext, networkOf } from "./host.ts";
 import type { NetworkAnswer } from "./mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "./mirror/files/container.ts";
+import { RECREATE } from "./networks/networks.ts";
 import { CREATED_LABEL } from "./networks/shared-networks.ts";
-import { GATEWAY_OPTION } from "./plugin/options.ts";
+import { GATEWAY_OPTION } from "./protocol/options.ts";
 import type { DockerEndpoint } from "./records.ts";
 
 type Known = Pick<DockerContext, "host" | "records" | "networkName">;
 
-/** The advice for a network whose settings can't change. */
-export const RECREATE = say`recreate that network, for example with ${command("docker compose down")} and \`up\``;
 const DOCKERS_BRIDGE = option(GATEWAY_OPTION, "false");
 
 /** Says why Weft isn't the container's gateway, or why Docker doesn't show its ports. */

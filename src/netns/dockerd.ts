@@ -8,20 +8,13 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { systemClock } from "../base/clock.ts";
+import { orNull } from "../base/errors.ts";
 
 const PID_FILE = "/run/docker.pid";
 /** A search reads a file of each process, so one that finds nothing isn't repeated at once. */
 const SEARCH_PAUSE_MS = 10_000;
 /** __SO_ACCEPTCON in the flags of /proc/net/unix. */
 const LISTENING = "00010000";
-
-function orNull<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch {
-    return null;
-  }
-}
 
 /** Resolves the links in the part of the path that exists. Below /proc/PID/root, a link such as /var/run would lead back to our root. */
 function withoutLinks(path: string): string {

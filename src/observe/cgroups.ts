@@ -4,6 +4,7 @@
 // A container may be gone within milliseconds, and the kernel only knows its cgroup by the folder's inode. So the parent is watched.
 import { existsSync, type FSWatcher, readdirSync, statSync, watch } from "node:fs";
 import { join } from "node:path";
+import { orNull } from "../base/errors.ts";
 import type { DockerSettings } from "../docker/mirror/settings.ts";
 
 export const CGROUP_ROOT = "/sys/fs/cgroup";
@@ -33,12 +34,9 @@ export interface Cgroup {
 }
 
 function inodeOf(path: string): number | undefined {
-  try {
-    const found = statSync(path, { throwIfNoEntry: false });
-    return found?.isDirectory() ? found.ino : undefined;
-  } catch {
-    return undefined; // ENODEV, while it is being removed
-  }
+  // ENODEV, while it is being removed
+  const found = orNull(() => statSync(path, { throwIfNoEntry: false }));
+  return found?.isDirectory() ? found.ino : undefined;
 }
 
 export class Cgroups {

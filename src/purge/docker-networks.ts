@@ -6,7 +6,7 @@ import { JsonServer } from "../base/json-server.ts";
 import type { NetworkAnswer } from "../docker/mirror/answers.ts";
 import { DockerApi } from "../docker/mirror/api.ts";
 import { CREATED_LABEL } from "../docker/networks/shared-networks.ts";
-import { CONSTANT_ANSWERS, CONTENT_TYPE } from "../docker/plugin/plugin.ts";
+import { CONSTANT_ANSWERS, CONTENT_TYPE } from "../docker/plugin.ts";
 
 /** `plugin`: the socket, which nobody serves. `say`: called for each network. Those that containers still use remain. */
 export async function removeDockerNetworks(plugin: string, socket: string, say: (line: string) => void): Promise<void> {

@@ -11,8 +11,8 @@ import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { divisionsOf } from "../../records/ranges.ts";
 import type { IpamConfig, NetworkRecord } from "../../records/records.ts";
 import type { DockerHost } from "../host.ts";
-import type * as messages from "../plugin/messages.ts";
-import { readPoolOptions } from "../plugin/options.ts";
+import type * as messages from "../protocol/messages.ts";
+import { readPoolOptions } from "../protocol/options.ts";
 import type { DockerRecords } from "../records.ts";
 import type { KeptAddresses } from "./kept.ts";
 

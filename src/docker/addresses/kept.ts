@@ -10,7 +10,6 @@
 // stopped, because Docker tries only once. So they run, and `weft status` asks for a restart of each, which brings its address back.
 import { pause, systemTimers, type Timers } from "../../base/clock.ts";
 import { addressInUse, unavailable, WeftError } from "../../base/errors.ts";
-import { type Job, job } from "../../base/jobs.ts";
 import type { ContainerAddress } from "../../controller/changes/endpoints/kept.ts";
 import { keptForAnother } from "../../controller/changes/endpoints/reserved.ts";
 import type { Family } from "../../controller/state/leases.ts";
@@ -23,15 +22,14 @@ import { bareAddress } from "../../net/text.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { DockerContext, DockerHost } from "../host.ts";
 import { endpointsOf, type Listed, nameOf } from "../mirror/answers.ts";
-import type { ListedContainer } from "../mirror/files/stored-containers.ts";
+import type { ListedContainer } from "../mirror/files/identity.ts";
 import type { DockerMirror } from "../mirror/mirror.ts";
 import { Requesters } from "../mirror/requester.ts";
-import type * as messages from "../plugin/messages.ts";
+import type * as messages from "../protocol/messages.ts";
 import type { DockerEndpoint } from "../records.ts";
 
 const ENGINE = "docker";
 const NAMING_VERSION = 29;
-const PAUSE_MS = 200;
 /** A request without an address is tried this often while no container joins. A retired address may be on its way to becoming a spare. */
 const TRIES = 5;
 const TRY_MS = 500;
@@ -51,7 +49,6 @@ export interface KeptAddressesOptions extends Pick<DockerContext, "records"> {
 export class KeptAddresses {
   readonly #options: KeptAddressesOptions;
   readonly #requesters: Requesters;
-  readonly #reviews: Job;
   /** The names that were guessed wrongly, until their containers join. */
   readonly #mistaken = new Set<string>();
   /** Whether Docker's last request has named its container. Null: there was none. */
@@ -63,7 +60,6 @@ export class KeptAddresses {
     const { docker, timers = systemTimers } = options;
     this.#options = options;
     this.#requesters = new Requesters(docker, timers);
-    this.#reviews = job("docker-addresses", () => this.review(), { pauseMs: PAUSE_MS, timers });
   }
 
   /** Leases an address. `name`: the container's, if Docker has sent it. `free` leases any address of a network that isn't a cluster's. */
@@ -212,15 +208,6 @@ export class KeptAddresses {
     });
   }
 
-  /** Call this when Docker's containers have changed. */
-  changed(): void {
-    this.#reviews.cause();
-  }
-
-  end(): void {
-    void this.#reviews.end();
-  }
-
   /** Compares the kept addresses with Docker's containers. Without their list, nothing changes. */
   async review(): Promise<void> {
     const { host, records } = this.#options;
@@ -228,15 +215,10 @@ export class KeptAddresses {
     if (!isKeeping && records.joined.length === 0) return;
     const listed = this.#options.listed();
     if (listed === null) return;
-    const networksOf = new Map<string, string[]>();
-    for (const container of listed) {
-      const [name, entries] = [nameOf(container), endpointsOf(container)];
-      networksOf.set(
-        name,
-        entries.map((one) => one?.NetworkID ?? ""),
-      );
-      for (const one of entries) await this.#adopt(name, one?.NetworkID ?? "", records.endpoint(one?.EndpointID ?? ""));
-    }
+    for (const container of listed)
+      for (const { NetworkID = "", EndpointID = "" } of endpointsOf(container))
+        await this.#adopt(nameOf(container), NetworkID, records.endpoint(EndpointID));
+    const networksOf = new Map(listed.map((one) => [nameOf(one), endpointsOf(one).map(({ NetworkID = "" }) => NetworkID)]));
     await host.engines.noteContainers((network, name) => this.#mayBeOn(network, networksOf.get(name) ?? []));
   }
 

@@ -5,7 +5,6 @@ import { isSameAddress } from "../../net/address.ts";
 import type { DockerContext } from "../host.ts";
 import { endpointsOf } from "../mirror/answers.ts";
 import type { Snapshot } from "../mirror/mirror.ts";
-import type { DockerDriver } from "../plugin/driver.ts";
 import type { DockerEndpoint } from "../records.ts";
 
 /** Docker's own address management, which doesn't ask plugins. */
@@ -35,7 +34,7 @@ export async function releaseUnlisted(
 /** The same for endpoints. */
 export async function deleteUnlisted(
   { docker, records }: DockerContext,
-  driver: Pick<DockerDriver, "deleteEndpoint">,
+  driver: { deleteEndpoint(ids: { NetworkID: string; EndpointID: string }): Promise<unknown> },
   { containers }: Snapshot,
   older: ReadonlyMap<string, DockerEndpoint>,
 ): Promise<void> {

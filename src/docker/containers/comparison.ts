@@ -7,7 +7,7 @@ import { systemTimers } from "../../base/clock.ts";
 import { ignore, type Job, job } from "../../base/jobs.ts";
 import type { SandboxView } from "../../controller/types.ts";
 import type { DockerContext } from "../host.ts";
-import { type EndpointAnswer, endpointsOf, isRunning, type Listed, nameOf, ownerAmong } from "../mirror/answers.ts";
+import { type EndpointAnswer, endpointsOf, isRunning, type Listed, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
 import type { Descriptions } from "./descriptions.ts";
 import type { FailedStarts } from "./failed-starts.ts";
 import { ACTIONS, type Action, type Facts, type Link, type State, stateOf } from "./states.ts";
@@ -125,8 +125,7 @@ export class Comparison {
     const isOnWeft = (one: Listed): boolean => this.#options.docker.networksOf(one).some((id) => this.#isOwn(id, !isRunning(one)));
     if (isOnWeft(container)) return "own";
     if (owner !== undefined && isOnWeft(owner)) return "shared";
-    const names = Object.keys(container.NetworkSettings?.Networks ?? {});
-    return isRunning(container) && names.some((name) => !["bridge", "host", "none"].includes(name)) ? "unknown" : "none";
+    return isRunning(container) && userNetworksOf(container).length > 0 ? "unknown" : "none";
   }
 
   #linkOf({ EndpointID, NetworkID = "" }: EndpointAnswer, views: ReadonlyMap<string, SandboxView>): Link | null {

@@ -5,17 +5,17 @@
 // with the second description, because the container can't serve before it runs. Until it is a member, it is *provisional*: what closes
 // the service's members closes it too, and its refused packets are dropped silently, so that TCP repeats them.
 import { systemTimers, within } from "../../base/clock.ts";
+import { orNull } from "../../base/errors.ts";
 import { shortId } from "../../base/text.ts";
 import type { ContainerDescription } from "../../controller/changes/containers/description.ts";
 import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsService } from "../../projects/labels.ts";
 import type { ExtraHost, Id } from "../../records/records.ts";
 import type { DockerContext } from "../host.ts";
+import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } from "../labels.ts";
 import { DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
-import { orNull } from "../mirror/files/data-root.ts";
 import { readIdentity } from "../mirror/files/identity.ts";
 import { serviceNames } from "../networks/swarm.ts";
 import { extraHosts } from "./extra-hosts.ts";
-import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } from "./labels.ts";
 import { type ListSources, listSources } from "./lists.ts";
 
 /** Docker's API writes "/web" in some places. */

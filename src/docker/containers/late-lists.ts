@@ -1,4 +1,4 @@
-import { pause, systemTimers, within } from "../../base/clock.ts";
+import { pause, systemTimers } from "../../base/clock.ts";
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import type { Phrase, Said } from "../../base/phrase.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
@@ -24,8 +24,8 @@ export class LateLists {
   readonly #reasons = new Map<string, Said>();
   /** For open containers with lists: a network of another driver that leads outside. */
   readonly #otherWays = new Map<string, string>();
-  /** DNS queries that wait. */
-  readonly #queries = new Map<string, Set<() => void>>();
+  /** Aborted for the DNS queries that wait, when their container opens. */
+  readonly #openings = new Map<string, AbortController>();
 
   constructor(options: LateListsOptions) {
     this.#options = options;
@@ -38,17 +38,9 @@ export class LateLists {
   /** See `EngineNames.awaitLists`. */
   wait({ namespacePath: path }: SandboxRecord): Promise<boolean> | null {
     if (!this.#isClosed(path)) return null;
-    const queries = this.#queries.get(path) ?? new Set();
-    this.#queries.set(path, queries);
-    let release = (): void => {};
-    const opened = new Promise<void>((resolve) => {
-      release = resolve;
-    });
-    queries.add(release);
-    return within(systemTimers, LEARN_MS, opened).then(() => {
-      if (queries.delete(release) && queries.size === 0) this.#queries.delete(path);
-      return !this.#isClosed(path);
-    });
+    for (const other of this.#openings.keys()) if (!this.#isClosed(other)) this.#openings.delete(other);
+    if (this.#openings.get(path)?.signal.aborted !== false) this.#openings.set(path, new AbortController());
+    return pause(systemTimers, LEARN_MS, this.#openings.get(path)!.signal).then(() => !this.#isClosed(path));
   }
 
   /** Call this when Docker's API has failed for a while to describe the endpoint's container. */
@@ -87,7 +79,7 @@ export class LateLists {
     await gateways.open(path);
     for (const [endpoint, { awaitsLists: _, ...rest }] of records.endpointsIn(path)) await records.setEndpoint(endpoint, rest);
     this.#reasons.delete(path);
-    for (const release of this.#queries.get(path) ?? []) release();
+    this.#openings.get(path)?.abort();
     // The queries that have waited need the present resolver for their answers.
     pause(systemTimers, LEARN_MS)
       .then(() => host.containers.refreshNames(id))

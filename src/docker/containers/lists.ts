@@ -8,16 +8,14 @@
 //
 // If Docker's files can't be read, the lists follow from its API, and the container has no traffic until then (late-lists.ts).
 import { invalidArgument, WeftError } from "../../base/errors.ts";
-import { label, option, remedy, say } from "../../base/phrase.ts";
+import { label, remedy, say } from "../../base/phrase.ts";
 import { allowlistWords, requestedWords } from "../../policy/words.ts";
 import type { Labels } from "../../projects/labels.ts";
 import { composeReference } from "../../records/compose-references.ts";
 import { misspeltLists } from "../../records/label-spelling.ts";
 import { composeNamesOf } from "../../records/projects.ts";
-import type { NetworkRecord } from "../../records/records.ts";
-import type { StoredContainer } from "../mirror/files/container.ts";
+import type { LabelledContainer, SortedLabels } from "../labels.ts";
 import type { DockerEndpoint, DockerRecords, Lists } from "../records.ts";
-import type { LabelledContainer, SortedLabels } from "./labels.ts";
 
 const DIRECTIONS = ["egress", "ingress"] as const;
 
@@ -121,34 +119,5 @@ function refuseMisspelt({ driverOptions, labels, doubtful }: ListSources): void 
   if (misspelt !== undefined)
     throw invalidArgument(
       say`the option ${misspelt.shown} in its driver_opts would restrict nothing: ${remedy`rename it to ${misspelt.meant}`}`,
-    );
-}
-
-export interface Way extends Pick<DockerEndpoint, "path" | "whyPath"> {
-  readonly network: Pick<NetworkRecord, "internal">;
-  /** Whether the network is internal for Docker, or the container leaves by the router of a LAN. */
-  readonly needsNoHost: boolean;
-  /** Null: Docker's files can't be read. */
-  readonly planned: StoredContainer["planned"] | null;
-  isOwn(network: string): boolean;
-}
-
-/** Throws if one of Docker's bridges would carry all of the container's traffic with the outside, past its lists. */
-export function refuseOpenWay(lists: Lists, { path, whyPath, network, needsNoHost, planned, isOwn }: Way): void {
-  if (!hasLists(lists)) return;
-  const cannot = `weft.${lists.egress === undefined ? "ingress" : "egress"} can't restrict this container`;
-  if (path === "shared" || (path === undefined && !needsNoHost && !network.internal))
-    throw invalidArgument(
-      say`${cannot}, because Docker's bridge docker_gwbridge would carry its traffic${whyPath ? ` (${whyPath})` : ""}: ${remedy`use a network with ${option("weft.gateway", "true")}`}`,
-    );
-  const ways = (planned ?? []).flatMap((one) => (one.network === undefined || one.network.isInternal ? [] : one.network));
-  if (
-    lists.egress !== undefined &&
-    path === undefined &&
-    ways.length > 0 &&
-    ways.every(({ id, driver }) => driver === "bridge" && !isOwn(id))
-  )
-    throw invalidArgument(
-      say`${cannot}, because its only way out is Docker's network ${ways[0]!.name}: ${remedy`also connect it to a Weft network that isn't internal`}`,
     );
 }

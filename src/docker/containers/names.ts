@@ -3,7 +3,7 @@
 // Docker is only asked when the container has a query, and an event has come since the last time. So the first query of a program finds a
 // neighbour that has just started, and a host where nothing changes asks nothing.
 
-import { systemTimers, within } from "../../base/clock.ts";
+import { pause, systemTimers, within } from "../../base/clock.ts";
 import { announceChange, nextGeneration } from "../../base/generation.ts";
 import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../../records/engine-names.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
@@ -58,13 +58,10 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
   /** Call this when a container has joined a network, and `described` when it has its names and its service. */
   starting(endpoint: string): void {
     this.described(endpoint);
-    const cancel = systemTimers.after(STARTING_MS, () => this.described(endpoint));
-    let end = (): void => {};
-    const done = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const over = new AbortController();
+    const done = pause(systemTimers, STARTING_MS, over.signal).then(() => void (over.signal.aborted || this.described(endpoint)));
     announceChange();
-    this.#starting.set(endpoint, { done: done.then(cancel), end });
+    this.#starting.set(endpoint, { done, end: () => over.abort() });
   }
 
   described(endpoint: string): void {

@@ -8,8 +8,8 @@ import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
 import type { DockerContext } from "../host.ts";
-import { endpointsOf, isRunning, type Listed, nameOf } from "../mirror/answers.ts";
-import { RECREATE } from "../warnings.ts";
+import { endpointsOf, isRunning, type Listed, MODES, nameOf } from "../mirror/answers.ts";
+import { RECREATE } from "../networks/networks.ts";
 import type { Compared } from "./comparison.ts";
 
 export function reportsOf(context: DockerContext, all: readonly Compared[]): Diagnostic[] {
@@ -92,7 +92,7 @@ function whyElsewhere({ HostConfig, Labels }: Listed, owner: Listed | undefined)
   const apply = isOfCompose ? APPLY : "";
   const move = !isOfCompose
     ? say`run it with --network NAME, after ${command("docker network create -d weft NAME")}`
-    : ["host", "bridge", "none"].includes(mode)
+    : MODES.includes(mode)
       ? "replace its network_mode with a network that has `driver: weft`"
       : "set `driver: weft` for one of its networks";
   if (mode === "host" && Labels?.[DOMAIN_LABEL])

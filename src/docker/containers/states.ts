@@ -1,7 +1,7 @@
 // The state of each of Docker's containers, and what Weft does next. Both follow from the facts alone (comparison.ts gathers them), so it
 // doesn't matter in which order those arrive, or whether an event was lost.
 //
-//   Join (plugin/driver.ts) ─> unverified ─> connected                  stopped ─> failed ─> due ─> Weft starts it
+//   Docker's Join request ───> unverified ─> connected                  stopped ─> failed ─> due ─> Weft starts it
 //                                  ^  └────> disconnected, hidden                    └─────> waiting, abandoned
 //                                  └ any change of its name or networks
 

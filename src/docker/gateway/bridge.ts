@@ -6,11 +6,11 @@
 
 import { basename } from "node:path";
 import { systemTimers } from "../../base/clock.ts";
+import { orNull } from "../../base/errors.ts";
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 import type { NetworkAnswer } from "../mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
-import { orNull } from "../mirror/files/data-root.ts";
 import { readGatewayBridge } from "../mirror/files/identity.ts";
 import type { DockerMirror } from "../mirror/mirror.ts";
 import { BINDING_OPTION, DEFAULT_SETTINGS, isFalse } from "../mirror/settings.ts";

@@ -1,4 +1,5 @@
 import { pause, systemTimers } from "../../base/clock.ts";
+import { orNull } from "../../base/errors.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
@@ -6,7 +7,6 @@ import type { SandboxRecord } from "../../records/records.ts";
 import type { DockerHost } from "../host.ts";
 import { containerIn, type DockerContext } from "../host.ts";
 import { isConnected, readContainer, type StoredContainer, type StoredEndpoint } from "../mirror/files/container.ts";
-import { orNull } from "../mirror/files/data-root.ts";
 import type { DockerEndpoint } from "../records.ts";
 import { type Arrangement, arrangementOf, defaultRoutes } from "./arrangement.ts";
 import { withHostEnds } from "./host-ends.ts";

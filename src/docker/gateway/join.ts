@@ -1,14 +1,13 @@
 // Plans the answer to Join: the endpoint's path (path.ts), the name of its interface (interface-names.ts), and whether the container stays
 // closed until it is arranged (gateways.ts).
-import { WeftError } from "../../base/errors.ts";
-import { parted } from "../../base/phrase.ts";
+import { invalidArgument, WeftError } from "../../base/errors.ts";
+import { option, parted, remedy, say } from "../../base/phrase.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import { refuseOpenWay } from "../containers/lists.ts";
 import { type DockerHost, networkOf } from "../host.ts";
 import { GATEWAY_BRIDGE, type StoredContainer, type StoredNetwork } from "../mirror/files/container.ts";
 import type { DockerNetworks } from "../networks/networks.ts";
 import { isOfSwarm } from "../networks/swarm.ts";
-import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../plugin/messages.ts";
+import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../protocol/messages.ts";
 import type { DockerEndpoint, DockerNetwork, DockerRecords, Lists } from "../records.ts";
 import type { GatewayBridge } from "./bridge.ts";
 import type { Gateways } from "./gateways.ts";
@@ -59,9 +58,7 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
   });
   const path = await pathOf(plugin, request, container);
   if (path.path !== "gateway") await plugin.gatewayBridge?.settled();
-  const { isInternal, leavesByLan } = records.network(endpoint.networkId)!;
-  const needsNoHost = Boolean(isInternal || leavesByLan) || network.driver === "ipvlan";
-  refuseOpenWay(request.lists, { ...path, network, needsNoHost, planned: known?.planned ?? null, isOwn });
+  refuseOpenWay(plugin, request, path, known);
   // An internal bridge leads to the host, unless nat/bridge-guard.ts has confined the container.
   const ways = known?.planned.filter((one) => !one.network?.isInternal || one.network.driver === "bridge");
   const isAlone = known?.isStarting === true && ways!.length <= 1;
@@ -124,4 +121,31 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
     ({ network: one }) => one !== undefined && (one.isInternal || one.driver === "bridge" || isAlike(one)),
   );
   return { path, ...(path === "stub" && container.isStarting && isOnBridge && { hasDockersVeth: true }) };
+}
+
+/** Throws if one of Docker's bridges would carry all of the container's traffic with the outside, past its lists. */
+function refuseOpenWay(
+  { records }: Plugin,
+  { lists, network, endpoint }: Request,
+  { path, whyPath }: Path,
+  known: StoredContainer | null,
+): void {
+  if ((lists.egress ?? lists.ingress) === undefined) return;
+  const { isInternal, leavesByLan } = records.network(endpoint.networkId)!;
+  const needsNoHost = Boolean(isInternal || leavesByLan) || network.driver === "ipvlan";
+  const cannot = `weft.${lists.egress === undefined ? "ingress" : "egress"} can't restrict this container`;
+  if (path === "shared" || (path === undefined && !needsNoHost && !network.internal))
+    throw invalidArgument(
+      say`${cannot}, because Docker's bridge docker_gwbridge would carry its traffic${whyPath ? ` (${whyPath})` : ""}: ${remedy`use a network with ${option("weft.gateway", "true")}`}`,
+    );
+  const ways = (known?.planned ?? []).flatMap((one) => (one.network === undefined || one.network.isInternal ? [] : one.network));
+  if (
+    lists.egress !== undefined &&
+    path === undefined &&
+    ways.length > 0 &&
+    ways.every(({ id, driver }) => driver === "bridge" && !records.network(id))
+  )
+    throw invalidArgument(
+      say`${cannot}, because its only way out is Docker's network ${ways[0]!.name}: ${remedy`also connect it to a Weft network that isn't internal`}`,
+    );
 }

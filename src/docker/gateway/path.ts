@@ -5,8 +5,9 @@
 //   gateway   Join returns this host's address. Docker sets the default route, and asks Weft to publish the ports, which it doesn't show
 //   shared    Weft can't be the gateway. The container uses docker_gwbridge
 import type { NetworkRecord } from "../../records/records.ts";
-import { GATEWAY_BRIDGE, type PortBinding, type StoredContainer, type StoredNetwork } from "../mirror/files/container.ts";
+import { GATEWAY_BRIDGE, type StoredContainer, type StoredNetwork } from "../mirror/files/container.ts";
 import { BINDING_OPTION } from "../mirror/settings.ts";
+import type { PortBinding } from "../protocol/messages.ts";
 
 const ANYWHERE = "0.0.0.0";
 

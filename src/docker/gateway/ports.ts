@@ -7,7 +7,8 @@ import { PROTOCOL_NUMBERS, PROTOCOLS } from "../../net/port-spec.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { portsOverlap } from "../../records/published-ports.ts";
 import type { PublishedPort } from "../../records/records.ts";
-import type { ByFamily, PortBinding, StoredEndpoint } from "../mirror/files/container.ts";
+import type { ByFamily, StoredEndpoint } from "../mirror/files/container.ts";
+import type { PortBinding } from "../protocol/messages.ts";
 
 /** "translated": Weft leads the clients to the container. "proxied": Docker does. Undefined: the container has no such address. */
 export type Treatments = ByFamily<"translated" | "proxied">;

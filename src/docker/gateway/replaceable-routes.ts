@@ -6,10 +6,11 @@
 // lease on that file, which makes Docker wait while Weft sets that route or the VPN's aside, until the container is arranged again. Docker
 // 29 writes the file too late. There, Weft sees the change of Docker's store, and has some tens of milliseconds.
 import { closeSync, type FSWatcher, openSync, watch } from "node:fs";
+import { orNull } from "../../base/errors.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
 import { hostsFile, isAboutToJoin } from "../mirror/files/container.ts";
-import { type DataRoot, orNull } from "../mirror/files/data-root.ts";
+import type { DataRoot } from "../mirror/files/data-root.ts";
 import type { DockerRecords } from "../records.ts";
 
 export interface ReplaceableRoutesOptions {

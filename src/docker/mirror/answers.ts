@@ -115,3 +115,8 @@ export function ownerAmong(all: readonly Listed[], container: Listed): Listed | 
   const owner = ownerOf(container);
   return owner === undefined ? undefined : all.find((one) => nameOf(one) === owner || one.Id.startsWith(owner));
 }
+
+export const MODES = ["bridge", "host", "none"];
+/** The names of its networks, without Docker's predefined ones. */
+export const userNetworksOf = (one: Connected): string[] =>
+  Object.keys(one.NetworkSettings?.Networks ?? {}).filter((name) => !MODES.includes(name));

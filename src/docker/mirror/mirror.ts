@@ -148,7 +148,8 @@ export class DockerMirror {
 
   /** The ids of the container's networks. Until its first start, Docker only knows their names. */
   networksOf({ NetworkSettings }: Connected): string[] {
-    const idOf = (name: string): string => this.snapshot?.networks.find(({ Name }) => Name === name)?.Id ?? name;
+    const all = this.snapshot?.networks ?? [];
+    const idOf = (key: string): string => (all.find(({ Name }) => Name === key) ?? all.find(({ Id }) => Id.startsWith(key)))?.Id ?? key;
     return Object.entries(NetworkSettings?.Networks ?? {}).map(([name, { NetworkID }]) => NetworkID || idOf(name));
   }
 

@@ -11,7 +11,7 @@ import type { IpamConfig, NetworkRecord } from "../../records/records.ts";
 import { ADDRESS_SPACES, type DockerIpam, findNetwork, GATEWAY } from "../addresses/ipam.ts";
 import type { DockerContext } from "../host.ts";
 import type { DockerMirror } from "../mirror/mirror.ts";
-import type * as messages from "../plugin/messages.ts";
+import type * as messages from "../protocol/messages.ts";
 import {
   ENABLE_IPV4,
   ENABLE_IPV6,
@@ -21,7 +21,7 @@ import {
   type NetworkOptions,
   readNetworkOptions,
   readPoolOptions,
-} from "../plugin/options.ts";
+} from "../protocol/options.ts";
 import type { DockerNetwork, OpenPool } from "../records.ts";
 import { namesOfNetwork } from "./network-names.ts";
 import type { DockerNetworks } from "./networks.ts";

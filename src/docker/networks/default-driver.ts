@@ -6,6 +6,8 @@
 //   otherwise                                     an overlay, or a bridge if the overlay is refused
 //
 // The overlay of a second manager is often refused, because all Dockers choose the same subnets.
+
+import { orNull } from "../../base/errors.ts";
 import { limitIn } from "../../controller/views/engine-options.ts";
 import { ENCRYPTED_OPTION } from "../../records/roles.ts";
 import type { DockerHost } from "../host.ts";
@@ -35,11 +37,5 @@ export function bridgeChoice(engines: Engines, { [ENCRYPTED_OPTION]: encrypted, 
 }
 
 /** Reports whether the driver accepts the options. */
-export function hasValidOptions(engines: Engines, { driver, rest }: Choice): boolean {
-  try {
-    engines.checkOptions(driver, rest);
-    return true;
-  } catch {
-    return false;
-  }
-}
+export const hasValidOptions = (engines: Engines, { driver, rest }: Choice): boolean =>
+  orNull(() => engines.checkOptions(driver, rest)) !== null;

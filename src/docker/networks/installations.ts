@@ -13,7 +13,7 @@ import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 import type { NetworkAnswer } from "../mirror/answers.ts";
 import type { Snapshot } from "../mirror/mirror.ts";
-import { ENABLE_IPV4, ENABLE_IPV6, GENERIC, INTERNAL } from "../plugin/options.ts";
+import { ENABLE_IPV4, ENABLE_IPV6, GENERIC, INTERNAL } from "../protocol/options.ts";
 import type { DockerNetwork } from "../records.ts";
 import type { DockerNetworks } from "./networks.ts";
 import { isOfSwarm } from "./swarm.ts";

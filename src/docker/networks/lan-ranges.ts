@@ -12,7 +12,7 @@ import { DOCKER_NETWORK_LABEL } from "../../records/roles.ts";
 import type { DockerContext, DockerHost } from "../host.ts";
 import { endpointsOf, type NetworkAnswer } from "../mirror/answers.ts";
 import type { Snapshot } from "../mirror/mirror.ts";
-import { RECREATE } from "../warnings.ts";
+import { RECREATE } from "./networks.ts";
 
 /** Call this before a container's labels take effect, and never during a request from Docker. */
 export async function learnLanRanges(host: DockerHost, { networks, containers }: Snapshot): Promise<void> {

@@ -12,7 +12,7 @@
 // Docker applies its `default-network-opts` only to its own bridge networks. Weft applies them to those that it creates for Docker.
 
 import { addressInUse, forbidden, invalidArgument, WeftError } from "../../base/errors.ts";
-import { option, parted, say } from "../../base/phrase.ts";
+import { command, option, parted, say } from "../../base/phrase.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { shortId } from "../../base/text.ts";
 import type { CreateNetworkRequest } from "../../controller/types.ts";
@@ -27,11 +27,14 @@ import { DOCKER_NETWORK_LABEL } from "../../records/roles.ts";
 import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "../addresses/ipam.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 import { BINDING_OPTION, DEFAULT_SETTINGS, type DockerSettings, isFalse } from "../mirror/settings.ts";
-import type * as messages from "../plugin/messages.ts";
-import { ENABLE_IPV6, GATEWAY_OPTION, type NetworkOptions, readNetworkOptions, usesDhcp } from "../plugin/options.ts";
+import type * as messages from "../protocol/messages.ts";
+import { ENABLE_IPV6, GATEWAY_OPTION, type NetworkOptions, readNetworkOptions, usesDhcp } from "../protocol/options.ts";
 import type { DockerNetwork } from "../records.ts";
 import { bridgeChoice, type Choice, defaultChoice, hasValidOptions } from "./default-driver.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
+
+/** The advice for a network whose settings can't change. */
+export const RECREATE = say`recreate that network, for example with ${command("docker compose down")} and \`up\``;
 
 type CreateNetworkMessage = messages.Message<typeof messages.createNetwork>;
 

@@ -12,7 +12,7 @@ import { formatAddress } from "../../net/address.ts";
 import { formatPrefix, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { GATEWAY } from "../addresses/ipam.ts";
-import type * as messages from "../plugin/messages.ts";
+import type * as messages from "../protocol/messages.ts";
 import type { DockerRecords, OpenPool } from "../records.ts";
 
 /** The second is the prefix for discarded traffic (RFC 6666). */

@@ -32,16 +32,11 @@ export class SharedNetworks {
   readonly #options: DockerContext;
   readonly #locks = new KeyedLocks();
   /** By the id of the Weft network. */
-  #warnings = new Map<Id, Diagnostic>();
+  warnings: ReadonlyMap<Id, Diagnostic> = new Map();
   #compared = "";
 
   constructor(options: DockerContext) {
     this.#options = options;
-  }
-
-  /** Whether there is anything to keep or remove. */
-  get #isInUse(): boolean {
-    return this.#options.records.created.size > 0 || this.#wanted.length > 0;
   }
 
   get #wanted(): NetworkRecord[] {
@@ -51,10 +46,6 @@ export class SharedNetworks {
   /** Whether other networks are wanted than at the last comparison, as after a change on another host. */
   get isBehind(): boolean {
     return this.#wanted.map(({ id }) => id).join() !== this.#compared;
-  }
-
-  get warnings(): ReadonlyMap<Id, Diagnostic> {
-    return this.#warnings;
   }
 
   /** Docker's refusals become warnings. Rejects if Docker doesn't answer. */
@@ -70,7 +61,7 @@ export class SharedNetworks {
           if (!warnings.has(id)) warnings.set(id, diagnostic("docker-network-conflict", name)`${what}: ${reason}${advice}`);
         });
       this.#compared = this.#wanted.map(({ id }) => id).join();
-      if (this.#isInUse && docker.isRunning) {
+      if (records.created.size + this.#wanted.length > 0 && docker.isRunning) {
         let listed = (await docker.read()).networks;
         const wanted = this.#wanted;
         for (const one of listed) {
@@ -93,7 +84,7 @@ export class SharedNetworks {
         for (const [id, name] of [...records.created])
           if (!listed.some(({ Id }) => Id === id) && !wanted.some((one) => one.name === name)) await records.setCreated(id, null);
       }
-      this.#warnings = warnings;
+      this.warnings = warnings;
     });
   }
 

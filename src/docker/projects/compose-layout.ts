@@ -7,13 +7,20 @@ import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { isOneOff } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type DockerContext, networkOf } from "../host.ts";
-import { type Connected, endpointsOf, type Inspected, type Listed, type NetworkAnswer, nameOf, ownerAmong } from "../mirror/answers.ts";
+import {
+  endpointsOf,
+  type Inspected,
+  type Listed,
+  MODES,
+  type NetworkAnswer,
+  nameOf,
+  ownerAmong,
+  userNetworksOf,
+} from "../mirror/answers.ts";
 
 /** Compose also writes its project and service into the images that it builds, but not the hash. */
 const projectOf = ({ Labels }: Listed): string => (Labels?.["com.docker.compose.config-hash"] && Labels[PROJECT_LABEL]) || "";
 const serviceOf = (one: Listed): string => (projectOf(one) ? `${projectOf(one)}/${one.Labels![COMPOSE_SERVICE_LABEL]}` : nameOf(one));
-const networksOf = (one: Connected): string[] => Object.keys(one.NetworkSettings?.Networks ?? {}).filter((name) => !MODES.includes(name));
-const MODES = ["bridge", "host", "none"];
 /** Their addresses come and go with containers and networks. */
 const TRANSIENT = /^(br-|veth|wf|weft|docker_gwbridge)/;
 
@@ -26,9 +33,9 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   const { containers, networks } = await docker.read().catch(cannotAsk);
   const all = containers.filter(({ Labels }) => !isOneOff({ labels: Labels ?? {} }));
   const own = all.filter((one) => projectOf(one) === project);
-  const used = new Set(own.flatMap(networksOf));
+  const used = new Set(own.flatMap(userNetworksOf));
   const isNear = (one: Listed | undefined): boolean =>
-    one !== undefined && (projectOf(one) === project || networksOf(one).some((name) => used.has(name)));
+    one !== undefined && (projectOf(one) === project || userNetworksOf(one).some((name) => used.has(name)));
   const replicas = new Map<string, Listed[]>();
   for (const one of all)
     if (isNear(one) || isNear(ownerAmong(all, one))) replicas.set(serviceOf(one), [...(replicas.get(serviceOf(one)) ?? []), one]);
@@ -48,7 +55,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
       return {
         ...{ name: Name, driver: weft === undefined ? Driver : "weft", internal: Boolean(Internal || weft?.internal) },
         key: Labels?.[PROJECT_LABEL] === project ? keyOf(Name, Labels) : "",
-        shared: all.some((one) => projectOf(one) !== project && networksOf(one).includes(Name)),
+        shared: all.some((one) => projectOf(one) !== project && userNetworksOf(one).includes(Name)),
         ...{ options: { ...Object.fromEntries(lists), ...Options }, ipv6: EnableIPv6 === true, ipamDriver: IPAM?.Driver ?? "default" },
         pools: (IPAM?.Config ?? []).map(({ Subnet = "", Gateway = "", IPRange = "" }) => ({
           subnet: Subnet,
@@ -82,7 +89,7 @@ function describe(members: readonly Listed[], inspected: Inspected): Omit<Layout
     addresses: addresses.flat(),
     composeVersion: Labels?.["com.docker.compose.version"] ?? "",
     networkMode: mode.startsWith("container:") ? "container" : MODES.includes(mode) ? mode : "",
-    networks: networksOf(inspected),
+    networks: userNetworksOf(inspected),
     lists: [...places, ["", Labels] as const].flatMap(([network, given]) =>
       Object.entries(given ?? {}).flatMap(([key, text]) => (LIMIT_OPTIONS.includes(key) ? { key, network, text: String(text) } : [])),
     ),

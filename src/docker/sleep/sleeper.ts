@@ -72,11 +72,6 @@ export class DockerSleeper extends EngineSleeper {
     if (container !== undefined) await this.asked(() => Promise.all([this.learn(container), this.#options.docker.current()]));
   }
 
-  /** Call this when a container runs, before its state is noted. */
-  running(container: string, name: string): Promise<void> {
-    return this.successors.running(container, name, () => this.placeholderOf(container));
-  }
-
   /** Call this when the container has ended. */
   ended(container: string): void {
     this.#early.delete(container);

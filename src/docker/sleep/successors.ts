@@ -12,8 +12,8 @@ import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/
 import { canonicalAddress } from "../../net/address.ts";
 import { isMadeByLabels, readOptions, SERVICE_LABEL, serviceNameOf, wantsOptions, wantsService } from "../../projects/labels.ts";
 import type { PublishedPort, SandboxRecord } from "../../records/records.ts";
-import { sortLabels } from "../containers/labels.ts";
 import type { DockerContext, DockerHost } from "../host.ts";
+import { sortLabels } from "../labels.ts";
 import type { Inspected } from "../mirror/answers.ts";
 
 /** As long as a service that labels made outlives its last member. */
@@ -110,7 +110,9 @@ export class Successors {
     if (!isMember || serviceNameOf(asking) !== service.name) return refuse(`its labels don't name service ${service.name}`);
     const maySleep = service.sleep !== undefined && (!isMadeByLabels(service) || "weft.sleep" in readOptions(asking.labels).texts);
     if (!maySleep) return refuse("its labels don't enable sleep");
-    if (!(await this.#sharesNetwork(found, place))) return refuse(`it isn't on any network of service ${service.name}`);
+    await docker.current();
+    const own = docker.networksOf(found).map((id) => records.network(id)?.network);
+    if (!place.networks.some(({ network }) => own.includes(network))) return refuse(`it isn't on any network of service ${service.name}`);
     try {
       await place.take(
         found.Id,
@@ -123,13 +125,6 @@ export class Successors {
     this.#unstarted.add(found.Id);
     taken(name);
     return true;
-  }
-
-  /** Until a container has started, Docker only lists the names of its networks. */
-  async #sharesNetwork({ NetworkSettings }: Inspected, { networks }: SleeperPlace): Promise<boolean> {
-    const { docker, records } = this.#options;
-    const own = await Promise.all(Object.keys(NetworkSettings?.Networks ?? {}).map((name) => docker.network(encodeURIComponent(name))));
-    return own.some((one) => networks.some(({ network }) => network === records.network(one?.Id ?? "")?.network));
   }
 }
 

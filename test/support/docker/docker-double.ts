@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect } from "vitest";
 import type { Inspected } from "../../../src/docker/mirror/answers.ts";
 import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
 import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
-import { DockerPlugin } from "../../../src/docker/plugin/plugin.ts";
+import { DockerPlugin } from "../../../src/docker/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../fakes/controller.ts";
 import { NO_KERNEL } from "./docker-places.ts";

@@ -8,7 +8,7 @@ import { containerRights } from "../../../src/daemon/rights.ts";
 import type { Dockerd, Response } from "../../../src/docker/mirror/dockerd.ts";
 import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { DEFAULT_SETTINGS } from "../../../src/docker/mirror/settings.ts";
-import { DockerPlugin } from "../../../src/docker/plugin/plugin.ts";
+import { DockerPlugin } from "../../../src/docker/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../fakes/controller.ts";
 import { MemoryNat } from "../fakes/memory-nat.ts";

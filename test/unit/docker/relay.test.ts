@@ -11,7 +11,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
 import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
-import { DockerPlugin } from "../../../src/docker/plugin/plugin.ts";
+import { DockerPlugin } from "../../../src/docker/plugin.ts";
 
 const PLUGIN = join(ROOT, "build/docker-plugin");
 

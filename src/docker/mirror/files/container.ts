@@ -2,7 +2,8 @@
 // bridge driver's bridgeEndpoint. Their fields are the same from Docker 20.10 to 29.
 import { basename } from "node:path";
 import { z } from "zod";
-import { GENERIC, INTERFACE_NAME } from "../../plugin/options.ts";
+import { type PortBinding, portBindings } from "../../protocol/messages.ts";
+import { GENERIC, INTERFACE_NAME } from "../../protocol/options.ts";
 import { containerFile, type DataRoot, type FindRecords } from "./data-root.ts";
 
 /** Docker adds an endpoint there to each container that has no gateway. */
@@ -27,12 +28,6 @@ const endpointRecord = endpointName.extend({
     })
     .nullish(),
 });
-
-/** Also the form in which Docker tells its drivers about ports. `HostPort` 0: any. */
-export const portBindings = z
-  .array(z.object({ Proto: z.number(), Port: z.number(), HostIP: text, HostPort: z.number().nullish(), HostPortEnd: z.number().nullish() }))
-  .nullish();
-export type PortBinding = NonNullable<z.output<typeof portBindings>>[number];
 
 const bridgeEndpointRecord = z.object({
   PortMapping: portBindings,

@@ -7,6 +7,7 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { z } from "zod";
+import { orNull } from "../../../base/errors.ts";
 import { settingsOf } from "../settings.ts";
 import { lastTransaction, readBucket, type Scan } from "./bolt.ts";
 
@@ -136,12 +137,4 @@ function parsed<T extends z.ZodType>(type: T, json: string, what: string): z.out
   const result = type.safeParse(orNull(() => JSON.parse(json)));
   if (!result.success) throw new Error(`${what} has an unknown format`);
   return result.data;
-}
-
-export function orNull<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch {
-    return null;
-  }
 }

@@ -1,16 +1,20 @@
 // Who a container is, as Docker has stored it (data-root.ts). The files have the fields of `docker inspect`, from Docker 20.10 to 29.
 import { z } from "zod";
+import { orNull } from "../../../base/errors.ts";
 import { bareAddress } from "../../../net/text.ts";
 import { GATEWAY_BRIDGE } from "./container.ts";
-import { CONTAINER_ID, containerFile, type DataRoot, orNull, type Root } from "./data-root.ts";
+import { CONTAINER_ID, containerFile, type DataRoot, type Root } from "./data-root.ts";
 
 const texts = z.array(z.string()).nullish();
 
-const place = z.object({ Aliases: texts, DriverOpts: z.record(z.string(), z.string()).nullish() }).nullish();
+const place = z
+  .object({ NetworkID: z.string().nullish(), Aliases: texts, DriverOpts: z.record(z.string(), z.string()).nullish() })
+  .nullish();
 
 const configFile = z.object({
   Name: z.string(),
   Created: z.string().exactOptional(),
+  State: z.object({ Running: z.boolean() }).optional(),
   Image: z.string(),
   ImageManifest: z.object({ platform: z.object({ architecture: z.string(), variant: z.string().exactOptional() }).nullish() }).nullish(),
   Config: z.object({
@@ -76,3 +80,28 @@ export const readGatewayBridge = (files: DataRoot, namespacePath: string): { rea
     const size = pools.parse(ipamV4Info)!.reduce((sum, { IPAMData }) => sum + 2 ** (32 - Number(IPAMData.Gateway!.split("/")[1])) - 3, 0);
     return { size, users: find(`endpoint/${id}/`, networkRecord).map(({ name }) => name.replace("gateway_", "")) };
   });
+
+export interface ListedContainer {
+  readonly id: string;
+  readonly name: string;
+  readonly isRunning: boolean;
+  /** Docker's ids. Before a container's first start, they may be empty. */
+  readonly networks: readonly string[];
+}
+
+function readListed(root: Root, id: string): ListedContainer {
+  const { Name, State, NetworkSettings } = containerFile(root, id, "config.v2.json", configFile);
+  const networks = Object.values(NetworkSettings.Networks ?? {}).map((one) => one?.NetworkID ?? "");
+  return { id, name: Name.replace(/^\//, ""), isRunning: State?.Running ?? true, networks };
+}
+
+/** Null: Docker's files weren't found. A container without readable files is being created or removed, and Docker can't start it. */
+export const listStored = (files: DataRoot): ListedContainer[] | null =>
+  orNull(() => {
+    const root = files.findRoot();
+    return root.containers().flatMap((id) => orNull(() => readListed(root, id)) ?? []);
+  });
+
+/** The name of the container with this namespace. Null: the files don't say. */
+export const containerNameIn = (files: DataRoot, namespacePath: string): string | null =>
+  orNull(() => files.read(namespacePath, ({ root, sandbox }) => readListed(root, sandbox.Cid).name));

@@ -1,7 +1,7 @@
 // Which of the ports that Docker has bound Weft translates.
 import { expect, it } from "vitest";
 import { type Treatments, takenPorts } from "../../../../src/docker/gateway/ports.ts";
-import type { PortBinding } from "../../../../src/docker/mirror/files/container.ts";
+import type { PortBinding } from "../../../../src/docker/protocol/messages.ts";
 import { textOf } from "../../../../src/records/published-ports.ts";
 
 const at = (HostIP: string, HostPort: number, Port = 80, Proto = 6): PortBinding => ({ Proto, Port, HostIP, HostPort });

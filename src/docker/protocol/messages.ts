@@ -3,7 +3,6 @@
 //
 // Go omits empty strings, lists and maps, or writes null.
 import { z } from "zod";
-import { portBindings } from "../mirror/files/container.ts";
 import { ENABLE_IPV4, ENABLE_IPV6, GENERIC, INTERFACE_NAME, INTERNAL } from "./options.ts";
 
 const text = z.string().nullish();
@@ -30,6 +29,12 @@ export const createEndpoint = endpoint.extend({
   Options: z.looseObject({ [INTERFACE_NAME]: z.string().nullish() }).nullish(),
   Interface: z.object({ Address: text, AddressIPv6: text, MacAddress: text }).nullish(),
 });
+
+/** Also the form in which Docker stores ports. `HostPort` 0: any. */
+export const portBindings = z
+  .array(z.object({ Proto: z.number(), Port: z.number(), HostIP: text, HostPort: z.number().nullish(), HostPortEnd: z.number().nullish() }))
+  .nullish();
+export type PortBinding = NonNullable<z.output<typeof portBindings>>[number];
 
 export const PORT_MAP = "com.docker.network.portmap";
 export const EXPOSED_PORTS = "com.docker.network.endpoint.exposedports";

@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { Agent, type IncomingHttpHeaders, request } from "node:http";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { ROOT } from "../../../../src/base/paths.ts";
-import { checkShared } from "../../../../src/docker/networks/swarm.ts";
-import { partOf } from "../../../../src/store/part.ts";
+import { ROOT } from "../../../src/base/paths.ts";
+import { checkShared } from "../../../src/docker/networks/swarm.ts";
+import { partOf } from "../../../src/store/part.ts";
 import {
   ask,
   bench,
@@ -27,7 +27,7 @@ import {
   start,
   twice,
   useDocker,
-} from "../../../support/docker/docker-double.ts";
+} from "../../support/docker/docker-double.ts";
 
 useDocker();
 

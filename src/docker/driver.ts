@@ -7,31 +7,30 @@
 // Docker repeats a request that it couldn't deliver, and asks for the removal of objects without knowing whether they exist. So each
 // request may come twice, and missing objects aren't errors.
 
-import { addressInUse, forbidden, invalidArgument, WeftError } from "../../base/errors.ts";
-import { option, type Said, say } from "../../base/phrase.ts";
-import { shortId } from "../../base/text.ts";
-import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
-import type { SandboxView } from "../../controller/types.ts";
-import { canonicalAddress, parseAddress } from "../../net/address.ts";
-import { macFromAddress, macFromNumber } from "../../net/mac.ts";
-import { type PortSpec, PROTOCOL_NUMBERS, PROTOCOLS } from "../../net/port-spec.ts";
-import { bareAddress, isIpv6 } from "../../net/text.ts";
-import { sharesDockersRange } from "../../records/docker-ranges.ts";
-import type { NetworkRecord } from "../../records/records.ts";
-import { EGRESS_ADDRESS_LABEL } from "../../records/settings.ts";
-import type { Identity } from "../containers/identity.ts";
-import { UNTIL_KNOWN } from "../containers/late-lists.ts";
-import { containerLists, hasLists, listsIn, listsOfEndpoints, refusedFor } from "../containers/lists.ts";
-import type { GatewayBridge } from "../gateway/bridge.ts";
-import type { Gateways } from "../gateway/gateways.ts";
-import { planJoin } from "../gateway/join.ts";
-import { containerIn, type DockerContext } from "../host.ts";
-import type { PortBinding } from "../mirror/files/container.ts";
-import type { DockerNetworks } from "../networks/networks.ts";
-import type { DockerEndpoint } from "../records.ts";
-import type * as messages from "./messages.ts";
-import { PORT_MAP } from "./messages.ts";
-import { readEndpointOptions } from "./options.ts";
+import { addressInUse, forbidden, invalidArgument, WeftError } from "../base/errors.ts";
+import { option, type Said, say } from "../base/phrase.ts";
+import { shortId } from "../base/text.ts";
+import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
+import type { SandboxView } from "../controller/types.ts";
+import { canonicalAddress, parseAddress } from "../net/address.ts";
+import { macFromAddress, macFromNumber } from "../net/mac.ts";
+import { type PortSpec, PROTOCOL_NUMBERS, PROTOCOLS } from "../net/port-spec.ts";
+import { bareAddress, isIpv6 } from "../net/text.ts";
+import { sharesDockersRange } from "../records/docker-ranges.ts";
+import type { NetworkRecord } from "../records/records.ts";
+import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
+import type { Identity } from "./containers/identity.ts";
+import { UNTIL_KNOWN } from "./containers/late-lists.ts";
+import { containerLists, hasLists, listsIn, listsOfEndpoints, refusedFor } from "./containers/lists.ts";
+import type { GatewayBridge } from "./gateway/bridge.ts";
+import type { Gateways } from "./gateway/gateways.ts";
+import { planJoin } from "./gateway/join.ts";
+import { containerIn, type DockerContext } from "./host.ts";
+import type { DockerNetworks } from "./networks/networks.ts";
+import type * as messages from "./protocol/messages.ts";
+import { PORT_MAP, type PortBinding } from "./protocol/messages.ts";
+import { readEndpointOptions } from "./protocol/options.ts";
+import type { DockerEndpoint } from "./records.ts";
 
 const ENGINE = "docker";
 const PINNED_MAX = 128;

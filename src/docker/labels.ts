@@ -7,7 +7,7 @@
 // Compose runs a service's `pre_start` hooks in containers with the service's image, secrets and volumes. Depending on its version, they
 // have none of the service's labels, or all. Either way, a hook gets those that restrict or identify it, and none that bring it clients.
 
-import { type Exposed, PORT_MAX, parseExposed } from "../../net/port-spec.ts";
+import { type Exposed, PORT_MAX, parseExposed } from "../net/port-spec.ts";
 import {
   COMPOSE_LABELS,
   DOMAIN_LABEL,
@@ -18,13 +18,13 @@ import {
   SERVICE_LABEL,
   serviceNameOf,
   wantsService,
-} from "../../projects/labels.ts";
-import type { Doubtful } from "../../records/doubtful.ts";
-import { ADVERTISE_LABEL } from "../../records/settings.ts";
-import type { Inspected } from "../mirror/answers.ts";
-import { type DockerApi, ifRefused, ifUnknown } from "../mirror/api.ts";
-import { serviceNames } from "../networks/swarm.ts";
-import type { DockerRecords } from "../records.ts";
+} from "../projects/labels.ts";
+import type { Doubtful } from "../records/doubtful.ts";
+import { ADVERTISE_LABEL } from "../records/settings.ts";
+import type { Inspected } from "./mirror/answers.ts";
+import { type DockerApi, ifRefused, ifUnknown } from "./mirror/api.ts";
+import { serviceNames } from "./networks/swarm.ts";
+import type { DockerRecords } from "./records.ts";
 
 /** Compose sets it for each container, and for no image. */
 const COMPOSE_HASH_LABEL = "com.docker.compose.config-hash";

@@ -6,25 +6,25 @@
 import { basename } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
-import { systemTimers, within } from "../../base/clock.ts";
-import { unavailable, WeftError } from "../../base/errors.ts";
-import { JsonServer, type JsonServerOptions, readMessage } from "../../base/json-server.ts";
-import type { Logger } from "../../base/log.ts";
-import { phraseOf, renderForDocker } from "../../base/phrase.ts";
-import { INTERRUPTED, STILL_STARTING } from "../../diagnostics/sentences.ts";
-import { type ContainerKernel, containerKernel } from "../../netns/container-kernel.ts";
-import type { EngineNames } from "../../records/engine-names.ts";
-import type { Store } from "../../store/store.ts";
-import { ADDRESS_SPACES } from "../addresses/ipam.ts";
-import { briefly } from "../containers/names.ts";
-import type { DockerHost } from "../host.ts";
-import { Integration } from "../integration.ts";
-import type { DockerMirror } from "../mirror/mirror.ts";
-import type { DockerSettings } from "../mirror/settings.ts";
-import { NetworkKinds } from "../networks/network-kinds.ts";
-import { isOfSwarm } from "../networks/swarm.ts";
-import { DockerRecords } from "../records.ts";
-import * as messages from "./messages.ts";
+import { systemTimers, within } from "../base/clock.ts";
+import { unavailable, WeftError } from "../base/errors.ts";
+import { JsonServer, type JsonServerOptions, readMessage } from "../base/json-server.ts";
+import type { Logger } from "../base/log.ts";
+import { phraseOf, renderForDocker } from "../base/phrase.ts";
+import { INTERRUPTED, STILL_STARTING } from "../diagnostics/sentences.ts";
+import { type ContainerKernel, containerKernel } from "../netns/container-kernel.ts";
+import type { EngineNames } from "../records/engine-names.ts";
+import type { Store } from "../store/store.ts";
+import { ADDRESS_SPACES } from "./addresses/ipam.ts";
+import { briefly } from "./containers/names.ts";
+import type { DockerHost } from "./host.ts";
+import { Integration } from "./integration.ts";
+import type { DockerMirror } from "./mirror/mirror.ts";
+import type { DockerSettings } from "./mirror/settings.ts";
+import { NetworkKinds } from "./networks/network-kinds.ts";
+import { isOfSwarm } from "./networks/swarm.ts";
+import * as messages from "./protocol/messages.ts";
+import { DockerRecords } from "./records.ts";
 
 export interface DockerPluginOptions {
   /** "/run/docker/plugins/weft.sock": Docker derives the driver's name from it. */
