@@ -7,7 +7,8 @@ import { run, StepError } from "../steps.mjs";
 import { programPath } from "./packages.mjs";
 
 const IMAGE = "weft-oracle:busybox";
-const READY_MS = 30_000;
+/** It first restarts its containers, which takes a busy machine over a minute for twenty. */
+const READY_MS = 150_000;
 /** Longer than any comparison. */
 const SLEEP = ["/bin/busybox", "sleep", "100000"];
 

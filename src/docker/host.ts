@@ -38,4 +38,4 @@ export const containerIn = (
  * Weft's records (networks/installations.ts).
  */
 export const completeLists = ({ docker, records }: Pick<DockerContext, "docker" | "records">): Snapshot | null =>
-  docker.isFollowed && docker.isCurrent && docker.snapshot?.installation === records.installation.id ? docker.snapshot : null;
+  docker.isRunning && docker.isCurrent && docker.snapshot?.installation === records.installation.id ? docker.snapshot : null;

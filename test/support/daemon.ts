@@ -60,6 +60,7 @@ export interface Figures {
 
 const ASKS: ReadonlySet<string> = new Set([
   "network",
+  "project",
   "sandbox",
   "service",
   "domain",

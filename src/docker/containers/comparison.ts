@@ -156,14 +156,15 @@ export class Comparison {
   }
 
   async #run(action: Action, { container, owner }: Compared): Promise<void> {
-    const { docker, starts } = this.#options;
+    const { docker, starts, log } = this.#options;
     const { Id } = container;
     this.#busy.set(Id, action);
     try {
       if (action === "describe") await this.#describe(container);
       else if (action === "inspect") await Promise.all([docker.details(Id), owner && docker.details(owner.Id)]);
       else await starts[action](Id);
-    } catch {
+    } catch (error) {
+      log.debug({ container: nameOf(container), action, reason: (error as Error).message }, "an action for a container has failed");
       this.#failed.add(Id);
     }
     this.#busy.delete(Id);

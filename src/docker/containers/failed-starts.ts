@@ -96,7 +96,7 @@ export class FailedStarts {
     try {
       await docker.api.send("POST", `/containers/${id}/start`, undefined, START_MS);
       docker.forget(id);
-      log.info({ container: failed.name }, "started a container that Docker couldn't start while Weft was down");
+      log.info({ container: failed.name }, "started a container whose last start had failed because of Weft");
       await this.forget(id);
     } catch (error) {
       const { message: refusal } = error as Error;

@@ -6,7 +6,7 @@
 // answer comes after a start or stop that is in progress. Unknown isn't absent: the snapshot is then null, and methods reject.
 import { systemTimers, within } from "../../base/clock.ts";
 import { type Job, job } from "../../base/jobs.ts";
-import { shortId } from "../../base/text.ts";
+import { compareText, shortId } from "../../base/text.ts";
 import { type Connected, type Inspected, isRunning, type Listed, type NetworkAnswer } from "./answers.ts";
 import { DockerApi, type DockerEvent, filters, ifRefused, PROMPT_MS } from "./api.ts";
 import type { Dockerd } from "./dockerd.ts";
@@ -171,7 +171,7 @@ export class DockerMirror {
       if (isNew) this.#details.clear();
       const snapshot = await this.#list(isNew || this.failure !== null ? null : this.snapshot);
       [this.failure, this.#isReading] = [null, false];
-      this.#publish(snapshot);
+      this.#publish(isNew || this.isFollowed ? snapshot : null);
     } catch (error) {
       [this.failure, this.#isReading] = [error as Error, false];
       this.#outdated.add("containers");
@@ -186,8 +186,10 @@ export class DockerMirror {
     const isWhole = before === null || outdated.has("containers") || outdated.size > FILTER_MAX;
     const query = isWhole ? "" : `&${filters({ id: [...outdated] })}`;
     const listed = isWhole || outdated.size > 0 ? await this.api.get<Listed[]>(`/containers/json?all=1${query}`) : [];
-    // After the containers, so that it has all their networks.
-    const networks = hasNetworks ? before.networks : await this.api.get<NetworkAnswer[]>("/networks");
+    // After the containers, so that it has all their networks. Docker's order is random.
+    const networks = hasNetworks
+      ? before.networks
+      : (await this.api.get<NetworkAnswer[]>("/networks")).sort((a, b) => compareText(a.Id, b.Id));
     const ids = new Set(listed.map(({ Id }) => Id));
     for (const id of isWhole ? this.#details.keys() : []) if (!ids.has(id)) this.forget(id);
     const others = isWhole ? [] : before.containers.filter(({ Id }) => !outdated.has(Id) && !ids.has(Id));

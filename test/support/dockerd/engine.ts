@@ -245,7 +245,11 @@ export class SimDockerd {
     const exit = one.endpoints.find(({ gateway }) => gateway);
     for (const endpoint of [...one.endpoints]) {
       const { id, link, mac, address: Address, network } = endpoint;
-      const methods = [endpoint === exit && "RevokeExternalConnectivity", link && "Leave", mac && "DeleteEndpoint"];
+      const methods = [
+        endpoint === exit && "RevokeExternalConnectivity",
+        (link || (mac && this.#world.version >= 29)) && "Leave",
+        mac && "DeleteEndpoint",
+      ];
       if (isStub(endpoint)) namespaces.deleteLink(null, link);
       else for (const method of methods) if (method) await this.#about(endpoint, method).catch(() => {});
       if (network.pool && Address) await this.#call("IpamDriver.ReleaseAddress", { PoolID: network.pool, Address }).catch(() => {});

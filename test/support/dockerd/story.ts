@@ -189,12 +189,13 @@ export class Story {
     const { dockerd, time, weft, kernel } = this.#host;
     await Promise.all(Array.from(dockerd.disk.all.values(), (one) => dockerd.stop(one, "destroy")));
     for (const name of NETWORKS) await dockerd.removeNetwork(name);
-    await time.sleep(QUIET_MS);
-    // The kind of a project's network outlasts it on purpose.
-    // So do the lists of containers that the other installation may have.
-    const isKept = (key: string): boolean => this.#networks === null && /^docker\/(given|lists)/.test(key);
-    const keys = (await weft.store.list("")).flatMap(({ key }) => (isKept(key) ? [] : key));
-    expect(keys.filter((key) => /^(docker\/(?!engine|kind)|sandbox|endpoint|network|ipam)/.test(key))).toEqual([]);
+    // The kind of a project's network outlasts it on purpose. So do the lists of containers that the other installation may have.
+    const kept = this.#networks === null ? "engine|kind|given|lists" : "engine|kind";
+    const pattern = new RegExp(`^(docker/(?!${kept})|sandbox|endpoint|network|ipam)`);
+    const left = async (): Promise<string[]> => (await weft.store.list("")).flatMap(({ key }) => (pattern.test(key) ? key : []));
+    const isClean = async (): Promise<boolean> => (await left()).length + weft.controller.warnings().length === 0;
+    for (const endMs = time.nowMs + QUIET_MS; time.nowMs < endMs && !(await isClean()); ) await time.sleep(20_000);
+    expect(await left()).toEqual([]);
     expect([...kernel.namespaces.at(null).links.keys()]).toEqual(["lo", "eth0"]);
     expect(sentences(weft.controller.warnings())).toEqual([]);
   }
