@@ -188,6 +188,7 @@ export class Integration {
     const { docker, records } = this.context;
     const { snapshot, version } = docker;
     if (before === null || snapshot === null) this.descriptions.names.changed();
+    if (snapshot === null) this.installations.deleted.clear();
     if (snapshot === null || snapshot === before) return;
     if (before === null) {
       if (version !== undefined) records.setVersion(version).catch(ignore);

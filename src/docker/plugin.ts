@@ -80,7 +80,8 @@ const WORK: Readonly<Record<string, Reader>> = {
     if (!isOfSwarm(message.NetworkID)) await installations.use(context.docker.snapshot ?? (await context.docker.promptly()));
     return await ipam.createNetwork(message);
   }),
-  "/NetworkDriver.DeleteNetwork": read(messages.network, async ({ driver, ipam }, message) => {
+  "/NetworkDriver.DeleteNetwork": read(messages.network, async ({ driver, ipam, installations }, message) => {
+    await installations.deleting(message.NetworkID);
     const answer = await driver.deleteNetwork(message);
     await within(systemTimers, UNCLAIM_MS, ipam.review());
     return answer;

@@ -84,6 +84,15 @@ it("rebuilds it with its policies, if the project has run with other data in bet
   await host.command("rm", "-f", "guest");
 });
 
+it("does so for a backup of Docker's data from before the last `down` and `up`", async () => {
+  await host.stopDocker();
+  await host.shell(`cd ${host.disk}; rm -rf other; cp -a docker other`);
+  await host.startDocker(POOLS);
+  await shop("docker compose down; docker compose up -d");
+  await swapDisk();
+  await expectWorking();
+});
+
 it("starts more containers than docker_gwbridge has addresses for", async () => {
   const ports = [9001, 9002, 9003, 9004, 9005];
   const services = ports.map((port) => `s${port}: { image: server, hostname: s${port}, ports: ["${port}:80"] }`);

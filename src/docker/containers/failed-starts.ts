@@ -96,7 +96,8 @@ export class FailedStarts {
     try {
       await docker.api.send("POST", `/containers/${id}/start`, undefined, START_MS);
       docker.forget(id);
-      log.info({ container: failed.name }, "started a container whose last start had failed because of Weft");
+      const why = failed.reason === undefined ? "Docker couldn't start while Weft was down" : "Weft had refused";
+      log.info({ container: failed.name }, `started a container that ${why}`);
       await this.forget(id);
     } catch (error) {
       const { message: refusal } = error as Error;
@@ -104,10 +105,10 @@ export class FailedStarts {
       this.#pauses.set(id, { pauseMs, untilMs: performance.now() + pauseMs });
       // Weft or Docker is stopping, which has cut the request short.
       if (!(error instanceof DockerRefusal)) return await this.#store(id, failed);
-      const cause = this.#causeOf(refusal);
+      const [cause, { name, startedAt, reason }] = [this.#causeOf(refusal), failed];
       const isPortKept = STALE_ENDPOINT.test(State.Error ?? "") && refusal.includes("port is already allocated");
       const isWanted = cause !== null && cause.whyRefused === undefined;
-      await this.#store(id, { name: failed.name, startedAt: failed.startedAt, refusal, isPortKept, ...cause, isWanted });
+      await this.#store(id, { name, startedAt, refusal, isPortKept, ...(cause ?? (reason && { reason: refusal })), isWanted });
     }
   }
 

@@ -17,7 +17,7 @@ export interface Facts {
   /** Whether Docker has confirmed its present name and links, while it wasn't starting or stopping the container. */
   readonly isVerified: boolean;
   readonly isInspected: boolean;
-  /** Whether it shares the namespace that its owner had before a restart. */
+  /** Whether it shares the namespace that its owner had before it was restarted or replaced. */
   readonly isLeftBehind: boolean;
   /** Whether Weft or a swarm decides when it runs. */
   readonly isManaged: boolean;
@@ -53,8 +53,8 @@ export type Action = NonNullable<(typeof ACTIONS)[State]>;
 
 export function stateOf(facts: Facts): State {
   const { status, use, failure } = facts;
-  if (failure === "outdated" || (failure !== "none" && (status === "running" || use === "none"))) return "recovered";
-  if (use === "none") return "elsewhere";
+  if (failure === "outdated" || (failure !== "none" && status === "running")) return "recovered";
+  if (use === "none" && failure === "none") return "elsewhere";
   if (status === "changing") return "changing";
   return status === "running" ? whileRunning(facts) : whileStopped(facts);
 }

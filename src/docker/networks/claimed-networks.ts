@@ -124,7 +124,7 @@ export class ClaimedNetworks {
     }
     if (id === undefined) {
       throw notFound(
-        "the IPAM driver weft has no network for these addresses: remove the Docker network, and create it with `driver: weft`, or with the subnet of a Weft network",
+        "the IPAM driver weft has no network for these addresses: remove the Docker network, and create it with `driver: weft`, or with the subnet of a Weft network. For a project, run `docker compose down` and `up -d`",
       );
     }
     const network = this.#networkOf(id) ?? (await this.#queue.run(() => this.#claimWithOthers(id)));

@@ -1,5 +1,5 @@
 // Decides what it means if Docker doesn't list one of Weft's networks. It may have removed it while Weft was down. Or it runs with other
-// data: its disk wasn't mounted, `data-root` has a typo, or userns-remap is on.
+// data: its disk wasn't mounted, `data-root` has a typo, userns-remap is on, or a backup was restored.
 //
 //   the installation of Weft's records     the network is removed
 //   another one                            nothing changes, until that installation uses Weft. Its networks need the names and subnets then
@@ -19,7 +19,7 @@ import type { DockerNetworks } from "./networks.ts";
 import { isOfSwarm } from "./swarm.ts";
 
 /** If there are more networks or containers, the oldest are forgotten. */
-const REMEMBERED_MAX = 500;
+const REMEMBERED_MAX = 200;
 
 export interface InstallationsOptions extends Pick<DockerContext, "host" | "records" | "log"> {
   readonly networks: Pick<DockerNetworks, "create">;
@@ -31,6 +31,9 @@ export interface InstallationsOptions extends Pick<DockerContext, "host" | "reco
 
 export class Installations {
   readonly #options: InstallationsOptions;
+  /** What the running dockerd has removed. It still lists a network for a moment. */
+  readonly deleted = new Set<string>();
+  readonly #tried = new Set<string>();
   readonly #queue = new SerialQueue();
 
   constructor(options: InstallationsOptions) {
@@ -46,17 +49,25 @@ export class Installations {
   compare(snapshot: Snapshot, older: ReadonlyMap<string, DockerNetwork>): Promise<void> {
     return this.#queue.run(async () => {
       const { records, log } = this.#options;
-      const returned = snapshot.networks.filter(({ Id }) => Id in records.installation.networks);
+      const returned = snapshot.networks.filter(({ Id }) => Id in records.installation.networks && !this.deleted.has(Id));
       const isUsed = returned.length > 0 || records.networks.size === 0 || snapshot.networks.some(({ Id }) => records.network(Id));
       if (isUsed) await this.#moveTo(snapshot, records.installation.id === null ? older : undefined);
       if (!this.#isHome(snapshot)) return;
-      await this.#removeUnlisted(snapshot, older);
+      // The network that has replaced a returned one has its project's policies.
+      await this.#removeUnlisted(snapshot, returned.some(({ Id }) => !this.#tried.has(Id)) ? new Map(records.networks) : older);
       // Its containers can't start meanwhile, and `weft status` names them.
       for (const one of returned)
         await this.#rebuild(one).catch(({ message }: Error) =>
           log.warn({ network: one.Name, reason: message }, "cannot rebuild a network"),
         );
     });
+  }
+
+  /** Call this before Docker's request to remove a network. Never rejects, because that must also work on a full disk. */
+  async deleting(id: string): Promise<void> {
+    for (const one of this.deleted) if (this.deleted.size >= REMEMBERED_MAX) this.deleted.delete(one);
+    this.deleted.add(id);
+    await this.#queue.run(() => this.#remember(id)).catch(() => {});
   }
 
   #isHome({ installation }: Snapshot): boolean {
@@ -74,22 +85,29 @@ export class Installations {
   }
 
   async #removeUnlisted(snapshot: Snapshot, older: ReadonlyMap<string, DockerNetwork>): Promise<void> {
-    const { host, records, remove } = this.#options;
+    const { records, remove } = this.#options;
     for (const [id, record] of older) {
       if (records.network(id) !== record || record.isRemoved || snapshot.networks.some(({ Id }) => Id === id)) continue;
-      // Docker's list may lack the gateways. A swarm creates its networks again by itself.
-      const gateways = record.gateways ?? networkOf(host, record.network)?.ipam.flatMap(({ gateway }) => gateway ?? []) ?? [];
-      const all = Object.entries({ ...records.installation.networks, [id]: record.isOwn ? { ...record, gateways } : record });
-      if (!isOfSwarm(id))
-        await records.setInstallation({ ...records.installation, networks: Object.fromEntries(all.slice(-REMEMBERED_MAX)) });
+      await this.#remember(id);
       await remove(id);
     }
+  }
+
+  /** Docker's list may lack the gateways. A swarm creates its networks again by itself. */
+  async #remember(id: string): Promise<void> {
+    const { host, records } = this.#options;
+    const record = records.network(id);
+    if (record === undefined || isOfSwarm(id)) return;
+    const gateways = record.gateways ?? networkOf(host, record.network)?.ipam.flatMap(({ gateway }) => gateway ?? []) ?? [];
+    const all = Object.entries({ ...records.installation.networks, [id]: record.isOwn ? { ...record, gateways } : record });
+    await records.setInstallation({ ...records.installation, networks: Object.fromEntries(all.slice(-REMEMBERED_MAX)) });
   }
 
   async #rebuild({ Id, Name, IPAM, Options, Internal, EnableIPv4, EnableIPv6 }: NetworkAnswer): Promise<void> {
     const { records, networks, log } = this.#options;
     const { [Id]: record, ...others } = records.installation.networks;
     const left = records.network(Id);
+    this.#tried.add(Id);
     if (left !== undefined || !record!.isOwn) await records.setNetwork(Id, { ...(left ?? record!), isRemoved: false });
     else {
       const pools = (IPAM?.Config ?? []).map(({ Subnet = "", AuxiliaryAddresses }) => ({
@@ -105,6 +123,7 @@ export class Installations {
       });
     }
     await records.setInstallation({ ...records.installation, networks: others });
+    this.#tried.delete(Id);
     log.info({ network: Name }, "rebuilt a network that Docker lists again");
   }
 }

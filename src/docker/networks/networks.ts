@@ -366,5 +366,5 @@ function rangeOfSandboxes(subnet: string): string {
 
 const unknownNetwork = (id: string): WeftError =>
   forbidden(
-    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove the Docker network with \`docker network rm\`, and create it again`,
+    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove the Docker network with \`docker network rm\`, and create it again with its containers. For a project, run \`docker compose down\` and \`up -d\``,
   );
