@@ -107,6 +107,19 @@ it("starts more containers than docker_gwbridge has addresses for", async () => 
   expect(text).toContain("docker_gwbridge is full");
 });
 
+it("names the sidecar of a container that was replaced", async () => {
+  const services = `vpn: { image: server }, side: { image: server, network_mode: "service:vpn", command: [/bin/busybox, sleep, "600"] }`;
+  const media = await projectOn(host, "media", `services: { ${services} }\nnetworks: { default: { driver: weft } }`);
+  await media("docker compose up -d; docker rm -f media-vpn-1; docker compose up -d vpn");
+  const { text } = await expectRemedy(
+    "sidecar-disconnected",
+    () => statusOf(host),
+    ({ steps }) => media(steps[0]!.text),
+  );
+  expect(text).toBe("container media-side-1 lost the network of container media-vpn-1 when it was replaced");
+  await media("docker compose down");
+});
+
 it("names the containers whose veths have ended with the last daemon's mounts", async () => {
   await host.killWeft();
   await host.shell(`umount ${vethsPath(`${host.disk}/weft`)}`);

@@ -6,8 +6,18 @@
 import { systemTimers } from "../../base/clock.ts";
 import { ignore, type Job, job } from "../../base/jobs.ts";
 import type { SandboxView } from "../../controller/types.ts";
+import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
-import { type EndpointAnswer, endpointsOf, isRunning, type Listed, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
+import {
+  type EndpointAnswer,
+  endpointsOf,
+  isRunning,
+  type Listed,
+  nameOf,
+  ownerAmong,
+  ownerOf,
+  userNetworksOf,
+} from "../mirror/answers.ts";
 import type { Descriptions } from "./descriptions.ts";
 import type { FailedStarts } from "./failed-starts.ts";
 import { ACTIONS, type Action, type Facts, type Link, type State, stateOf } from "./states.ts";
@@ -97,7 +107,7 @@ export class Comparison {
     const startedMs = ({ Id }: Listed): number => Date.parse(docker.known(Id)?.State?.StartedAt ?? "");
     return containers.map((container) => {
       const { Id, State, Labels } = container;
-      const owner = ownerAmong(containers, container);
+      const owner = ownerAmong(containers, container) ?? successorOfOwner(containers, container);
       const places = endpointsOf(container).map((one) => ({ ...one, link: this.#linkOf(one, views) }));
       const signature = JSON.stringify([nameOf(container), places.map(({ EndpointID, link }) => [EndpointID, link])]);
       const state = stateOf({
@@ -178,4 +188,14 @@ export class Comparison {
     await this.#options.descriptions.describe(container);
     this.#verified.set(container.Id, signature);
   }
+}
+
+/** Finds the container that has replaced a sidecar's owner, among the services on which Compose has made the sidecar depend. */
+function successorOfOwner(all: readonly Listed[], sidecar: Listed): Listed | undefined {
+  if (ownerOf(sidecar) === undefined) return undefined;
+  const needed = `,${sidecar.Labels?.["com.docker.compose.depends_on"]}`;
+  const project = all.filter((one) => one.Labels?.[PROJECT_LABEL] === sidecar.Labels?.[PROJECT_LABEL] && ownerOf(one) === undefined);
+  return project
+    .sort((a, b) => (b.Created ?? 0) - (a.Created ?? 0))
+    .find(({ Labels }) => needed.includes(`,${Labels?.[COMPOSE_SERVICE_LABEL]}:`));
 }

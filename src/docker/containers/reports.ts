@@ -8,7 +8,7 @@ import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
 import type { DockerContext } from "../host.ts";
-import { endpointsOf, isRunning, type Listed, MODES, nameOf } from "../mirror/answers.ts";
+import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong } from "../mirror/answers.ts";
 import { RECREATE } from "../networks/networks.ts";
 import type { Compared } from "./comparison.ts";
 
@@ -24,7 +24,9 @@ export function reportsOf(context: DockerContext, all: readonly Compared[]): Dia
     ...grouped("disconnected", ({ lost }) => lost).map(([network, names]) => ofLostNetwork(context, network, names)),
     ...grouped("left-behind", ({ owner }) => [nameOf(owner!)]).map(([owner, names]) => {
       const warn = diagnostic("sidecar-disconnected", owner);
-      return warn`${who(names)} lost the network of container ${owner} when it restarted: ${remedy`run ${restart(names)}`}`;
+      const isReplaced = all.some((one) => names.includes(nameOf(one.container)) && !ownerAmong([one.owner!], one.container));
+      const cure = isReplaced ? remedy`run ${command("docker compose up -d")} in that project` : remedy`run ${restart(names)}`;
+      return warn`${who(names)} lost the network of container ${owner} when it ${isReplaced ? "was replaced" : "restarted"}: ${cure}`;
     }),
     ...grouped("hidden", ({ container }) => [nameOf(container)]).map(([name]) => {
       const warn = diagnostic("container-hidden", name);

@@ -55,6 +55,7 @@ export interface Listed extends Connected {
   readonly State: string;
   readonly Labels?: Labels | null;
   readonly Image?: string;
+  readonly Created?: number;
   readonly HostConfig?: { readonly NetworkMode?: string };
   readonly Ports?: readonly { readonly PrivatePort: number; readonly Type: string }[] | null;
   readonly Mounts?: readonly { readonly Type: string; readonly Source: string; readonly RW: boolean }[] | null;
