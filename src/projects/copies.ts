@@ -7,7 +7,8 @@
 //   lent      the same, and other hosts have depended on it    second    it has started a copy all the same, which gets no names
 //   replica   its copy began beside one that wasn't lent       removed   its copy is gone, but an updater may be replacing it
 //
-// A second copy only takes over by starting when no other is left. Otherwise each `down` and `up` of the real one would switch the data.
+// A second copy never takes over by itself, because the real one may only be down for maintenance. A host forgets its roles with the
+// project's last container, so `down` and `up` there make its copy count, unless another is lent.
 import type { Claim, Copy } from "./records.ts";
 
 const REPLACED_MS = 60_000;
@@ -17,8 +18,8 @@ export interface CopyFacts {
   readonly now?: string | undefined;
   /** This host's last claim for the project. */
   readonly before: Claim | undefined;
-  /** Those of the other hosts. Null: they are unknown. */
-  readonly others: readonly Claim[] | null;
+  /** Those of the other hosts, as far as they are known. */
+  readonly others: readonly Claim[];
   /** Its services that run here. `isBalanced`: their labels ask for load balancing, so copies are meant. */
   readonly running: ReadonlyMap<string, { readonly startedAt: string; readonly isBalanced: boolean }>;
   /** Those that have containers here, and whether these have a writable volume. Null: that is unknown. */
@@ -31,7 +32,7 @@ export const isHeld = (role: string | undefined): boolean => role === "sole" || 
 
 export function copiesOf(facts: CopyFacts): Copy[] {
   const { before, others, running } = facts;
-  const known = [before, ...(others ?? [])].flatMap((claim) => claim?.copies?.map(({ name }) => name) ?? []);
+  const known = [before, ...others].flatMap((claim) => claim?.copies?.map(({ name }) => name) ?? []);
   return [...new Set([...known, ...running.keys()])].sort().flatMap((name) => {
     const role = running.has(name) ? whileRunning(facts, name) : whileStopped(facts, name);
     const removedAt = roleIn(before, name) === "removed" ? copyIn(before, name)!.since : facts.now;
@@ -41,13 +42,11 @@ export function copiesOf(facts: CopyFacts): Copy[] {
 }
 
 function whileRunning({ before, others, running, listed }: CopyFacts, service: string): string | undefined {
-  const { role, since } = copyIn(before, service) ?? {};
-  const { startedAt, isBalanced } = running.get(service)!;
-  if (isBalanced) return undefined;
-  const elsewhere = (others ?? []).flatMap((claim) => copyIn(claim, service) ?? []);
+  const role = roleIn(before, service);
+  if (running.get(service)!.isBalanced) return undefined;
+  const elsewhere = others.flatMap((claim) => copyIn(claim, service) ?? []);
   const has = (...roles: string[]): boolean => elsewhere.some((one) => roles.includes(one.role));
-  if (role === "second" && since === startedAt) return role;
-  if ((role === "second" || role === "remote") && (others === null || has("sole", "lent", "replica"))) return "second";
+  if (role === "second" || role === "remote") return "second";
   // A copy that the last claim has without a role is from an earlier version.
   if (role === undefined && has("lent") && !before?.names.includes(service)) return "second";
   if (!(listed?.get(service) ?? role !== undefined)) return undefined;
@@ -59,7 +58,7 @@ function whileRunning({ before, others, running, listed }: CopyFacts, service: s
 function whileStopped({ before, others, running, listed, now = "" }: CopyFacts, service: string): string | undefined {
   const { role, since = "" } = copyIn(before, service) ?? {};
   if (role === "second" || role === "remote") return "remote";
-  const holders = others?.filter((claim) => isHeld(roleIn(claim, service))) ?? [];
+  const holders = others.filter((claim) => isHeld(roleIn(claim, service)));
   const isGone = listed !== null && !listed.has(service);
   if (role === undefined) return holders.some((claim) => isGone || roleIn(claim, service) === "lent") ? "remote" : undefined;
   if (isGone || role === "removed") {
@@ -71,3 +70,9 @@ function whileStopped({ before, others, running, listed, now = "" }: CopyFacts, 
     roleIn(claim, service) === "sole" && [...running.keys()].some((one) => !claim.names.includes(one));
   return role === "sole" && holders.some(isSplitOff) ? "remote" : role;
 }
+
+/** Reports whether the other host runs a copy too, and nothing that could be its client. The project then looks split. */
+export const isRival = (own: Claim, other: Claim, service: string): boolean =>
+  [own, other].every((claim) => roleIn(claim, service) === "replica" && copyIn(claim, service)!.since !== undefined) &&
+  other.names.every((name) => roleIn(other, name) !== undefined) &&
+  own.names.some((name) => roleIn(own, name) === undefined);

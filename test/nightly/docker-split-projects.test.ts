@@ -75,6 +75,7 @@ it("does so after `down` and `up` on either host", async () => {
   await onA("docker compose down; docker compose up -d");
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
   await onB("docker compose down");
+  await onA("docker compose restart db");
   expect(await databases()).toEqual([""]);
   await onB("docker compose up -d");
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
@@ -86,9 +87,18 @@ it("lets the second copy take over when its user says so", async () => {
   await expectRemedy(
     "second-copy",
     () => statusOf(a),
-    ({ steps }) => onA(steps[0]!.text),
+    ({ steps }) => onA(steps.map(({ text }) => text).join("; ")),
   );
   await expect.poll(databases, SOON).toEqual(["db-on-a"]);
+});
+
+it("warns when the former database returns", async () => {
+  await onB("docker compose up -d db");
+  await expectRemedy(
+    "copies-differ",
+    () => statusOf(a),
+    ({ steps }) => onB(steps[0]!.text),
+  );
 });
 
 it("names the containers that `cluster leave --force` has disconnected", async () => {

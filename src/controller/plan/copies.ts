@@ -1,8 +1,8 @@
 // Applies src/projects/copies.ts to this host's containers. The roles are computed on demand, so a second copy has no name from its Join
 // on, before the claim is stored.
 import type { EndpointRow } from "../../cluster/rows.ts";
-import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { copiesOf, isHeld, roleIn } from "../../projects/copies.ts";
+import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { copiesOf, isHeld, isRival, roleIn } from "../../projects/copies.ts";
 import { DOMAIN_LABEL, SERVICE_LABEL } from "../../projects/labels.ts";
 import { CLAIM_LIMITS, type Copy } from "../../projects/records.ts";
 import { replicaNamesOf } from "../../records/compose-references.ts";
@@ -26,7 +26,7 @@ const claimsFor = (context: Records, project: string): ReturnType<typeof otherCl
   otherClaims(context).filter((one) => one.project === project && one.mayDeploy);
 
 export function copiesHere(context: Records, project: string, now?: string, containers = sharedContainers(context)): Copy[] {
-  const { claims, listed } = projectsOf(context);
+  const { claims, listed, emptied } = projectsOf(context);
   const running = new Map<string, { startedAt: string; isBalanced: boolean }>();
   for (const { composeName, sandbox } of containers.filter((one) => one.project === project)) {
     const [startedAt = ""] = [sandbox.createdAt, running.get(composeName)?.startedAt].sort();
@@ -35,8 +35,8 @@ export function copiesHere(context: Records, project: string, now?: string, cont
   const own = listed?.filter((one) => one.project === project);
   return copiesOf({
     now,
-    before: claims.get(project),
-    others: context.cluster?.isConnected ? claimsFor(context, project).map(({ claim }) => claim) : null,
+    before: emptied.has(project) ? undefined : claims.get(project),
+    others: claimsFor(context, project).map(({ claim }) => claim),
     running,
     listed: own === undefined ? null : new Map(own.map(({ composeName, hasVolume = false }) => [composeName, hasVolume])),
   }).slice(0, CLAIM_LIMITS.services);
@@ -58,14 +58,30 @@ export function isSecondElsewhere(context: Records): (row: EndpointRow) => boole
     claims.some((one) => one.claim.node === node && one.project === project && roleIn(one.claim, composeName) === "second");
 }
 
-export const copyWarnings = (context: Records): Diagnostic[] =>
+export const copyWarnings = (context: Records): Diagnostic[] => [...ofSeconds(context), ...ofRivals(context)];
+
+/** After a `down` on all hosts, nothing says which copy was in use. */
+const ofRivals = (context: Records): Diagnostic[] =>
+  [...projectsOf(context).claims].flatMap(([project, own]) =>
+    (own.copies ?? []).flatMap(({ name }) => {
+      const hosts = claimsFor(context, project).flatMap(({ claim, hostName }) => (isRival(own, claim, name) ? hostName : []));
+      if (hosts.length === 0) return [];
+      const warn = diagnostic("copies-differ", `${project}/${name}`);
+      return warn`${project}/${name} runs here and on ${hosts.sort().join(" and ")}, each with a volume of its own, and this host's containers use the one here: ${remedy`run ${command(`docker compose rm -sf ${name}`)} where the data is outdated. To use both, give them the label ${SERVICE_LABEL}`}`;
+    }),
+  );
+
+const ofSeconds = (context: Records): Diagnostic[] =>
   secondCopies(context).map((sandbox) => {
     const [{ name }, { project, composeName }] = [sandbox, replicaNamesOf(sandbox)!];
     const hosts = claimsFor(context, project).flatMap(({ claim, hostName }) => (isHeld(roleIn(claim, composeName)) ? hostName : []));
-    const [remove, restart] = [command(`docker rm -f ${name}`), command(`docker restart ${name}`)];
+    const [remove, restart] = [
+      command(`docker rm -f ${name}`),
+      say`${command("docker compose down")} and ${command("docker compose up -d")}`,
+    ];
     const warn = diagnostic("second-copy", name);
     const what = `container ${name} is a second copy of ${project}/${composeName} with a volume of its own, so the name ${composeName}`;
     if (hosts.length === 0)
-      return warn`${what} doesn't lead to it: ${remedy`start the copy that was in use. To use this one's data instead, run ${restart} while a manager answers`}`;
-    return warn`${what} stays with the one on ${hosts.sort().join(" and ")}: ${remedy`run ${remove}. To use this copy instead, remove the other one and restart this one. To use both, give them the label ${SERVICE_LABEL}`}`;
+      return warn`${what} doesn't lead to it: ${remedy`start the copy that was in use. To use this one's data instead, run ${restart} here`}`;
+    return warn`${what} stays with the one on ${hosts.sort().join(" and ")}: ${remedy`run ${remove}. To use this copy instead, remove the other one, and run ${restart} here. To use both, give them the label ${SERVICE_LABEL}`}`;
   });

@@ -44,6 +44,8 @@ export class ProjectBook {
   generation = 0;
   /** Docker's Compose containers. Null: it hasn't listed them since a container last started. */
   listed: readonly ListedContainer[] | null = null;
+  /** The projects that Docker has listed without containers since the claims were last computed. The next `up` may come sooner. */
+  readonly emptied = new Set<string>();
   /** Since when services have had something that no container asks for, in milliseconds. It begins again with each daemon. */
   readonly unusedSince = new Map<Id, number>();
   /** The domains that containers ask for in vain, on any host. */

@@ -1,6 +1,6 @@
 // Which copies of a database get its name. test/nightly/docker-split-projects.test.ts has real Dockers and real queries.
 import { beforeEach, expect, it } from "vitest";
-import { copiesOf, roleIn } from "../../../src/projects/copies.ts";
+import { copiesOf, isRival, roleIn } from "../../../src/projects/copies.ts";
 import type { Claim } from "../../../src/projects/records.ts";
 
 /** By host, and then by service: when its container started. Null: it is stopped. */
@@ -17,7 +17,7 @@ function pass(host: string): void {
   const copies = copiesOf({
     now: new Date(nowMs).toISOString(),
     before: claims.get(host),
-    others: hasManager ? [...claims].flatMap(([other, claim]) => (other === host ? [] : claim)) : null,
+    others: hasManager ? [...claims].flatMap(([other, claim]) => (other === host ? [] : claim)) : [],
     running: new Map(containers.flatMap(([name, startedAt]) => (startedAt ? [[name, { startedAt, isBalanced: name === "site" }]] : []))),
     listed: new Map(containers.map(([name]) => [name, name !== "app"])),
   });
@@ -56,6 +56,8 @@ it.each([
   `${SPLIT}, a up db app, a restart db, b restart db`,
   `${SPLIT}, a up db app, b down`,
   `${SPLIT}, a up db app, b down, b up db`,
+  `${SPLIT}, b down, a up db app, b up db`,
+  `${SPLIT}, a up db app, b down, a restart db, b up db`,
   "b up db, c up app, a up db app",
   "b up db app, a up app, a up db app",
   "a up db app, a stop db, b up db, a up db app",
@@ -75,9 +77,9 @@ it.each([
   "a up site, b up db, c up site",
   `${SPLIT}, c up app`,
   `${SPLIT}, b down, c up db`,
-  `${SPLIT}, b down, a up db app`,
+  `${SPLIT}, b down, a down, a up db app`,
   `${SPLIT}, b offline, b restart db, b rm db, b up db`,
-  `${SPLIT}, c up db, b down, c restart db`,
+  `${SPLIT}, c up db, b down, c down, c up db`,
 ])("lets every copy have it: %s", (story) => {
   expect(after(story)).toEqual([]);
 });
@@ -86,4 +88,13 @@ it("takes nothing from a copy that ran before its host was upgraded", () => {
   after(SPLIT);
   claims.set("c", { names: ["db"], networks: [], services: [] });
   expect(after("c up db")).toEqual([]);
+});
+
+it.each([
+  [`${SPLIT}, a down, b down, a up db app, b up db`, true],
+  ["a up db app, b up db app", false],
+  ["a up db app, b up db, b stop db", false],
+])("after %s, a warning of two copies is %s", (story, expected) => {
+  after(story);
+  expect(isRival(claims.get("a")!, claims.get("b")!, "db")).toBe(expected);
 });

@@ -75,6 +75,7 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
     const copies = claim.networks.some((id) => state.networks.get(id)?.cluster) ? copiesHere(context, project, context.clock.nowIso()) : [];
     claims.set(project, { ...withOtherNames(context, project, claim), ...(copies.length > 0 && { copies }) });
   }
+  book.emptied.clear();
   return await storeClaims(context, claims);
 }
 
@@ -145,5 +146,6 @@ export function noteListed(context: Context, listed: readonly ListedContainer[] 
   const book = projectsOf(context);
   if (isDeepStrictEqual(book.listed, listed)) return;
   book.listed = listed;
+  for (const [name, { isListed }] of book.claims) if (isListed && listed?.every(({ project }) => project !== name)) book.emptied.add(name);
   if (listed !== null) book.changed();
 }
