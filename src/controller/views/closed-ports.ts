@@ -14,6 +14,7 @@ import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/
 import { isManaged } from "../../records/traits.ts";
 import { asleepSince, programState } from "../plan/programs.ts";
 import type { ViewContext } from "../state/context.ts";
+import { enginesOf } from "../state/engines.ts";
 import { kindOf } from "./sleep.ts";
 
 export interface Arrival {
@@ -101,7 +102,13 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
   if (there.some((one) => accepts(one, address))) return null;
   const open = [...new Set(sockets.filter((one) => !isLoopback(one)).map((one) => one.port))].sort((a, b) => a - b);
   const wanted = protocol === "tcp" ? `${port}` : `${port}/${protocol}`;
-  if (there.length + open.length === 0) return missed("port closed", say`no program in ${name} listens on port ${wanted}`);
+  // The port may be that of a sidecar, which has its own warning.
+  const lacksSidecar = (): boolean =>
+    enginesOf(context).plugins.some((one) =>
+      one.hostWarnings().some(({ code, subject }) => code === "sidecar-disconnected" && subject.name === sandbox.name),
+    );
+  if (there.length === 0 && (open.length === 0 || lacksSidecar()))
+    return missed("port closed", say`no program in ${name} listens on port ${wanted}`);
   const service = serviceOf(context, sandbox);
   const isOfService =
     service !== undefined &&

@@ -75,5 +75,5 @@ function withoutForeign({ state }: ViewContext, { engine, id }: SandboxRecord): 
   // Docker's containers on macvlan always get its bridge, too.
   const isOnMacvlan = state.endpointsOfSandbox(id).some(({ networkId }) => state.networks.get(networkId)?.driver === "macvlan");
   const where = isOnMacvlan ? "on ipvlan instead of macvlan" : say`only on Weft's networks with ${option("weft.gateway", "true")}`;
-  return remedy`create it again, ${where}, or without NET_ADMIN. Docker adds that veth for its ports and bridges, with the same risk without Weft`;
+  return remedy`create it again, ${where}, or without NET_ADMIN. Compose may need a \`down\` to change a network. Docker adds that veth for its ports and bridges, with the same risk without Weft`;
 }
