@@ -94,11 +94,12 @@ it("lets the second copy take over when its user says so", async () => {
 
 it("warns when the former database returns", async () => {
   await onB("docker compose up -d db");
-  await expectRemedy(
+  const { remedy } = await expectRemedy(
     "copies-differ",
     () => statusOf(a),
     ({ steps }) => onB(steps[0]!.text),
   );
+  expect(remedy).toContain("docker compose rm -sf db");
 });
 
 it("names the containers that `cluster leave --force` has disconnected", async () => {

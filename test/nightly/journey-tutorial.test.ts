@@ -106,7 +106,7 @@ it("installs Docker and Weft", async () => {
   const { a, b } = scene;
   await typeNext("Install", a, b);
   await typeNext("Install");
-  await Promise.all([pull(a, "miniflux/miniflux"), pull(a, "postgres:17"), pull(b, "postgres:17")]);
+  await Promise.all([pull(a, "miniflux/miniflux"), pull(a, "postgres:17"), pull(b, "postgres:17", "miniflux/miniflux")]);
 });
 
 it("sees what a project on Docker's bridge talks to", async () => {
