@@ -135,13 +135,15 @@ export class Gateways {
       if (endpoint === undefined || records.endpointsIn(path).length > 1 || kernel.namespaceInode(path) === null) return;
       this.#replaceable.forget(path);
       if (endpoint.awaitsLists && isClosed(endpoint)) await kernel.openNamespace(path);
-      const { foreign = [] } = containerIn(this.#options.host, path)?.sandbox ?? {};
-      if (!isClosed(endpoint) && (endpoint.path === undefined || foreign.length === 0)) return;
+      const view = containerIn(this.#options.host, path);
+      if (!isClosed(endpoint) && (endpoint.path === undefined || !view?.sandbox.foreign?.length)) return;
       // Docker believes that its own default routes are still there.
       const { endpoints } = this.read(path);
       const remaining = endpoints.filter((one) => one.id !== id && !one.isOnGatewayBridge).map(({ mac }) => mac);
       const routes = defaultRoutes(dockersChoice(endpoints)).filter(({ mac }) => remaining.includes(mac));
-      if (remaining.length > 0) await kernel.arrangeContainer({ namespace: path, names: {}, routes, droppedGateways: [] });
+      const own = view?.endpoints.flatMap(({ gatewayIpv4, gatewayIpv6 }) => [gatewayIpv4 ?? [], gatewayIpv6 ?? []].flat()) ?? [];
+      const droppedGateways = routes.length > 0 ? own : [];
+      if (remaining.length > 0) await kernel.arrangeContainer({ namespace: path, names: {}, routes, droppedGateways });
     }).catch(({ message }: Error) => log.debug({ reason: message }, "cannot restore a container's default route"));
   }
 
