@@ -44,6 +44,8 @@ export interface Case {
   readonly before?: string;
   readonly started?: string;
   readonly after?: string;
+  /** Commands that replace or restart containers after `up`. */
+  readonly changes?: string;
   /** Whether dockerd restarts after `up`. */
   readonly restartsDocker?: boolean;
   /** Commands that run last, in turn. Their output is compared. */

@@ -23,6 +23,7 @@ export async function observe(site: Site, one: Case, driver: string, expected?: 
   let isWhole = false;
   try {
     await project.runWithin(120_000, "up", "-d");
+    await sh(one.changes);
     if (one.restartsDocker) await site.restartDocker();
     const scene = await readScene(site);
     await site.sh(scene.containers.map(({ State, server }) => `nsenter -t ${State.Pid} -n ${site.probe} ready ${server}`).join("\n"));
