@@ -40,11 +40,11 @@ it.each([OF_DOCKER, OF_PROJECT])("keeps the overlay with the labels %j, under an
 it("does without the cluster's network of the same name until the project is down", async () => {
   const project = { name: "shop_default", labels: OF_PROJECT };
   const [cluster, host] = await joined(project, project);
-  expect([overlays(host), host.warnings()]).toEqual([["shop_default local 4096"], []]);
+  expect([overlays(host), host.warnings()]).toMatchObject([["shop_default local 4096"], [{ code: "project-not-joined" }]]);
   await cluster.finish(host.sandboxes.remove("web", true));
   await cluster.finish(host.networks.remove("shop_default"));
   await cluster.compare();
-  expect(overlays(host)).toEqual(["shop_default cluster 4096"]);
+  expect([overlays(host), host.warnings()]).toEqual([["shop_default cluster 4096"], []]);
 });
 
 it("keeps its subnet from the ingress network, and says so", async () => {
