@@ -28,7 +28,7 @@ export default defineConfig({
     isolate: false,
     // Time limits only end tests that hang. vitest's defaults are too short on a busy machine with old CPUs.
     expect: { poll: { timeout: 10_000, interval: 20 } },
-    maxWorkers: FILES.filter(isHostTest).length > FILES.length / 2 ? 4 : 3,
+    maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
     projects: [
       {
