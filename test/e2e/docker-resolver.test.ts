@@ -20,6 +20,8 @@ let stub: Background;
 const known: Record<string, object> = {};
 
 const [LIMITED, OPEN, OWN] = ["a", "b", "c"].map((digit) => digit.repeat(64)) as [string, string, string];
+known["/containers/json?all=1"] = [];
+known["/networks"] = Object.entries({ agents: LIMITED, open: OPEN }).map(([Name, Id]) => ({ Id, Name, Driver: "weft" }));
 const DOCKER_PORT = 40053;
 const DOCKER_NAT = `add table ip nat; add chain ip nat out { type nat hook output priority -100; };
 add rule ip nat out ip daddr 127.0.0.11 meta l4proto { udp, tcp } th dport 53 dnat to 127.0.0.11:${DOCKER_PORT}`;
@@ -113,7 +115,9 @@ function describe(EndpointID: string, { Internal = true, Dns = [] as string[] } 
     NetworkSettings: { Networks: { own: { NetworkID: OWN, EndpointID: "e2", Aliases: ["redis"] } } },
   };
   const Networks = { agents: { NetworkID: LIMITED, EndpointID }, own: { NetworkID: OWN, EndpointID: "e1", Links: ["cache:linked"] } };
-  known["/containers/app/json"] = { Name: `/app${count}`, Config: { Hostname: "app" }, HostConfig: { Dns }, NetworkSettings: { Networks } };
+  const [Name, app] = [`/app${count}`, { Id: "app", HostConfig: { Dns }, NetworkSettings: { Networks } }];
+  known["/containers/app/json"] = { ...app, Name, Config: { Hostname: "app" }, State: { Running: true } };
+  known["/containers/json?all=1"] = [{ ...app, Names: [Name], State: "running" }];
 }
 
 beforeAll(async () => {
@@ -201,7 +205,14 @@ test("a container without a list gets Docker's answers and Weft's names, also wh
   const { EndpointID } = place;
   known[`/networks/${OPEN}`] = { Name: "open", Containers: { plain: { Name: "plain", EndpointID } } };
   const NetworkSettings = { Networks: { open: { NetworkID: OPEN, EndpointID } } };
-  known["/containers/plain/json"] = { Name: "/plain", Config: { Hostname: "plain" }, NetworkSettings };
+  known["/containers/plain/json"] = {
+    Id: "plain",
+    Name: "/plain",
+    Config: { Hostname: "plain" },
+    State: { Running: true },
+    NetworkSettings,
+  };
+  known["/containers/json?all=1"] = [{ Id: "plain", Names: ["/plain"], State: "running", NetworkSettings }];
   // Without Docker's files, it counts as having a list until the API has described it.
   await eventually("it has no list", async () => (await container.must(["nft", "list", "tables"])).includes("weft_names"), 45_000);
   const network = (await daemon.must("network", "ls", "--format", "{{.Name}}")).match(/^docker-b+$/m)![0];
