@@ -8,7 +8,7 @@
 //   replica   its copy began beside one that wasn't lent       removed   its copy is gone, but an updater may be replacing it
 //
 // A second copy never takes over by itself, because the real one may only be down for maintenance. A host forgets its roles with the
-// project's last container, so `down` and `up` there make its copy count, unless another is lent.
+// project's last container, so its copy gets the name after `down` and `up`, unless another host's role is `lent`.
 import type { Claim, Copy } from "./records.ts";
 
 const REPLACED_MS = 60_000;

@@ -30,7 +30,7 @@ interface Request extends Pick<Message<typeof join>, "Options"> {
   readonly lists: Lists;
 }
 
-const FULL = `the subnet of ${GATEWAY_BRIDGE} is full. The ports work. A larger subnet needs that network to be recreated`;
+const FULL = `the subnet of ${GATEWAY_BRIDGE} is full. The ports still work. To list them, recreate that network with a larger subnet`;
 
 type Path = Pick<DockerEndpoint, "path" | "whyPath" | "hasDockersVeth">;
 

@@ -1,4 +1,4 @@
-// Docker's containers and networks, for all parts of the daemon. Only this folder reads Docker's events, lists and files.
+// Docker's containers and networks, for all parts of the daemon. This folder reads Docker's events, lists and files.
 //
 //   an event ─> marks what it has outdated ─> one job lists that again ─> a new snapshot ─> the listeners
 //

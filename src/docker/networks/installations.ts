@@ -33,6 +33,7 @@ export class Installations {
   readonly #options: InstallationsOptions;
   /** What the running dockerd has removed. It still lists a network for a moment. */
   readonly deleted = new Set<string>();
+  /** The networks that Weft has failed to rebuild. */
   readonly #tried = new Set<string>();
   readonly #queue = new SerialQueue();
 
@@ -53,7 +54,7 @@ export class Installations {
       const isUsed = returned.length > 0 || records.networks.size === 0 || snapshot.networks.some(({ Id }) => records.network(Id));
       if (isUsed) await this.#moveTo(snapshot, records.installation.id === null ? older : undefined);
       if (!this.#isHome(snapshot)) return;
-      // The network that has replaced a returned one has its project's policies.
+      // Remove the newer networks first, so that the rebuilt ones inherit their policies.
       await this.#removeUnlisted(snapshot, returned.some(({ Id }) => !this.#tried.has(Id)) ? new Map(records.networks) : older);
       // Its containers can't start meanwhile, and `weft status` names them.
       for (const one of returned)
