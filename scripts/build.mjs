@@ -138,14 +138,14 @@ export function addToHash(hash, path) {
 }
 
 /**
- * Has cargo optimise less, and on all cores. No quick test measures speed, and full optimisation takes minutes. A checkout that has a full
+ * Has cargo skip optimisation, and use all cores. No quick test measures speed, and full optimisation takes minutes. A checkout that has a full
  * build keeps it, because a change would compile all crates again.
  */
 export function optimiseLess() {
   const stamp = join(ROOT, "build/stamps/native");
   if (existsSync(stamp) && !readFileSync(stamp, "utf8").includes(" ")) return;
   Object.assign(process.env, {
-    CARGO_PROFILE_RELEASE_OPT_LEVEL: "1",
+    CARGO_PROFILE_RELEASE_OPT_LEVEL: "0",
     CARGO_PROFILE_RELEASE_CODEGEN_UNITS: "4",
     CARGO_PROFILE_RELEASE_LTO: "off",
   });

@@ -66,10 +66,10 @@ async function main() {
   const preparing = (/** @type {string} */ kind) => [process.execPath, "scripts/tests/prepare.mjs", kind, ...files];
   const [downloaded] = inSpareTime([preparing("downloads")]);
   await npmTest();
-  await step("downloads for the tests", () => downloaded?.then(() => "ready"));
   await buildOnly(stagesFor(needs));
   // Earlier versions copy cargo's folder, so clippy must wait for them.
   await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
+  await step("downloads for the tests", () => downloaded?.then(() => "ready"));
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
   await runFiles(tally, "gate", files, { env: SHORT });
   for (const [at, name] of Object.keys(LINTS).entries()) await tally.check(`lint: ${name}`, async () => linted[at]);
