@@ -27,11 +27,8 @@ export interface DockerContext {
 export const networkOf = ({ networks }: Pick<DockerHost, "networks">, id: string | undefined): NetworkRecord | undefined =>
   networks.list().find((one) => one.id === id);
 
-export const containerIn = (
-  { sandboxes }: Pick<DockerHost, "sandboxes">,
-  namespacePath: string | null | undefined,
-): SandboxView | undefined =>
-  sandboxes.list().find(({ sandbox }) => sandbox.engine === "docker" && sandbox.namespacePath === namespacePath);
+export const containerIn = ({ containers }: Pick<DockerHost, "containers">, path: string | null | undefined): SandboxView | undefined =>
+  containers.inNamespace("docker", path ?? "");
 
 /**
  * Docker's lists, for code that removes what they lack. Null: they are unknown or outdated, or Docker runs with other data than that of

@@ -28,7 +28,7 @@ import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
 import { Installations } from "./networks/installations.ts";
 import { lanRangeWarnings, learnLanRanges } from "./networks/lan-ranges.ts";
-import type { NetworkKinds } from "./networks/network-kinds.ts";
+import { bridgesOf, forgetKinds } from "./networks/network-kinds.ts";
 import { NetworkNames } from "./networks/network-names.ts";
 import { DockerNetworks } from "./networks/networks.ts";
 import { SharedNetworks } from "./networks/shared-networks.ts";
@@ -43,7 +43,6 @@ const PAUSE_MS = 50;
 const SETTLE_MS = { first: 20, last: 500 };
 
 export interface IntegrationOptions extends DockerContext {
-  readonly kinds: NetworkKinds;
   readonly kernel: ContainerKernel;
   readonly clusterPort: number;
   readonly lookMs: number;
@@ -242,10 +241,8 @@ export class Integration {
     const snapshot = completeLists(context);
     if (snapshot === null) return;
     const listed = new Set([...snapshot.containers.map(({ Id }) => Id), ...records.installation.containers]);
-    await Promise.all([
-      ...records.labelled.map((id) => listed.has(id) || records.setGivenLabels(id, null)),
-      ...[...records.failedStarts.keys()].map((id) => listed.has(id) || this.#starts.forget(id)),
-    ]);
+    await records.forgetContainers(listed);
+    for (const id of records.failedStarts.keys()) if (!listed.has(id)) await this.#starts.forget(id);
     await deleteUnlisted(context, this.driver, snapshot, older.endpoints);
     await releaseUnlisted(context, snapshot, older.leases);
     await descriptions.sleeper.successors.review();
@@ -253,7 +250,7 @@ export class Integration {
 
   #register(): void {
     const { context } = this;
-    const { host, docker, records, kinds, driver, networkName } = context;
+    const { host, docker, records, driver, networkName } = context;
     const { sleeper, lateLists } = this.descriptions;
     host.sleep.attach("docker", sleeper);
     host.engines.holdNetworks(({ id }) => {
@@ -283,8 +280,8 @@ export class Integration {
       ],
       layoutOfProject: (project) => composeLayout(context, project),
       labelsOfProject: (project) => labelsOfProject(context, project),
-      remembersProject: (name) => kinds.knows(name),
-      forgetProject: (name) => kinds.forget(name),
+      remembersProject: (name) => bridgesOf(records, name).length > 0,
+      forgetProject: (name) => forgetKinds(records, name),
       sharingChanged: () => this.#shared.compare().catch(this.#failed),
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.

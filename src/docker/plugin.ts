@@ -21,7 +21,6 @@ import type { DockerHost } from "./host.ts";
 import { Integration } from "./integration.ts";
 import type { DockerMirror } from "./mirror/mirror.ts";
 import type { DockerSettings } from "./mirror/settings.ts";
-import { NetworkKinds } from "./networks/network-kinds.ts";
 import { isOfSwarm } from "./networks/swarm.ts";
 import * as messages from "./protocol/messages.ts";
 import { DockerRecords } from "./records.ts";
@@ -170,9 +169,8 @@ export class DockerPlugin {
     // On a full disk, the next start stores it.
     await records.beginSpellingCheck().catch(() => {});
     const context = { host, docker, records, log, kernel, clusterPort, lookMs, driver: basename(path, ".sock") };
-    const kinds = await NetworkKinds.open(store);
     const settings = (): DockerSettings => docker.dockerd.settings();
-    this.#parts = new Integration({ ...context, kinds, settings, networkName: (id) => docker.networkName(id) });
+    this.#parts = new Integration({ ...context, settings, networkName: (id) => docker.networkName(id) });
     this.#served(this.#parts);
   }
 

@@ -122,59 +122,57 @@ export type FailedStart = Readonly<z.infer<typeof failedStart>>;
 const engine = z.object({ version: z.string() });
 /** See networks/installations.ts. The networks and containers, by Docker's ids, are those that it may list again. */
 const installation = z.object({ id: z.string().nullable(), networks: z.record(z.string(), network), containers: z.array(z.string()) });
-export type Installation = Readonly<z.infer<typeof installation>>;
+/** By Docker's name of a network that was a bridge (networks/network-kinds.ts). `serial` grows with each network. */
+const kind = z.object({ project: z.string(), serial: z.number() });
+/** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
+const released = z.object({ groups: z.unknown() });
 /** When this host began to refuse misspelt allowlists. */
 const spelling = z.object({ sinceMs: z.number() });
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
+const REMOVED_LISTS_MAX = 1000;
 
-const put = <T>(map: Map<string, T>, id: string, value: T | null): void => void (value === null ? map.delete(id) : map.set(id, value));
+/** The schemas, by the start of the keys. An id follows, except for those of "engine". */
+const TABLES = {
+  "network/": network,
+  "endpoint/": endpoint,
+  "chosen/": chosen,
+  "given/": given,
+  "lists/": lists,
+  "created/": created,
+  "failed/": failedStart,
+  "kind/": kind,
+  "released/": released,
+  "engine/docker": engine,
+  "engine/installation": installation,
+  "engine/spelling": spelling,
+};
+type Table = keyof typeof TABLES;
+type Row<T extends Table> = Readonly<z.infer<(typeof TABLES)[T]>>;
 
 export class DockerRecords {
   readonly #store: Store;
-  readonly #networks = new Map<string, DockerNetwork>();
-  readonly #endpoints = new Map<string, DockerEndpoint>();
-  readonly #chosen = new Map<string, readonly string[]>();
-  readonly #given = new Map<string, readonly string[]>();
-  readonly #lists = new Map<string, Lists>();
-  readonly #created = new Map<string, string>();
-  readonly #failedStarts = new Map<string, FailedStart>();
-  /** The Weft networks of which Docker has released addresses. */
-  readonly #used = new Set<string>();
-
+  /** The oldest record of each comes first. */
+  readonly #tables = Object.fromEntries(Object.keys(TABLES).map((table) => [table, new Map()])) as { [T in Table]: Map<string, Row<T>> };
   /** The keys of the records that can't be read. */
   readonly #damaged = new Set<string>();
 
   /** By Docker's ids. Each `setNetwork` creates a new record object. */
-  readonly networks: ReadonlyMap<string, DockerNetwork> = this.#networks;
-  readonly endpoints: ReadonlyMap<string, DockerEndpoint> = this.#endpoints;
-  /** The names of the networks that Weft has created in Docker, by Docker's ids. */
-  readonly created: ReadonlyMap<string, string> = this.#created;
-  /** By Docker's ids of the containers. */
-  readonly failedStarts: ReadonlyMap<string, FailedStart> = this.#failedStarts;
-  installation: Installation = { id: null, networks: {}, containers: [] };
-  #version: string | null = null;
-  #spellingSinceMs: number | null = null;
+  readonly networks: ReadonlyMap<string, DockerNetwork> = this.#tables["network/"];
+  readonly endpoints: ReadonlyMap<string, DockerEndpoint> = this.#tables["endpoint/"];
+  readonly created: ReadonlyMap<string, Row<"created/">> = this.#tables["created/"];
+  readonly failedStarts: ReadonlyMap<string, FailedStart> = this.#tables["failed/"];
+  readonly kinds: ReadonlyMap<string, Row<"kind/">> = this.#tables["kind/"];
 
   /** `store` contains nothing else. */
   static async open(store: Store): Promise<DockerRecords> {
     const records = new DockerRecords(store);
     const { entries, damaged } = await store.survey("");
     for (const { key } of damaged) records.#damaged.add(key);
-    for (const { key, value } of entries) {
-      const id = key.slice(key.indexOf("/") + 1);
+    for (const { key, value } of entries.toSorted((a, b) => a.revision - b.revision)) {
+      const table = (Object.keys(TABLES) as Table[]).find((one) => key.startsWith(one));
       try {
-        if (key.startsWith("network/")) records.#networks.set(id, readBy(network, value));
-        else if (key.startsWith("endpoint/")) records.#endpoints.set(id, readBy(endpoint, value));
-        else if (key.startsWith("chosen/")) records.#chosen.set(id, readBy(chosen, value).addresses);
-        else if (key.startsWith("given/")) records.#given.set(id, readBy(given, value).keys);
-        else if (key.startsWith("lists/")) records.#lists.set(id, readBy(lists, value));
-        else if (key.startsWith("created/")) records.#created.set(id, readBy(created, value).name);
-        else if (key.startsWith("failed/")) records.#failedStarts.set(id, readBy(failedStart, value));
-        else if (key === "engine/docker") records.#version = readBy(engine, value).version;
-        else if (key === "engine/installation") records.installation = readBy(installation, value);
-        else if (key === "engine/spelling") records.#spellingSinceMs = readBy(spelling, value).sinceMs;
-        else if (key.startsWith("released/")) records.#used.add(id);
+        if (table !== undefined) records.#put(table, key.slice(table.length), readBy<Row<Table>>(TABLES[table], value));
       } catch {
         // Docker removes a network that it can't use, and recreates endpoints when the container next starts.
         records.#damaged.add(key);
@@ -187,32 +185,53 @@ export class DockerRecords {
     this.#store = store;
   }
 
+  /** Stores the record, and then remembers it. Null deletes it. */
+  async set<T extends Table>(table: T, id: string, record: Row<T> | null): Promise<void> {
+    await this.#write(table + id, record);
+    this.#put(table, id, record);
+  }
+
+  /** The other order, for records that count even if the disk is full. */
+  #setAtOnce<T extends Table>(table: T, id: string, record: Row<T> | null): Promise<void> {
+    this.#put(table, id, record);
+    return this.#write(table + id, record);
+  }
+
+  #put<T extends Table>(table: T, id: string, record: Row<T> | null): void {
+    if (record === null) this.#tables[table].delete(id);
+    else this.#tables[table].set(id, record);
+  }
+
+  async #write(key: string, record: object | null): Promise<void> {
+    await this.#store.commit(record === null ? { deletes: [key] } : { puts: [{ key, value: record as Json }] });
+    this.#damaged.delete(key);
+  }
+
   /** Docker's version when it last answered, such as "28.5.2". After a reboot, it starts containers before it answers. */
   get version(): string | null {
-    return this.#version;
+    return this.#tables["engine/docker"].get("")?.version ?? null;
   }
 
   async setVersion(version: string): Promise<void> {
-    if (version === this.#version) return;
-    this.#version = version;
-    await this.#write("engine/docker", { version });
+    if (version !== this.version) await this.#setAtOnce("engine/docker", "", { version });
   }
 
-  async setInstallation(record: Installation): Promise<void> {
-    await this.#write("engine/installation", record);
-    this.installation = record;
+  get installation(): Row<"engine/installation"> {
+    return this.#tables["engine/installation"].get("") ?? { id: null, networks: {}, containers: [] };
+  }
+
+  changeInstallation(change: Partial<Row<"engine/installation">>): Promise<void> {
+    return this.set("engine/installation", "", { ...this.installation, ...change });
   }
 
   /** Call this when the plugin starts. Only the first call on a host counts. */
   async beginSpellingCheck(): Promise<void> {
-    if (this.#spellingSinceMs !== null) return;
-    this.#spellingSinceMs = Date.now();
-    await this.#write("engine/spelling", { sinceMs: this.#spellingSinceMs });
+    if (!this.#tables["engine/spelling"].has("")) await this.#setAtOnce("engine/spelling", "", { sinceMs: Date.now() });
   }
 
   /** Reports whether a container that was created then may have run with a misspelt allowlist. It must keep starting after an upgrade. */
   predatesSpellingCheck(createdAt: string | undefined): boolean {
-    return Date.parse(createdAt ?? "") < (this.#spellingSinceMs ?? 0);
+    return Date.parse(createdAt ?? "") < (this.#tables["engine/spelling"].get("")?.sinceMs ?? 0);
   }
 
   /** Reports whether a record whose key starts with this, such as "network/", exists but can't be read. */
@@ -221,125 +240,107 @@ export class DockerRecords {
   }
 
   network(id: string): DockerNetwork | undefined {
-    return this.#networks.get(id);
+    return this.networks.get(id);
   }
 
   /** Reports whether Docker's containers are or were on this Weft network. */
   knows(network: string): boolean {
-    return this.#chosen.has(network) || this.#used.has(network) || [...this.#networks.values()].some((one) => one.network === network);
+    const hasAddresses = this.#tables["chosen/"].has(network) || this.#tables["released/"].has(network);
+    return hasAddresses || [...this.networks.values()].some((one) => one.network === network);
   }
 
   /** The addresses at which Docker's containers expect this host on that Weft network. */
   gatewaysOn(network: string): readonly string[] {
-    return [...this.#networks.values()].find((one) => one.network === network && one.gateways !== undefined)?.gateways ?? [];
+    return [...this.networks.values()].find((one) => one.network === network && one.gateways !== undefined)?.gateways ?? [];
   }
 
   endpoint(id: string): DockerEndpoint | undefined {
-    return this.#endpoints.get(id);
+    return this.endpoints.get(id);
   }
 
   /** The endpoints of the container with this namespace. */
   endpointsIn(namespacePath: string): readonly (readonly [id: string, endpoint: DockerEndpoint])[] {
-    return [...this.#endpoints].filter(([, { joined }]) => joined === namespacePath);
+    return [...this.endpoints].filter(([, { joined }]) => joined === namespacePath);
   }
 
   endpointsOf(networkId: string): readonly (readonly [id: string, endpoint: DockerEndpoint])[] {
-    return [...this.#endpoints].filter(([, endpoint]) => endpoint.networkId === networkId);
+    return [...this.endpoints].filter(([, endpoint]) => endpoint.networkId === networkId);
   }
 
   /** The ids of endpoints that belong to containers. */
   get joined(): readonly string[] {
-    return [...this.#endpoints].flatMap(([id, { joined }]) => (joined === null ? [] : [id]));
+    return [...this.endpoints].flatMap(([id, { joined }]) => (joined === null ? [] : [id]));
   }
 
   /** `record` null: it was removed. */
-  async setNetwork(id: string, record: DockerNetwork | null): Promise<void> {
-    await this.#write(`network/${id}`, record);
-    put(this.#networks, id, record);
-  }
-
-  /** `name` null: it is gone, and no container remembers it. */
-  async setCreated(id: string, name: string | null): Promise<void> {
-    await this.#write(`created/${id}`, name === null ? null : { name });
-    put(this.#created, id, name);
+  setNetwork(id: string, record: DockerNetwork | null): Promise<void> {
+    return this.set("network/", id, record);
   }
 
   /** `record` null: the container has run, or was removed. */
   setFailedStart(container: string, record: FailedStart | null): Promise<void> {
-    put(this.#failedStarts, container, record);
-    return this.#write(`failed/${container}`, record);
+    return this.#setAtOnce("failed/", container, record);
   }
 
   /** Changes the memory first, so that no other request restores an endpoint while it is being removed. */
   setEndpoint(id: string, record: DockerEndpoint | null): Promise<void> {
-    put(this.#endpoints, id, record);
-    return this.#write(`endpoint/${id}`, record);
+    return this.#setAtOnce("endpoint/", id, record);
   }
 
   /** The keys of the container's labels that come from its user. Undefined: that isn't known. */
   givenLabels(container: string): readonly string[] | undefined {
-    return this.#given.get(container);
+    return this.#tables["given/"].get(container)?.keys;
   }
 
-  /** The containers for which that is known, or which have allowlists. They may be stopped. */
+  /** The containers for which that is known. They may be stopped. */
   get labelled(): readonly string[] {
-    return [...new Set([...this.#given.keys(), ...this.#lists.keys()])];
+    return [...this.#tables["given/"].keys()];
   }
 
-  /** `keys` null: the container was removed. */
-  async setGivenLabels(container: string, keys: readonly string[] | null): Promise<void> {
-    await this.#write(`given/${container}`, keys && { keys });
-    put(this.#given, container, keys);
-    if (keys === null && this.#lists.delete(container)) await this.#write(`lists/${container}`, null);
+  setGivenLabels(container: string, keys: readonly string[]): Promise<void> {
+    return this.set("given/", container, { keys: [...keys] });
+  }
+
+  /** The newest allowlists stay: a backup of Docker's data may bring their containers back, without the `driver_opts` that set them. */
+  async forgetContainers(existing: ReadonlySet<string>): Promise<void> {
+    const removed = (table: Table): string[] => [...this.#tables[table].keys()].filter((id) => !existing.has(id));
+    await Promise.all(removed("given/").map((id) => this.set("given/", id, null)));
+    for (const id of removed("lists/").slice(0, -REMOVED_LISTS_MAX)) await this.set("lists/", id, null);
   }
 
   /** The allowlists with which the container last started. */
   keptLists(container: string): Lists | undefined {
-    return this.#lists.get(container);
+    return this.#tables["lists/"].get(container);
   }
 
   async keepLists(container: string, kept: Lists): Promise<void> {
-    if (JSON.stringify(kept) === JSON.stringify(this.#lists.get(container))) return;
-    await this.#write(`lists/${container}`, kept);
-    this.#lists.set(container, kept);
+    if (JSON.stringify(kept) !== JSON.stringify(this.keptLists(container))) await this.set("lists/", container, kept);
   }
 
   /** Reports whether a user chose the address for a container, which may be stopped. */
   isChosen(network: string, address: string): boolean {
-    return this.#chosen.get(network)?.includes(address) ?? false;
+    return this.chosenOn(network).includes(address);
   }
 
   chosenOn(network: string): readonly string[] {
-    return this.#chosen.get(network) ?? [];
+    return this.#tables["chosen/"].get(network)?.addresses ?? [];
   }
 
   async choose(network: string, address: string): Promise<void> {
-    if (this.isChosen(network, address)) return;
-    const addresses = [...(this.#chosen.get(network) ?? []), address].slice(-CHOSEN_MAX);
-    this.#chosen.set(network, addresses);
-    await this.#write(`chosen/${network}`, { addresses });
+    const addresses = [...this.chosenOn(network), address].slice(-CHOSEN_MAX);
+    if (!this.isChosen(network, address)) await this.#setAtOnce("chosen/", network, { addresses });
   }
 
-  /** Notes that Docker has released an address of this Weft network. The record has the form that earlier versions read. */
+  /** Notes that Docker has released an address of this Weft network. */
   async noteUsed(network: string): Promise<void> {
-    if (this.#used.has(network)) return;
-    this.#used.add(network);
-    await this.#write(`released/${network}`, { groups: [] });
+    if (!this.#tables["released/"].has(network)) await this.#setAtOnce("released/", network, { groups: [] });
   }
 
   /**
    * Forgets the addresses on removed Weft networks. Other networks may get their containers back, as after `docker compose down` and `up`.
    */
   async forgetOthers(networks: ReadonlySet<string>): Promise<void> {
-    for (const [kind, known] of [["chosen", this.#chosen] as const, ["released", this.#used] as const]) {
-      for (const network of known.keys()) {
-        if (!networks.has(network) && known.delete(network)) await this.#write(`${kind}/${network}`, null);
-      }
-    }
-  }
-
-  async #write(key: string, record: object | null): Promise<void> {
-    await this.#store.commit(record === null ? { deletes: [key] } : { puts: [{ key, value: record as Json }] });
-    this.#damaged.delete(key);
+    for (const table of ["chosen/", "released/"] as const)
+      for (const network of this.#tables[table].keys()) if (!networks.has(network)) await this.#setAtOnce(table, network, null);
   }
 }

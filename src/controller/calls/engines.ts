@@ -32,7 +32,7 @@ import { freeSubnet } from "../changes/networks/create.ts";
 import { admit } from "../changes/projects/admit.ts";
 import { checkNetworkClaim, claimNetwork, keepNetworks } from "../changes/projects/claimed-networks.ts";
 import { noteListed } from "../changes/projects/claims.ts";
-import { keepsPolicies, nameNetwork, retireNetwork } from "../changes/projects/networks.ts";
+import { keepsPolicies, nameNetwork, retireNetwork, reviveNetwork } from "../changes/projects/networks.ts";
 import { applyDomainLabel, followDomainLabels, followProjects } from "../changes/projects/reconcile.ts";
 import { removeProject } from "../changes/projects/removal.ts";
 import { refuseOtherOptions } from "../checks/same-options.ts";
@@ -42,7 +42,7 @@ import { settingOfSandbox } from "../plan/settings.ts";
 import type { Context } from "../state/context.ts";
 import { type ComposeLayout, type EnginePlugin, enginesOf, type NetworkHold } from "../state/engines.ts";
 import { isClaimed } from "../state/reservations.ts";
-import { hasContainerEnded } from "../views/containers.ts";
+import { containerInNamespace, hasContainerEnded } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
 import { listProjects } from "../views/projects.ts";
 import { inspectSandbox } from "../views/sandboxes.ts";
@@ -52,6 +52,7 @@ export const CONTAINERS = {
   attach: attachContainer,
   detach: detachContainer,
   settle: settleContainers,
+  inNamespace: containerInNamespace,
   hasEnded: hasContainerEnded,
   end: endContainer,
   route: routeContainer,
@@ -97,6 +98,7 @@ export const PROJECTS = {
   // For container engines.
   nameNetwork,
   retireNetwork,
+  reviveNetwork,
   keepsPolicies,
   checkNetworkClaim,
   claimNetwork,

@@ -8,7 +8,8 @@ import type { Engine, Id } from "../../records/records.ts";
 import { EGRESS_NETWORK, isEgress } from "../../records/roles.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import type { ViewContext } from "../state/context.ts";
-import { findSandbox } from "./sandboxes.ts";
+import type { SandboxView } from "../types.ts";
+import { findSandbox, viewSandbox } from "./sandboxes.ts";
 
 export type EngineTask = "remove" | "stop" | "rename" | "connect" | "disconnect" | "publish";
 
@@ -32,6 +33,12 @@ export function refuseContainer(context: ViewContext, reference: string, task: E
   const remedies = engine && REMEDIES[engine];
   if (remedies === undefined || (task === "remove" && hasContainerEnded(context, id))) return;
   throw forbidden(`sandbox ${name} is a ${engine} container: ${remedies[task](name)}`);
+}
+
+/** The engine's container whose namespace has this path. */
+export function containerInNamespace(context: ViewContext, engine: Engine, path: string): SandboxView | undefined {
+  const found = [...context.state.sandboxes.values()].find((one) => one.engine === engine && one.namespacePath === path);
+  return found === undefined || context.pending.has(found.id) ? undefined : viewSandbox(context, found);
 }
 
 /** How long an engine can take from its request for an interface until the container's namespace exists. */

@@ -82,7 +82,7 @@ export class Installations {
     await vacate(snapshot);
     await this.#removeUnlisted(snapshot, networks);
     const containers = records.labelled.filter((id) => !snapshot.containers.some(({ Id }) => Id === id)).slice(-REMEMBERED_MAX);
-    await records.setInstallation({ ...records.installation, id: snapshot.installation, containers });
+    await records.changeInstallation({ id: snapshot.installation, containers });
   }
 
   async #removeUnlisted(snapshot: Snapshot, older: ReadonlyMap<string, DockerNetwork>): Promise<void> {
@@ -101,14 +101,15 @@ export class Installations {
     if (record === undefined || isOfSwarm(id)) return;
     const gateways = record.gateways ?? networkOf(host, record.network)?.ipam.flatMap(({ gateway }) => gateway ?? []) ?? [];
     const all = Object.entries({ ...records.installation.networks, [id]: record.isOwn ? { ...record, gateways } : record });
-    await records.setInstallation({ ...records.installation, networks: Object.fromEntries(all.slice(-REMEMBERED_MAX)) });
+    await records.changeInstallation({ networks: Object.fromEntries(all.slice(-REMEMBERED_MAX)) });
   }
 
   async #rebuild({ Id, Name, IPAM, Options, Internal, EnableIPv4, EnableIPv6 }: NetworkAnswer): Promise<void> {
-    const { records, networks, log } = this.#options;
+    const { host, records, networks, log } = this.#options;
     const { [Id]: record, ...others } = records.installation.networks;
     const left = records.network(Id);
     this.#tried.add(Id);
+    if (left?.isOwn && left.isRemoved) await host.projects.reviveNetwork(left.network);
     if (left !== undefined || !record!.isOwn) await records.setNetwork(Id, { ...(left ?? record!), isRemoved: false });
     else {
       const pools = (IPAM?.Config ?? []).map(({ Subnet = "", AuxiliaryAddresses }) => ({
@@ -123,7 +124,7 @@ export class Installations {
         IPv6Data: pools.filter(({ Pool }) => isIpv6(Pool)),
       });
     }
-    await records.setInstallation({ ...records.installation, networks: others });
+    await records.changeInstallation({ networks: others });
     this.#tried.delete(Id);
     log.info({ network: Name }, "rebuilt a network that Docker lists again");
   }

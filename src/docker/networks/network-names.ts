@@ -7,7 +7,7 @@ import { type ComposeNames, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { PROMPT_MS } from "../mirror/api.ts";
 import type { DockerMirror } from "../mirror/mirror.ts";
-import type { NetworkKinds } from "./network-kinds.ts";
+import { noteKind } from "./network-kinds.ts";
 import type { DockerNetworks } from "./networks.ts";
 
 /** Rejects within seconds, so Docker may be waiting for Weft. */
@@ -19,7 +19,6 @@ export async function namesOfNetwork(docker: Pick<DockerMirror, "network">, id: 
 
 export interface NetworkNamesOptions extends Pick<DockerContext, "host" | "records"> {
   readonly docker: Pick<DockerMirror, "network">;
-  readonly kinds: NetworkKinds;
   readonly networks: Pick<DockerNetworks, "replaceWithBridge">;
 }
 
@@ -33,10 +32,10 @@ export class NetworkNames {
 
   /** Call this before each endpoint. Throws if the network might lack policies that its project has kept, or be of the wrong kind. */
   async require(id: string): Promise<void> {
-    const { host, records, kinds } = this.#options;
+    const { host, records } = this.#options;
     if (records.network(id)?.isNamed !== false) return;
     await this.#name(id).catch((error: Error) => {
-      if (records.network(id)?.request !== undefined && kinds.hasBridges) {
+      if (records.network(id)?.request !== undefined && records.kinds.size > 0) {
         throw unavailable(
           `Weft can't give Docker's network ${shortId(id)} the driver that it had before: ${error.message}. Start the container again, or set \`${DRIVER_OPTION}\` in the network's driver_opts`,
         );
@@ -55,7 +54,7 @@ export class NetworkNames {
   }
 
   #name(id: string): Promise<void> {
-    const { docker, host, records, kinds, networks } = this.#options;
+    const { docker, host, records, networks } = this.#options;
     const isDue = (): boolean => {
       const { isOwn = false, isRemoved, isNamed } = records.network(id) ?? {};
       return isOwn && !isRemoved && !isNamed;
@@ -64,13 +63,13 @@ export class NetworkNames {
       if (!isDue()) return;
       const names = await namesOfNetwork(docker, id);
       if (!isDue()) return;
-      const wasBridge = kinds.wasBridge(names.composeName);
+      const wasBridge = records.kinds.has(names.composeName);
       if (wasBridge || records.network(id)!.isReplaced) await networks.replaceWithBridge(id);
       if (!isDue()) return;
       const { network, whyBridge } = records.network(id)!;
       await host.projects.nameNetwork(network, names);
       // A bridge that only stands in while no manager answers isn't the project's kind.
-      if (whyBridge === undefined) await kinds.note(names, host.networks.inspect(network).network.driver);
+      if (whyBridge === undefined) await noteKind(records, names, host.networks.inspect(network).network.driver);
       if (!isDue()) return;
       const { request: _, isReplaced: __, whyBridge: why, ...rest } = records.network(id)!;
       await records.setNetwork(id, { ...rest, ...(why !== undefined && !wasBridge && { whyBridge: why }), isNamed: true });

@@ -81,8 +81,8 @@ export class SharedNetworks {
         }
         for (const network of wanted)
           await attempt(network.id, network.name, `Docker can't use network ${network.name}`, this.#keep(network, listed));
-        for (const [id, name] of [...records.created])
-          if (!listed.some(({ Id }) => Id === id) && !wanted.some((one) => one.name === name)) await records.setCreated(id, null);
+        for (const [id, { name }] of [...records.created])
+          if (!listed.some(({ Id }) => Id === id) && !wanted.some((one) => one.name === name)) await records.set("created/", id, null);
       }
       this.warnings = warnings;
     });
@@ -96,11 +96,11 @@ export class SharedNetworks {
     if (present !== undefined && record?.network !== network.id && record?.name !== name)
       throw alreadyExists(say`it has another network with this name: ${remedy`remove that with ${command(`docker network rm ${name}`)}`}`);
     const id = present?.Id ?? (await this.#create(network));
-    if ((present === undefined || present.Labels?.[CREATED_LABEL]) && !records.created.has(id)) await records.setCreated(id, name);
-    const earlier = [...records.created].flatMap(([other, itsName]) => (itsName === name && other !== id ? other : []));
+    if ((present === undefined || present.Labels?.[CREATED_LABEL]) && !records.created.has(id)) await records.set("created/", id, { name });
+    const earlier = [...records.created].flatMap(([other, one]) => (one.name === name && other !== id ? other : []));
     if (earlier.length === 0) return;
     await this.#reconnect(name, id, earlier);
-    for (const other of earlier) await records.setCreated(other, null);
+    for (const other of earlier) await records.set("created/", other, null);
   }
 
   /** With its subnets named, because Docker chooses none that the host has a route to. Returns Docker's id. */

@@ -230,7 +230,7 @@ export class SimDockerd {
     const binding = this.step(this.portsMs || undefined);
     this.portsMs = 0;
     await binding;
-    this.disk.write(`bridge-endpoint/${stub.id}`, { PortMapping: ports.map((port) => ({ ...port, HostIP: "0.0.0.0" })) });
+    this.disk.write(`bridge-endpoint/${stub.id}`, { id: stub.id, PortMapping: ports.map((port) => ({ ...port, HostIP: "0.0.0.0" })) });
   }
 
   #move(one: SimContainer, endpoint: SimEndpoint): void {

@@ -189,8 +189,8 @@ export class Story {
     const { dockerd, time, weft, kernel } = this.#host;
     await Promise.all(Array.from(dockerd.disk.all.values(), (one) => dockerd.stop(one, "destroy")));
     for (const name of NETWORKS) await dockerd.removeNetwork(name);
-    // The kind of a project's network outlasts it on purpose. So do the lists of containers that the other installation may have.
-    const kept = this.#networks === null ? "engine|kind|given|lists" : "engine|kind";
+    // Allowlists and the kind of a project's network stay on purpose. So do the labels of containers that the other installation may have.
+    const kept = this.#networks === null ? "engine|kind|lists|given" : "engine|kind|lists";
     const pattern = new RegExp(`^(docker/(?!${kept})|sandbox|endpoint|network|ipam)`);
     const left = async (): Promise<string[]> => (await weft.store.list("")).flatMap(({ key }) => (pattern.test(key) ? key : []));
     const isClean = async (): Promise<boolean> => (await left()).length + weft.controller.warnings().length === 0;

@@ -49,6 +49,14 @@ export async function retireNetwork(context: Context, id: Id): Promise<NetworkRe
   }
 }
 
+/** Call this before a network that `retireNetwork` couldn't remove is used again. A successor may have got other policies since. */
+export async function reviveNetwork(context: Context, id: Id): Promise<void> {
+  const network = findNetwork(context, id);
+  const { project, composeName, cluster } = network;
+  if (project === undefined || composeName === undefined) return;
+  await changePolicies(context, network, id, () => policiesFor(context, { project, composeName }, cluster, true));
+}
+
 /** The policies that this host has kept of its own network with this name. A claim brings them to the cluster's. */
 export const keptPolicies = (context: Context, names: ComposeNames): readonly PolicyRecord[] => ownPolicies(context, names);
 

@@ -3,7 +3,7 @@
 import pino from "pino";
 import { describe, expect, it } from "vitest";
 import type { Diagnostic } from "../../../../src/diagnostics/diagnostic.ts";
-import { NetworkKinds } from "../../../../src/docker/networks/network-kinds.ts";
+import { bridgesOf, forgetKinds } from "../../../../src/docker/networks/network-kinds.ts";
 import { NetworkNames } from "../../../../src/docker/networks/network-names.ts";
 import { DockerNetworks } from "../../../../src/docker/networks/networks.ts";
 import { DockerRecords } from "../../../../src/docker/records.ts";
@@ -25,7 +25,7 @@ interface Docker {
   start(name: string, options?: Record<string, string>, subnet?: string): Promise<NetworkRecord>;
   /** Asks for the last network's first endpoint. Null: Docker's API fails. */
   attach(name: string | null): Promise<NetworkRecord>;
-  readonly kinds: NetworkKinds;
+  readonly records: DockerRecords;
   down(): Promise<object>;
   /** What `weft status` shows after a restart of the daemon. */
   warnings(): Promise<Diagnostic[]>;
@@ -35,11 +35,11 @@ let projects = 0;
 
 async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: Promise<T>): Promise<T> => work): Promise<Docker> {
   const open = (): Promise<DockerRecords> => finish(DockerRecords.open(partOf(store, "docker/")));
-  const [records, kinds] = [await open(), await finish(NetworkKinds.open(partOf(store, "docker/")))];
+  const records = await open();
   const networks = new DockerNetworks({ host, records, log: pino({ level: "silent" }), clusterPort: 7946 });
   let id = "";
   const docker: Docker = {
-    kinds,
+    records,
     async start(name, options, subnet) {
       await docker.up(options, subnet);
       return await docker.attach(name);
@@ -49,7 +49,7 @@ async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: P
         if (Name === null) throw new Error("Docker is busy");
         return { Name, Labels: { "com.docker.compose.project": Name.split("_")[0] } } as T;
       };
-      await finish(new NetworkNames({ docker: { network: get }, host, records, kinds, networks }).require(id));
+      await finish(new NetworkNames({ docker: { network: get }, host, records, networks }).require(id));
       return await networks.find(id);
     },
     async up(options = {}, Pool = FIRST) {
@@ -188,9 +188,9 @@ describe("a cluster", () => {
 
     it("forgets it with the project", async () => {
       const [cluster, manager] = await afterDown();
-      await cluster.finish(manager.kinds.forget("wiki"));
-      expect(manager.kinds.wasBridge("shop_default")).toBe(true);
-      await cluster.finish(manager.kinds.forget("shop"));
+      await cluster.finish(forgetKinds(manager.records, "wiki"));
+      expect(bridgesOf(manager.records, "shop")).toEqual(["shop_default"]);
+      await cluster.finish(forgetKinds(manager.records, "shop"));
       const next = await dockerOf(cluster.hosts[0]!, (work) => cluster.finish(work));
       expect(kindOf(await next.start("shop_default"))).toBe("encrypted overlay");
     });

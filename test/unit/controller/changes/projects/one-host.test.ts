@@ -56,6 +56,17 @@ describe("a project with a password and a policy", () => {
     await bench.controller.policies.apply(network("shop").id, [POLICY], false);
   });
 
+  it("gives a network that returns from Docker's backup the policies that its successor had", async () => {
+    const { networks, policies, projects } = bench.controller;
+    const names = { project: "blog", composeName: "blog_default" };
+    const old = await networks.create({ name: "docker-000000000001", names });
+    const next = await networks.create({ name: "docker-000000000002", names });
+    await policies.apply(next.id, [POLICY], false);
+    await projects.retireNetwork(next.id);
+    await projects.reviveNetwork(old.id);
+    expect(network("blog")).toMatchObject({ id: old.id, policies: [{ name: POLICY.name }] });
+  });
+
   it("has no network or service while it is down, and gets both back with them, also from another daemon", async () => {
     await compose.down("shop");
     await restart();
