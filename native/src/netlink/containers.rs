@@ -6,7 +6,6 @@
 
 use std::collections::HashMap;
 use std::path::Path;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use napi::Env;
@@ -29,7 +28,10 @@ const IFLA_PROP_LIST: u16 = 52;
 const IFLA_ALT_IFNAME: u16 = 53;
 /// The metric of a VPN's default route while it makes room for the engine's. No record is needed to find it again after a crash.
 const SET_ASIDE_METRIC: u32 = 1087;
-const PAUSE: Duration = Duration::from_millis(2);
+/// linux/rtnetlink.h: RTNLGRP_LINK, RTNLGRP_IPV4_ROUTE and RTNLGRP_IPV6_ROUTE.
+const CHANGES: [libc::c_int; 3] = [1, 7, 11];
+/// No notification says that the engine has given up.
+const CHECK_MS: u16 = 250;
 
 #[napi(object)]
 pub struct DefaultRoute {
@@ -70,6 +72,8 @@ pub fn await_container(
     let end = Instant::now() + timeout;
     in_coming_namespace(env, layout.namespace.clone(), timeout, move |place| {
         let (netlink, object) = (&mut Netlink::open()?, &place.object("all"));
+        let mut changes = Netlink::open()?;
+        changes.join(&CHANGES, object)?;
         loop {
             let all = links::list(netlink, object)?;
             if macs.iter().all(|mac| with_mac(&all, mac).is_some_and(|link| link.up))
@@ -81,7 +85,7 @@ pub fn await_container(
             if Instant::now() > end || !Path::new(&layout.namespace).exists() {
                 return Err(SystemError::new("waiting for interfaces", object, Errno::ETIMEDOUT));
             }
-            sleep(PAUSE);
+            changes.await_any(CHECK_MS);
         }
     })
 }

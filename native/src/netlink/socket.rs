@@ -2,10 +2,11 @@
 // needs some ten requests of a few microseconds each.
 
 use std::mem::{size_of, zeroed};
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::thread;
 
 use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, poll};
 
 use super::wire::{Request, messages, u32_at};
 use crate::node::error::{SystemError, SystemResult};
@@ -154,6 +155,14 @@ impl Netlink {
                 }
             }
         }
+    }
+
+    /// Waits until notifications have arrived or the time is over, and discards them.
+    pub fn await_any(&mut self, timeout_ms: u16) {
+        let _ = poll(&mut [PollFd::new(self.fd.as_fd(), PollFlags::POLLIN)], timeout_ms);
+        let (fd, buffer) = (self.fd.as_raw_fd(), &mut self.buffer);
+        // SAFETY: the kernel writes at most the buffer's length.
+        while unsafe { libc::recv(fd, buffer.as_mut_ptr().cast(), buffer.len(), libc::MSG_DONTWAIT) } > 0 {}
     }
 
     /// Calls `hear` with each datagram of notifications, and with None after some were lost. A thread with this name waits for them until

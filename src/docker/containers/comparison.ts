@@ -44,7 +44,7 @@ export interface ComparisonOptions extends DockerContext {
 
 export class Comparison {
   readonly #options: ComparisonOptions;
-  readonly #runs: Job = job("docker-containers", () => this.#act());
+  readonly #runs: Job = job("docker-containers", () => this.#act(), { pauseMs: 1 });
   /** These three are by Docker's ids of containers. */
   readonly #verified = new Map<string, string>();
   readonly #busy = new Map<string, Action>();
@@ -183,9 +183,10 @@ export class Comparison {
 
   /** The links are read before Docker is asked. One that is lost because the container is stopping is then never confirmed. */
   async #describe(container: Listed): Promise<void> {
-    await this.#options.host.containers.settle();
+    const { host, records, descriptions } = this.#options;
+    await host.containers.settle(endpointsOf(container).flatMap(({ EndpointID = "" }) => records.endpoint(EndpointID)?.joined ?? []));
     const { signature } = this.compare([container])[0]!;
-    await this.#options.descriptions.describe(container);
+    await descriptions.describe(container);
     this.#verified.set(container.Id, signature);
   }
 }

@@ -9,7 +9,15 @@ import type { EngineNames, EngineNetwork, EngineView, Neighbour } from "../../re
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { DockerContext } from "../host.ts";
-import { type EndpointAnswer, endpointsOf, type Listed, type MemberAnswer, type NetworkAnswer, nameOf } from "../mirror/answers.ts";
+import {
+  type Connected,
+  type EndpointAnswer,
+  endpointsOf,
+  type Listed,
+  type MemberAnswer,
+  type NetworkAnswer,
+  nameOf,
+} from "../mirror/answers.ts";
 
 /** Libraries repeat a query after 2.5 s at the earliest. */
 export const LEARN_MS = 2000;
@@ -171,8 +179,12 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
   }
 
   async #otherNames(container: string, endpoint: string): Promise<OtherNames | null> {
-    const answer = await this.#options.docker.inspect(container).catch(() => null);
-    const place = endpointsOf(answer).find(({ EndpointID }) => EndpointID === endpoint);
+    const { docker } = this.#options;
+    const placeIn = (answer: Connected | null = null) => endpointsOf(answer).find(({ EndpointID }) => EndpointID === endpoint);
+    // All neighbours share one answer, unless it is older than the endpoint.
+    if (docker.known(container) !== undefined && placeIn(docker.known(container)) === undefined) docker.forget(container);
+    const answer = await docker.details(container).catch(() => null);
+    const place = placeIn(answer);
     if (answer === null || place === undefined) return null;
     const project = answer.Config.Labels?.[PROJECT_LABEL];
     return { aliases: place.Aliases ?? [], hostname: answer.Config.Hostname, ...(project && { project }) };

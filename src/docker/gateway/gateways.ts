@@ -15,7 +15,7 @@ import { dockersChoice } from "./routes.ts";
 
 /** After this time, Weft only goes on waiting for a namespace if Docker is still starting its container. */
 const START_MS = 120_000;
-/** Docker takes at least ten times as long from its last change of the store to the start of the program. */
+/** Docker takes at least ten times as long from its last change of the store to the start of the program, and longer for many. */
 const WATCH_MS = 8;
 
 export interface GatewaysOptions extends Pick<DockerContext, "docker" | "records" | "log" | "settings"> {
@@ -171,19 +171,24 @@ export class Gateways {
   async #followStore(): Promise<void> {
     const { docker, records } = this.#options;
     this.#isWatching = true;
-    const seen = new Map<string, bigint | null>();
-    const busy = new Set<string>();
+    const [seen, busy] = [new Map<string, string>(), new Set<string>()];
+    let [revision, versions] = [null as bigint | null, new Map<string, string>()];
     while (this.#watched.size > 0) {
-      await pause(systemTimers, WATCH_MS);
-      const { revision } = docker.files;
+      await pause(systemTimers, WATCH_MS * Math.min(this.#watched.size, 5));
+      const [paths, before] = [[...this.#watched.keys()], revision];
+      revision = docker.files.revision;
+      // Reading each container after each change would keep the main thread busy while many start.
+      const found = revision === before && paths.every((path) => versions.has(path)) ? undefined : docker.files.versions(paths);
+      if (found !== undefined) versions = new Map(paths.map((path, at) => [path, found?.[at] ?? String(revision)]));
+      const closed = new Set([...records.endpoints.values()].filter(isClosed).map(({ joined }) => joined));
       for (const [path, endMs] of this.#watched) {
-        const isOpen = !records.endpointsIn(path).some(([, one]) => isClosed(one));
+        const isOpen = !closed.has(path);
         if (performance.now() > endMs && this.isStarting(path)) this.#watched.set(path, endMs + START_MS);
         const isLate = !isOpen && performance.now() > this.#watched.get(path)!;
         if (isLate && !this.#failures.has(path)) this.#failed(path, "Docker hasn't finished connecting it");
         if (isOpen || isLate) for (const known of [this.#watched, seen]) known.delete(path);
-        else if (!busy.has(path) && seen.get(path) !== revision) {
-          seen.set(path, revision);
+        else if (!busy.has(path) && seen.get(path) !== versions.get(path)) {
+          seen.set(path, versions.get(path)!);
           busy.add(path);
           void this.#attempt(path, false).then(() => busy.delete(path));
         }

@@ -167,10 +167,12 @@ async function nameInContainer(
   return name?.startsWith(guest!.hostName) ? null : name;
 }
 
-/** Finds interfaces that engines have moved into their containers. Returns how many are still on the host. */
-export async function settleContainers(context: Context): Promise<number> {
+/** Finds interfaces that engines have moved into their containers, or into these namespaces. Returns how many are still on the host. */
+export async function settleContainers(context: Context, paths?: readonly string[]): Promise<number> {
+  const { endpoints, sandboxes } = context.state;
+  const isWanted = ({ sandboxId }: EndpointRecord): boolean => paths?.includes(sandboxes.get(sandboxId ?? "")?.namespacePath ?? "") ?? true;
   let waiting = 0;
-  for (const endpoint of [...context.state.endpoints.values()]) if (!(await settleContainer(context, endpoint))) waiting++;
+  for (const endpoint of [...endpoints.values()].filter(isWanted)) if (!(await settleContainer(context, endpoint))) waiting++;
   return waiting;
 }
 

@@ -23,10 +23,24 @@ const ATTEMPTS = 20;
 /** Returns the values whose keys start with `prefix`, in the order of their keys. */
 export type Scan = (prefix: string) => Buffer[];
 
-/** Returns the result of `read`, which may be called several times. Throws if the file is missing or has another format. */
-export function readBucket<T>(path: string, bucket: string, read: (scan: Scan) => T): T {
+/** An element of a leaf has a value, and one of a branch has a child. */
+type Page = readonly { readonly key: string; readonly value?: Buffer; readonly child?: bigint }[];
+
+/** The pages of the last state that was read. Each container that starts needs the same ones, several times. */
+let cache = { state: "", pages: new Map<bigint, Page>() };
+
+function withFile<T>(path: string, use: (fd: number) => T): T {
   const fd = openSync(path, "r");
   try {
+    return use(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Returns the result of `read`, which may be called several times. Throws if the file is missing or has another format. */
+export const readBucket = <T>(path: string, bucket: string, read: (scan: Scan) => T): T =>
+  withFile(path, (fd) => {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const file = new BoltFile(fd);
       const isCurrent = (): boolean => new BoltFile(fd).transaction === file.transaction;
@@ -38,19 +52,24 @@ export function readBucket<T>(path: string, bucket: string, read: (scan: Scan) =
       }
     }
     throw new Error("it changes too often");
-  } finally {
-    closeSync(fd);
-  }
-}
+  });
 
 /** Returns the number of the file's last transaction. */
-export function lastTransaction(path: string): bigint {
-  const fd = openSync(path, "r");
-  try {
-    return new BoltFile(fd).transaction;
-  } finally {
-    closeSync(fd);
-  }
+export const lastTransaction = (path: string): bigint => withFile(path, (fd) => new BoltFile(fd).transaction);
+
+function decoded(bytes: Buffer): Page {
+  const kind = bytes.readUInt16LE(8);
+  if (kind !== BRANCH && kind !== LEAF) throw new Error("it has a damaged page");
+  return Array.from({ length: bytes.readUInt16LE(10) }, (_, n) => {
+    const at = HEADER_BYTES + n * ELEMENT_BYTES;
+    const field = kind === LEAF ? at + 4 : at;
+    const start = at + bytes.readUInt32LE(field);
+    const end = start + bytes.readUInt32LE(field + 4);
+    const key = bytes.toString("latin1", start, end);
+    return kind === LEAF
+      ? { key, value: bytes.subarray(end, end + bytes.readUInt32LE(at + 12)) }
+      : { key, child: bytes.readBigUInt64LE(at + 8) };
+  });
 }
 
 class BoltFile {
@@ -59,53 +78,50 @@ class BoltFile {
   readonly #fileBytes: number;
   readonly #pageBytes: number;
   readonly #root: bigint;
+  readonly #pages: Map<bigint, Page>;
 
   constructor(fd: number) {
     this.#fd = fd;
-    this.#fileBytes = fstatSync(fd).size;
+    const { size, ino, ctimeMs } = fstatSync(fd);
+    this.#fileBytes = size;
     const first = this.#bytes(HEADER_BYTES, META_BYTES);
     if (first.readUInt32LE(0) !== MAGIC || first.readUInt32LE(4) !== VERSION) throw new Error("it isn't a bbolt file of version 2");
     this.#pageBytes = first.readUInt32LE(8);
     const second = this.#bytes(this.#pageBytes + HEADER_BYTES, META_BYTES);
     const meta = second.readBigUInt64LE(48) > first.readBigUInt64LE(48) ? second : first;
     [this.#root, this.transaction] = [meta.readBigUInt64LE(16), meta.readBigUInt64LE(48)];
+    const state = `${ino} ${ctimeMs} ${this.transaction}`;
+    if (cache.state !== state) cache = { state, pages: new Map() };
+    this.#pages = cache.pages;
   }
 
   bucket(name: string): Scan {
-    const [, value] = [...this.#entries(this.#page(this.#root), name)].find(([key]) => key === name) ?? [];
+    const { value } = this.#entries(this.#page(this.#root), name).find(({ key }) => key === name) ?? {};
     if (value === undefined) return () => [];
     const root = value.readBigUInt64LE(0);
-    const page = root === 0n ? value.subarray(16) : this.#page(root);
-    return (prefix) => Array.from(this.#entries(page, prefix), ([, found]) => found);
+    const page = root === 0n ? decoded(value.subarray(16)) : this.#page(root);
+    return (prefix) => this.#entries(page, prefix).map((one) => one.value!);
   }
 
-  *#entries(page: Buffer, prefix: string, depth = 0): Generator<readonly [key: string, value: Buffer]> {
-    const [kind, count] = [page.readUInt16LE(8), page.readUInt16LE(10)];
-    if ((kind !== BRANCH && kind !== LEAF) || depth > DEPTH_MAX) throw new Error("it has a damaged page");
-    const elements = Array.from({ length: count }, (_, n) => {
-      const at = HEADER_BYTES + n * ELEMENT_BYTES;
-      const field = kind === LEAF ? at + 4 : at;
-      const start = at + page.readUInt32LE(field);
-      const end = start + page.readUInt32LE(field + 4);
-      return { at, end, key: page.toString("latin1", start, end) };
+  #entries(page: Page, prefix: string, depth = 0): Page {
+    if (depth > DEPTH_MAX) throw new Error("it has a damaged page");
+    return page.flatMap((element, n) => {
+      const { key, child } = element;
+      if (child === undefined) return key.startsWith(prefix) ? element : [];
+      // A child has the keys from its own up to the next one's.
+      const overlaps = (key < prefix || key.startsWith(prefix)) && (n + 1 === page.length || page[n + 1]!.key > prefix);
+      return overlaps ? this.#entries(this.#page(child), prefix, depth + 1) : [];
     });
-    for (const [n, { at, end, key }] of elements.entries()) {
-      const isWanted = key.startsWith(prefix);
-      if (key > prefix && !isWanted) return;
-      if (kind === LEAF) {
-        if (isWanted) yield [key, page.subarray(end, end + page.readUInt32LE(at + 12))];
-        // A child has the keys from its own up to the next one's.
-      } else if (n + 1 === count || elements[n + 1]!.key > prefix) {
-        yield* this.#entries(this.#page(page.readBigUInt64LE(at + 8)), prefix, depth + 1);
-      }
-    }
   }
 
-  #page(id: bigint): Buffer {
-    const start = Number(id) * this.#pageBytes;
-    const first = this.#bytes(start, this.#pageBytes);
-    const more = first.readUInt32LE(12);
-    return more === 0 ? first : this.#bytes(start, (1 + more) * this.#pageBytes);
+  #page(id: bigint): Page {
+    if (!this.#pages.has(id)) {
+      const start = Number(id) * this.#pageBytes;
+      const first = this.#bytes(start, this.#pageBytes);
+      const more = first.readUInt32LE(12);
+      this.#pages.set(id, decoded(more === 0 ? first : this.#bytes(start, (1 + more) * this.#pageBytes)));
+    }
+    return this.#pages.get(id)!;
   }
 
   #bytes(start: number, length: number): Buffer {

@@ -18,6 +18,8 @@ const BUCKET = "libnetwork";
 const KEYS = "docker/network/v1.0/";
 /** Each value starts with a revision. */
 const REVISION_BYTES = 8;
+const RECORD_ID = /"id":"\w+"/;
+const NAMESPACE = /"(?:ID|sandbox)":"(\w{12})/;
 
 /** Returns the records whose keys start with `prefix`, such as "network/". With `text`, only those that contain it. */
 export type FindRecords = <T extends z.ZodType>(prefix: string, type: T, text?: string) => z.output<T>[];
@@ -64,6 +66,21 @@ export class DataRoot {
   /** Changes with Docker's network store. Null: that hasn't been found. */
   get revision(): bigint | null {
     return orNull(() => this.#root!.revision());
+  }
+
+  /** For each namespace, a text that changes with Docker's records of its sandbox, endpoints and ports. Null: they can't be read. */
+  versions(namespacePaths: readonly string[]): string[] | null {
+    const read = (scan: Scan): string[] => {
+      const texts = (prefix: string): string[] => scan(KEYS + prefix).map((value) => value.toString("latin1"));
+      const ports = new Map(texts("bridge-endpoint/").map((text) => [RECORD_ID.exec(text)?.[0], text]));
+      const found = new Map<string | undefined, string>();
+      for (const text of [...texts("sandbox/"), ...texts("endpoint/")]) {
+        const name = NAMESPACE.exec(text)?.[1];
+        found.set(name, found.get(name) + text + ports.get(RECORD_ID.exec(text)?.[0]));
+      }
+      return namespacePaths.map((path) => found.get(basename(path)) ?? "");
+    };
+    return orNull(() => this.#root!.store(read));
   }
 
   /**
