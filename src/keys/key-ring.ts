@@ -1,6 +1,6 @@
 // The ring of keys that two hosts derive from a common seed, as this host sees it: which keys are in use, and what a datagram sealed with
-// an unknown key means. These are pure functions, without clock, store or datapath. seeded-peer.ts stores each new state before it declares
-// the resulting associations.
+// an unknown key means. These are pure functions, without clock, store or datapath. seeded-peer.ts stores each new state, if it can, before
+// it declares the resulting associations.
 //
 //   index      position in the ring of the key that both hosts should seal with. It only grows; either host may advance it
 //   session    one run of a host: (epoch, tag). This host starts a new session at each start, and when the worker that held its keys dies

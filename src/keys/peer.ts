@@ -67,6 +67,8 @@ export interface Peer {
   readonly claims: readonly string[];
   /** True if the declared associations aren't the desired ones, or if it is unknown how far they were used. `renew` repairs both. */
   readonly isStale: boolean;
+  /** True while the store has an older state than the one in use. */
+  readonly isUnstored?: boolean;
   /**
    * Handles the death of the worker. The service calls this immediately instead of queueing it, because a declaration in progress must not
    * restore a used key.

@@ -9,7 +9,9 @@
 // ESP for the peer is sent to where the peer's own ESP comes from. If neither host can reach the other directly, path-search.ts finds the
 // path.
 //
-// Whatever the store or the datapath refuses remains pending, and the next ticks retry it.
+// Whatever the datapath refuses remains pending, and the next ticks retry it. A state that can't be stored is used all the same, so traffic
+// needs no disk. That never repeats a nonce: each key depends on the epoch, which is stored before its first use. But if the daemon ends
+// before the disk works again, the next one starts at an index that was in use, as after a restored backup (SECURITY.md).
 import type { AssociationDeclaration } from "../datapath/declarations.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { sessionSpi, TAG_BITS } from "./derived-keys.ts";
@@ -45,6 +47,7 @@ export class SeededPeer implements Peer {
   readonly address: string;
   readonly claims: readonly string[];
   isStale = true;
+  isUnstored = false;
   readonly #vxlanPort: number;
   readonly #secret: SeedSecret;
   readonly #host: PeerHost;
@@ -149,11 +152,12 @@ export class SeededPeer implements Peer {
     const stored = await readRing(this.#host, this.address, this.#secret.seed);
     const epoch = await this.#host.epoch();
     const own = { epoch, tag: this.#freshTag() };
-    const state = ring.begun({ index: Math.max(stored.index, this.#state?.index ?? 0), peer: stored.peer }, own);
+    const peer = this.isUnstored ? this.#state!.peer : stored.peer;
+    const state = ring.begun({ index: Math.max(stored.index, this.#state?.index ?? 0), peer }, own);
     this.#isHeard = false;
     this.#pending = { rotation: false, heard: 0, remote: null };
     this.#probes.restart(this.#now());
-    this.#storedRemote = stored.remote ?? this.#home;
+    if (!this.isUnstored) this.#storedRemote = stored.remote ?? this.#home;
     await this.#enter(state, this.#storedRemote);
   }
 
@@ -210,8 +214,14 @@ export class SeededPeer implements Peer {
     const before = this.#state;
     const isStored = before !== null && before.index === next.index && before.peer === next.peer && before.own === next.own;
     const place = this.#isHeard ? remote : this.#storedRemote;
-    if (!isStored || !isSameRemote(place, this.#storedRemote)) {
-      await storeRing(this.#host, this.address, this.#secret.seed, { index: next.index, peer: next.peer, remote: place });
+    if (!isStored || this.isUnstored || !isSameRemote(place, this.#storedRemote)) {
+      try {
+        await storeRing(this.#host, this.address, this.#secret.seed, { index: next.index, peer: next.peer, remote: place });
+        this.isUnstored = false;
+      } catch (error) {
+        if (before === null) throw error;
+        this.isUnstored = true;
+      }
     }
     this.#storedRemote = place;
   }
@@ -310,6 +320,7 @@ export class SeededPeer implements Peer {
   async tick(): Promise<void> {
     if (this.#state === null) return;
     const now = this.#now();
+    if (this.isUnstored) await this.#store(this.#state, this.#remote);
     await this.#catchUp();
     await this.#followPublic();
     await this.#seek();
@@ -406,7 +417,9 @@ export class SeededPeer implements Peer {
     this.#built.lose();
   }
 
-  async stop(): Promise<void> {}
+  async stop(): Promise<void> {
+    if (this.isUnstored) await this.#store(this.#state!, this.#remote);
+  }
 
   destroy(): void {
     this.#built.keepOnly([]);

@@ -7,8 +7,8 @@
 //   set back
 //             to a snapshot with its memory, and would count packets again from there: every pair with a seed starts a new session
 //
-// It fails closed: a peer whose state can't be stored has no association, and so no traffic. Nor has a peer while this
-// host may be a clone.
+// It fails closed: a peer whose first state can't be stored has no association, and so no traffic. Nor has a peer while this host may be a
+// clone.
 
 import type { Clock } from "../base/clock.ts";
 import { alreadyExists, invalidArgument, WeftError } from "../base/errors.ts";
@@ -260,6 +260,7 @@ export class Keys implements KeyService {
       // Even if no peer is held: `start` leaves out secrets that it can't use.
       await this.#commit([], [peerSecretKey(address)]);
       if (held === undefined) return;
+      if (held.peer.isUnstored) this.#seedUses.forgetRing(address);
       this.#held.delete(address);
       this.#copied.forget(address);
       this.#claims.release(held.peer);

@@ -310,6 +310,43 @@ describe("key services", () => {
     expect(world.violations).toEqual([]);
   });
 
+  it("go on without a disk while their peers restart, and use no nonce twice after their own restart", async () => {
+    const world = await meshed(8);
+    await expectTalk(world, 30);
+    const [one, other] = ADDRESSES.map((address) => world.hosts.get(address)!) as [SimHost, SimHost];
+    other.store.isFull = () => true;
+    for (let restarts = 0; restarts < 5; restarts++) {
+      one.crash();
+      await one.start();
+      await expectTalk(world, 2);
+    }
+    other.loseWorker();
+    await expectTalk(world, 2);
+    other.crash();
+    other.store.isFull = () => false;
+    await other.start();
+    await expectTalk(world, 30);
+    expect(world.violations).toEqual([]);
+  });
+
+  it("store their keys as soon as the disk works again, and then refuse what was recorded without it", async () => {
+    const world = await meshed(10);
+    await expectTalk(world, 30);
+    const [one, other] = ADDRESSES.map((address) => world.hosts.get(address)!) as [SimHost, SimHost];
+    other.store.isFull = () => true;
+    for (let restarts = 0; restarts < 3; restarts++) {
+      one.crash();
+      await one.start();
+      await expectTalk(world, 2);
+    }
+    other.store.isFull = () => false;
+    await world.second();
+    other.crash();
+    await other.start();
+    await expectRefused(world, [...world.recorded]);
+    expect(world.violations).toEqual([]);
+  });
+
   it.each([
     ["that is silent", false],
     ["whose worker has died since", true],

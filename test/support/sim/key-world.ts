@@ -33,9 +33,16 @@ export interface Sent {
 /** A store whose disk can fill up. */
 class FillableStore extends MemoryStore {
   isFull: () => boolean = () => false;
+  /** The keys whose last write has failed. */
+  readonly refused = new Set<string>();
 
   override async commit(transaction: Transaction): Promise<CommitResult> {
-    if ((transaction.puts?.length ?? 0) > 0 && this.isFull()) throw new Error("no space left on device");
+    const keys = (transaction.puts ?? []).map(({ key }) => key);
+    if (keys.length > 0 && this.isFull()) {
+      for (const key of keys) this.refused.add(key);
+      throw new Error("no space left on device");
+    }
+    for (const key of keys) this.refused.delete(key);
     return await super.commit(transaction);
   }
 }
@@ -143,6 +150,8 @@ export class SimHost {
   readonly received: string[] = [];
   /** Keys and sequence numbers used in all lives. */
   #taken = new Set<string>();
+  /** Those of this life that were received while the store was behind. */
+  readonly #takenUnstored: string[] = [];
   #owners = new Map<string, Map<string, Standing>>();
   /** What it relays for others, by owner. */
   readonly #relays = new Map<string, { readonly declared: RelayDeclaration; packets: bigint }>();
@@ -199,6 +208,8 @@ export class SimHost {
 
   /** kill -9: anything that isn't in the store is lost. */
   crash(): void {
+    // As after a restored backup, it may accept again what it has received with the keys that it couldn't store.
+    for (const name of this.#takenUnstored.splice(0)) if (this.store.refused.size > 0) this.#taken.delete(name);
     this.keys = null;
     this.#hears = false;
     this.#owners.clear();
@@ -281,7 +292,7 @@ export class SimHost {
     if (this.diesDeclaring()) this.loseWorker();
   }
 
-  /** An association may only be declared after its epoch and index were stored. */
+  /** An association may only be declared after its epoch was stored, and its index too unless the disk has refused that. */
   async #checkStored(owner: string, associations: readonly AssociationDeclaration[]): Promise<void> {
     const address = owner.slice(owner.indexOf("/") + 1);
     const ring = (await this.store.get(`esp/pair/${address}`))?.value as { index: number } | undefined;
@@ -289,7 +300,8 @@ export class SimHost {
     for (const { id, direction } of associations) {
       const [, said, index] = /\/(\d+)\.\d+\/(\d+)$/.exec(id) ?? [];
       if (said === undefined) continue;
-      const most = (ring?.index ?? 0) + (direction === "in" ? 1 : 0);
+      const isRefused = this.store.refused.has(`esp/pair/${address}`);
+      const most = isRefused ? Number.POSITIVE_INFINITY : (ring?.index ?? 0) + (direction === "in" ? 1 : 0);
       if (Number(index) > most || (direction === "out" && Number(said) > epoch))
         this.world.violations.push(`${this.address} declared ${id} before it was stored`);
     }
@@ -373,6 +385,7 @@ export class SimHost {
     const name = `${found.key.toString("hex")} ${number}`;
     if (this.#taken.has(name)) this.world.violations.push(`${this.address} took number ${number} of ${found.declared.id} twice`);
     this.#taken.add(name);
+    if (this.store.refused.size > 0) this.#takenUnstored.push(name);
     if (payload !== null) this.received.push(payload);
     if (!found.told.has("first")) {
       found.told.add("first");
