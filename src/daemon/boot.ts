@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { namespaceLifetime } from "../base/lifetime.ts";
 import { readText } from "../base/read-text.ts";
+import { withReserve } from "../base/reserve.ts";
 import { processOf } from "../netns/process.ts";
 
 const BOOT_FILE = "boot";
@@ -15,7 +16,7 @@ export function noteBoot(stateDir: string): boolean {
   // The first daemon of this directory, or of this version, finds no file.
   const before = readText(path) ?? now;
   try {
-    writeFileSync(path, now);
+    withReserve(stateDir, () => writeFileSync(path, now));
   } catch {
     // The daemon has already warned about the disk.
   }

@@ -8,6 +8,7 @@ import { cannotWrite, forbidden, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
 import { readText } from "../base/read-text.ts";
+import { withReserve } from "../base/reserve.ts";
 import { processOf } from "../netns/process.ts";
 import { native } from "../ports/native.ts";
 import { STOP_MS } from "./teardown.ts";
@@ -39,12 +40,12 @@ function tryLock(stateDir: string): number | null {
   }
 }
 
-/** Writes the pid into the lock file. On a full or read-only disk the daemon starts without it. */
+/** Writes the pid into the lock file. On a read-only disk the daemon starts without it. */
 function sign(fd: number, stateDir: string, log: Logger): number {
   const path = join(stateDir, LOCK_FILE);
   try {
     // Not through the descriptor: on a read-only disk it is open for reading, and the error would be EBADF.
-    writeFileSync(path, `${process.pid}\n`);
+    withReserve(stateDir, () => writeFileSync(path, `${process.pid}\n`));
   } catch (error) {
     log.warn(`${cannotWrite(path, error).message}. No changes can be stored until this is fixed`);
   }

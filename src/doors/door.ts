@@ -9,6 +9,7 @@ import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { command, remedy, say } from "../base/phrase.ts";
+import { withReserve } from "../base/reserve.ts";
 import { shortId } from "../base/text.ts";
 import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
@@ -211,7 +212,7 @@ export class Door {
       this.#starts.count(sandbox, caddy, systemClock.monotonicMs());
       // A killed daemon may have started one without storing that.
       await programs.kill(id, [], sandbox.program?.supervisor ?? null);
-      furnish(folder, user, { "start.json": JSON.stringify(INITIAL_CONFIG) });
+      withReserve(stateDir, () => furnish(folder, user, { "start.json": JSON.stringify(INITIAL_CONFIG) }));
       await own.change([{ key: STARTED + id, before: own.get(STARTED + id), after: caddy.stamp }]);
       started = await startShim({
         ...{ namespacePath, argv: [caddy.path, ...RUN], cwd: folder, input: "null", hidden: [socket], ...(user && { user }) },
@@ -251,7 +252,7 @@ export class Door {
     const written = this.#signed.get(sandbox.id);
     this.#signed.delete(sandbox.id);
     if (written === undefined) await this.#options.native.writeSysctls(sandbox.namespacePath, REUSE_PORTS);
-    writeSigns(this.#folderOf(sandbox), signs, written);
+    withReserve(this.#options.stateDir, () => writeSigns(this.#folderOf(sandbox), signs, written));
     this.#signed.set(sandbox.id, signs);
     const atMs = systemClock.monotonicMs();
     const before = this.#loaded.get(sandbox.id);

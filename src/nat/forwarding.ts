@@ -14,9 +14,10 @@
 // 1, can be recognised. A file in the state directory records what is about to be opened, so nothing is forgotten in a crash. The record is
 // valid for one boot and one network namespace, because the switches then start with other values.
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { cannotWrite } from "../base/errors.ts";
 import { namespaceLifetime } from "../base/lifetime.ts";
+import { withReserve } from "../base/reserve.ts";
 import type { LinkInfo } from "../ports/native.ts";
 import { IPV6_ALL, readSwitch, recorded, switchingOn, switchOff, type Values, writeSwitch } from "./switches.ts";
 import type { Families, Opened } from "./types.ts";
@@ -276,7 +277,7 @@ export class Forwarding {
     try {
       if (text === null) rmSync(this.#file, { force: true });
       else {
-        writeFileSync(`${this.#file}.new`, text);
+        withReserve(dirname(this.#file), () => writeFileSync(`${this.#file}.new`, text));
         renameSync(`${this.#file}.new`, this.#file);
       }
     } catch (error) {

@@ -3,7 +3,8 @@
 //
 // Writes that LMDB can't finish must be avoided: a failed write runs through code of LMDB that leaks memory and may corrupt the process's.
 // So known causes are checked before each write. After a failure, a small file next to the store is written and synced first, until that
-// works again. On a read-only file system, the store can be read, and is reopened for writing when that becomes possible.
+// works again. On a full disk, changes go into the file's reserve (lmdb-reserve.ts). On a read-only file system, the store can be read, and
+// is reopened for writing when that becomes possible.
 import {
   accessSync,
   chmodSync,
@@ -14,24 +15,25 @@ import {
   openSync,
   rmSync,
   type Stats,
-  statfsSync,
   statSync,
   writeSync,
 } from "node:fs";
 import { dirname } from "node:path";
 import { crc32 } from "node:zlib";
 import { open, type RootDatabase } from "lmdb";
-import { unavailable, WeftError } from "../base/errors.ts";
+import { orNull, unavailable, WeftError } from "../base/errors.ts";
 import type { Phrase } from "../base/phrase.ts";
+import { freeBytes } from "../base/reserve.ts";
 import { corrupt, hostFailure, lmdbFailure } from "./lmdb-failures.ts";
 import { LMDB_OPTIONS } from "./lmdb-probe.ts";
+import { refill, reservedBytes, tryReserve } from "./lmdb-reserve.ts";
 import type { CommitResult, DamagedEntry, Entry, Json, Survey, Transaction } from "./store.ts";
 
 const FORMAT_VERSION = 1;
 /** Sorts before all other keys and is never returned. Its revision is the store's revision. */
 const HEADER_KEY = " header";
 
-/** With less free space than this, only deletions are accepted. They may need some space themselves. */
+/** With less free space than this on the disk and in the reserve, only deletions are accepted. They may need some space themselves. */
 const SPARE_BYTES = 256 * 1024;
 
 /** The file contains secrets of peers. */
@@ -76,6 +78,8 @@ export class LmdbFile {
   #revision = 0;
   /** Why nothing can be written; null if writes are possible, as far as is known. */
   #lastError: WeftError | null = null;
+  /** Whether the disk was full at the last check. */
+  isFull = false;
   #failures = 0;
   #restsUntilMs = 0;
 
@@ -180,7 +184,8 @@ export class LmdbFile {
   /** Writes all transactions in a single LMDB transaction. A conflict affects only its own transaction; a failed write throws for all. */
   commit(transactions: readonly TextTransaction[]): Outcome[] {
     const before = this.#revision;
-    this.#requireDisk(transactions.some(({ puts }) => puts.length > 0));
+    // Pages may be half empty.
+    this.#requireDisk(transactions.flatMap(({ puts }) => puts).reduce((sum, { key, json }) => sum + 2 * (key.length + json.length), 0));
     try {
       const outcomes = this.#db.transactionSync(() => {
         const done = transactions.map((transaction) => this.#apply(transaction));
@@ -188,6 +193,7 @@ export class LmdbFile {
         return done;
       });
       this.#failures = 0;
+      this.#refill();
       return outcomes;
     } catch (error) {
       this.#revision = before;
@@ -200,20 +206,23 @@ export class LmdbFile {
   /** Updates `lastError`. */
   check(): void {
     try {
-      this.#requireDisk(false);
+      this.#requireDisk(0);
+      this.#refill();
     } catch {
       // `lastError` contains the reason
     }
   }
 
-  /** Throws if a write is known to fail, and stores the reason in `lastError`. */
-  #requireDisk(grows: boolean): void {
+  /** Throws if a write that adds so many bytes is known to fail, and stores the reason in `lastError`. */
+  #requireDisk(bytes: number): void {
     try {
       if (this.#lastError !== null && performance.now() < this.#restsUntilMs) throw this.#lastError;
       this.#checkPlace();
       accessSync(this.#path, constants.W_OK);
-      if (grows && this.#freeBytes() < SPARE_BYTES) throw hostFailure(this.#path, "write", "ENOSPC", "no space left on device");
-      if (this.#lastError !== null) this.#tryDisk();
+      this.isFull = freeBytes(dirname(this.#path)) < SPARE_BYTES;
+      if (this.isFull && reservedBytes(this.#path, this.#usedBytes()) >= SPARE_BYTES + bytes) tryReserve(this.#path);
+      else if (this.isFull && bytes > 0) throw hostFailure(this.#path, "write", "ENOSPC", "no space left on device");
+      else if (this.#lastError !== null) this.#tryDisk();
       if (this.#isReadOnly) this.#reopen();
       this.#lastError = null;
     } catch (error) {
@@ -269,9 +278,14 @@ export class LmdbFile {
     throw hostFailure(this.#path, "write", "ENOENT", there === undefined ? "the file is gone" : "another file is in its place");
   }
 
-  #freeBytes(): number {
-    const { bavail, bsize } = statfsSync(dirname(this.#path));
-    return bavail * bsize;
+  #usedBytes(): number {
+    const { lastPageNumber, pageSize } = this.#db.getStats() as { lastPageNumber: number; pageSize: number };
+    return (lastPageNumber + 1) * pageSize;
+  }
+
+  /** The next check reports a disk that fails. */
+  #refill(): void {
+    orNull(() => refill(this.#path, this.#usedBytes()));
   }
 
   close(): Promise<void> {

@@ -36,10 +36,13 @@ export interface StoreReply {
   readonly reply?: StoreReplies[keyof StoreReplies];
   readonly error?: { readonly code: ErrorCode; readonly message: string };
   readonly lastError: Phrase | null;
+  readonly isFull: boolean;
 }
 
 const port = parentPort!;
 let file: LmdbFile | undefined;
+
+const diskState = (): Pick<StoreReply, "lastError" | "isFull"> => ({ lastError: file?.lastError ?? null, isFull: file?.isFull ?? false });
 
 async function answer(request: StoreRequest): Promise<StoreReplies[keyof StoreReplies]> {
   if (request.kind === "readAhead") {
@@ -64,19 +67,18 @@ async function answer(request: StoreRequest): Promise<StoreReplies[keyof StoreRe
 }
 
 port.on("message", async ({ id, request }: { readonly id: number; readonly request: StoreRequest }) => {
-  let reply: Omit<StoreReply, "lastError">;
+  let reply: Omit<StoreReply, "lastError" | "isFull">;
   try {
     reply = { id, reply: await answer(request) };
   } catch (error) {
     const code = error instanceof WeftError ? error.code : "INTERNAL";
     reply = { id, error: { code, message: (error as Error).message } };
   }
-  port.postMessage({ ...reply, lastError: file?.lastError ?? null } satisfies StoreReply);
+  port.postMessage({ ...reply, ...diskState() } satisfies StoreReply);
 });
 
 setInterval(() => {
-  const before = file?.lastError;
+  const before = diskState();
   file?.check();
-  if (file !== undefined && !isDeepStrictEqual(file.lastError, before))
-    port.postMessage({ id: null, lastError: file.lastError } satisfies StoreReply);
+  if (!isDeepStrictEqual(diskState(), before)) port.postMessage({ id: null, ...diskState() } satisfies StoreReply);
 }, CHECK_MS);

@@ -9,7 +9,7 @@ import { existsSync, statSync } from "node:fs";
 import { Worker } from "node:worker_threads";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { STORE_WORKER_PATH } from "../base/paths.ts";
-import { type Diagnostic, diagnostic, type Phrase } from "../diagnostics/diagnostic.ts";
+import { type Diagnostic, diagnostic, type Phrase, remedy } from "../diagnostics/diagnostic.ts";
 import { corrupt, hostFailure } from "./lmdb-failures.ts";
 import type { Outcome, TextTransaction } from "./lmdb-file.ts";
 import { LMDB_OPTIONS, probeLmdb } from "./lmdb-probe.ts";
@@ -81,6 +81,7 @@ const YOUNG_MB = 6;
 /** Sends requests to the worker, and returns its answers as promises. */
 class StoreThread {
   lastError: Phrase | null = null;
+  isFull = false;
   readonly #path: string;
   readonly #worker: Worker;
   readonly #waiting = new Map<number, { resolve: (reply: never) => void; reject: (error: Error) => void }>();
@@ -107,8 +108,9 @@ class StoreThread {
     });
   }
 
-  #receive({ id, reply, error, lastError }: StoreReply): void {
+  #receive({ id, reply, error, lastError, isFull }: StoreReply): void {
     this.lastError = lastError;
+    this.isFull = isFull;
     if (id === null) return;
     const waiting = this.#waiting.get(id)!;
     this.#waiting.delete(id);
@@ -168,8 +170,13 @@ class LmdbStore implements Store {
   }
 
   get warning(): Diagnostic | null {
-    const { lastError } = this.#thread;
-    return lastError && diagnostic("store-unwritable")`networks and sandboxes continue to work, but can't be changed: ${lastError}`;
+    const { lastError, isFull } = this.#thread;
+    if (lastError !== null)
+      return diagnostic("store-unwritable")`networks and sandboxes continue to work, but can't be changed: ${lastError}`;
+    if (!isFull) return null;
+    return diagnostic(
+      "disk-full",
+    )`the disk with ${this.description} is full, so Weft uses its reserve of about 1 MB: ${remedy`free some space`}`;
   }
 
   async get(key: string): Promise<Entry | null> {

@@ -68,7 +68,7 @@ export interface Survey {
 export interface Store {
   /** The store's name in errors: the path of its file, or the addresses of its servers. */
   readonly description: string;
-  /** Why changes can't be stored at the moment. Absent or null if they can. */
+  /** Why changes can't be stored at the moment, or soon. Absent or null if they can. */
   readonly warning?: Diagnostic | null;
   /** What should be improved although the store works. Absent or null: nothing. */
   readonly advice?: Diagnostic | null;

@@ -1,11 +1,12 @@
-// A state directory that is full or can't be written: changes are refused with the reason and without partial effects, traffic continues,
-// and when there is space again, everything works without a restart.
+// A state directory that is full or can't be written: changes use the reserves, and are then refused with the reason and without partial
+// effects. Traffic continues, and when there is space again, everything works without a restart.
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ordered } from "../../src/nat/nft.ts";
 import { Daemon } from "../support/daemon.ts";
+import { expectRemedy } from "../support/diagnostics.ts";
 import { DiskDouble } from "../support/failures/disk-double.ts";
 import { type Host, Lab, must, namespaceMounts } from "../support/hosts.ts";
 
@@ -85,8 +86,25 @@ async function worksAgain(): Promise<void> {
   await daemon.must("network", "rm", "more", "six");
 }
 
-test("a full disk", async () => {
+test("a full disk lets the daemon restart, and is reported", async () => {
   fill();
+  for (let restarts = 0; restarts < 2; restarts++) {
+    await daemon.replace();
+    fill();
+  }
+  await daemon.must("network", "connect", "other", "one");
+  await daemon.must("network", "disconnect", "other", "one");
+  const status = async () => (await daemon.api.call("node", "Status", {})).diagnostics;
+  await expectRemedy("disk-full", status, () => rmSync(filler()));
+});
+
+test("a full disk whose reserves are used up", async () => {
+  fill();
+  const ballast: string[] = [];
+  const labels = { text: "x".repeat(4000) };
+  const add = (name: string): Promise<number> => daemon.api.call("network", "Create", { name, labels }).then(() => ballast.push(name));
+  while ((await add(`ballast-${ballast.length}`).catch(() => 0)) > 0);
+  expect(ballast.length).toBeGreaterThan(20);
   await refusesAll(/no space left|ENOSPC/);
   const refused = daemon.api.call("network", "Create", { name: "more" });
   await expect(refused).rejects.toMatchObject({ code: "RESOURCE_EXHAUSTED" });

@@ -9,6 +9,7 @@ import type { Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { makeFolders, SHIM_PATH } from "../../base/paths.ts";
+import { withReserve } from "../../base/reserve.ts";
 import type { Native } from "../../ports/native.ts";
 
 const END_MS = 5000;
@@ -19,9 +20,9 @@ const folderIn = (stateDir: string): string => join(stateDir, "dns-helpers");
 /** Tells a running helper that this process will take over. Call this before the state directory is locked. */
 export function announceSuccessor(stateDir: string): void {
   try {
-    writeFileSync(join(folderIn(stateDir), "successor"), `${process.pid}\n`);
+    withReserve(stateDir, () => writeFileSync(join(folderIn(stateDir), "successor"), `${process.pid}\n`));
   } catch {
-    // There was never a helper, or the disk is full: then it ends a little early.
+    // There was never a helper, or the disk is read-only: then it ends a little early.
   }
 }
 
