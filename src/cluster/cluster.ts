@@ -95,6 +95,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
   #successionChecks: Job | null = null;
   /** Called when `mayBeClone` has become false. */
   onCleared = (): void => {};
+  /** Called when `isAlone` may have changed. */
+  onMembership = (): void => {};
   readonly #events: AgentEvents = {
     cleared: () => this.onCleared(),
     changed: (changes) => {
@@ -228,6 +230,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     if (agent.session !== null) agent.session.currentAt = this.#agent?.session?.currentAt ?? "";
     this.#formerGeneration = nextGeneration(this.generation);
     this.#agent = agent;
+    this.onMembership();
     return agent;
   }
 
@@ -281,6 +284,11 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   get self(): Self | null {
     return this.#agent === null ? null : { id: this.#agent.membership.self.id, isManager: this.#agent.isManager };
+  }
+
+  /** Reports whether this host is known to be in no cluster. */
+  get isAlone(): boolean {
+    return this.#agent === null && this.#damage === null;
   }
 
   /** How much traffic this host relays for others, in Mbit/s. Managers relay by default, so it changes with the role. */
@@ -432,7 +440,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
       return { networks: names, services: [...services.values()].map(({ service }) => service.name), warnings };
     }
     const reason = this.whyNoManager();
-    if (reason !== null) throw forbidden(`networks and services of the cluster can only be restored on managers, and ${reason}`);
+    const ifLost = this.isConnected ? "" : ". If all managers are lost, run `weft cluster leave --force` here, and then restore again";
+    if (reason !== null) throw forbidden(`networks and services of the cluster can only be restored on managers, and ${reason}${ifLost}`);
     const restored = await bringBack(this.#agent.replica, (request) => this.#call(request), backup);
     await this.#host?.follow();
     return restored;
@@ -473,6 +482,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
         await deleteRows(partOf(this.#options.store, ROWS));
         this.#formerGeneration = nextGeneration(this.generation);
         this.#agent = null;
+        this.onMembership();
         await this.#options.etcd?.remove();
       } finally {
         this.#isLeaving = false;
@@ -546,6 +556,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     } catch (error) {
       await this.#agent?.stop();
       this.#agent = null;
+      this.onMembership();
       await deleteMembership(this.#options.store);
       await deleteRows(partOf(this.#options.store, ROWS));
       throw error;

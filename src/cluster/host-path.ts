@@ -8,7 +8,13 @@ export type HostPath =
   /** `by`: the name of the relaying host. `reason`: why the traffic isn't sent directly. */
   | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string }
   /** `shut`: the side where UDP seems to be blocked, if that is the reason. */
-  | { readonly kind: "none"; readonly reason: string; readonly shut?: "here" | "there"; readonly isTooOld?: true };
+  | {
+      readonly kind: "none";
+      readonly reason: string;
+      readonly shut?: "here" | "there";
+      readonly isTooOld?: true;
+      readonly lacksDisk?: true;
+    };
 
 /** Reports whether the path is known to lead to the host. */
 export const leads = (path: HostPath | undefined): path is Exclude<HostPath, { readonly kind: "none" }> =>
@@ -16,6 +22,9 @@ export const leads = (path: HostPath | undefined): path is Exclude<HostPath, { r
 
 /** Between two hosts behind NATs. */
 export const TOO_OLD = { kind: "none", reason: "its version of Weft doesn't support relays", isTooOld: true } as const;
+
+/** A daemon only has keys after it has stored the number of its start. */
+export const LACKS_DISK = { kind: "none", reason: "it can't write to its disk", lacksDisk: true } as const;
 
 export interface HostWithPath {
   readonly name: string;
@@ -32,10 +41,11 @@ export const pathWarnings = (hosts: readonly HostWithPath[]): Diagnostic[] =>
     return noPath`encrypted networks can't reach ${namesOf(all)} (${all[0].path.reason}): ${remedyOf(all[0].path)}`;
   });
 
-function remedyOf({ isTooOld, shut }: NoPath): Phrase {
+function remedyOf({ isTooOld, lacksDisk, shut }: NoPath): Phrase {
+  if (lacksDisk) return remedy`free some space there, or mount its disk writable`;
   if (isTooOld) return remedy`install a newer version there`;
   if (shut !== undefined)
-    return remedy`allow UDP port 4500 ${shut === "here" ? "through the firewall in front of this host" : "there"}, in both directions`;
+    return remedy`allow UDP port 4500 ${shut === "here" ? "through the firewall in front of this host" : "there"}, in both directions, unless ${command("weft status")} on the other host names another cause`;
   return remedy`promote a host that both can reach with ${command("weft node promote")}, or set relay.mbit on it`;
 }
 

@@ -233,7 +233,11 @@ export class Joining {
     });
     await host.follow();
     await agent.publish();
-    return unreadableRows(replica).map(({ phrase }) => render(phrase));
+    const places = placesOf(agent.node!);
+    const isKnown = managers.some((node) => placesOf(node).some((one) => places.includes(one)));
+    const behindNat = others.flatMap((node) => (isKnown || placesOf(node, agent.node).length > 0 ? [] : node.name));
+    const advice = `this manager has a new address, and can't tell the hosts behind NAT (${behindNat.sort().join(", ")}). They learn it from other hosts that they know. If none is running, set cluster.managers to ["${places[0]}"] on each, and restart its daemon`;
+    return [...(behindNat.length === 0 ? [] : [advice]), ...unreadableRows(replica).map(({ phrase }) => render(phrase))];
   }
 
   /** Returns what the administrator should know. */

@@ -163,6 +163,8 @@ const node = row({
   relays: z.literal(true).exactOptional(),
   /** The version of its program caddy. Absent: it has none, or its daemon can't run a door. */
   caddy: z.string().exactOptional(),
+  /** Set while its disk is full, read-only or failing. */
+  lacksDisk: z.literal(true).exactOptional(),
   joinedAt: z.string(),
   /** Starts of daemons that ran with a copy of its state directory. */
   copies: z.array(z.string()).exactOptional(),

@@ -256,7 +256,7 @@ const changed = (before: NodeRow, after: NodeRow): [string, NodeRow][] =>
 
 /** The host's row with what its daemon supports now, and with its ports and its link. */
 function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
-  const { authority, features, relays, caddy, public: outside, site, isRemote, ...known } = before;
+  const { authority, features, relays, caddy, lacksDisk, public: outside, site, isRemote, ...known } = before;
   const { vxlanPort, clusterPort, version, attached = [], mtuBytes = 0 } = facts;
   const subnets = attached.flatMap((text) => tryParsePrefix(text) ?? []).slice(0, ATTACHED_MAX);
   return {
@@ -267,6 +267,7 @@ function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
     // Others have no other way to a manager, even while it runs a version that doesn't report this.
     ...(before.role === "manager" && before.isRoaming && !knowsSites(facts) ? locationOf(before) : acceptableLocation(facts.location)),
     ...(facts.relays ? { relays: true } : {}),
+    ...(facts.lacksDisk ? { lacksDisk: true } : {}),
     ...(facts.caddy && isWord(facts.caddy) ? { caddy: facts.caddy } : {}),
   };
 }

@@ -429,6 +429,7 @@ export class Agent {
         // Without a manager, the next session publishes everything.
         if (this.isConnected) await Promise.all([isAllDue ? publisher.all() : publisher.changed(), this.#renewal.follow()]);
         this.#description.retry();
+        this.#description.changed();
         await host.follow();
       },
       { everyMs: COMPARE_MS, failed, timers },
@@ -487,6 +488,7 @@ export class Agent {
       authority,
       features: namesOf(features),
       relays: this.relayMbit > 0,
+      lacksDisk: Boolean(this.#options.store.warning),
       caddy: this.#options.caddy?.() ?? "",
       ...(location && { location }),
       ...this.#host?.link(),

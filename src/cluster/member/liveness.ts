@@ -14,7 +14,7 @@ import { isRoamingAddress } from "../../net/roaming-address.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import type { NodeState } from "../admin.ts";
 import { RELAY } from "../features.ts";
-import { type HostPath, type HostWithPath, leads, pathWarnings, TOO_OLD } from "../host-path.ts";
+import { type HostPath, type HostWithPath, LACKS_DISK, leads, pathWarnings, TOO_OLD } from "../host-path.ts";
 import { areApart, isLost, placesOf } from "../node-places.ts";
 import { newsMs } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
@@ -111,6 +111,8 @@ export class Liveness {
       },
       wakeAt: (monotonicMs) => {
         this.#cancelTick();
+        // An answer may still arrive after `stop`.
+        if (this.#socket === null) return;
         const ms = monotonicMs - clock.monotonicMs();
         this.#cancelTick = Number.isFinite(ms) ? timers.after(Math.max(0, ms), () => this.#gossip?.tick()) : () => {};
       },
@@ -124,9 +126,10 @@ export class Liveness {
   }
 
   async stop(): Promise<void> {
-    this.#cancelTick();
-    await this.#socket?.close();
+    const socket = this.#socket;
     this.#socket = null;
+    this.#cancelTick();
+    await socket?.close();
   }
 
   /** Applies what the rows say. `nodes`: the hosts that have changed. */
@@ -208,7 +211,20 @@ export class Liveness {
     return viaOthersOnly || (self !== undefined && node !== undefined && areApart(self, node));
   }
 
+  /** Nobody can probe a host behind NAT before it has called, so gossip never finds out that it is down. */
+  #isUnheard({ number, state, life, sinceMs }: MemberView, paths: ReadonlyMap<NodeId, HostPath>): boolean {
+    const node = this.#byNumber.get(number);
+    if (node === undefined || state !== "alive" || life > 0 || !memberOf(node, this.#self).isRoaming) return false;
+    return !leads(paths.get(node.id)) && this.#hasHadTime(node, sinceMs);
+  }
+
+  #hasHadTime({ joinedAt }: NodeRow, sinceMs: number): boolean {
+    const { clock } = this.#options;
+    return Math.min(clock.monotonicMs() - sinceMs, Math.abs(Date.parse(clock.nowIso()) - Date.parse(joinedAt))) >= SEARCH_MS;
+  }
+
   #stateOf(member: MemberView, paths = this.#options.paths()): NodeState {
+    if (this.#isUnheard(member, paths)) return "unknown";
     const isAway = member.state === "alive" && this.#isFar(member) && !leads(paths.get(this.#byNumber.get(member.number)?.id ?? ""));
     return isAway && !this.#isUntried(member) ? "unreachable" : STATES[member.state];
   }
@@ -227,14 +243,13 @@ export class Liveness {
   #knownPath(member: MemberView, path: HostPath | undefined): HostWithPath[] {
     const node = this.#byNumber.get(member.number);
     if (path === undefined || node === undefined) return [];
-    const { clock } = this.#options;
-    const ages = [clock.monotonicMs() - member.sinceMs, Math.abs(Date.parse(clock.nowIso()) - Date.parse(node.joinedAt))];
-    return path.kind === "none" && Math.min(...ages) < SEARCH_MS ? [] : [{ name: node.name, path }];
+    return path.kind === "none" && !this.#hasHadTime(node, member.sinceMs) ? [] : [{ name: node.name, path }];
   }
 
   #encryptedPath(member: MemberView, paths: ReadonlyMap<NodeId, HostPath>): HostPath | undefined {
     const node = this.#byNumber.get(member.number);
-    if (paths.size === 0 || node === undefined || member.state === "dead") return undefined;
+    if (paths.size === 0 || node === undefined || member.state === "dead" || this.#isUnheard(member, paths)) return undefined;
+    if (node.lacksDisk && paths.get(node.id)?.kind === "none") return LACKS_DISK;
     const isTooOld = this.#isFar(member) && !member.viaOthersOnly && !node.features?.includes(RELAY);
     return isTooOld ? TOO_OLD : paths.get(node.id);
   }
@@ -255,7 +270,8 @@ export class Liveness {
     const node = this.#byNumber.get(number);
     const name = node?.name ?? String(number);
     const encrypted = this.#encryptedPath(member, paths);
-    const path = this.#pathOf(member, encrypted);
+    const state = this.#stateOf(member, paths);
+    const path = state === "unknown" ? null : this.#pathOf(member, encrypted);
     const roundTripMs = member.roundTripMs ?? (path === null || path.kind === "none" ? null : path.roundTripMs);
     const [outside] = node === undefined || isAtOwnAddresses(node, this.#self) ? [] : callAddresses(node, this.#self);
     const allow = (protocols: string): Phrase =>
@@ -274,7 +290,9 @@ export class Liveness {
             ? [unreachable`host ${name} only answers over TCP: ${allow("UDP")}`]
             : [];
     const ofPath = pathWarnings(this.#knownPath(member, encrypted));
-    return { state: this.#stateOf(member, paths), since: iso(sinceMs), roundTripMs, path, warnings: [...warnings, ...ofPath] };
+    const ifMoved = remedy`start it. If it runs, and the managers have new addresses, set cluster.managers there`;
+    const unheard = state === "unknown" ? [unreachable`host ${name} is behind NAT, and hasn't contacted this host: ${ifMoved}`] : [];
+    return { state, since: iso(sinceMs), roundTripMs, path, warnings: [...warnings, ...unheard, ...ofPath] };
   }
 
   /** How far away the other hosts are, in milliseconds; infinite if they are down or can't be reached from here. */
@@ -294,7 +312,7 @@ export class Liveness {
 
   async #ask<T>(number: number, ask: (place: string, node: NodeId) => Promise<T>): Promise<T> {
     const node = this.#byNumber.get(number);
-    const [place] = node === undefined ? [] : placesOf(node, this.#self);
+    const [place] = node === undefined || this.#socket === null ? [] : placesOf(node, this.#self);
     if (node === undefined || place === undefined) throw new Error(`member ${number} is gone, or can't be reached`);
     return await ask(place, node.id);
   }

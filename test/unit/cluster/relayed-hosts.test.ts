@@ -3,9 +3,11 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { relayNames } from "../../../src/api/trace.ts";
 import { pathNotes, pathWarnings, TOO_OLD } from "../../../src/cluster/host-path.ts";
+import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
-import type { SimHost } from "../../support/sim/cluster-world.ts";
+import { countingBytes } from "../../support/fakes/controller.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../support/sim/cluster-controllers.ts";
+import { SimHost } from "../../support/sim/cluster-world.ts";
 
 /** The manager, and two laptops behind NATs, which have the numbers 2 and 3. */
 let cluster: ControlledCluster;
@@ -131,4 +133,29 @@ describe("two hosts behind NATs", () => {
       () => b!.keys.take(atC, { kind: "direct", roundTripMs: 2 }),
     );
   });
+});
+
+describe("a manager that was restored at another address", () => {
+  it("names the hosts behind NAT, and doesn't call them ready before they have called", async () => {
+    const { document } = await cluster.finish(office!.host.cluster!.backup());
+    for (const { host } of [office!, c!]) host.crash();
+    await cluster.compare();
+    const restore = ({ host }: ControlledHost) => cluster.finish(host.cluster!.restore({ document, advertiseAddress: "", force: false }));
+    await expect(restore(b!)).rejects.toThrow("run `weft cluster leave --force` here, and then restore again");
+    const next = await cluster.finish(startControlled(new SimHost(cluster.world, 9), countingBytes()));
+    const { warnings } = await restore(next);
+    expect(warnings).toEqual([expect.stringMatching(/behind NAT \(host2, host3\).* set cluster.managers to \["192.0.2.9:7946"\]/)]);
+    await cluster.compare();
+    const { state, warnings: ofHost } = seenBy(next, c!.host);
+    expect([state, sentences(ofHost)]).toEqual(["unknown", [expect.stringMatching(/^host host3 is behind NAT, and hasn't contacted/)]]);
+  });
+});
+
+it("name the disk, and not a firewall, if a host that can't write has no keys", async () => {
+  for (const { controller, host } of [office!, b!])
+    await cluster.finish(controller.sandboxes.create({ name: host.name, networks: [{ network: "shop" }] }));
+  Object.assign(b!.host.store, { warning: diagnostic("store-unwritable")`the disk is read-only` });
+  office!.keys.take("240.0.0.2", { kind: "none", reason: "it doesn't answer", shut: "there" });
+  await cluster.compare();
+  expect(sentences(office!.host.cluster!.status().warnings)).toEqual([expect.stringMatching(/reach host2 \(it can't write to its disk\)/)]);
 });
