@@ -87,6 +87,15 @@ function destinationOf(context: RefusedContext, endpoint: EndpointRecord, addres
 
 const suffixOf = ({ protocol }: Wanted): string => (protocol === "other" || protocol === "tcp" ? "" : `/${protocol}`);
 
+/** Reports whether a listed neighbour had the address before it was stopped or recreated. Its clients try there until they notice. */
+function isOldAddress(context: RefusedContext, endpoint: EndpointRecord, address: string, name: string, wanted: Wanted): boolean {
+  const sandbox = context.state.sandboxes.get(endpoint.sandboxId!);
+  if (sandbox === undefined || name === "" || !isInside(context, address)) return false;
+  // A policy refuses an address that is still open.
+  const isClosed = context.openNames.find(sandbox.id, name, address) === undefined;
+  return isClosed && opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted);
+}
+
 /** Notes what the engine has refused, for `weft drops` and for the user who started the program. */
 export function noteRefused(context: RefusedContext, refused: readonly Refusal[]): void {
   for (const { port, address, isCaller, protocol, destinationPort } of refused) {
@@ -102,6 +111,7 @@ export function noteRefused(context: RefusedContext, refused: readonly Refusal[]
       allowlistsOf(context).refusals.add(endpoint.sandboxId, destinationOf(context, endpoint, address, wanted));
     }
     const name = (isCaller ? undefined : nameFor(context, endpoint.sandboxId, address)) ?? "";
+    if (!isCaller && isOldAddress(context, endpoint, address, name, wanted)) continue;
     const guesses = isCaller
       ? []
       : allowlistsOf(context).askedNames.guesses(endpoint.sandboxId, address, Date.parse(context.clock.nowIso()));

@@ -7,6 +7,7 @@ import { worded } from "../../../src/history/names.ts";
 import { noticeText } from "../../../src/history/words.ts";
 import { AskedNames } from "../../../src/policy/asked-names.ts";
 import type { SandboxRecord } from "../../../src/records/records.ts";
+import { startController } from "../../support/fakes/controller.ts";
 
 const CDN = "198.51.100.9";
 
@@ -44,4 +45,23 @@ it.each(["93.184.216.34", "203.0.113.5", "2001:db8::5"])("the refused client %s 
   const contents = refused({ isCaller: true, address }).contents();
   expect(contents.rows).toMatchObject([{ peer: { kind: "internet" }, refused: 1 }]);
   expect(JSON.stringify(contents)).not.toContain(address);
+});
+
+it("doesn't hear of the old address of a neighbour that is on the allowlist, but of its other ports", async () => {
+  const { controller } = await startController();
+  await controller.restore();
+  await controller.networks.create({ name: "lab", ipam: [{ subnet: "10.1.0.0/24" }] });
+  const { endpoints: ofDb } = await controller.sandboxes.create({ name: "db", networks: [{ network: "lab" }] });
+  const [attach, lists] = [{ network: "lab" }, { egress: ["db:5432"] }];
+  await controller.containers.attach({ engine: "docker", namespacePath: "/run/docker/netns/app", name: "app", attach, lists });
+  const { sandbox, endpoints } = controller.sandboxes.inspect("app");
+  const [port, address] = [endpoints[0]!.endpoint.id, ofDb[0]!.endpoint.ipv4!.split("/")[0]!];
+  await controller.allowlists.lookup(sandbox.id)!.open("db", [address], true);
+  await controller.sandboxes.remove("db", { force: true });
+  const heard: string[] = [];
+  controller.allowlists.onRefusedAttempt((attempt) => heard.push(`${attempt.name}:${attempt.port}`));
+  controller.allowlists.noteRefused(
+    [5432, 22].map((destinationPort) => ({ port, address, isCaller: false, protocol: 6, destinationPort })),
+  );
+  expect(heard).toEqual(["db:22"]);
 });
