@@ -31,6 +31,7 @@ import { checkOwnCertificate } from "./own-certificate.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 import { ownWith, removeOwn, renew, retryIn, storeOwn } from "./requests.ts";
 import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./states.ts";
+import { unvisitedBy } from "./unvisited.ts";
 import { trustsLoopback } from "./visitors.ts";
 
 /** How long the removal of a network waits for the doors of other hosts to leave it. */
@@ -54,6 +55,7 @@ export class Doors implements DoorHost {
   readonly reconciler: Reconciler;
   readonly #options: DoorsOptions;
   readonly #requests = new SerialQueue();
+  readonly #isUnvisited = unvisitedBy(async (name) => (await import("./reach.ts")).addressesOf(name, this.#options.nameServers()));
 
   constructor(options: DoorsOptions) {
     this.#options = options;
@@ -365,6 +367,17 @@ export class Doors implements DoorHost {
       ...domainWarnings(domains),
       ...reconciler.fileProblems,
     ].filter((one) => one !== null);
+  }
+
+  /** Replaces the errors about the door's ports in this host's firewall with a note, if no visitor needs these ports. */
+  async withoutFalseAlarms(all: readonly Diagnostic[]): Promise<readonly Diagnostic[]> {
+    const { doors } = this.#options.controller;
+    const blocked = doors.blockedPorts();
+    if (blocked.length === 0) return all;
+    const names = doors.servicesWithDomains().flatMap(({ domains = [] }) => domains.map(({ name }) => name));
+    if (!(await this.#isUnvisited([...new Set(names)], this.reconciler.hosts(true)))) return all;
+    const note = diagnostic("door-ports-unused")`a firewall closes the front door's ports on this host, but no domain leads here`;
+    return [...all.filter((one) => !blocked.includes(one)), note];
   }
 
   /** What an administrator should know after changing a host. `after`: null if it was removed. */

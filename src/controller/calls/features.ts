@@ -32,7 +32,7 @@ import {
   servicesWithDomains,
   whyUnanswered,
 } from "../views/doors.ts";
-import { firewallBefore } from "../views/firewalls.ts";
+import { blockedBefore, firewallBefore } from "../views/firewalls.ts";
 import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, visitingWakers, wakeTarget } from "../views/sleep.ts";
 
 /** For `weft fault` (src/faults). */
@@ -53,6 +53,11 @@ export const DOORS = {
     const service = doorService(context, isShared);
     const only = service && { ...service, ports: service.ports.filter((one) => one.port === port) };
     return only && firewallBefore(context, only) && firewallBefore(context, service);
+  },
+  /** The warnings about single ports of the cluster's door. */
+  blockedPorts(context: Context): Diagnostic[] {
+    const service = doorService(context, true);
+    return service === null ? [] : blockedBefore(context, service).flatMap(({ port, warning }) => (port === undefined ? [] : warning));
   },
   sandboxes: doorSandboxes,
   attached: attachedHere,

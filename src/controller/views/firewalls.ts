@@ -2,6 +2,7 @@
 // get a warning.
 import { render } from "../../base/phrase.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
+import type { Blocked } from "../../nat/types.ts";
 import { isAtLoopback } from "../../records/doors.ts";
 import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { entranceTargets } from "../plan/service-ports.ts";
@@ -20,13 +21,20 @@ export function firewallWarnings({ drivers, nat }: Pick<ViewContext, "drivers" |
   return blocked.filter(({ interfaceNames }) => interfaceNames.some((name) => names.includes(name))).map(({ warning }) => warning);
 }
 
-/** Says that a firewall on this host keeps clients from the service's TCP ports. Other hosts get it, too. Null: there is none. */
-export function firewallBefore(context: Pick<ViewContext, "drivers" | "nat" | "state">, service: ServiceRecord): string | null {
+type Firewalled = Pick<ViewContext, "drivers" | "nat" | "state">;
+
+/** What keeps clients from the service's TCP ports on this host: a rule for its whole network, or those for single ports. */
+export function blockedBefore(context: Firewalled, service: ServiceRecord): Blocked[] {
   const [target] = entranceTargets(context, service);
   const ports = service.ports.filter((port) => !isAtLoopback(port)).map(({ hostPort }) => hostPort);
-  if (ports.length === 0 || target === undefined) return null;
+  if (ports.length === 0 || target === undefined) return [];
   const blocked = (context.nat?.blocked ?? []).filter(({ interfaceNames }) => interfaceNames.includes(target.interfaceName));
   const ofNetwork = blocked.find(({ port }) => port === undefined);
-  const found = ofNetwork ? [ofNetwork] : blocked.filter(({ port }) => port?.protocol === "tcp" && ports.includes(port.hostPort));
-  return found.map(({ warning }) => render(warning.phrase)).join("; ") || null;
+  return ofNetwork ? [ofNetwork] : blocked.filter(({ port }) => port?.protocol === "tcp" && ports.includes(port.hostPort));
 }
+
+/** The same as a text, which other hosts get too. Null: there is no such firewall. */
+export const firewallBefore = (context: Firewalled, service: ServiceRecord): string | null =>
+  blockedBefore(context, service)
+    .map(({ warning }) => render(warning.phrase))
+    .join("; ") || null;

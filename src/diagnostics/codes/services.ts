@@ -27,6 +27,7 @@ export const SERVICES = {
   "caddy-package-running": ["error", "host", "The server of Caddy's own package has the ports of the front door."],
   "door-failed": ["error", "host", "Weft can't start or configure the front door, or store its certificates."],
   "door-old-manager": ["error", "node", "Only one host answers for domains, because it has an earlier version of Weft."],
+  "door-ports-unused": ["note", "host", "A firewall closes the front door's ports on a host to which no domain leads."],
   "door-trust-ignored": ["error", "host", "The loopback address in the setting door.trust has no effect."],
   "door-client-hidden": ["warning", "host", "A proxy hides the clients of a restricted site, or may do so."],
   "door-outdated": ["warning", "node", "A front door of an earlier version may take the visitors of a proxy for local."],

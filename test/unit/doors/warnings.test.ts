@@ -1,12 +1,15 @@
 // Follows the remedy of each warning about domains, with the real controller. No door runs, because the hosts have no Caddy.
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
 import { KNOWN_CLIENTS } from "../../../src/cluster/features.ts";
 import { CERTIFICATE_PREFIX } from "../../../src/cluster/rows.ts";
 import { type Config, loadConfig } from "../../../src/config/load.ts";
+import { type Diagnostic, diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { Certificates } from "../../../src/doors/certificates.ts";
 import { Doors } from "../../../src/doors/doors.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
@@ -30,6 +33,7 @@ let cluster: ControlledCluster;
 let manager: ControlledHost;
 let worker: ControlledHost;
 let opened: Doors[];
+let nameServers: string[];
 
 const done = <T>(work: Promise<T>): Promise<T> => cluster.finish(work).finally(() => cluster.settle());
 const ofService = (name: string) => async () => (await manager.controller.services.inspect(name)).warnings;
@@ -40,7 +44,7 @@ async function doorsOf({ controller, host }: ControlledHost, door: Partial<Confi
   const config = loadConfig(undefined, { stateDir: folder });
   const doors = new Doors({
     ...{ controller, cluster: host.cluster!, config: { ...config, door: { ...config.door, ...door } }, programs: { async kill() {} } },
-    ...{ own: await HostRows.open(new MemoryStore()), nameServers: () => [], whyUnavailable: null },
+    ...{ own: await HostRows.open(new MemoryStore()), nameServers: () => nameServers, whyUnavailable: null },
     native: { connectTcp: () => Promise.reject(new Error("no namespaces")), writeSysctls: async () => {} },
     log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
     packageService: join(folder, "caddy.service"),
@@ -50,7 +54,7 @@ async function doorsOf({ controller, host }: ControlledHost, door: Partial<Confi
 }
 
 beforeEach(async () => {
-  [folder, opened] = [mkdtempSync(join(tmpdir(), "weft-t")), []];
+  [folder, opened, nameServers] = [mkdtempSync(join(tmpdir(), "weft-t")), [], []];
   vi.stubEnv("PATH", folder);
   cluster = await ControlledCluster.of(1);
   [manager, worker] = [cluster.hosts[0]!, await cluster.joinWorker()];
@@ -300,5 +304,42 @@ describe("a wildcard", () => {
     expect(sentences(warnings)).toEqual([
       expect.stringMatching(/^domains \*\.a\.example\.com, .* need attention: `weft domain ls` says why$/),
     ]);
+  });
+});
+
+describe("a firewall that closes the front door's ports on the worker", () => {
+  const error = diagnostic("firewall-blocks-port")`ufw blocks port 443`;
+
+  /** Returns a function that reads the worker's diagnostics, while every name has this address. */
+  async function withRecord(address: string): Promise<() => Promise<readonly Diagnostic[]>> {
+    const server = createSocket("udp4").bind(0, "127.0.0.1");
+    onTestFinished(() => void server.close());
+    server.on("message", (query, { port }) => {
+      const question = query.subarray(12, query.indexOf(0, 12) + 5);
+      const records = question.at(-3) === 1 ? [[0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4, ...address.split(".").map(Number)]] : [];
+      const header = [query[0]!, query[1]!, 0x81, 0x80, 0, 1, 0, records.length, 0, 0, 0, 0];
+      server.send(Buffer.from([...header, ...question, ...records.flat()]), port, "127.0.0.1");
+    });
+    await once(server, "listening");
+    nameServers = [`127.0.0.1:${server.address().port}`];
+    await site(manager, "web", "apps", "shop.example.com");
+    await done(manager.controller.doors.openService(true));
+    const interfaceNames = worker.nat.plan.networks.map(({ interfaceName }) => interfaceName);
+    worker.nat.blocked = [{ interfaceNames, port: { protocol: "tcp", hostPort: 443 }, warning: error }];
+    const doors = await doorsOf(worker);
+    return () => doors.withoutFalseAlarms(worker.nat.blocked.map(({ warning }) => warning));
+  }
+
+  it("is only a note if the domains lead to the manager", async () => {
+    const read = await withRecord(manager.host.address);
+    expect(await read()).not.toContain(error);
+    await expectRemedy("door-ports-unused", read, () => (worker.nat.blocked = []));
+  });
+
+  it.each([
+    ["the worker", "192.0.2.2"],
+    ["a proxy", "203.0.113.9"],
+  ])("is an error if they lead to %s", async (_, address) => {
+    expect(await (await withRecord(address))()).toEqual([error]);
   });
 });
