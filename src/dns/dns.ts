@@ -162,7 +162,13 @@ export class EmbeddedDns implements NameService {
 
   /** Leaves all queries to the DNS helper. Call this first when the daemon stops, while it still knows all names. */
   async leave(): Promise<void> {
+    await this.#helper.drain();
     await this.#helper.stop();
+  }
+
+  /** Changes `outageS` of the options. Neither may be 0. */
+  allowOutages(seconds: number): void {
+    this.#helper.allowOutages(seconds);
   }
 
   /** Call this before the first `open`. */

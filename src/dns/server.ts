@@ -4,10 +4,13 @@
 import { createSocket, type Socket as Datagrams, type SocketOptions } from "node:dgram";
 import { once } from "node:events";
 import { createServer, type Server as Listener, type Socket } from "node:net";
+import { systemTimers, within } from "../base/clock.ts";
 import type { LoopbackService } from "../ports/native.ts";
 import { Conversation } from "./conversation.ts";
 
 const CONNECTIONS_MAX = 128;
+/** Some clients keep their connections. */
+const DRAIN_MS = 1000;
 
 export interface Answering {
   /** As in Resolver. */
@@ -57,6 +60,11 @@ export class ResolverServer implements Serving {
       server.close(); // closes the other descriptor as well
       throw error;
     }
+  }
+
+  /** Accepts no more connections. Resolves when the present ones have ended, or after a moment. */
+  async drain(): Promise<void> {
+    await within(systemTimers, DRAIN_MS, new Promise((done) => this.#listener.close(done)));
   }
 
   close(): void {

@@ -70,9 +70,13 @@ async function answers(): Promise<string[]> {
   return each.map((answer) => answer.trim().split("\n").sort().join("\n"));
 }
 
-/** Asks for a service and an outside name 20 times a second until its input ends. Prints each outcome that isn't an address. */
+/**
+ * Asks for a service and an outside name until its input ends. Prints each outcome that isn't an address. A TCP connection is nearly always
+ * open, as if its client were waiting for the CPU.
+ */
 const STEADY = `
-import select, socket, sys
+import random, select, socket, sys
+random.seed(1)
 def ask(name):
     with socket.socket(type=socket.SOCK_DGRAM) as s:
         s.settimeout(10)
@@ -80,9 +84,13 @@ def ask(name):
         s.send(bytes([0, 1, 1, 0, 0, 1] + 6 * [0]) + name + bytes([0, 0, 1, 0, 1]))
         if not s.recv(512)[7]: print("no address for", name, flush=True)
 print("asking", flush=True)
-while not select.select([sys.stdin], [], [], 0.05)[0]:
-    ask(b"\\4shop")
-    ask(b"\\3www\\7example")`;
+while True:
+    with socket.create_connection(("127.0.0.11", 53), 10) as stream:
+        if select.select([sys.stdin], [], [], random.random() / 10)[0]: break
+        ask(b"\\4shop")
+        ask(b"\\3www\\7example")
+        stream.send(bytes([0, 22, 0, 1, 1, 0, 0, 1] + 6 * [0]) + b"\\4shop" + bytes([0, 0, 1, 0, 1]))
+        if not stream.recv(512)[9]: print("no address over TCP", flush=True)`;
 
 test("a hung and a killed daemon's helper gives the daemon's answers, and no name of Weft's leaves the host", async () => {
   const expected = await answers();

@@ -15,6 +15,7 @@
 //                     OWN_NAMES  key · names that differ from those of its zones
 //                     REMOVE     key
 //                     CHECK      asks for any frame
+//                     OUTAGE     seconds for which it goes on without a daemon
 
 export const FROM_HELPER = { QUERY: 1, PING: 2 } as const;
 export const TO_HELPER = {
@@ -28,6 +29,7 @@ export const TO_HELPER = {
   OWN_NAMES: 8,
   REMOVE: 9,
   CHECK: 10,
+  OUTAGE: 11,
 } as const;
 
 const NUMBER_BYTES = 4;

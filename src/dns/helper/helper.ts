@@ -31,7 +31,7 @@ const FIRST_LEARN_MS = 2500;
 const ENDS_MAX = 3;
 const ENDS_WINDOW_MS = 60_000;
 /** A previous helper that is still there by then is hung. */
-const LINGER_MS = 3000;
+const LINGER_MS = 6000;
 const CHECK_MS = 4000;
 
 export interface DnsHelperOptions {
@@ -46,7 +46,7 @@ interface Served {
   readonly resolver: HelpedResolver;
   readonly wasLimited: boolean;
   /** The daemon's servers, each of which owns its socket. */
-  readonly servers: { udp?: Promise<Serving | null>; tcp?: Promise<Serving | null> };
+  readonly servers: { udp?: Promise<ResolverServer | null>; tcp?: Promise<ResolverServer | null> };
 }
 
 export class DnsHelper {
@@ -56,6 +56,7 @@ export class DnsHelper {
   readonly #learning: Job;
   readonly #checks: Job;
   readonly #stopListening: () => void;
+  #outageS: number;
   #lastKey = 0;
   #link: HelperLink | null = null;
   /** "waiting": the previous helper still answers. "alone": the daemon reads the sockets itself. */
@@ -68,6 +69,7 @@ export class DnsHelper {
 
   constructor(options: DnsHelperOptions) {
     this.#options = options;
+    this.#outageS = options.outageS;
     this.#phase = options.outageS > 0 ? "helped" : "alone";
     this.#snapshots = job("dns-snapshot", () => this.#link?.sendNames(), { pauseMs: SNAPSHOT_PAUSE_MS });
     this.#learning = job("dns-helper-names", () => this.#learn(), { pauseMs: LEARN_PAUSE_MS });
@@ -157,9 +159,9 @@ export class DnsHelper {
   }
 
   #startHelper(): HelperLink | null {
-    const { native, stateDir, outageS } = this.#options;
+    const { native, stateDir } = this.#options;
     try {
-      const started = startHelper(native, stateDir, outageS);
+      const started = startHelper(native, stateDir, this.#outageS);
       const link = new HelperLink(native, started);
       started.child.once("exit", (code, signal) => {
         forgetHelper(stateDir, started.child.pid!);
@@ -204,6 +206,11 @@ export class DnsHelper {
     });
   }
 
+  allowOutages(seconds: number): void {
+    this.#outageS = seconds;
+    this.#link?.allowOutages(seconds);
+  }
+
   /** Call this when Docker has listed a container's neighbours. No record changes then, so nothing else sends a snapshot. */
   learned(): void {
     if (this.#link !== null) this.#snapshots.cause();
@@ -215,6 +222,11 @@ export class DnsHelper {
       const learning = this.#link === null ? null : resolver.learn();
       if (learning !== null) await learning;
     }
+  }
+
+  /** Lets the daemon's TCP clients finish, and leaves new ones to the helper. glibc doesn't repeat a lookup whose connection is closed. */
+  async drain(): Promise<void> {
+    await Promise.all(Array.from(this.#served.values(), async ({ servers }) => (await servers.tcp)?.drain()));
   }
 
   /** Leaves all queries to the helper. Call this before anything stops that names are computed from. */

@@ -99,6 +99,10 @@ export class HelperLink {
     }
   }
 
+  allowOutages(seconds: number): void {
+    this.#send(new Frame(TO_HELPER.OUTAGE).number(seconds).finish());
+  }
+
   remove(key: number): void {
     if (this.#known.delete(key)) this.#send(new Frame(TO_HELPER.REMOVE).number(key).finish());
   }

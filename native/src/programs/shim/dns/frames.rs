@@ -15,6 +15,7 @@ pub const VIEW: u8 = 7;
 pub const OWN_NAMES: u8 = 8;
 pub const REMOVE: u8 = 9;
 pub const CHECK: u8 = 10;
+pub const OUTAGE: u8 = 11;
 
 const LENGTH_BYTES: usize = 4;
 /// A daemon that has this much left to read gets no more queries.

@@ -52,8 +52,8 @@ const UPSTREAM_PATIENCE: Duration = Duration::from_secs(8);
 const DOCKER_PATIENCE: Duration = Duration::from_millis(500);
 /// Time between two checks while the daemon is away.
 const TICK: Duration = Duration::from_millis(500);
-/// How long threads may take to answer after SIGTERM. The next daemon sends SIGKILL a second later (src/dns/helper/helper.ts).
-const LINGER: Duration = Duration::from_secs(2);
+/// How long threads may take to answer after SIGTERM, as long as glibc waits. SIGKILL follows a second later (src/dns/helper/helper.ts).
+const LINGER: Duration = Duration::from_secs(5);
 const LINGER_TICK: Duration = Duration::from_millis(20);
 
 /// For one sandbox. It is above the daemon's own limits (src/dns/resolver.ts).
@@ -100,6 +100,8 @@ struct Helper {
     next_check: Option<Instant>,
     /// When SIGTERM came.
     ending_since: Option<Instant>,
+    /// How long it goes on without a daemon.
+    outage: Duration,
 }
 
 pub fn run(words: &[String]) -> io::Result<()> {
@@ -111,10 +113,10 @@ pub fn run(words: &[String]) -> io::Result<()> {
     let signal = termination()?;
     let keeper = Keeper::start(Path::new(state_dir), &[LINK_FD, SOCKETS_FD, signal.as_raw_fd()])?;
     let keeper_channel = keeper.duplicate()?;
-    let mut helper = Helper::new(keeper)?;
+    let mut helper = Helper::new(keeper, outage)?;
     helper.epoll.add(&signal, EpollEvent::new(EpollFlags::EPOLLIN | EpollFlags::EPOLLONESHOT, SIGNAL))?;
     helper.epoll.add(&keeper_channel, EpollEvent::new(EpollFlags::EPOLLRDHUP, KEEPER))?;
-    helper.serve(outage)
+    helper.serve()
 }
 
 /// Blocks SIGTERM, and returns a descriptor that is readable when it has come.
@@ -131,7 +133,7 @@ fn termination() -> io::Result<OwnedFd> {
 }
 
 impl Helper {
-    fn new(keeper: Keeper) -> io::Result<Self> {
+    fn new(keeper: Keeper, outage: Duration) -> io::Result<Self> {
         // SAFETY: the daemon has opened them for this process, and nothing else in it has them.
         let (stream, new_sockets) = unsafe { (UnixStream::from_raw_fd(LINK_FD), OwnedFd::from_raw_fd(SOCKETS_FD)) };
         let (epoll, link) = (Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?, Link::new(stream)?);
@@ -156,10 +158,11 @@ impl Helper {
             silent_since: None,
             next_check: None,
             ending_since: None,
+            outage,
         })
     }
 
-    fn serve(&mut self, outage: Duration) -> io::Result<()> {
+    fn serve(&mut self) -> io::Result<()> {
         let mut priority = Priority::new();
         let mut events = [EpollEvent::empty(); 64];
         let mut buffer = [0; QUERY_BYTES_MAX];
@@ -187,7 +190,7 @@ impl Helper {
                     _ => self.read_datagram(token as u32, &mut buffer, now),
                 }
             }
-            if is_check_due && !self.check(now, outage) {
+            if is_check_due && !self.check(now) {
                 return Ok(());
             }
             if self.link.as_mut().is_some_and(|link| !link.flush()) {
@@ -246,6 +249,7 @@ impl Helper {
                 sandbox.own_names = Names::read(fields);
             }
             frames::REMOVE => self.remove(fields.number()?),
+            frames::OUTAGE => self.outage = Duration::from_secs(fields.number()?.into()),
             frames::CHECK => drop(self.link.as_mut()?.send(frames::PING, &[], &[])),
             _ => {}
         }
@@ -426,7 +430,7 @@ impl Helper {
     // ── while the daemon is away ──
 
     /// Reports whether the helper goes on.
-    fn check(&mut self, now: Instant, outage: Duration) -> bool {
+    fn check(&mut self, now: Instant) -> bool {
         self.next_check = None;
         let Some(since) = self.silent_since else { return true };
         if now < since + PATIENCE && self.link.is_some() {
@@ -458,7 +462,7 @@ impl Helper {
                 return false;
             }
         }
-        now < since + outage
+        now < since + self.outage
     }
 
     fn keys_where(&self, is_wanted: impl Fn(&Sandbox) -> bool) -> Vec<u32> {
