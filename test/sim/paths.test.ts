@@ -98,6 +98,18 @@ class Cluster {
     return Number.POSITIVE_INFINITY;
   }
 
+  /** The same, but `to` only answers. */
+  async ping(from: Member, to: Member, seconds: number): Promise<number> {
+    const counts = [from.host.received.length, to.host.received.length];
+    for (let second = 1; second <= seconds; second++) {
+      from.host.send(this.nameOf(to));
+      if (to.host.received.length > counts[1]!) to.host.send(this.nameOf(from));
+      await this.world.second();
+      if (from.host.received.length > counts[0]!) return second;
+    }
+    return Number.POSITIVE_INFINITY;
+  }
+
   async pass(seconds: number, ...pairs: readonly (readonly [Member, Member])[]): Promise<void> {
     for (let second = 0; second < seconds; second++) {
       for (const [one, other] of pairs) {
@@ -281,6 +293,69 @@ describe("a laptop that was cut off and has another address", () => {
     const answers = world.recorded.filter(({ to }) => to === STRANGER);
     expect([answers.length > 0, answers.filter(({ payload }) => payload !== null)]).toEqual([isSilent, []]);
     expect(server.host.keys!.peers()[0]!.remote?.address).toBe(outside);
+    expect(world.violations).toEqual([]);
+  });
+});
+
+describe("a laptop on a busy machine", () => {
+  const seeds = Array.from({ length: 6 * Number(process.env.WEFT_SIMULATIONS ?? 1) }, (_, n) => n + 1);
+
+  it.each(seeds)("reaches the servers again after reboots, hangs and new addresses (seed %i)", async (seed) => {
+    const cluster = new Cluster(1000 + seed);
+    const { world, members } = cluster;
+    const dice = world.random;
+    const servers = [await cluster.server(), await cluster.server(dice.chance(0.3))];
+    const kind = dice.pick([KEEPS, SHIFTS]);
+    const laptop = await cluster.laptop(kind);
+    await cluster.meet();
+    const pass = (...seconds: readonly number[]): Promise<void> => {
+      const awake = servers.filter(({ host }) => !host.isHung && !laptop.host.isHung && dice.chance(0.5));
+      return cluster.pass(dice.pick(seconds), ...awake.map((server) => [server, laptop] as const));
+    };
+    const steps: string[] = [];
+    let moves = 0;
+    const move = (): void => void world.routers.set(laptop.host.address, new SimRouter(`203.0.113.${++moves}`, kind));
+    const events = {
+      move,
+      async reboot() {
+        laptop.host.crash();
+        await pass(1, 10, 45);
+        laptop.host.ahead.monotonicMs = -world.nowMs;
+        await cluster.start(laptop);
+      },
+      async hang() {
+        const { host } = dice.pick(members);
+        host.hang(dice.pick([0, 20]));
+        await pass(2, 5, 10, 20);
+        if (dice.chance(0.5)) move();
+        await host.resume();
+      },
+      async crawl() {
+        for (let turn = 0; turn < 6; turn++) {
+          laptop.host.hang(20);
+          await pass(1, 3, 6);
+          if (dice.chance(0.2)) move();
+          await laptop.host.resume();
+          for (const server of servers) laptop.host.send(cluster.nameOf(server));
+        }
+      },
+      async loseLink() {
+        const { outside } = world.routers.get(laptop.host.address)!;
+        world.cut(outside, dice.pick(servers).host.address, world.nowMs + 15_000);
+        await pass(4, 10, 20);
+      },
+      // QEMU's clock falls behind under load, and is then set.
+      setClock: () => void (laptop.host.ahead.wallMs += 60_000),
+    };
+    for (let step = 0; step < 5; step++) {
+      const [name, event] = dice.pick(Object.entries(events));
+      steps.push(name);
+      await event();
+      await pass(0, 0, 1, 4, 10);
+    }
+    steps.push("move");
+    move();
+    for (const server of servers) expect(await cluster.ping(laptop, server, 60), steps.join()).toBeLessThanOrEqual(30);
     expect(world.violations).toEqual([]);
   });
 });
