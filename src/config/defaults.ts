@@ -135,7 +135,9 @@ export function sandboxLogPath(stateDir: string, sandboxId: string): string {
 export const SPIN_US_DEFAULT = 200;
 export const SPIN_US_MAX = 1000;
 /** Long enough for an upgrade or a restart by hand. Changes from the cluster, such as new policies, don't reach the host in that time. */
-export const OUTAGE_S_DEFAULT = 600;
+export const OUTAGE_S_IN_CLUSTER = 600;
+/** Outside a cluster, nothing can change without the daemon. This is the most that the addon takes. */
+export const OUTAGE_S_UNLIMITED = 2 ** 32 - 1;
 export const OUTAGE_S_MAX = 30 * 86_400;
 
 export const WORKERS_MAX = 32;

@@ -16,7 +16,7 @@ import { type Config as SchemaConfig, SETTINGS, schema, valueText } from "./sche
 export interface Config extends SchemaConfig {
   /** The file that the settings come from; null: none was read. */
   readonly file: string | null;
-  /** Mistakes in that file with which earlier versions have started, so that this one has to. */
+  /** Mistakes in that file with which earlier versions have started, so that this one has to. Or why a copy is used instead. */
   readonly warnings: readonly Diagnostic[];
 }
 
@@ -153,15 +153,16 @@ function checkAddresses(config: SchemaConfig, source: string): void {
   }
 }
 
-/** `flags` have commander's names. `set` is a list of key=value. */
+/** `flags` have commander's names. `set` is a list of key=value. `copy`: it is read instead of the file, for the reason in its warning. */
 export function loadConfig(
   file: string | undefined,
   flags: Readonly<Plain>,
   env: Readonly<Record<string, string | undefined>> = {},
+  copy?: { readonly path: string; readonly warning: Diagnostic },
 ): Config {
   const merged: Plain = {};
   let source: string = COMMAND_LINE;
-  const { content, warnings } = file === undefined ? { content: {}, warnings: [] } : readFile(file);
+  const { content, warnings } = file === undefined ? { content: {}, warnings: [] } : readFile(copy?.path ?? file);
   if (file !== undefined) {
     source = file;
     parse(content, file);
@@ -198,6 +199,6 @@ export function loadConfig(
     stateDir: resolve(config.stateDir),
     socket: resolve(socketPath(config.socket, {})),
     file: file === undefined ? null : resolve(file),
-    warnings,
+    warnings: copy === undefined ? warnings : [copy.warning],
   });
 }

@@ -17,7 +17,6 @@ import {
   ETCD_CLIENT_PORT,
   ETCD_PEER_PORT,
   FAULTS_MIB,
-  OUTAGE_S_DEFAULT,
   OUTAGE_S_MAX,
   PODMAN_API,
   RELAY_MBIT_MANAGER,
@@ -155,7 +154,7 @@ export const schema = z.strictObject({
         .refine(isWebUrl, { error: 'must be a URL without spaces, such as "https://ntfy.sh/TOPIC"' })
         .nullable()
         .default(null)
-        .describe("URL that notices about new connections are posted to, such as a topic of ntfy; null: none"),
+        .describe("URL that notices about new connections and lasting errors are posted to, such as a topic of ntfy; null: none"),
     })
     .prefault({}),
   log: z
@@ -203,8 +202,11 @@ export const schema = z.strictObject({
         .int()
         .min(0)
         .max(OUTAGE_S_MAX)
-        .default(OUTAGE_S_DEFAULT)
-        .describe("seconds for which traffic and DNS continue while the daemon is down or hung; 0: they stop with the daemon"),
+        .nullable()
+        .default(null)
+        .describe(
+          "seconds for which traffic and DNS continue while the daemon is down or hung; null: 600 in a cluster, otherwise no limit",
+        ),
       trustContainers: z
         .boolean()
         .default(false)

@@ -4,9 +4,10 @@ import { unavailable } from "../base/errors.ts";
 import { job } from "../base/jobs.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PodLabels } from "../cni/cni.ts";
-import { DOCKER_PLUGIN } from "../config/defaults.ts";
+import { DOCKER_PLUGIN, OUTAGE_S_IN_CLUSTER, OUTAGE_S_UNLIMITED } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
+import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import { JobWatch } from "../diagnostics/failing-jobs.ts";
 import type { Shown } from "../diagnostics/shown.ts";
 import type { EmbeddedDns } from "../dns/dns.ts";
@@ -33,6 +34,7 @@ import { sandboxesOf } from "./fault-hosts.ts";
 import { openHistory } from "./history.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { startLan } from "./lan.ts";
+import { startNotices } from "./notices.ts";
 import { startReturnPaths } from "./return-paths.ts";
 import { containerRights } from "./rights.ts";
 import { startSecondaries } from "./secondary-addresses.ts";
@@ -95,6 +97,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   await cluster.open();
   const keys = await startKeys(startup, store, datapath, underlay, cluster, machine);
   const kubernetes: OpenNode | null = await openNode(startup, store, datapath, cluster, underlay);
+  if (config.datapath.outageS === null && kubernetes === null) followMembership(cluster, [datapath, names]);
   const view = kubernetes?.view ?? cluster;
   const rights = containerRights(config, kubernetes?.node, mirror.capabilities, docker);
   const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay, rights });
@@ -103,7 +106,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));
   teardown.push("leases, discovery and bandwidths", startLan(store, host, controller));
   teardown.push("further MACs and addresses", startSecondaries(store, controller));
-  const { history, warnings: historyWarnings } = await openHistory(startup, controller, (name) => observation?.containers.serviceOf(name));
+  const history = await openHistory(startup, controller, (name) => observation?.containers.serviceOf(name));
   const isOn = isTurnedOn(config.stateDir);
   observation = new Observer({ isOn, mirror, docker: config.docker, native: native(), engine: controller, recorder: history, log });
   const observe = (wanted: boolean): Promise<void> => turnObservation(observation, config.stateDir, wanted);
@@ -130,8 +133,11 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   followLabels(startup, controller);
   teardown.push("return routes", startReturnPaths(store, controller));
   const served = { config, controller, datapath, keys, cluster, faults, doors, jobs, log, teardown, underlay, facts };
-  const { api, current } = await serve({ ...served, historyWarnings, inheritedFd: inherited.api, kubernetes: kubernetes?.node });
+  let noticeWarnings = (): Diagnostic[] => [];
+  const ownWarnings = (): Diagnostic[] => [...startup.warnings(), ...noticeWarnings()];
+  const { api, current, monitor } = await serve({ ...served, ownWarnings, inheritedFd: inherited.api, kubernetes: kubernetes?.node });
   diagnostics = current;
+  noticeWarnings = await startNotices(startup, { history, store, monitor, cluster });
   if (docker !== null) {
     await docker.serve(controller, partOf(store, DOCKER_PREFIX));
     // Its requests end before the subsystems that they need.
@@ -167,6 +173,14 @@ function followHost({ log, teardown }: Startup, host: HostWatch, { store, datapa
   teardown.push("interfaces of known flows", () => links.end());
   const renames = host.follow(["name"], "host-name", async () => cluster.hostChanged());
   teardown.push("this host's name", () => renames.end());
+}
+
+/** Only a cluster can change policies while the daemon is down, so only there does traffic end after a while. */
+export function followMembership(cluster: Cluster, parts: readonly { allowOutages(seconds: number): void }[]): void {
+  cluster.onMembership = () => {
+    for (const part of parts) part.allowOutages(cluster.isAlone ? OUTAGE_S_UNLIMITED : OUTAGE_S_IN_CLUSTER);
+  };
+  cluster.onMembership();
 }
 
 function followLabels({ teardown }: Startup, controller: CnmController): void {

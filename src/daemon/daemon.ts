@@ -6,10 +6,11 @@
 // a step of the start fails, the steps before it are undone in the same way. Steps that don't end are abandoned (teardown.ts). A second
 // signal exits immediately, without this cleanup. No state is lost, because it is in the store and interfaces are persistent.
 import { writeFileSync } from "node:fs";
-import { createLogger, isJournalStream } from "../base/log.ts";
-import { type DaemonFlags, VERSION } from "../config/defaults.ts";
+import { createLogger, isJournalStream, type Logger } from "../base/log.ts";
+import { ConfigError, type DaemonFlags, VERSION } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
 import { loadConfig } from "../config/load.ts";
+import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import { checkPrivileges } from "../netns/host.ts";
 import { native } from "../ports/native.ts";
 import { requireAddon } from "../ports/port.ts";
@@ -19,6 +20,8 @@ import { type Addition, bringUp } from "./bring-up.ts";
 import { Handover, waitingDaemon } from "./handover.ts";
 import { watchMemory } from "./memory.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
+import { StartFailures } from "./start-failures.ts";
+import type { Startup } from "./startup.ts";
 import { captureWarnings, stderrSink } from "./stderr.ts";
 import { inheritedSockets, type ServiceManager, serviceManager } from "./systemd.ts";
 import { Teardown } from "./teardown.ts";
@@ -47,16 +50,28 @@ export async function runGvproxy(flags: GvproxyFlags, socket: string | undefined
 /** Runs until a signal arrives, and returns the exit code. Throws if the daemon can't start. */
 export async function runDaemon(flags: DaemonFlags, addition?: Addition): Promise<number> {
   const manager = serviceManager(process.env);
+  const { handoverPath, lastSettingsPath } = manager;
+  const failures = handoverPath === null || lastSettingsPath === null ? null : new StartFailures(flags, handoverPath, lastSettingsPath);
+  const predecessor = waitingDaemon(handoverPath);
   try {
-    return await run(flags, manager, addition);
+    return await run({ flags, manager, failures, predecessor }, addition);
   } catch (error) {
-    manager.failed(error as Error);
-    throw error;
+    manager.status((error as Error).message);
+    const isRetried = failures?.failed(error as Error, predecessor !== null) === true;
+    // Invalid settings have an exit code after which systemd gives up.
+    throw isRetried && error instanceof ConfigError ? new Error(error.message) : error;
   }
 }
 
-async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addition): Promise<number> {
-  const config = loadConfig(flags.config, flags.settings, process.env);
+interface Start extends Pick<Startup, "predecessor"> {
+  readonly flags: DaemonFlags;
+  readonly manager: ServiceManager;
+  /** Null: it isn't started by Weft's unit. */
+  readonly failures: StartFailures | null;
+}
+
+async function run({ flags, manager, failures, predecessor }: Start, addition?: Addition): Promise<number> {
+  const config = failures?.load() ?? loadConfig(flags.config, flags.settings, process.env);
   requireAddon();
   native().forbidCoreFiles(); // because keys may be added at any time
   native().raisePriority(config.datapath.workers);
@@ -83,11 +98,12 @@ async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addit
       const { connectRootless } = await import("./rootless.ts");
       teardown.push("watch over pasta", await connectRootless(process.env.WEFT_HELPER, log));
     }
-    const predecessor = waitingDaemon(manager.handoverPath);
     const replace = (flags.replace ?? false) || predecessor !== null;
-    const startup = { config, replace, predecessor, inherited, log, teardown, stopping: signal.seen };
+    const warnings = (): Diagnostic[] => [...config.warnings, ...(handover?.warnings ?? [])];
+    const startup = { config, replace, predecessor, inherited, log, teardown, warnings, stopping: signal.seen };
     const { api, datapath } = await bringUp(startup, addition);
     handover?.offer(manager, signal.seen);
+    if (failures !== null) noteSettings(failures, manager, log);
     manager.ready(() => datapath.stats());
     log.info({ api: api.address, underlay: config.underlayAddresses, vxlanPort: config.vxlanPort }, "ready");
   } catch (error) {
@@ -99,6 +115,19 @@ async function run(flags: DaemonFlags, manager: ServiceManager, addition?: Addit
   await end(teardown);
   log.info("stopped");
   return 0;
+}
+
+function noteSettings(failures: StartFailures, manager: ServiceManager, log: Logger): void {
+  if (failures.reason !== null) {
+    const text = `running with the last settings that worked: ${failures.reason}`;
+    log.error(text);
+    manager.status(text);
+  }
+  try {
+    failures.worked();
+  } catch (error) {
+    log.warn(`cannot keep a copy of the settings: ${(error as Error).message}`);
+  }
 }
 
 async function end(teardown: Teardown): Promise<void> {

@@ -7,23 +7,25 @@ import type { CnmController } from "../controller/controller.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import { Monitor } from "../diagnostics/monitor.ts";
 import type { Shown } from "../diagnostics/shown.ts";
+import type { Doors } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
 
 export interface Diagnosed {
   readonly controller: CnmController;
   readonly cluster: ClusterAdmin;
   readonly faults: Faults;
+  readonly doors: Pick<Doors, "withoutFalseAlarms">;
   readonly log: Logger;
 }
 
 /** `others`: those of the subsystems that only the daemon knows. */
-export function monitorDiagnostics({ controller, cluster, faults, log }: Diagnosed, others: () => readonly Diagnostic[]): Monitor {
+export function monitorDiagnostics({ controller, cluster, faults, doors, log }: Diagnosed, others: () => readonly Diagnostic[]): Monitor {
   const read = async (): Promise<Shown[]> => {
     const [ofVeths, ofFaults] = await Promise.all([controller.sandboxes.vethWarnings(), faultNotes(faults), cluster.readFirewall?.()]);
     const { state, warnings, notes } = cluster.status();
     const ofObjects = inspectAll(controller, state === "alone" ? null : cluster);
     const all = [controller.warnings(), warnings, others(), ofVeths, ofObjects, controller.notes(), notes, ofFaults];
-    return showAll(all.flat(), controller.names);
+    return showAll(await doors.withoutFalseAlarms(all.flat()), controller.names);
   };
   return new Monitor({
     read,

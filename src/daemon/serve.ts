@@ -13,6 +13,7 @@ import type { CnmController } from "../controller/controller.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { JobWatch } from "../diagnostics/failing-jobs.ts";
+import type { Monitor } from "../diagnostics/monitor.ts";
 import type { Shown } from "../diagnostics/shown.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import type { Keys } from "../keys/service.ts";
@@ -27,10 +28,10 @@ export interface Served extends Diagnosed {
   readonly config: Config;
   readonly datapath: WeftDatapath;
   readonly keys: Keys;
-  readonly doors: DoorAdmin;
+  readonly doors: DoorAdmin & Diagnosed["doors"];
   readonly jobs: JobWatch;
   readonly teardown: Teardown;
-  historyWarnings(): readonly Diagnostic[];
+  ownWarnings(): readonly Diagnostic[];
   readonly inheritedFd: number | null;
   readonly underlay: Pick<HostUnderlay, "warning" | "warningChanged">;
   /** Undefined: this host isn't a Kubernetes node. */
@@ -60,10 +61,10 @@ function clusterFigures(cluster: ClusterAdmin): ClusterFigures | null {
 }
 
 /** Adds each part to the teardown. `current`: the diagnostics for other hosts. */
-export async function serve(served: Served): Promise<{ readonly api: ApiServer; current(): Promise<Shown[]> }> {
+export async function serve(served: Served): Promise<{ readonly api: ApiServer; readonly monitor: Monitor; current(): Promise<Shown[]> }> {
   const { config, controller, datapath, keys, cluster, faults, doors, jobs, log, teardown, inheritedFd, underlay, kubernetes } = served;
   const monitor = monitorDiagnostics(served, () => [
-    ...config.warnings,
+    ...served.ownWarnings(),
     ...memoryWarnings(),
     ...hiddenSandboxes(controller),
     ...(underlay.warning === null ? [] : [underlay.warning]),
@@ -71,7 +72,6 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
     ...doors.warnings(),
     ...missingInterfaces(datapath),
     ...jobs.warnings(),
-    ...served.historyWarnings(),
   ]);
   const watching = new AbortController();
   jobs.changed = monitor.job.cause;
@@ -118,5 +118,5 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
     });
     teardown.push("metrics", () => metrics.close());
   }
-  return { api, current: async () => folded(await monitor.current(), controller.names) };
+  return { api, monitor, current: async () => folded(await monitor.current(), controller.names) };
 }

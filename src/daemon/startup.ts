@@ -1,6 +1,7 @@
 import type { Logger } from "../base/log.ts";
 import type { Config } from "../config/load.ts";
 import type { DatapathLog } from "../datapath/datapath-api.ts";
+import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { InheritedSockets } from "./systemd.ts";
 import type { Teardown } from "./teardown.ts";
 
@@ -14,6 +15,8 @@ export interface Startup {
   /** The pid of a daemon that systemd has left running for this one to replace (handover.ts), or null. */
   readonly predecessor: number | null;
   readonly inherited: InheritedSockets;
+  /** What is wrong with the daemon's settings, or with its last restart. */
+  readonly warnings: () => readonly Diagnostic[];
   /** Reports whether a signal has arrived. */
   readonly stopping: () => boolean;
 }

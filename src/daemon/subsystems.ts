@@ -4,6 +4,7 @@ import { systemClock } from "../base/clock.ts";
 import { job } from "../base/jobs.ts";
 import type { Machine } from "../base/machine.ts";
 import type { Cluster } from "../cluster/cluster.ts";
+import { OUTAGE_S_IN_CLUSTER } from "../config/defaults.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
 import { EmbeddedDns } from "../dns/dns.ts";
 import { resolverFiles } from "../dns/resolv-conf.ts";
@@ -41,7 +42,7 @@ export function openNames({ config, log, teardown }: Startup): EmbeddedDns {
     resolvConfPath: config.resolvConf,
     clock: systemClock,
     // Without root, the way to the host's servers ends with the daemon, and recent kernels refuse the rules that the helper needs.
-    outageS: path === null ? config.datapath.outageS : 0,
+    outageS: path === null ? (config.datapath.outageS ?? OUTAGE_S_IN_CLUSTER) : 0,
     outside: path === null ? null : { connect: (...peer) => native().connectOutside(path, ...peer), forwarder },
     ...(isRootless ? { hostAddresses: () => hostAddresses(path) } : {}),
     warn: (message, fields) => log.warn(fields, message),

@@ -57,12 +57,17 @@ export function inheritedSockets(env: Environment, { socket, docker }: Pick<Conf
 export interface ServiceManager {
   /** The file by which a daemon that is being restarted and its successor find each other (handover.ts). Null: the unit names none. */
   readonly handoverPath: string | null;
+  /** The copy of the last settings that worked (start-failures.ts). Null: the unit names none. */
+  readonly lastSettingsPath: string | null;
   /** `check` resolves as long as the datapath's thread answers. */
   ready(check: () => Promise<unknown>): void;
   /** Makes another process the service's main one. systemd accepts no more messages from the daemon after that. */
   resign(pid: number): void;
+  /** Call this when the daemon is the main process again. */
+  resume(): void;
   stopping(): void;
-  failed(error: Error): void;
+  /** Sets the line that `systemctl status` shows. */
+  status(text: string): void;
 }
 
 /**
@@ -70,8 +75,8 @@ export interface ServiceManager {
  */
 export function serviceManager(env: Environment): ServiceManager {
   const { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID } = take(env, "NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID");
-  const { WEFT_HANDOVER } = take(env, "WEFT_HANDOVER");
-  let hasResigned = false;
+  const { WEFT_HANDOVER, WEFT_LAST_SETTINGS } = take(env, "WEFT_HANDOVER", "WEFT_LAST_SETTINGS");
+  let [hasResigned, isStopping] = [false, false];
   const notify = (message: string): void => {
     if (NOTIFY_SOCKET === undefined || hasResigned) return;
     try {
@@ -80,25 +85,32 @@ export function serviceManager(env: Environment): ServiceManager {
       process.emitWarning(`cannot notify systemd of ${message}: ${(error as Error).message}`);
     }
   };
-  const isWatched = Number(WATCHDOG_USEC) > 0 && (WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid);
+  const limitMs = Math.floor(Number(WATCHDOG_USEC) / 1000);
+  const isWatched = NOTIFY_SOCKET !== undefined && limitMs > 0 && (WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid);
+  const feed = (): void => void (isWatched && native().feedWatchdog(hasResigned || isStopping ? null : NOTIFY_SOCKET, limitMs));
   return {
     handoverPath: WEFT_HANDOVER || null,
+    lastSettingsPath: WEFT_LAST_SETTINGS || null,
     ready(check) {
       notify("READY=1");
-      // A dead worker is replaced, and then answers again.
-      const report = (): void =>
-        void check().then(
-          () => notify("WATCHDOG=1"),
-          () => {},
-        );
-      // sd_watchdog_enabled(3) recommends half of the time.
-      if (isWatched) setInterval(report, Number(WATCHDOG_USEC) / 2000).unref();
+      feed();
+      // A dead worker is replaced, and then answers again. native/src/daemon/watchdog.rs expects five reports within the limit.
+      if (isWatched) setInterval(() => check().then(feed, () => {}), limitMs / 5).unref();
     },
     resign(pid) {
       notify(`MAINPID=${pid}`);
       hasResigned = true;
+      feed();
     },
-    stopping: () => notify("STOPPING=1"),
-    failed: ({ message }) => notify(`STATUS=${message.replaceAll(/\s*\n\s*/g, " ").slice(0, STATUS_MAX)}`),
+    resume() {
+      hasResigned = false;
+      feed();
+    },
+    stopping() {
+      notify("STOPPING=1");
+      isStopping = true;
+      feed();
+    },
+    status: (text) => notify(`STATUS=${text.replaceAll(/\s*\n\s*/g, " ").slice(0, STATUS_MAX)}`),
   };
 }

@@ -1,8 +1,10 @@
 import { closeSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { checkSocketPath } from "../api/socket-path.ts";
+import { job } from "../base/jobs.ts";
 import { makeFolders } from "../base/paths.ts";
-import { flowsPath, RELAY_MBIT_MANAGER } from "../config/defaults.ts";
+import { refillReserve } from "../base/reserve.ts";
+import { flowsPath, OUTAGE_S_IN_CLUSTER, RELAY_MBIT_MANAGER } from "../config/defaults.ts";
 import { parseEntryAhead } from "../controller/state/state.ts";
 import { WeftDatapath } from "../datapath/datapath.ts";
 import type { DatapathOptions } from "../datapath/datapath-api.ts";
@@ -16,6 +18,7 @@ import { lateModules, logTo, type Startup } from "./startup.ts";
 import { lockStateDir, makeStateDir, takeStateDir, waitForKilledOwner } from "./state-dir.ts";
 
 const SOCKET_FOLDER_MODE = 0o755;
+const REFILL_MS = 60_000;
 
 /** Returns the MTU of the underlay. */
 export async function checkHost({ config, log, replace, inherited }: Startup): Promise<number> {
@@ -53,7 +56,7 @@ export async function lock({ config, log, teardown, replace, predecessor, inheri
     wholeFrames,
     kernel,
     secondPort,
-    outageS,
+    outageS: outageS ?? OUTAGE_S_IN_CLUSTER,
     keepsPrograms: true,
     crypto,
     auditIntervalS,
@@ -96,5 +99,7 @@ export async function openStore({ config, log, teardown }: Startup, ahead: Store
     await store.close();
     markClosed(path);
   });
+  const refills = job("disk-reserve", () => refillReserve(config.stateDir), { everyMs: REFILL_MS });
+  teardown.push("reserve on the disk", () => refills.end());
   return store;
 }

@@ -375,6 +375,11 @@ export class WeftDatapath implements DatapathService {
     };
   }
 
+  /** Changes `outageS` of the options. Neither may be 0. */
+  allowOutages(seconds: number): void {
+    this.#state.fastPath.kernel?.allowOutages(seconds);
+  }
+
   async stats(): Promise<DatapathStats> {
     const figures = await readStats(this.#state);
     // `weft capture` relies on having all frames that arrived before the answer.

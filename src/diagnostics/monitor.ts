@@ -41,6 +41,8 @@ const surplus = (some: readonly Shown[], others: readonly Shown[] = []): Shown[]
 export class Monitor {
   readonly #options: MonitorOptions;
   readonly job: Job;
+  /** The last reading. Null: there was none. */
+  last: readonly Shown[] | null = null;
   #reported = new Map<string, Shown[]>();
   #unconfirmed = new Set<string>();
 
@@ -58,6 +60,7 @@ export class Monitor {
   async #compare(isAsked: boolean): Promise<readonly Shown[]> {
     const { read, report } = this.#options;
     const all = await read();
+    this.last = all;
     const [now, unconfirmed] = [new Map<string, Shown[]>(), new Set<string>()];
     for (const one of all) {
       const key = keyOf(one);

@@ -1,5 +1,5 @@
-// Posts notices to the setting notify.url, as plain text with ntfy's headers. What is still to post follows from the history, so a restart
-// or a server that is down loses nothing of the last day, and no queue can grow.
+// Posts notices to the setting notify.url, as plain text with ntfy's headers. What is still to post follows from the history and the
+// present errors, so a restart or a server that is down loses nothing of the last day, and no queue can grow.
 //
 // The whole URL is a secret, because ntfy's topic works as a password. Messages only name its host.
 import { createHash } from "node:crypto";
@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import type { ErrorNotices } from "./error-notices.ts";
 import type { History } from "./history.ts";
 import { worded } from "./names.ts";
 import type { Row } from "./types.ts";
@@ -14,8 +15,8 @@ import { noticeText } from "./words.ts";
 
 /** A service's further notices wait this long, and then share a message. */
 const SERVICE_PAUSE_MS = 3_600_000;
-/** ntfy.sh accepts 250 messages a day. */
-const HOURLY_MAX = 10;
+/** ntfy.sh accepts 250 messages a day. New connections leave some of them for errors. */
+const HOURLY_MAX = { errors: 10, connections: 8 };
 const HOUR_MS = 3_600_000;
 /** ntfy turns more than 4,096 bytes into an attachment. */
 const TEXT_MAX_BYTES = 3500;
@@ -61,36 +62,49 @@ function textOf(rows: readonly Row[]): string {
   return [...lines, ...(more === 0 ? [] : [`and ${more} more: weft connections --since 1d --new`])].join("\n");
 }
 
+export interface NotifierOptions {
+  readonly url: URL;
+  /** Null: it is switched off. */
+  readonly history: History | null;
+  readonly errors: Pick<ErrorNotices, "due">;
+  readonly nodeName: () => string;
+  readonly nowMs: () => number;
+  readonly send: (message: Message) => Promise<void>;
+}
+
 export class Notifier {
-  readonly #history: History;
-  readonly #url: URL;
+  readonly #options: NotifierOptions;
   readonly #urlHash: string;
-  readonly #nodeName: () => string;
-  readonly #post: (message: Message) => Promise<void>;
   /** The times of the last hour's messages. */
   #sentMs: number[] = [];
   #failure: { readonly reason: string; readonly atMs: number; readonly waitMs: number } | null = null;
 
-  constructor(history: History, url: URL, nodeName: () => string, send: (message: Message) => Promise<void>) {
-    this.#history = history;
-    this.#url = url;
-    this.#urlHash = createHash("sha256").update(url.href).digest("hex");
-    this.#nodeName = nodeName;
-    this.#post = send;
+  constructor(options: NotifierOptions) {
+    this.#options = options;
+    this.#urlHash = createHash("sha256").update(options.url.href).digest("hex");
   }
 
   /** Call it every few seconds. Never rejects. */
   async postIfDue(): Promise<void> {
-    const history = this.#history;
-    const nowMs = history.nowMs();
+    const { history, errors, nodeName } = this.#options;
+    const notice = await errors.due();
+    const nowMs = this.#options.nowMs();
     // Times after now are from before the clock was set back.
     const isRecent = (atMs: number, spanMs: number): boolean => atMs <= nowMs && nowMs - atMs < spanMs;
     this.#sentMs = this.#sentMs.filter((atMs) => isRecent(atMs, HOUR_MS));
-    if (this.#sentMs.length >= HOURLY_MAX || (this.#failure !== null && isRecent(this.#failure.atMs, this.#failure.waitMs))) return;
-    const title = `Weft on ${this.#nodeName().replace(/[^\w.-]/g, "_")}`;
+    if (this.#failure !== null && isRecent(this.#failure.atMs, this.#failure.waitMs)) return;
+    const title = `Weft on ${nodeName().replace(/[^\w.-]/g, "_")}`;
+    if (notice !== null && this.#sentMs.length < HOURLY_MAX.errors) {
+      const { count, hasEnded, text } = notice;
+      const what = `${count === 1 ? "an error" : `${count} errors`}${hasEnded ? " ended" : ""}`;
+      if (await this.#send({ title: `${title}: ${what}`, tag: hasEnded ? "white_check_mark" : "rotating_light", text }))
+        await notice.posted();
+      return;
+    }
+    if (history === null || this.#sentMs.length >= HOURLY_MAX.connections) return;
     // The first notice may be weeks away, and a wrong URL should show before that.
     if (history.greeted !== this.#urlHash) {
-      const text = "Notices about new connections of this host's containers will arrive here.";
+      const text = "Notices about this host's errors, and about new connections of its containers, will arrive here.";
       if (await this.#send({ title, tag: "white_check_mark", text })) history.noteGreeted(this.#urlHash);
       return;
     }
@@ -108,20 +122,20 @@ export class Notifier {
   warnings(): Diagnostic[] {
     if (this.#failure === null) return [];
     const check = remedy`check that server and the setting notify.url. Weft keeps trying`;
-    return [diagnostic("notify-failed")`cannot post notices to ${this.#url.host}: ${this.#failure.reason}; ${check}`];
+    return [diagnostic("notify-failed")`cannot post notices to ${this.#options.url.host}: ${this.#failure.reason}; ${check}`];
   }
 
   /** Reports whether the server has accepted it. */
   async #send(message: Message): Promise<boolean> {
     try {
-      await this.#post(message);
-      this.#sentMs.push(this.#history.nowMs());
+      await this.#options.send(message);
+      this.#sentMs.push(this.#options.nowMs());
       this.#failure = null;
     } catch (error) {
       // If all of a host's addresses fail, only the code says why.
       const { message: text, code = "" } = error as NodeJS.ErrnoException;
       const waitMs = Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, 2 * (this.#failure?.waitMs ?? 0)));
-      this.#failure = { reason: text.split("\n")[0] || code, atMs: this.#history.nowMs(), waitMs };
+      this.#failure = { reason: text.split("\n")[0] || code, atMs: this.#options.nowMs(), waitMs };
     }
     return this.#failure === null;
   }

@@ -646,6 +646,8 @@ export interface Native extends Observing {
 
   /** Sends a message to the service manager's socket: a path, or "@" followed by an abstract name. */
   notifyManager(socket: string, message: string): void;
+  /** Reports progress to the thread that answers systemd's watchdog. Null: it sends nothing until the next call. */
+  feedWatchdog(socket: string | null, limitMs: number): void;
   /** Null if the descriptor isn't a Unix socket with a path. */
   unixSocketPath(fd: number): string | null;
 

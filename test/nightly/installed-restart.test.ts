@@ -73,15 +73,30 @@ it("has no daemon left when a stop returns", async () => {
   await sh("systemctl start weft");
 });
 
-it("stops the old daemon if the new one can't start", async () => {
-  const log = await logFromNow();
+it("keeps the old daemon, supervised, if the new one can't start", async () => {
+  const [old, log] = [await show("MainPID"), await logFromNow()];
   onTestFinished(async () => void (await sh(`cp /root/weft.json ${SETTINGS}; systemctl restart weft`)), SOON.timeout);
   await sh(`cp ${SETTINGS} /root/weft.json; echo '{ "vxlanPort": "none" }' >${SETTINGS}`);
-  expect((await scene.a.system.run("systemctl", "restart", "weft")).code).toBe(1);
-  expect(await show("ActiveState")).toBe("failed");
-  await expect.poll(log, SOON).toMatch(/forwarding until the next daemon.*vxlanPort.*stopped/s);
-  expect(await log()).not.toContain("no daemon has taken over");
-  await expect.poll(daemons, SOON).toBe("");
+  const restart = async (): Promise<void> => {
+    expect((await scene.a.system.run("systemctl", "restart", "weft")).code).toBe(1);
+    await expect.poll(log, SOON).toMatch(/forwarding until the next daemon.*this one keeps running.*vxlanPort/s);
+  };
+  expect(mistakes(await scene.during(restart))).toEqual([]);
+  expect([await show("MainPID"), await show("ActiveState")]).toEqual([old, "active"]);
+  expect(await show("StatusText")).toContain("vxlanPort");
+  // The watchdog replaces it, with the settings that it had.
+  await signal("STOP");
+  await expect.poll(log, SOON).toMatch(/last settings that worked.*ready/s);
+  await expectOneDaemon();
+});
+
+it("doesn't kill a daemon that only lacks CPU time", async () => {
+  const old = await show("MainPID");
+  // The main thread shares one CPU with busy loops, and only runs when they don't.
+  await sh(`cpus=$(taskset -p ${old} | cut -d: -f2); taskset -p 1 ${old}; chrt --idle -p 0 ${old}
+    for _ in 1 2 3 4; do timeout 25 taskset 1 nice -n -10 sh -c 'while :; do :; done' & done; wait
+    chrt --other -p 0 ${old}; taskset -p $cpus ${old}`);
+  expect([await show("MainPID"), await show("Result")]).toEqual([old, "success"]);
 });
 
 it("starts again by itself if a restart is cancelled after the daemon was asked to stay", async () => {

@@ -25,7 +25,7 @@ pub fn unix_socket_path(fd: i32) -> Option<String> {
     address.as_pathname().and_then(|path| path.to_str()).map(str::to_owned)
 }
 
-fn send(socket: &str, message: &str) -> SystemResult<()> {
+pub fn send(socket: &str, message: &str) -> SystemResult<()> {
     let failed = |error: std::io::Error| SystemError::io("sendto", socket, &error);
     let address = match socket.strip_prefix('@') {
         Some(name) => SocketAddr::from_abstract_name(name),

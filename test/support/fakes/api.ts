@@ -148,11 +148,12 @@ export async function serveApi(at?: string, observation?: Observation): Promise<
     () => true,
     () => {},
   );
+  const doors = await closedDoors(controller, folder, log);
   // It only reads when a test asks.
-  const monitor = monitorDiagnostics({ controller, cluster, faults, log }, () => missingInterfaces(datapath));
+  const monitor = monitorDiagnostics({ controller, cluster, faults, doors, log }, () => missingInterfaces(datapath));
   await monitor.job.end();
   const history = new History(() => Date.parse(clock.now));
-  const handlers = allHandlers(controller, datapath, keys, cluster, faults, await closedDoors(controller, folder, log), {
+  const handlers = allHandlers(controller, datapath, keys, cluster, faults, doors, {
     version: "0.0.0-test",
     build: { commit: "0123456789ab", time: "2026-01-01T00:00:00.000Z" },
     nodeName: "node-a",

@@ -4,9 +4,11 @@ import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text as textOf } from "node:stream/consumers";
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { ErrorNotices, type Trouble } from "../../../src/history/error-notices.ts";
 import { DAY_MS, History } from "../../../src/history/history.ts";
-import { Notifier, post } from "../../../src/history/notifier.ts";
+import { Notifier, type NotifierOptions, post } from "../../../src/history/notifier.ts";
 import { expectRemedy } from "../../support/diagnostics.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 import { call, failed, visit } from "../../support/map/sightings.ts";
 
 let server: Server;
@@ -18,11 +20,19 @@ let url: URL;
 let history: History;
 let notifier: Notifier;
 let stopping: AbortController;
+let store: MemoryStore;
+let errors: ErrorNotices;
+/** Null: they are unknown. */
+let troubles: Trouble[] | null;
 
-function restart(): void {
+const notifierFor = (send: NotifierOptions["send"], of: History | null = history): Notifier =>
+  new Notifier({ url, history: of, errors: { due: () => errors.due(nowMs) }, nodeName: () => "db-1", nowMs: () => nowMs, send });
+
+async function restart(): Promise<void> {
+  errors = await ErrorNotices.open(store, () => troubles);
   history = new History(() => nowMs, history.contents());
   const send = (message: Parameters<typeof post>[1]): Promise<void> => post(url, message, stopping.signal);
-  notifier = new Notifier(history, url, () => "db-1", send);
+  notifier = notifierFor(send);
 }
 
 /** Returns the texts that arrive after this time. */
@@ -36,6 +46,7 @@ const refuse = (service: string, name: string): void => history.add(call(service
 
 beforeEach(async () => {
   [status, nowMs, stopping] = [200, Date.parse("2026-03-01T00:00:00Z"), new AbortController()];
+  [store, troubles] = [new MemoryStore(), []];
   server = createServer(async (request, response) => {
     received.push({ url: request.url!, headers: request.headers, text: await textOf(request) });
     if (status !== null) response.writeHead(status, { Location: "/elsewhere" }).end();
@@ -43,7 +54,7 @@ beforeEach(async () => {
   await once(server.listen(0, "127.0.0.1"), "listening");
   url = new URL(`http://:tk_secret@127.0.0.1:${(server.address() as AddressInfo).port}/secret-topic?priority=4`);
   history = new History(() => nowMs);
-  restart();
+  await restart();
   expect(await after(0)).toEqual([expect.stringContaining("will arrive here")]);
 });
 afterEach(() => void server.close());
@@ -61,7 +72,7 @@ it("holds a service's further notices for an hour, also across a restart, and re
   expect(await after(5000)).toHaveLength(1);
   refuse("shop/app", "two.example");
   refuse("shop/db", "three.example");
-  restart();
+  await restart();
   expect(await after(5000)).toEqual(["shop/db tried to reach three.example on 443/tcp: refused"]);
   expect(await after(3_600_000)).toEqual(["shop/app tried to reach two.example on 443/tcp: refused"]);
   expect(await after(3_600_000)).toEqual([]);
@@ -69,7 +80,7 @@ it("holds a service's further notices for an hour, also across a restart, and re
 
 it("stays within ntfy's limits of 4,096 bytes a message and 250 messages a day", async () => {
   const texts: string[] = [];
-  const counting = new Notifier(history, url, String, async ({ text }) => void texts.push(text));
+  const counting = notifierFor(async ({ text }) => void texts.push(text));
   for (let n = 0; n < 1000; n++) refuse(`p${n % 100}/web`, `${"x".repeat(60)}.${"y".repeat(60)}.site-${n}.example`);
   for (let n = 0; n < DAY_MS / 120_000; n++) {
     refuse(`job-${n}`, "api.example");
@@ -78,7 +89,7 @@ it("stays within ntfy's limits of 4,096 bytes a message and 250 messages a day",
   }
   expect(texts[0]).toMatch(/\nand 9\d\d more: weft connections --since 1d --new$/);
   expect(Math.max(...texts.map((text) => Buffer.byteLength(text)))).toBeLessThan(4096);
-  expect(texts).toHaveLength(240);
+  expect(texts).toHaveLength(8 * 24);
 });
 
 it.each([403, 302])("warns of status %i without the secrets, and posts the notice once the server accepts it", async (refusal) => {
@@ -102,4 +113,60 @@ it("doesn't hold up the daemon's stop for a server that never answers", async ()
   stopping.abort();
   await posting;
   expect(history.postedMs("shop/app")).toBe(0);
+});
+
+const trouble = (code: string, text: string, subject = ""): Trouble => ({ code, subject, text, message: `${text}: fix it` });
+const MINUTE_MS = 60_000;
+
+it("posts an error that lasts two minutes, once, and then its end", async () => {
+  troubles = [trouble("disk-full", "the disk is full")];
+  expect([await after(5000), await after(MINUTE_MS), await after(MINUTE_MS)]).toEqual([[], [], ["the disk is full: fix it"]]);
+  expect(received).toMatchObject([{ headers: { title: "Weft on db-1: an error", tags: "rotating_light" } }]);
+  troubles = [trouble("disk-full", "the disk is still full")];
+  expect([await after(5000), await after(DAY_MS)]).toEqual([[], []]);
+  troubles = [];
+  expect([await after(5000), await after(MINUTE_MS)]).toEqual([[], ["ended: the disk is full"]]);
+  expect(received).toMatchObject([{ headers: { title: "Weft on db-1: an error ended", tags: "white_check_mark" } }]);
+  expect(await after(DAY_MS)).toEqual([]);
+});
+
+it("posts nothing about a host that is only down for a reboot, however often", async () => {
+  for (let reboots = 0; reboots < 5; reboots++) {
+    troubles = [trouble("host-down", "host b doesn't answer", "b")];
+    expect([await after(5000), await after(MINUTE_MS)]).toEqual([[], []]);
+    troubles = [];
+    expect(await after(5000)).toEqual([]);
+  }
+});
+
+it("posts refused settings at once, also without the history, and the next daemon posts their end", async () => {
+  troubles = [trouble("settings-refused", "log.levle is unknown")];
+  notifier = notifierFor((message) => post(url, message, stopping.signal), null);
+  expect(await after(0)).toEqual(["log.levle is unknown: fix it"]);
+  await restart();
+  expect(await after(5000)).toEqual([]);
+  troubles = null;
+  await restart();
+  expect([await after(5000), await after(DAY_MS)]).toEqual([[], []]);
+  troubles = [];
+  expect([await after(5000), await after(MINUTE_MS)]).toEqual([[], ["ended: log.levle is unknown"]]);
+});
+
+it("posts an error once the server accepts it, although the store can't be written", async () => {
+  store.commit = () => Promise.reject(new Error("read-only file system"));
+  [status, troubles] = [500, [trouble("restart-failed", "no new daemon")]];
+  expect(await after(5000)).toHaveLength(1);
+  status = 200;
+  expect([await after(MINUTE_MS), await after(MINUTE_MS)]).toEqual([["no new daemon: fix it"], []]);
+});
+
+it("puts many errors into one message, which new connections can't crowd out", async () => {
+  for (let n = 0; n < 20; n++) {
+    refuse(`job-${n}`, "api.example");
+    await after(5000);
+  }
+  troubles = Array.from({ length: 30 }, (_, n) => trouble("certificate-failed", "x".repeat(2000), `site-${n}`));
+  await after(5000);
+  const [text = ""] = await after(2 * MINUTE_MS);
+  expect([text.split("\n").at(-1), Buffer.byteLength(text) < 4096]).toEqual(["and 24 more: weft status", true]);
 });

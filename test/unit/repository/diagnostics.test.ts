@@ -49,7 +49,6 @@ const READERS: Readonly<Record<string, string>> = {
   "src/cli/docker-words.ts": "commander's",
   "src/cli/policy-files.ts": "the YAML parser's",
   "src/cli/session.ts": "none: a template's output",
-  "src/daemon/systemd.ts": "none: it joins lines",
   "src/docker/containers/failed-starts.ts": "Docker's",
   "src/docker/networks/shared-networks.ts": "Docker's",
   "src/doors/caddy.ts": "Caddy's",

@@ -163,7 +163,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   // mDNS and SSDP between networks and the LAN.
   discovery: ["controller"],
   // What services have talked to, and notices about what is new. It is told what happens.
-  history: [],
+  history: ["store"],
   // What containers ask for with their labels, and which services follow from that. It does no I/O.
   projects: ["records"],
   // What is stored of the CNM, as plain data: known to whoever computes from it.

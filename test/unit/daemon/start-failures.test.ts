@@ -1,0 +1,58 @@
+// Which settings a daemon under systemd starts with. test/nightly/installed-slips.test.ts has the real systemd.
+import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeEach, expect, it } from "vitest";
+import { StartFailures } from "../../../src/daemon/start-failures.ts";
+import { sentences } from "../../support/diagnostics.ts";
+import { temporaryFolder } from "../../support/folders.ts";
+
+const GOOD = '{ "vxlanPort": 4790 }';
+let [file, handover, copy] = ["", "", ""];
+
+const next = (): StartFailures => new StartFailures({ config: file, settings: {} }, handover, copy);
+const reboot = (): void => rmSync(`${handover}.started`);
+
+function startWith(text: string) {
+  writeFileSync(file, text);
+  const failures = next();
+  const { vxlanPort, warnings } = failures.load();
+  failures.worked();
+  return { vxlanPort, warnings: sentences(warnings) };
+}
+
+beforeEach(() => {
+  const folder = temporaryFolder();
+  [file, handover, copy] = [join(folder, "weft.json"), join(folder, "handover"), join(folder, "state/last-settings.json")];
+});
+
+it("refuses invalid settings at the first start, for good", () => {
+  expect(() => startWith('{ "vxlanPrt": 1 }')).toThrow(/vxlanPrt/);
+  expect(next().failed(new Error("vxlanPrt"), false)).toBe(false);
+});
+
+it.each([
+  ['{ "log": { "levle": "warn" } }', /levle/],
+  ['{ "vxlanPort": 4791, }', /weft\.json/],
+  ["", /weft\.json/],
+])("boots with the last settings that worked instead of %j, and changes neither file", (text, reason) => {
+  startWith(GOOD);
+  for (let boots = 0; boots < 2; boots++) {
+    reboot();
+    expect(startWith(text)).toEqual({ vxlanPort: 4790, warnings: [expect.stringMatching(reason)] });
+  }
+  expect([readFileSync(file, "utf8"), readFileSync(copy, "utf8"), statSync(copy).mode & 0o777]).toEqual([text, GOOD, 0o600]);
+  expect(startWith('{ "vxlanPort": 4791 }')).toEqual({ vxlanPort: 4791, warnings: [] });
+});
+
+it("fails a start that a user has asked for, and uses the copy at systemd's next attempt only", () => {
+  startWith(GOOD);
+  writeFileSync(file, '{ "vxlanPort": 4791 }');
+  const first = next();
+  first.load();
+  expect(first.failed(new Error("port 4791 is in use"), false)).toBe(true);
+  const second = next();
+  expect([second.load().vxlanPort, second.reason]).toEqual([4790, "port 4791 is in use"]);
+  expect(second.failed(new Error("the store is damaged"), false)).toBe(false);
+  expect(next().load().vxlanPort).toBe(4791);
+  expect(() => startWith("{")).toThrow(/weft\.json/);
+});
