@@ -116,6 +116,13 @@ export const TARGETS = [
     { figure: "40 containers start, time / Docker's bridge", metric: "up" },
     { figure: "they return at a boot, time / Docker's bridge", metric: "boot" },
   ].map((target) => ({ question: "dockerStarts", subject: "forty containers", atMost: 1.15, ...target })),
+  ...Object.entries({ "kill -9 on a": 2, "kill -9 on b": 2, "hang on a": 15, "hang on b": 15 }).map(([subject, atMost]) => ({
+    figure: `the site's gap, ${subject}, s`,
+    question: "siteGaps",
+    subject,
+    metric: "gapS",
+    atMost,
+  })),
   ...[
     { figure: "idle with ten containers and a domain, MB", metric: "memoryMb", atMost: 100 },
     { figure: "the same, % of a core", metric: "percentOfCore", atMost: 0.3 },

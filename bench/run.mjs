@@ -51,6 +51,7 @@ import * as rtt from "./rtt.mjs";
 import * as scale from "./scale.mjs";
 import * as service from "./service.mjs";
 import * as simulatedHosts from "./simulated-hosts.mjs";
+import * as siteGaps from "./site-gaps.mjs";
 import * as sleep from "./sleep.mjs";
 import * as slow from "./slow.mjs";
 import * as start from "./start.mjs";
@@ -71,6 +72,7 @@ const OWN_QUESTIONS = {
   start,
   restart,
   outage,
+  siteGaps,
   dns,
   dnsDocker,
   names,
