@@ -11,7 +11,7 @@ export const AREAS = {
   domains: /domains|^door-/,
   encryption: /^(encrypted|esp)-|^keys$/,
   faults: /^fault/,
-  host: /^(callers|crowd|disk-trouble|host-|networkd|nftables-|program-streams|rules-|scale|vpn-routes)|\bcrash\b/,
+  host: /^(callers|crowd|disk-trouble|host-|networkd|nftables-|priority|program-streams|rules-|scale|state-moved|vpn-routes)|\bcrash\b/,
   kubernetes: /^kubernetes-|^upstream-policies$/,
   lan: /^lan-/,
   machines: /^(machine|gvproxy|laptop)/,

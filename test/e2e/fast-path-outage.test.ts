@@ -1,4 +1,4 @@
-// Traffic on real interfaces while the daemon doesn't work. The table of events (host-events.test.ts) covers each kind of network, and
+// Traffic on real interfaces while the daemon doesn't work. The table of events (test/nightly/host-events.test.ts) covers each kind of network, and
 // test/property/fast-path-outage.test.ts the rules.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";

@@ -4,7 +4,7 @@ import { basename } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** The host tests that take a minute or more, the longest first. */
-const LONGEST = ["sleep", "journey", "host-events", "docker-ports", "docker-bridge"];
+const LONGEST = ["journey", "sleep", "second-port", "cluster", "domains", "docker-ports", "docker-bridge"];
 
 /**
  * Unit tests come last, because most take less than a second, and in one piece, because they share processes. The engine's are first among

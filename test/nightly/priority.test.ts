@@ -1,5 +1,5 @@
-// The daemon runs before other programs, but can't starve them (native/src/daemon/priority.rs). journey.test.ts checks the installed service
-// and its Caddy.
+// The daemon runs before other programs, but can't starve them (native/src/daemon/priority.rs). test/e2e/journey.test.ts checks the installed
+// service and its Caddy.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
 // A daemon starts on a host that another state directory has left its interfaces on: after a backup was restored without a reboot, or the
 // directory was moved to another disk. And what `weft status` says of networks that a daemon can't restore.
+// @reads docs/operations.md
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
