@@ -10,6 +10,8 @@ export interface JobOptions {
   readonly everyMs?: number;
   /** Causes during a run and this long after it lead to one more run. */
   readonly pauseMs?: number;
+  /** For work that can wait for the end of a burst: while causes keep arriving, each pause doubles, up to two seconds. */
+  readonly backsOff?: boolean;
   /** Handles failures that are expected, or that have their own diagnostic. The runner then doesn't report them. */
   readonly failed?: (error: Error) => void;
   readonly timers?: Timers | undefined;
@@ -43,6 +45,7 @@ const SECOND_MS = 1000;
 const PAUSE_FOR_WORK = 10;
 /** Some jobs are slow because they wait. The next cause is still handled within seconds. */
 const LONGEST_PAUSE_MS = 5000;
+const LONGEST_BACKOFF_MS = 2000;
 /** A job without an interval runs again this long after it has failed. */
 const RETRY_MS = 5000;
 
@@ -54,7 +57,9 @@ function toWholeSecond(waitMs: number): number {
 }
 
 /** `name` is shown to users, and is a label of metrics: "key-renewal". */
-export function job(name: string, work: () => unknown, { everyMs, pauseMs, failed, timers = systemTimers }: JobOptions = {}): Job {
+export function job(name: string, work: () => unknown, options: JobOptions = {}): Job {
+  const { everyMs, pauseMs, backsOff = false, failed, timers = systemTimers } = options;
+  let backoffMs = 0;
   let [isDue, isEnded] = [false, false];
   let busy: Promise<void> | null = null;
   let requested: Promise<void> | null = null;
@@ -71,6 +76,7 @@ export function job(name: string, work: () => unknown, { everyMs, pauseMs, faile
   };
   const resume = (): void => {
     cancelPause = null;
+    if (!isDue) backoffMs = 0;
     if (!isDue) return;
     cancelPause = ignore;
     void between(run);
@@ -100,7 +106,8 @@ export function job(name: string, work: () => unknown, { everyMs, pauseMs, faile
     }
     // Simulated time mustn't depend on the speed of the machine.
     const forWorkMs = timers === systemTimers ? Math.min(ms * PAUSE_FOR_WORK, LONGEST_PAUSE_MS) : 0;
-    const waitMs = pauseMs === undefined ? 0 : Math.max(pauseMs, forWorkMs);
+    const waitMs = pauseMs === undefined ? 0 : Math.max(pauseMs, forWorkMs, backoffMs);
+    if (backsOff) backoffMs = Math.min(2 * waitMs, LONGEST_BACKOFF_MS);
     cancelPause = pauseMs === undefined && !isDue ? null : timers.after(waitMs, resume);
   };
   const tick = (intervalMs: number): void => {

@@ -52,6 +52,7 @@ import { NOTHING_RECONCILED, openPools, type ReconcileFigures, type ReconcileRep
 import { createRangeRoutes } from "./upkeep/ranges.ts";
 import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
+import { isContainerStarting } from "./views/containers.ts";
 import { declaredNames } from "./views/declared-names.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { withAllEndpoints } from "./views/networks.ts";
@@ -269,10 +270,12 @@ export class CnmController {
   /** Calls `changed` whenever the warnings may have changed, as far as anything announces that. */
   async watchWarnings(changed: () => void, signal: AbortSignal): Promise<void> {
     this.#context.warnings.added = changed;
+    // While containers start, the host has better things to do. The last of them causes another event.
+    const isOfObject = ({ type }: { readonly type: string }): boolean => type !== "diagnostic" && type !== "connection";
     while (!signal.aborted) {
       try {
         for await (const { events } of this.events.follow(undefined, signal))
-          if (events.some(({ type }) => type !== "diagnostic" && type !== "connection")) changed();
+          if (events.some(isOfObject) && !isContainerStarting(this.#context)) changed();
       } catch {
         changed(); // there were more events than are kept
       }

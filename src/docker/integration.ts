@@ -63,7 +63,7 @@ export class Integration {
   readonly #bridge: GatewayBridge;
   readonly #shared: SharedNetworks;
   readonly #reviews: Job;
-  readonly #keeping: Job = job("docker-addresses", () => this.kept.review(), { pauseMs: 4 * PAUSE_MS });
+  readonly #keeping: Job = job("docker-addresses", () => this.kept.review(), { pauseMs: 4 * PAUSE_MS, backsOff: true });
   readonly #jobs: readonly Job[];
   readonly #closing = new AbortController();
   /** The networks of the last daemon, until Docker's first answer. */

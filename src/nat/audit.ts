@@ -36,7 +36,7 @@ export interface AuditOptions {
 /** Returns a function that stops the audits. */
 export function auditRules(nat: Audited, { native, intervalS, log, pauseMs = PAUSE_MS, onOthers }: AuditOptions): () => Promise<void> {
   const audits = job("nftables-audit", () => nat.audit(), { pauseMs });
-  const others = job("other-firewalls", () => nat.othersChanged(), { pauseMs: OTHERS_PAUSE_MS });
+  const others = job("other-firewalls", () => nat.othersChanged(), { pauseMs: OTHERS_PAUSE_MS, backsOff: true });
   try {
     native.watchNftables(TABLE.slice(TABLE.indexOf(" ") + 1), (isTable) => {
       if (!isTable) onOthers?.();

@@ -86,7 +86,9 @@ function listenerOn(socketPath: string, pauseMs: number): Listener | null {
   const file = orNull(() => fileId(socket));
   if (file === null) return null;
   const [last, atMs] = [searches.get(socket), systemClock.monotonicMs()];
-  if (last?.file === file && (last.found === null ? atMs - last.atMs < pauseMs : isDockerd(last.found.pid, socket))) return last.found;
+  // The first test is the cheaper one, and only fails while dockerd starts or stops.
+  const isStill = ({ pid, fd, link }: Listener): boolean => linkOf(pid, fd) === link || isDockerd(pid, socket);
+  if (last?.file === file && (last.found === null ? atMs - last.atMs < pauseMs : isStill(last.found))) return last.found;
   const found = orNull(() => findListener(socket));
   searches.set(socket, { file, found, hadDockerd: found !== null || (last?.file === file && last.hadDockerd), atMs });
   return found;

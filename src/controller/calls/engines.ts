@@ -42,7 +42,7 @@ import { settingOfSandbox } from "../plan/settings.ts";
 import type { Context } from "../state/context.ts";
 import { type ComposeLayout, type EnginePlugin, enginesOf, type NetworkHold } from "../state/engines.ts";
 import { isClaimed } from "../state/reservations.ts";
-import { containerInNamespace, hasContainerEnded } from "../views/containers.ts";
+import { containerInNamespace, hasContainerEnded, interfaceState } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
 import { listProjects } from "../views/projects.ts";
 import { inspectSandbox } from "../views/sandboxes.ts";
@@ -53,6 +53,7 @@ export const CONTAINERS = {
   detach: detachContainer,
   settle: settleContainers,
   inNamespace: containerInNamespace,
+  interfaceState,
   hasEnded: hasContainerEnded,
   end: endContainer,
   route: routeContainer,

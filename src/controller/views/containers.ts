@@ -4,7 +4,7 @@ import { parseAddress } from "../../net/address.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { RoutingInfo } from "../../netns/namespaces.ts";
-import type { Engine, Id } from "../../records/records.ts";
+import type { Engine, Id, SandboxRecord } from "../../records/records.ts";
 import { EGRESS_NETWORK, isEgress } from "../../records/roles.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -35,10 +35,27 @@ export function refuseContainer(context: ViewContext, reference: string, task: E
   throw forbidden(`sandbox ${name} is a ${engine} container: ${remedies[task](name)}`);
 }
 
+const recordIn = ({ state, pending }: ViewContext, engine: Engine, path: string): SandboxRecord | undefined =>
+  [...state.sandboxes.values()].find((one) => one.namespacePath === path && one.engine === engine && !pending.has(one.id));
+
 /** The engine's container whose namespace has this path. */
 export function containerInNamespace(context: ViewContext, engine: Engine, path: string): SandboxView | undefined {
-  const found = [...context.state.sandboxes.values()].find((one) => one.engine === engine && one.namespacePath === path);
-  return found === undefined || context.pending.has(found.id) ? undefined : viewSandbox(context, found);
+  const found = recordIn(context, engine, path);
+  return found && viewSandbox(context, found);
+}
+
+/** Whether that container's interface on the network is still on the host. Null: it has none. */
+export function interfaceState(context: ViewContext, engine: Engine, path: string, network: Id): "moving" | "attached" | null {
+  const endpoints = context.state.endpointsOfSandbox(recordIn(context, engine, path)?.id ?? "");
+  const own = endpoints.find(({ id, networkId }) => networkId === network && !context.pending.has(id));
+  return own === undefined ? null : own.guest?.isMoved === false ? "moving" : "attached";
+}
+
+/** Reports whether an engine is about to move an interface into a container. */
+export function isContainerStarting({ state, clock }: Pick<ViewContext, "state" | "clock">): boolean {
+  const isNew = (id: Id | null): boolean =>
+    Date.parse(clock.nowIso()) - Date.parse(state.sandboxes.get(id ?? "")?.createdAt ?? "") < START_MS;
+  return [...state.endpoints.values()].some(({ guest, sandboxId }) => guest?.isMoved === false && isNew(sandboxId));
 }
 
 /** How long an engine can take from its request for an interface until the container's namespace exists. */

@@ -71,7 +71,7 @@ export class DnsHelper {
     this.#options = options;
     this.#outageS = options.outageS;
     this.#phase = options.outageS > 0 ? "helped" : "alone";
-    this.#snapshots = job("dns-snapshot", () => this.#link?.sendNames(), { pauseMs: SNAPSHOT_PAUSE_MS });
+    this.#snapshots = job("dns-snapshot", () => this.#link?.sendNames(), { pauseMs: SNAPSHOT_PAUSE_MS, backsOff: true });
     this.#learning = job("dns-helper-names", () => this.#learn(), { pauseMs: LEARN_PAUSE_MS });
     const check = async (): Promise<void> => {
       if (this.#link?.killIfHung()) options.warn?.("the DNS helper doesn't answer: killing it", {});

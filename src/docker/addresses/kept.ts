@@ -231,9 +231,9 @@ export class KeptAddresses {
     const isOfDocker = (address: string): boolean =>
       kept.find((one) => one.address === address)?.isChosen ?? records.network(dockerNetwork)?.isOwn === true;
     const addresses = this.#addressesOf(network, endpoint, isOfDocker);
-    // After a reboot, Docker may list an endpoint that is gone.
-    const isHeld = addresses.every(({ address }) => host.engines.holderOf(network.id, bareAddress(address)) !== null);
     const isWanted = host.engines.isClaimed(network) || addresses.some(({ isChosen }) => !isChosen);
-    if (isHeld && isWanted) await this.#keep(network.id, name, addresses);
+    // After a reboot, Docker may list an endpoint that is gone.
+    if (isWanted && addresses.every(({ address }) => host.engines.holderOf(network.id, bareAddress(address)) !== null))
+      await this.#keep(network.id, name, addresses);
   }
 }

@@ -5,7 +5,6 @@
 // 30 s, so a start may even fail when Weft is already back. While such a change is likely, the mirror is refreshed after growing pauses.
 import { systemTimers } from "../../base/clock.ts";
 import { ignore, type Job, job } from "../../base/jobs.ts";
-import type { SandboxView } from "../../controller/types.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import {
@@ -101,14 +100,12 @@ export class Comparison {
 
   /** Empty while Docker's containers are unknown. */
   compare(containers = this.#options.docker.snapshot?.containers ?? []): Compared[] {
-    const { host, docker, descriptions, starts } = this.#options;
-    const sandboxes = containers.length === 0 ? [] : host.sandboxes.list().filter(({ sandbox }) => sandbox.engine === "docker");
-    const views = new Map(sandboxes.map((view) => [view.sandbox.namespacePath, view]));
+    const { docker, descriptions, starts } = this.#options;
     const startedMs = ({ Id }: Listed): number => Date.parse(docker.known(Id)?.State?.StartedAt ?? "");
     return containers.map((container) => {
       const { Id, State, Labels } = container;
       const owner = ownerAmong(containers, container) ?? successorOfOwner(containers, container);
-      const places = endpointsOf(container).map((one) => ({ ...one, link: this.#linkOf(one, views) }));
+      const places = endpointsOf(container).map((one) => ({ ...one, link: this.#linkOf(one) }));
       const signature = JSON.stringify([nameOf(container), places.map(({ EndpointID, link }) => [EndpointID, link])]);
       const state = stateOf({
         status: isRunning(container) ? "running" : ["exited", "created"].includes(State) ? "stopped" : "changing",
@@ -138,13 +135,11 @@ export class Comparison {
     return isRunning(container) && userNetworksOf(container).length > 0 ? "unknown" : "none";
   }
 
-  #linkOf({ EndpointID, NetworkID = "" }: EndpointAnswer, views: ReadonlyMap<string, SandboxView>): Link | null {
-    const { records, descriptions } = this.#options;
+  #linkOf({ EndpointID, NetworkID = "" }: EndpointAnswer): Link | null {
+    const { host, records, descriptions } = this.#options;
     if (!EndpointID || !this.#isOwn(NetworkID)) return null;
-    const view = views.get(records.endpoint(EndpointID)?.joined ?? "");
-    const own = view?.endpoints.find(({ network }) => network.id === records.network(NetworkID)?.network);
-    if (own === undefined || descriptions.down.has(EndpointID)) return "lost";
-    return own.endpoint.guest?.isMoved === false ? "moving" : "attached";
+    const [path, network] = [records.endpoint(EndpointID)?.joined ?? "", records.network(NetworkID)?.network ?? ""];
+    return descriptions.down.has(EndpointID) ? "lost" : (host.containers.interfaceState("docker", path, network) ?? "lost");
   }
 
   #act(): void {

@@ -81,7 +81,8 @@ export class Descriptions {
     const { host, docker, records } = this.#options;
     const ids = endpointIds(listed);
     try {
-      const answer = await docker.inspect(listed.Id);
+      docker.forget(listed.Id);
+      const answer = await docker.details(listed.Id);
       if (!answer?.State?.Running || endpointIds(answer).join() !== ids.join()) throw new Error("Docker is still changing it");
       const view = containerIn(host, ids.map((id) => records.endpoint(id)?.joined).find(Boolean));
       if (view !== undefined) await this.#apply(view.sandbox, answer);
@@ -114,7 +115,7 @@ export class Descriptions {
     await this.sleeper.successors.running(Id, name, () => this.sleeper.placeholderOf(Id));
     this.#sandboxes.set(Id, { id: sandbox.id, namespacePath: path });
     void gateways.arrange(path);
-    await this.#learnState(Id);
+    await this.#learnState(Id, docker.known(Id) === answer);
     this.sleeper.started(Id);
     this.sleeper.replaced(name);
     const isNamed = await this.#name(sandbox, answer, sorted);
@@ -155,11 +156,11 @@ export class Descriptions {
     return reason === null;
   }
 
-  /** Asks whether the container can serve. One request at a time, so the last answer counts. */
-  #learnState(container: string): Promise<void> {
+  /** Asks whether the container can serve. One request at a time, so the last answer counts. `isFresh`: Docker has just been asked. */
+  #learnState(container: string, isFresh = false): Promise<void> {
     const { host, docker } = this.#options;
     return this.#locks.run([exclusive(container)], async () => {
-      const answer = await docker.inspect(container);
+      const answer = await (isFresh ? docker.details(container) : docker.inspect(container));
       if (answer === null) throw new DockerRefusal("the container was removed", 404);
       const { id } = this.#sandboxes.get(container) ?? {};
       if (id !== undefined) host.containers.setNotReady(id, this.sleeper.noted(container, id, answer, notReadyIn(answer.State)));

@@ -153,6 +153,7 @@ export class Gateways {
     return [
       failure &&
         this.#needsArranging(namespacePath) &&
+        (this.#options.kernel.namespaceInode(namespacePath) !== null || this.isStarting(namespacePath)) &&
         cutOff`container ${name} may be cut off, because Weft couldn't set up its routes and ports (${failure}): ${remedy`run ${command(`docker restart ${name}`)}`}`,
       conflict && idle`some ports of container ${name} don't reach it, because ${conflict}: ${remedy`choose other ports`}`,
     ].flatMap((one) => one || []);

@@ -40,6 +40,24 @@ it("runs once more for all causes during a run and its pause, which is ten times
   expect(work).toHaveBeenCalledTimes(2);
 });
 
+it("backs off during a burst, runs after its end, and is prompt again afterwards", async () => {
+  const work = vi.fn();
+  const one = start("a", work, { pauseMs: 100, backsOff: true });
+  for (let ms = 0; ms < 7000; ms += 50) {
+    one.cause();
+    await pass(50);
+  }
+  // At 0, 0.1, 0.3, 0.7, 1.5, 3.1 and 5.1 s.
+  expect(work).toHaveBeenCalledTimes(7);
+  await pass(5000);
+  expect(work).toHaveBeenCalledTimes(8);
+  for (let n = 0; n < 2; n++) {
+    one.cause();
+    await pass(60);
+  }
+  expect(work).toHaveBeenCalledTimes(10);
+});
+
 it("answers a request with a run that began after it, and runs other tasks between two runs", async () => {
   const order: string[] = [];
   const one = start("a", async () => {
