@@ -345,7 +345,9 @@ describe("a laptop on a busy machine", () => {
         await pass(4, 10, 20);
       },
       // QEMU's clock falls behind under load, and is then set.
-      setClock: () => void (laptop.host.ahead.wallMs += 60_000),
+      setClock() {
+        laptop.host.ahead.wallMs += 60_000;
+      },
     };
     for (let step = 0; step < 5; step++) {
       const [name, event] = dice.pick(Object.entries(events));

@@ -91,9 +91,9 @@ const suffixOf = ({ protocol }: Wanted): string => (protocol === "other" || prot
 function isOldAddress(context: RefusedContext, endpoint: EndpointRecord, address: string, name: string, wanted: Wanted): boolean {
   const sandbox = context.state.sandboxes.get(endpoint.sandboxId!);
   if (sandbox === undefined || name === "" || !isInside(context, address)) return false;
-  // A policy refuses an address that is still open.
-  const isClosed = context.openNames.find(sandbox.id, name, address) === undefined;
-  return isClosed && opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted);
+  // A policy may refuse an address that is still open and in use.
+  const isOld = context.openNames.find(sandbox.id, name, address) === undefined || holderOf(context, endpoint.networkId, address) === null;
+  return isOld && opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted);
 }
 
 /** Notes what the engine has refused, for `weft drops` and for the user who started the program. */

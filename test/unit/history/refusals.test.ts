@@ -57,7 +57,7 @@ it("doesn't hear of the old address of a neighbour that is on the allowlist, but
   const { sandbox, endpoints } = controller.sandboxes.inspect("app");
   const [port, address] = [endpoints[0]!.endpoint.id, ofDb[0]!.endpoint.ipv4!.split("/")[0]!];
   await controller.allowlists.lookup(sandbox.id)!.open("db", [address], true);
-  await controller.sandboxes.remove("db", { force: true });
+  await controller.sandboxes.remove("db", true);
   const heard: string[] = [];
   controller.allowlists.onRefusedAttempt((attempt) => heard.push(`${attempt.name}:${attempt.port}`));
   controller.allowlists.noteRefused(
