@@ -17,6 +17,7 @@ const OLDEST = { major: 2, minor: 8 };
 export const NEEDED = `Caddy ${OLDEST.major}.${OLDEST.minor} or newer`;
 /** With hundreds of names and a busy machine, a change takes seconds. */
 const ANSWER_MS = 30_000;
+const PING_MS = 5000;
 /** sun_path of unix(7), without the final zero. */
 const SOCKET_PATH_MAX = 107;
 
@@ -110,10 +111,18 @@ export class CaddyAdmin {
     await this.#call("POST", "/load", JSON.stringify(config));
   }
 
-  #call(method: string, path: string, body = ""): Promise<string> {
+  /** Reports whether it leaves a request unanswered for some seconds. */
+  async isSilent(): Promise<boolean> {
+    const limit = AbortSignal.timeout(PING_MS);
+    return await this.#call("GET", "/config/admin", "", limit).then(
+      () => false,
+      () => limit.aborted,
+    );
+  }
+
+  #call(method: string, path: string, body = "", signal = AbortSignal.timeout(ANSWER_MS)): Promise<string> {
     return new Promise((resolve, reject) => {
       const fail = (error: Error): void => reject(unavailable(`Caddy doesn't answer at ${this.#socketPath}: ${error.message}`));
-      const signal = AbortSignal.timeout(ANSWER_MS);
       const headers = { Host: "127.0.0.1", "Content-Type": "application/json", "Content-Length": Buffer.byteLength(body) };
       const asking = request({ socketPath: this.#socketPath, agent: false, method, path, headers, signal }, (answer) => {
         let text = "";

@@ -13,7 +13,7 @@ import { withReserve } from "../base/reserve.ts";
 import { shortId } from "../base/text.ts";
 import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
-import { processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
+import { isWorking, processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
 import { inScope } from "../netns/scope.ts";
 import { type Detached, type ShimFailure, startShim } from "../netns/shim.ts";
@@ -260,6 +260,17 @@ export class Door {
     this.#loaded.delete(sandbox.id);
     await new CaddyAdmin(this.#folderOf(sandbox)).load(config);
     this.#loaded.set(sandbox.id, { config, atMs });
+  }
+
+  /** Kills a Caddy that doesn't answer, unless it is only waiting for the CPU or the disk. The next round starts another. */
+  async killIfHung(): Promise<void> {
+    for (const sandbox of this.sandboxes.filter((one) => this.#isRunning(one) && !one.service?.draining)) {
+      const { pid } = sandbox.program!.process!;
+      const isLate = await new CaddyAdmin(this.#folderOf(sandbox)).isSilent();
+      if (!isLate || !this.#isRunning(sandbox) || isWorking(pid)) continue;
+      this.#options.log.warn({ sandbox: sandbox.name }, "the front door hangs: starting it again");
+      process.kill(pid, "SIGKILL");
+    }
   }
 
   /** `hasVisitors`: their requests may end first, which this doesn't wait for. */

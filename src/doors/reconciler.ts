@@ -114,6 +114,7 @@ export class Reconciler {
   readonly #reportRounds = job("door-reports", () => this.#attempt("report", async () => this.#report()));
   #cancelReport = (): void => {};
   #ticks: Job | null = null;
+  #watchdog: Job | null = null;
   #cancelIssuer = (): void => {};
   #isInUse = true;
 
@@ -147,6 +148,8 @@ export class Reconciler {
   start(): void {
     const { cluster, own } = this.#options;
     this.#ticks = job("door-ticks", () => this.follow(), { everyMs: ROUND_MS });
+    // Not in the rounds, which may be waiting for that Caddy.
+    this.#watchdog = job("door-watchdog", () => Promise.all(this.#sides.map(({ door }) => door.killIfHung())), { everyMs: 2 * ROUND_MS });
     cluster.doorRows.follow(() => void this.follow());
     own.onChange = () => void this.follow();
     void this.#followEvents();
@@ -156,6 +159,7 @@ export class Reconciler {
   async end(): Promise<void> {
     this.#ending.abort();
     this.#guesses.end();
+    void this.#watchdog?.end();
     await Promise.all([this.#rounds.end(), this.#issuerRounds.end(), this.#reportRounds.end(), this.#ticks?.end()]);
   }
 

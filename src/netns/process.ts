@@ -1,6 +1,8 @@
 // Runs programs in a network namespace, for `weft run` and `weft sandbox exec`. The CLI's own process starts them, not the daemon, so they
 // keep running when the daemon stops.
 
+import { readdirSync, readFileSync } from "node:fs";
+import { orNull } from "../base/errors.ts";
 import { SHIM_PATH } from "../base/paths.ts";
 import { type ChildExit, native } from "../ports/native.ts";
 import type { ProcessId } from "../records/records.ts";
@@ -63,4 +65,10 @@ export function runProcess(options: ProcessOptions): Promise<ChildExit> {
     ...(channel === undefined ? {} : { channel }),
   };
   return native().runInNamespace(options.namespacePath, [...options.argv], { env, ...own }, options.onSpawn);
+}
+
+/** Reports whether any thread of the process is running, or waits for the CPU or the disk. If that can't be read, it may be. */
+export function isWorking(pid: number): boolean {
+  const isBusy = (id: string): boolean => /\) [RD] /.test(readFileSync(`/proc/${pid}/task/${id}/stat`, "utf8"));
+  return orNull(() => readdirSync(`/proc/${pid}/task`).some(isBusy)) ?? true;
 }
