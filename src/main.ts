@@ -94,6 +94,22 @@ const host: CliHost = {
   },
 };
 
-void runCli(process.argv.slice(2), host).then((code) => {
+/** Under systemd, a misspelt option is handled like a misspelt setting (src/daemon/start-failures.ts). */
+async function runService(argv: string[]): Promise<number> {
+  let refusal = "";
+  const write = (text: string | Uint8Array): boolean => {
+    refusal ||= String(text)
+      .split("\n")[0]!
+      .replace(/^weft: /, "");
+    return process.stderr.write(text);
+  };
+  const code = await runCli(argv, { ...host, stderr: { write } });
+  // A daemon that has begun to start has removed the variable.
+  if (code === 0 || !process.env.WEFT_LAST_SETTINGS) return code;
+  return await runCli(["daemon"], { ...host, runDaemon: (flags) => host.runDaemon({ ...flags, refusal }) });
+}
+
+const argv = process.argv.slice(2);
+void (argv[0] === "daemon" && process.env.WEFT_LAST_SETTINGS ? runService(argv) : runCli(argv, host)).then((code) => {
   process.exitCode = code;
 });

@@ -203,7 +203,7 @@ export class ApiClient {
       if (client.getChannel().getConnectivityState(false) === connectivityState.READY) return;
       // The connection was accepted, possibly only by the kernel, and nothing has come since.
       late = unavailable(
-        `${this.#name} hasn't answered for ${ms / 1000} s: it is stopped or stuck, or another program listens there; end that process, or set the right socket with --socket`,
+        `${this.#name} hasn't answered for ${ms / 1000} s: it is still starting, stopped or stuck, or another program listens there; see \`systemctl status weft\`, or set the right socket with --socket`,
       );
       call.cancel();
     }, ms);

@@ -73,7 +73,7 @@ export const unavailable = (message: Message, facts: Facts = {}): WeftError => n
 export const DISK_ERRORS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOSPC: ["RESOURCE_EXHAUSTED", "free some space on its file system"],
   EDQUOT: ["RESOURCE_EXHAUSTED", "free some space in its quota"],
-  EROFS: ["FORBIDDEN", "its file system is read-only: mount it writable"],
+  EROFS: ["FORBIDDEN", "its file system is read-only: mount it writable, or remove options such as ProtectSystem= from the service"],
 };
 
 /** The error for a daemon file that can't be written or removed. `error` is Node's. */

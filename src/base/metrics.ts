@@ -237,7 +237,7 @@ export async function serveMetrics(address: string, source: MetricsSource): Prom
   await new Promise<void>((done, fail) => {
     server.once("error", (error: NodeJS.ErrnoException) => {
       const code = error.code === "EADDRINUSE" ? "ADDRESS_IN_USE" : "UNAVAILABLE";
-      fail(new WeftError(code, `cannot serve metrics on ${address}: ${error.message}; use another --metrics`));
+      fail(new WeftError(code, `cannot serve metrics on ${address}: ${error.message}; change the setting metrics (--metrics)`));
     });
     server.listen(port, host, done);
   });

@@ -18,6 +18,8 @@ export interface Config extends SchemaConfig {
   readonly file: string | null;
   /** Mistakes in that file with which earlier versions have started, so that this one has to. Or why a copy is used instead. */
   readonly warnings: readonly Diagnostic[];
+  /** What the file, the environment and the options have set, as the text of one file. */
+  readonly given: string;
 }
 
 type Plain = Record<string, unknown>;
@@ -162,10 +164,11 @@ export function loadConfig(
 ): Config {
   const merged: Plain = {};
   let source: string = COMMAND_LINE;
-  const { content, warnings } = file === undefined ? { content: {}, warnings: [] } : readFile(copy?.path ?? file);
-  if (file !== undefined) {
-    source = file;
-    parse(content, file);
+  const path = copy?.path ?? file;
+  const { content, warnings } = path === undefined ? { content: {}, warnings: [] } : readFile(path);
+  if (path !== undefined) {
+    source = path;
+    parse(content, path);
     Object.assign(merged, content);
   }
   if (merged.socket === undefined && env[SOCKET_VARIABLE]) merged.socket = env[SOCKET_VARIABLE];
@@ -200,5 +203,6 @@ export function loadConfig(
     socket: resolve(socketPath(config.socket, {})),
     file: file === undefined ? null : resolve(file),
     warnings: copy === undefined ? warnings : [copy.warning],
+    given: JSON.stringify(merged),
   });
 }

@@ -132,7 +132,21 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   teardown.push("front door", () => reconciler.end());
   followLabels(startup, controller);
   teardown.push("return routes", startReturnPaths(store, controller));
-  const served = { config, controller, datapath, keys, cluster, faults, doors, jobs, log, teardown, underlay, facts };
+  const served = {
+    isService: startup.isService,
+    config,
+    controller,
+    datapath,
+    keys,
+    cluster,
+    faults,
+    doors,
+    jobs,
+    log,
+    teardown,
+    underlay,
+    facts,
+  };
   let noticeWarnings = (): Diagnostic[] => [];
   const ownWarnings = (): Diagnostic[] => [...startup.warnings(), ...noticeWarnings()];
   const { api, current, monitor } = await serve({ ...served, ownWarnings, inheritedFd: inherited.api, kubernetes: kubernetes?.node });

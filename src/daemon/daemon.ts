@@ -19,12 +19,15 @@ import { checkRemoval, finishRemoval } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
 import { Handover, waitingDaemon } from "./handover.ts";
 import { watchMemory } from "./memory.ts";
+import { postFailure, postRecovery } from "./notices.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
 import { StartFailures } from "./start-failures.ts";
 import type { Startup } from "./startup.ts";
 import { captureWarnings, stderrSink } from "./stderr.ts";
 import { inheritedSockets, type ServiceManager, serviceManager } from "./systemd.ts";
+import { restartWhenWritable } from "./take-over.ts";
 import { Teardown } from "./teardown.ts";
+import { watchUnits } from "./units.ts";
 
 const EXIT_MS = 100;
 
@@ -58,6 +61,7 @@ export async function runDaemon(flags: DaemonFlags, addition?: Addition): Promis
   } catch (error) {
     manager.status((error as Error).message);
     const isRetried = failures?.failed(error as Error, predecessor !== null) === true;
+    if (failures?.config && predecessor === null) await postFailure(failures.config, handoverPath!, error as Error);
     // Invalid settings have an exit code after which systemd gives up.
     throw isRetried && error instanceof ConfigError ? new Error(error.message) : error;
   }
@@ -99,12 +103,16 @@ async function run({ flags, manager, failures, predecessor }: Start, addition?: 
       teardown.push("watch over pasta", await connectRootless(process.env.WEFT_HELPER, log));
     }
     const replace = (flags.replace ?? false) || predecessor !== null;
-    const warnings = (): Diagnostic[] => [...config.warnings, ...(handover?.warnings ?? [])];
-    const startup = { config, replace, predecessor, inherited, log, teardown, warnings, stopping: signal.seen };
+    const unitWarnings = failures === null ? null : watchUnits(teardown);
+    const warnings = (): Diagnostic[] => [...config.warnings, ...(handover?.warnings ?? []), ...(unitWarnings?.() ?? [])];
+    const isService = failures !== null;
+    const startup = { config, replace, predecessor, isService, inherited, log, teardown, warnings, stopping: signal.seen };
     const { api, datapath } = await bringUp(startup, addition);
     handover?.offer(manager, signal.seen);
     if (failures !== null) noteSettings(failures, manager, log);
     manager.ready(() => datapath.stats());
+    restartWhenWritable(startup);
+    if (isService) void postRecovery(config, manager.handoverPath!);
     log.info({ api: api.address, underlay: config.underlayAddresses, vxlanPort: config.vxlanPort }, "ready");
   } catch (error) {
     await end(teardown);

@@ -28,6 +28,7 @@ import { native } from "../ports/native.ts";
 import { failurePath, takeFailure } from "./start-failures.ts";
 import type { ServiceManager } from "./systemd.ts";
 import type { Teardown } from "./teardown.ts";
+import { systemctl } from "./units.ts";
 
 /** How long the old daemon waits for systemd to start the next one. */
 const STAY_MS = 30_000;
@@ -58,8 +59,8 @@ const spareBytes = (): number => Math.min(freemem(), (process.constrainedMemory(
 
 /** Lines such as "MainPID=7". None if systemd doesn't answer. */
 const unitProperties = (): Promise<string[]> =>
-  run("systemctl", ["show", "--property=MainPID,ActiveState", UNIT]).then(
-    ({ stdout }) => stdout.split("\n"),
+  systemctl("show", "--property=MainPID,ActiveState", UNIT).then(
+    (text) => text.split("\n"),
     () => [],
   );
 
@@ -80,7 +81,7 @@ export class Handover {
 
   get warnings(): Diagnostic[] {
     if (this.#failure === null) return [];
-    const advice = remedy`fix that, and run ${command("systemctl restart weft")}`;
+    const advice = remedy`fix that before the next reboot, and run ${command("systemctl restart weft")}`;
     return [diagnostic("restart-failed")`the previous daemon still runs, because the new one couldn't start (${this.#failure}): ${advice}`];
   }
 
@@ -125,8 +126,7 @@ export class Handover {
       if (unit.includes(`MainPID=${process.pid}`)) return this.#resume(manager);
       if (unit.some((line) => /^ActiveState=(de)?activating$/.test(line))) endMs = performance.now() + STAY_MS;
       // systemd makes no further attempt after some exit codes.
-      else if (unit.includes("ActiveState=failed"))
-        await run("systemctl", ["start", "--no-block", "--job-mode=fail", UNIT]).catch(() => {});
+      else if (unit.includes("ActiveState=failed")) await systemctl("start", "--no-block", "--job-mode=fail", UNIT).catch(() => {});
       if (performance.now() < endMs) continue;
       this.#log.warn(`no daemon has taken over within ${STAY_MS / 1000} s`);
       return void process.kill(process.pid, "SIGTERM");

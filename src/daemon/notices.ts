@@ -1,7 +1,10 @@
 // Connects the setting notify.url to the history's notices, and to the errors of this host.
-import { statSync } from "node:fs";
-import { job } from "../base/jobs.ts";
+import { statSync, writeFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { ignore, job } from "../base/jobs.ts";
+import { readText } from "../base/read-text.ts";
 import type { Cluster } from "../cluster/cluster.ts";
+import type { Config } from "../config/load.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import type { Monitor } from "../diagnostics/monitor.ts";
 import type { Trouble } from "../history/error-notices.ts";
@@ -60,4 +63,36 @@ export async function startNotices({ config, teardown }: Startup, sources: Sourc
     const warn = diagnostic("notify-url-readable");
     return [warn`all users of this host can read the secret setting notify.url in ${file}: ${chmod}`, ...notifier.warnings()];
   };
+}
+
+/** A start may fail for a while at boot, as when an address is still missing. */
+const FAILING_MS = 60_000;
+/** It exists while starts fail, and has the reason once that was posted. */
+const failingPath = (handoverPath: string): string => `${handoverPath}.failing`;
+
+async function postOne({ notify, nodeName }: Config, hasEnded: boolean, text: string): Promise<void> {
+  const { errorMessage, post } = await import("../history/notifier.ts");
+  if (notify.url !== null)
+    await post(new URL(notify.url), errorMessage(nodeName, { count: 1, hasEnded, text }), new AbortController().signal);
+}
+
+/** Call this after each start that has failed, unless another daemon still runs. It posts once, and never rejects. */
+export async function postFailure(config: Config, handoverPath: string, { message }: Error): Promise<void> {
+  const [path, text] = [failingPath(handoverPath), `the daemon can't start: ${message}`];
+  try {
+    const before = statSync(path, { throwIfNoEntry: false });
+    if (before === undefined) writeFileSync(path, "", { mode: 0o600 });
+    if (before?.size !== 0 || Date.now() - before.mtimeMs < FAILING_MS) return;
+    await postOne(config, false, text);
+    writeFileSync(path, text);
+  } catch {
+    // The next start tries again.
+  }
+}
+
+/** Call this when the daemon works. Never rejects. */
+export async function postRecovery(config: Config, handoverPath: string): Promise<void> {
+  const text = readText(failingPath(handoverPath));
+  if (text !== null) await rm(failingPath(handoverPath)).catch(ignore);
+  if (text) await postOne(config, true, `ended: ${text}`).catch(ignore);
 }

@@ -4,6 +4,7 @@ import { allHandlers } from "../api/handlers.ts";
 import type { NodeFacts } from "../api/node.ts";
 import { type ApiServer, startApi } from "../api/server.ts";
 import { folded } from "../api/warnings.ts";
+import { job } from "../base/jobs.ts";
 import { bootId } from "../base/lifetime.ts";
 import { type ClusterFigures, type ServiceFigures, serveMetrics } from "../base/metrics.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
@@ -33,6 +34,7 @@ export interface Served extends Diagnosed {
   readonly teardown: Teardown;
   ownWarnings(): readonly Diagnostic[];
   readonly inheritedFd: number | null;
+  readonly isService: boolean;
   readonly underlay: Pick<HostUnderlay, "warning" | "warningChanged">;
   /** Undefined: this host isn't a Kubernetes node. */
   readonly kubernetes: Pick<KubernetesNode, "warnings"> | undefined;
@@ -105,9 +107,9 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
   const api = await startApi({ socketPath: config.socket, inheritedFd, handlers, log });
   teardown.push("API", () => api.close());
 
-  if (config.metrics !== null) {
+  const listen = async (address: string): Promise<void> => {
     const sizes = () => ({ ...controller.sizes(), ...controller.reconciled });
-    const metrics = await serveMetrics(config.metrics, {
+    const metrics = await serveMetrics(address, {
       stats: () => datapath.stats(),
       services: () => serviceFigures(controller),
       cluster: () => clusterFigures(cluster),
@@ -117,6 +119,12 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
       jobs: jobs.figures,
     });
     teardown.push("metrics", () => metrics.close());
-  }
+  };
+  if (config.metrics !== null && served.isService) {
+    // Its address may be that of a VPN, which comes later. The job is repeated until it succeeds.
+    const attempts = job("metrics", () => listen(config.metrics!));
+    teardown.push("attempts to serve metrics", () => attempts.end());
+    await attempts.next();
+  } else if (config.metrics !== null) await listen(config.metrics);
   return { api, monitor, current: async () => folded(await monitor.current(), controller.names) };
 }

@@ -1,4 +1,5 @@
-// What a daemon under systemd does if it can't start with its settings. It keeps a copy of the last settings that worked, and uses that:
+// What a daemon under systemd does if it can't start with its settings. It keeps a copy of the last ones that worked, options included,
+// and uses that:
 //
 //   at boot                   at once, if the settings are invalid
 //   after a failed start      at systemd's next attempt. So `systemctl start` and `restart` still fail, and their user learns of it
@@ -6,13 +7,14 @@
 // A failed start leaves its reason in a file under /run. If the old daemon is still there, that one goes on instead (handover.ts). Each
 // start with the copy removes the file, so the next one tries the user's settings again. Their file is never changed.
 import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
-import { orNull } from "../base/errors.ts";
+import { dirname, join } from "node:path";
+import { orNull, unavailable } from "../base/errors.ts";
 import { makeFolders } from "../base/paths.ts";
 import { readText } from "../base/read-text.ts";
 import { ConfigError, type DaemonFlags } from "../config/defaults.ts";
 import { type Config, loadConfig } from "../config/load.ts";
 import { command, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import { STORE_FILE } from "../store/lmdb.ts";
 
 /** bin/weft and bin/handover know it too. */
 export const failurePath = (handoverPath: string): string => `${handoverPath}.failure`;
@@ -30,8 +32,8 @@ export class StartFailures {
   readonly #copyPath: string;
   /** It has the pid of the last daemon that has worked since the boot. The package's postinst reads it too. */
   readonly #startedPath: string;
-  /** The text of the settings that this start has tried. Null: they can't be read. */
-  #tried: string | null = null;
+  /** The settings of this start. Null: they are invalid. */
+  config: Config | null = null;
   /** Null: this daemon has the user's settings. */
   reason: string | null = null;
 
@@ -44,26 +46,28 @@ export class StartFailures {
 
   /** Throws why the user's settings are invalid, unless the copy replaces them. */
   load(): Config {
-    const { config: file, settings } = this.#flags;
-    this.#tried = file === undefined ? null : readText(file);
     const failure = takeFailure(this.#handoverPath);
     try {
-      return (failure === null ? null : this.#fallBack(failure)) ?? loadConfig(file, settings, process.env);
+      this.config = this.#own();
     } catch (error) {
-      const isAtBoot = error instanceof ConfigError && !existsSync(this.#startedPath);
-      const config = isAtBoot ? this.#fallBack(error.message) : null;
-      if (config === null) throw error;
-      return config;
+      const isAtBoot = !existsSync(this.#startedPath);
+      if (error instanceof ConfigError && (isAtBoot || failure !== null)) this.#fallBack(error.message);
+      if (this.config === null) throw error;
+      return this.config;
     }
+    if (failure !== null) this.#fallBack(failure);
+    requireMounted(this.config, this.#lastStateDir);
+    return this.config;
   }
 
   /** Call this when the daemon works. Throws if the copy can't be written. */
   worked(): void {
     writeFileSync(this.#startedPath, `${process.pid}\n`);
-    if (this.reason !== null || this.#tried === null || this.#tried === readText(this.#copyPath)) return;
+    const { given } = this.config!;
+    if (this.reason !== null || given === readText(this.#copyPath)) return;
     makeFolders(dirname(this.#copyPath), 0o700);
     // The setting notify.url is a secret.
-    writeFileSync(`${this.#copyPath}.new`, this.#tried, { mode: 0o600, flush: true });
+    writeFileSync(`${this.#copyPath}.new`, given, { mode: 0o600, flush: true });
     renameSync(`${this.#copyPath}.new`, this.#copyPath);
   }
 
@@ -74,16 +78,42 @@ export class StartFailures {
   }
 
   get #hasOtherCopy(): boolean {
-    return this.#flags.config !== undefined && (readText(this.#copyPath) ?? this.#tried) !== this.#tried;
+    const copy = readText(this.#copyPath);
+    return copy !== null && copy !== this.config?.given;
   }
 
-  /** Null: there is no other copy that this version accepts. */
-  #fallBack(reason: string): Config | null {
-    const { config: file, settings } = this.#flags;
-    const advice = remedy`correct ${file ?? ""}, and run ${command("systemctl restart weft")}`;
-    const warning = diagnostic("settings-refused")`the daemon runs with the last settings that worked (${reason}): ${advice}`;
-    const config = this.#hasOtherCopy ? orNull(() => loadConfig(file, settings, process.env, { path: this.#copyPath, warning })) : null;
-    if (config !== null) this.reason = reason;
+  get #lastStateDir(): string | null {
+    return orNull(() => loadConfig(this.#copyPath, {}).stateDir);
+  }
+
+  #own(): Config {
+    const { config: file, settings, refusal } = this.#flags;
+    if (refusal !== undefined) throw new ConfigError(`weft.service has a wrong option: ${refusal}`, true);
+    const config = loadConfig(file, settings, process.env);
+    refuseLeftState(config, this.#lastStateDir);
     return config;
   }
+
+  /** Does nothing unless there is another copy that this version accepts. */
+  #fallBack(reason: string): void {
+    const advice = remedy`correct that, and run ${command("systemctl restart weft")}`;
+    const warning = diagnostic("settings-refused")`the daemon runs with the last settings that worked (${reason}): ${advice}`;
+    const config = this.#hasOtherCopy ? orNull(() => loadConfig(this.#flags.config, {}, {}, { path: this.#copyPath, warning })) : null;
+    if (config !== null) [this.config, this.reason] = [config, reason];
+  }
+}
+
+const hasStore = (stateDir: string): boolean => existsSync(join(stateDir, STORE_FILE));
+
+/** An empty state directory would look like a first start, and all containers would lose their networks. */
+function refuseLeftState({ stateDir }: Config, last: string | null): void {
+  if (last === null || hasStore(stateDir) || !hasStore(last)) return;
+  const advice = `stop the daemon and move that directory there, or rename ${join(last, STORE_FILE)} to start without networks`;
+  throw new ConfigError(`setting "stateDir" is ${stateDir}, which is empty, but Weft's state is in ${last}: ${advice}`, false);
+}
+
+/** The same for a disk that isn't mounted yet. systemd keeps trying. */
+function requireMounted({ stateDir }: Config, last: string | null): void {
+  if (stateDir === last && !existsSync(stateDir))
+    throw unavailable(`the state directory ${stateDir} is gone: mount its disk, or create the directory to start without networks`);
 }

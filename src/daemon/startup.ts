@@ -14,6 +14,8 @@ export interface Startup {
   readonly replace: boolean;
   /** The pid of a daemon that systemd has left running for this one to replace (handover.ts), or null. */
   readonly predecessor: number | null;
+  /** Whether Weft's own unit has started it. Nobody may be watching then, so it does all it can to keep serving. */
+  readonly isService: boolean;
   readonly inherited: InheritedSockets;
   /** What is wrong with the daemon's settings, or with its last restart. */
   readonly warnings: () => readonly Diagnostic[];

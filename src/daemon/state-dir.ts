@@ -1,6 +1,6 @@
 // The state directory, which one daemon uses for as long as its process lives. The kernel holds a lock on a file in it, and releases it
 // however the process ends. The file contains the owner's pid, for the message of a second daemon.
-import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { systemClock } from "../base/clock.ts";
@@ -40,16 +40,29 @@ function tryLock(stateDir: string): number | null {
   }
 }
 
-/** Writes the pid into the lock file. On a read-only disk the daemon starts without it. */
+/** Writes the pid into the lock file. Not through the descriptor, which is only open for reading if the disk was read-only. */
+export const signLock = (stateDir: string): void =>
+  withReserve(stateDir, () => writeFileSync(join(stateDir, LOCK_FILE), `${process.pid}\n`));
+
+export const isLockSigned = (stateDir: string): boolean => Number(readText(join(stateDir, LOCK_FILE))) === process.pid;
+
+/** On a read-only disk the daemon starts without that. */
 function sign(fd: number, stateDir: string, log: Logger): number {
-  const path = join(stateDir, LOCK_FILE);
   try {
-    // Not through the descriptor: on a read-only disk it is open for reading, and the error would be EBADF.
-    withReserve(stateDir, () => writeFileSync(path, `${process.pid}\n`));
+    signLock(stateDir);
   } catch (error) {
-    log.warn(`${cannotWrite(path, error).message}. No changes can be stored until this is fixed`);
+    log.warn(`${cannotWrite(join(stateDir, LOCK_FILE), error).message}. No changes can be stored until this is fixed`);
   }
   return fd;
+}
+
+/** A daemon that can't write has no keys, so it mustn't replace one that may have them. */
+export function requireWritable(stateDir: string): void {
+  try {
+    utimesSync(stateDir, new Date(), new Date());
+  } catch (error) {
+    throw cannotWrite(stateDir, error);
+  }
 }
 
 /** Returns the descriptor that holds the lock. Throws, naming the owner, if another daemon has it. */

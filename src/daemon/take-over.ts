@@ -1,7 +1,7 @@
 import { closeSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { checkSocketPath } from "../api/socket-path.ts";
-import { job } from "../base/jobs.ts";
+import { ignore, job } from "../base/jobs.ts";
 import { makeFolders } from "../base/paths.ts";
 import { refillReserve } from "../base/reserve.ts";
 import { flowsPath, OUTAGE_S_IN_CLUSTER, RELAY_MBIT_MANAGER } from "../config/defaults.ts";
@@ -15,10 +15,12 @@ import { openLmdbStore, readAhead, STORE_FILE, type StoreAhead } from "../store/
 import { markClosed } from "../store/lmdb-probe.ts";
 import type { Store } from "../store/store.ts";
 import { lateModules, logTo, type Startup } from "./startup.ts";
-import { lockStateDir, makeStateDir, takeStateDir, waitForKilledOwner } from "./state-dir.ts";
+import { isLockSigned, lockStateDir, makeStateDir, requireWritable, signLock, takeStateDir, waitForKilledOwner } from "./state-dir.ts";
+import { systemctl } from "./units.ts";
 
 const SOCKET_FOLDER_MODE = 0o755;
 const REFILL_MS = 60_000;
+const WRITABLE_MS = 3000;
 
 /** Returns the MTU of the underlay. */
 export async function checkHost({ config, log, replace, inherited }: Startup): Promise<number> {
@@ -44,6 +46,7 @@ export async function lock({ config, log, teardown, replace, predecessor, inheri
   const { stateDir, underlayAddresses, vxlanPort } = config;
   const { fdbSlots, spinUs, workers, wholeFrames, kernel, secondPort, outageS, crypto, auditIntervalS } = config.datapath;
   makeStateDir(stateDir);
+  if (predecessor !== null) requireWritable(stateDir);
   makeFolders(dirname(resolve(config.socket)), SOCKET_FOLDER_MODE);
   const flows = flowsPath(resolve(config.socket));
   const datapath = new WeftDatapath();
@@ -87,6 +90,19 @@ export async function lock({ config, log, teardown, replace, predecessor, inheri
   // A daemon that serves there has a different state directory, and stays.
   if (!isReplacing && inherited.api === null) await checkSocketPath(config.socket);
   return { datapath, options, ahead };
+}
+
+/** A start on a read-only disk leaves out what needs new files, such as the front door. So it is repeated once the disk is writable. */
+export function restartWhenWritable({ config: { stateDir }, isService, log, teardown }: Startup): void {
+  const check = async (): Promise<void> => {
+    if (isLockSigned(stateDir)) return;
+    signLock(stateDir);
+    log.info(`the state directory is writable again${isService ? ": restarting" : ""}`);
+    if (isService) await systemctl("try-restart", "--no-block", "weft.service");
+  };
+  if (isLockSigned(stateDir)) return;
+  const checks = job("read-only-start", check, { everyMs: WRITABLE_MS, failed: ignore });
+  teardown.push("wait for a writable disk", () => checks.end());
 }
 
 export async function openStore({ config, log, teardown }: Startup, ahead: StoreAhead | null): Promise<Store> {

@@ -8,7 +8,7 @@ const LASTING_MS = 120_000;
 /** It also gives a new daemon the time to find an error again. */
 const ENDED_MS = 60_000;
 /** These only end when a person acts. */
-const FINAL = ["settings-refused", "restart-failed"];
+const FINAL = ["settings-refused", "restart-failed", "unit-broken"];
 /** ntfy turns more than 4,096 bytes into an attachment. */
 const [LINES_MAX, LINE_MAX] = [6, 500];
 

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
-import type { ErrorNotices } from "./error-notices.ts";
+import type { ErrorNotice, ErrorNotices } from "./error-notices.ts";
 import type { History } from "./history.ts";
 import { worded } from "./names.ts";
 import type { Row } from "./types.ts";
@@ -46,6 +46,14 @@ export async function post(url: URL, { title, tag, text }: Message, signal: Abor
     request.destroy();
   }
 }
+
+const titleOf = (nodeName: string): string => `Weft on ${nodeName.replace(/[^\w.-]/g, "_")}`;
+
+export const errorMessage = (nodeName: string, { count, hasEnded, text }: Omit<ErrorNotice, "posted">): Message => ({
+  title: `${titleOf(nodeName)}: ${count === 1 ? "an error" : `${count} errors`}${hasEnded ? " ended" : ""}`,
+  tag: hasEnded ? "white_check_mark" : "rotating_light",
+  text,
+});
 
 function textOf(rows: readonly Row[]): string {
   const [lines, counts] = [[] as string[], new Map<string, number>()];
@@ -93,12 +101,9 @@ export class Notifier {
     const isRecent = (atMs: number, spanMs: number): boolean => atMs <= nowMs && nowMs - atMs < spanMs;
     this.#sentMs = this.#sentMs.filter((atMs) => isRecent(atMs, HOUR_MS));
     if (this.#failure !== null && isRecent(this.#failure.atMs, this.#failure.waitMs)) return;
-    const title = `Weft on ${nodeName().replace(/[^\w.-]/g, "_")}`;
+    const title = titleOf(nodeName());
     if (notice !== null && this.#sentMs.length < HOURLY_MAX.errors) {
-      const { count, hasEnded, text } = notice;
-      const what = `${count === 1 ? "an error" : `${count} errors`}${hasEnded ? " ended" : ""}`;
-      if (await this.#send({ title: `${title}: ${what}`, tag: hasEnded ? "white_check_mark" : "rotating_light", text }))
-        await notice.posted();
+      if (await this.#send(errorMessage(nodeName(), notice))) await notice.posted();
       return;
     }
     if (history === null || this.#sentMs.length >= HOURLY_MAX.connections) return;

@@ -23,7 +23,6 @@ const MDB_MAP_FULL = -30792;
 
 /** Remedies that are more specific than those in DISK_ERRORS. */
 const REMEDIES: Readonly<Record<string, string>> = {
-  EROFS: "its file system is read-only: mount it writable or choose another state directory",
   EACCES: "allow the daemon's user to read and write it",
   EPERM: "allow the daemon's user to read and write it",
   ENOENT: "create its folder, restore what was moved away, or choose another state directory",

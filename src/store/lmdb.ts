@@ -172,7 +172,9 @@ class LmdbStore implements Store {
   get warning(): Diagnostic | null {
     const { lastError, isFull } = this.#thread;
     if (lastError !== null)
-      return diagnostic("store-unwritable")`networks and sandboxes continue to work, but can't be changed: ${lastError}`;
+      return diagnostic(
+        "store-unwritable",
+      )`running sandboxes and containers keep their networks, but none can start or change: ${lastError}`;
     if (!isFull) return null;
     return diagnostic(
       "disk-full",

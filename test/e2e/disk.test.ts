@@ -101,14 +101,20 @@ test("a full disk lets the daemon restart, and is reported", async () => {
 test("a full disk whose reserves are used up", async () => {
   fill();
   const ballast: string[] = [];
-  const labels = { text: "x".repeat(4000) };
-  const add = (name: string): Promise<number> => daemon.api.call("network", "Create", { name, labels }).then(() => ballast.push(name));
-  while ((await add(`ballast-${ballast.length}`).catch(() => 0)) > 0);
-  expect(ballast.length).toBeGreaterThan(20);
+  const add = (labels: Record<string, string>): Promise<number> => {
+    const request = { name: `ballast-${ballast.length}`, ipam: [{ subnet: `10.200.${ballast.length}.0/24` }], labels };
+    return daemon.api.call("network", "Create", request).then(() => ballast.push(request.name));
+  };
+  for (const count of [10, 1, 0]) {
+    const labels = Object.fromEntries(Array.from({ length: count }, (_, n) => [`text-${n}`, "x".repeat(4000)]));
+    while ((await add(labels).catch(() => 0)) > 0);
+  }
+  expect(ballast.length).toBeGreaterThan(10);
   await refusesAll(/no space left|ENOSPC/);
   const refused = daemon.api.call("network", "Create", { name: "more" });
   await expect(refused).rejects.toMatchObject({ code: "RESOURCE_EXHAUSTED" });
   rmSync(filler());
+  await daemon.must("network", "rm", ...ballast);
   await worksAgain();
 });
 

@@ -45,7 +45,6 @@ it("deletes the history when it is switched off, and keeps the secret of notify.
   });
 
   const status = (): Promise<string> => daemon.must("status", "--format", "json");
-  expect(await status()).toContain("no notices are posted");
   const shown = [await status(), await daemon.must("daemon", "--config", file, "--settings"), daemon.log];
   expect(shown.join()).not.toContain("my-topic");
   const chmod = ({ steps }: Shown): void => {

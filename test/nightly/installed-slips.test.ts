@@ -4,7 +4,7 @@ import { closeSync, openSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import type { Code } from "../../src/diagnostics/diagnostic.ts";
-import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
+import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type Background, Lab, must } from "../support/hosts.ts";
 import { NewsSite } from "../support/stock/news-site.ts";
 import { ROUTER } from "../support/stock/stock-lan.ts";
@@ -14,6 +14,7 @@ vi.setConfig({ testTimeout: 400_000, hookTimeout: 600_000 });
 
 const SOON = { timeout: 90_000, interval: 1000 };
 const SETTINGS = "/etc/weft/weft.json";
+const OVERRIDES = "/etc/systemd/system/weft.service.d";
 const PACKAGE = "/home/me/build/packages/weft_*.deb";
 const NTFY = `require("http").createServer(async (request, answer) => {
   console.log(request.headers.title, await require("stream/consumers").text(request));
@@ -55,15 +56,16 @@ interface Slip {
   repair(host: StockMachine): Promise<unknown>;
 }
 
-const TYPO: Slip = {
-  make: async (host) => sh(host, `cp ${SETTINGS} /root/weft.json`).then(() => host.addSettings({ log: { levle: "warn" } })),
+const setting = (more: object): Slip => ({
+  make: (host) => sh(host, `cp ${SETTINGS} /root/weft.json`).then(() => host.addSettings(more)),
   repair: (host) => sh(host, `cp /root/weft.json ${SETTINGS}; systemctl restart weft`),
-};
-/** It passes the check of the settings, and fails when the daemon starts. */
-const TAKEN_PORT: Slip = {
-  make: async (host) => sh(host, `cp ${SETTINGS} /root/weft.json`).then(() => host.addSettings({ metrics: "127.0.0.53:53" })),
-  repair: TYPO.repair,
-};
+});
+const override = (lines: string): Slip => ({
+  make: (host) => sh(host, `mkdir -p ${OVERRIDES}; printf '[Service]\\n${lines}\\n' > ${OVERRIDES}/override.conf; systemctl daemon-reload`),
+  repair: (host) => sh(host, `rm -r ${OVERRIDES}; systemctl daemon-reload; systemctl restart weft`),
+});
+const TYPO = setting({ log: { levle: "warn" } });
+const WRONG_OPTION = override(`ExecStart=\\nExecStart=/usr/bin/weft daemon --config ${SETTINGS} --log-levle debug`);
 const BROKEN_PACKAGE: Slip = {
   make: (host) =>
     sh(
@@ -111,7 +113,10 @@ type Case = [name: string, Slip, events: readonly ((host: StockMachine) => Promi
 const CASES: readonly Case[] = [
   ["a typo, and two restarts", TYPO, [failedRestart, failedRestart], "restart-failed", /log\.levle/],
   ["a typo, and a reboot", TYPO, [reboot], "settings-refused", /log\.levle/],
-  ["a port that is in use, and a restart", TAKEN_PORT, [(host) => restart(host).catch(String)], "settings-refused", /127\.0\.0\.53/],
+  ["a wrong option, a restart and a reboot", WRONG_OPTION, [failedRestart, reboot], "settings-refused", /--log-levle/],
+  ["another state directory, and a restart", setting({ stateDir: "/srv/weft" }), [failedRestart], "restart-failed", /"stateDir"/],
+  ["a missing address for metrics, and a restart", setting({ metrics: "100.64.0.5:9469" }), [restart], "job-failing", /100\.64\.0\.5/],
+  ["a hardened unit, and a restart", override("ProtectSystem=strict"), [failedRestart], "restart-failed", /ProtectSystem/],
   ["an upgrade to a daemon that can't start", BROKEN_PACKAGE, [failedUpgrade], "restart-failed", /a bug of the new version/],
   ["a full disk, and restarts", FULL_DISK, [restartOther, restart, restartContainer, restartOther], "disk-full", /is full/],
   ["a full disk, and a reboot", FULL_DISK, [reboot], "disk-full", /is full/],
@@ -171,4 +176,40 @@ it("follows the advice after a failed restart, and `systemctl stop` still stops"
 it("raises no alarm when the database is recreated", async () => {
   await site.during(() => site.b.must("cd news && docker compose up -d --force-recreate --wait db"));
   expect([await errorsOf(site.a), await site.lostRows()]).toEqual([[], []]);
+});
+
+it("warns of an override that would keep it from starting at the next boot", async () => {
+  const { b } = site;
+  await override("ExecStart=/usr/bin/weft daemon").make(b);
+  const repair = async ({ steps }: Shown): Promise<void> => {
+    expect((await b.system.run("sh", "-c", steps[0]!.text)).output).toContain("bad-setting");
+    await sh(b, `rm -r ${OVERRIDES}; ${steps[1]!.text}`);
+  };
+  await expectRemedy("unit-broken", async () => fromStatus(await status(b)), repair);
+});
+
+it("replaces a front door that hangs", async () => {
+  const { gapMs } = await site.during(() => sh(site.a, "pkill -STOP --exact caddy"));
+  expect([gapMs > 5000, await site.lostRows()]).toEqual([true, []]);
+});
+
+it("returns by itself when a disk that was read-only at boot is writable again", async () => {
+  const { a } = site;
+  await sh(a, "sed -i 's/ext4 defaults/ext4 ro/' /etc/fstab");
+  await a.system.cutPower();
+  await expect.poll(() => errorsOf(a), SOON).toContainEqual(expect.stringMatching(/^store-unwritable: .*read-only/));
+  expect((await errorsOf(a)).join()).not.toContain("cut off");
+  await sh(a, "sed -i 's/ext4 ro/ext4 defaults/' /etc/fstab; mount -o remount,rw /var/lib/weft");
+  await site.works();
+  await expect.poll(() => errorsOf(a), SOON).toEqual([]);
+});
+
+it("tells the owner if the daemon can't start at all, and when it has", async () => {
+  const { b } = site;
+  await sh(b, "systemctl stop weft; cd /var/lib/weft; mv store.lmdb saved; touch store.lmdb; systemctl start weft || true");
+  await expect.poll(() => ntfy.stdout, SOON).toMatch(/^Weft on b: an error the daemon can't start: the store .* is corrupt/m);
+  await sh(b, "mv /var/lib/weft/saved /var/lib/weft/store.lmdb");
+  await expect.poll(() => ntfy.stdout, SOON).toMatch(/^Weft on b: an error ended ended: the daemon can't start/m);
+  await site.works();
+  expect(ntfy.stdout.match(/ an error the daemon can't start/g)).toHaveLength(1);
 });

@@ -128,7 +128,7 @@ describe("errors", () => {
         "silent",
         100,
         () => {},
-        /hasn't answered for 0\.1 s: it is stopped or stuck, or another program listens there; end that process, or set the right socket with --socket$/,
+        /hasn't answered for 0\.1 s: it is still starting, stopped or stuck, or another program listens there; see `systemctl status weft`, or set the right socket with --socket$/,
       ],
     ];
     for (const [name, greetingMs, serve, says] of others) {

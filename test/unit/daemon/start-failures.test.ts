@@ -1,20 +1,21 @@
 // Which settings a daemon under systemd starts with. test/nightly/installed-slips.test.ts has the real systemd.
-import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { beforeEach, expect, it } from "vitest";
+import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import type { DaemonFlags } from "../../../src/config/defaults.ts";
 import { StartFailures } from "../../../src/daemon/start-failures.ts";
 import { sentences } from "../../support/diagnostics.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
-const GOOD = '{ "vxlanPort": 4790 }';
+const GOOD = '{"vxlanPort":4790}';
 let [file, handover, copy] = ["", "", ""];
 
-const next = (): StartFailures => new StartFailures({ config: file, settings: {} }, handover, copy);
+const next = (more: Partial<DaemonFlags> = {}): StartFailures => new StartFailures({ config: file, settings: {}, ...more }, handover, copy);
 const reboot = (): void => rmSync(`${handover}.started`);
 
-function startWith(text: string) {
+function startWith(text: string, flags?: Partial<DaemonFlags>) {
   writeFileSync(file, text);
-  const failures = next();
+  const failures = next(flags);
   const { vxlanPort, warnings } = failures.load();
   failures.worked();
   return { vxlanPort, warnings: sentences(warnings) };
@@ -22,6 +23,8 @@ function startWith(text: string) {
 
 beforeEach(() => {
   const folder = temporaryFolder();
+  vi.stubEnv("WEFT_STATE_DIR", folder);
+  onTestFinished(() => void vi.unstubAllEnvs());
   [file, handover, copy] = [join(folder, "weft.json"), join(folder, "handover"), join(folder, "state/last-settings.json")];
 });
 
@@ -40,7 +43,11 @@ it.each([
     reboot();
     expect(startWith(text)).toEqual({ vxlanPort: 4790, warnings: [expect.stringMatching(reason)] });
   }
-  expect([readFileSync(file, "utf8"), readFileSync(copy, "utf8"), statSync(copy).mode & 0o777]).toEqual([text, GOOD, 0o600]);
+  expect([readFileSync(file, "utf8"), JSON.parse(readFileSync(copy, "utf8")).vxlanPort, statSync(copy).mode & 0o777]).toEqual([
+    text,
+    4790,
+    0o600,
+  ]);
   expect(startWith('{ "vxlanPort": 4791 }')).toEqual({ vxlanPort: 4791, warnings: [] });
 });
 
@@ -55,4 +62,25 @@ it("fails a start that a user has asked for, and uses the copy at systemd's next
   expect(second.failed(new Error("the store is damaged"), false)).toBe(false);
   expect(next().load().vxlanPort).toBe(4791);
   expect(() => startWith("{")).toThrow(/weft\.json/);
+});
+
+it.each([{ settings: { set: ["log.levle=debug"] } }, { refusal: "unknown option --log-levle" }])(
+  "boots with the last options instead of %j",
+  (flags) => {
+    startWith("{}", { settings: { vxlanPort: "4790" } });
+    reboot();
+    expect(startWith("{}", flags)).toEqual({ vxlanPort: 4790, warnings: [expect.stringContaining("levle")] });
+  },
+);
+
+it("takes neither an empty state directory nor a missing one for a first start", () => {
+  const [old, other] = [join(dirname(file), "old"), join(dirname(file), "other")];
+  const startIn = (stateDir: string): unknown => startWith(JSON.stringify({ stateDir })).warnings;
+  mkdirSync(old);
+  writeFileSync(join(old, "store.lmdb"), "");
+  startIn(old);
+  expect(() => startIn(other)).toThrow(`Weft's state is in ${old}: stop the daemon and move that directory there`);
+  renameSync(old, other);
+  expect(() => startIn(old)).toThrow("mount its disk");
+  expect(startIn(other)).toEqual([]);
 });
