@@ -188,6 +188,15 @@ it("warns of an override that would keep it from starting at the next boot", asy
   await expectRemedy("unit-broken", async () => fromStatus(await status(b)), repair);
 });
 
+it("names Docker if a typo keeps that from starting", async () => {
+  const { b } = site;
+  await sh(b, "echo '{,}' > /etc/docker/daemon.json; ! systemctl restart docker");
+  const repair = ({ steps }: Shown): Promise<string> =>
+    sh(b, `rm /etc/docker/daemon.json; systemctl reset-failed docker; ${steps[1]!.text}`);
+  await expectRemedy("docker-failed", async () => fromStatus(await status(b)), repair);
+  await site.works();
+});
+
 it("replaces a front door that hangs", async () => {
   const { gapMs } = await site.during(() => sh(site.a, "pkill -STOP --exact caddy"));
   expect([gapMs > 5000, await site.lostRows()]).toEqual([true, []]);

@@ -11,6 +11,7 @@ export const HOST = {
   "settings-refused": ["error", "host", "The daemon can't start with its settings, and uses the last ones that worked."],
   "restart-failed": ["error", "host", "A restart or an upgrade has failed, so the previous daemon still runs."],
   "unit-broken": ["error", "host", "systemd can't load one of Weft's units, usually because of a mistake in an override."],
+  "docker-failed": ["error", "host", "Docker's service has failed, for example because of a mistake in daemon.json."],
   "memory-limit-low": ["error", "host", "The daemon's memory limit is too low for it to start reliably."],
   "sandboxes-hidden": ["error", "host", "The daemon has its own mount namespace, so other programs can't enter sandboxes."],
   "host-address-lost": ["error", "host", "This host no longer has the address at which other hosts reach it."],
