@@ -45,7 +45,7 @@ test("a disk that fails refuses changes with the reason, harms nothing else, and
     const { code, stderr } = await daemon.cli(["network", "create", "more"]);
     expect([code, stderr]).toEqual([1, expect.stringMatching(/cannot write the store .*EIO/)]);
   }
-  expect(await warnings()).toMatch(/can't be changed: cannot write the store/);
+  expect(await warnings()).toMatch(/none can start or change: cannot write the store/);
   expect(await box.reaches("10.98.0.3")).toBe(true);
   disk.good();
   await daemon.must("network", "create", "more");
@@ -80,11 +80,11 @@ test("a daemon starts on a directory that is read-only, serves what is stored, a
       await must([daemon.argv()[0]!, "--socket", socket, "status", "--wait", "20s"]);
       const weft = (...args: string[]) => daemon.cli(["--socket", socket, ...args]);
       expect(await box.reaches("10.98.0.3")).toBe(true);
-      expect((await weft("status")).stdout).toMatch(/can't be changed: cannot write the store .*read-only/);
+      expect((await weft("status")).stdout).toMatch(/none can start or change: cannot write the store .*read-only/);
       expect(await weft("network", "create", "late")).toMatchObject({ code: 1, stderr: expect.stringMatching(/read-only/) });
       await must(["mount", "-o", "remount,bind,rw", stateDir]);
       expect(await weft("network", "create", "late")).toMatchObject({ code: 0 });
-      await eventually("the warning is gone", async () => !(await weft("status")).stdout.includes("can't be changed"));
+      await eventually("the warning is gone", async () => !(await weft("status")).stdout.includes("none can start or change"));
     } finally {
       await late.end();
     }

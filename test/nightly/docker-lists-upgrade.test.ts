@@ -61,6 +61,7 @@ it("keeps starting a container with a misspelt list, and refuses a new one", { t
   await paths.serve("typo");
   expect(await isOpen("typo")).toBe(true);
   await expect(paths.start("again", ["shop"], "--label", "weft.egres=none")).rejects.toThrow("looks like weft.egress");
+  await expectRemedy("container-refused", status, () => host.command("rm", "again"));
   await expectRemedy("label-misspelt", status, async ({ steps }) => {
     const { Diagnostics } = JSON.parse(await host.weft("status", "--format", "json"));
     expect(Diagnostics).toMatchObject([{ Code: "label-misspelt", Severity: "error" }]);

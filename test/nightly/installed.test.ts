@@ -149,7 +149,10 @@ describe("the Debian package", () => {
 
   it("says why it can't start, and isn't started again before the settings change", async () => {
     await host.must("sh", "-c", "echo '{\"levle\":1}' > /etc/weft/weft.json");
-    expect(await install()).toContain("the daemon can't start: `systemctl status weft` says why");
+    await expect(install()).rejects.toThrow(/no setting "levle".*the previous one keeps running/s);
+    expect(await host.must("weft", "status")).toContain("the previous daemon still runs");
+    // As at a first start, there is nothing to fall back to.
+    await host.must("sh", "-c", "rm /var/lib/weft/last-settings.json; systemctl stop weft; ! systemctl start weft");
     const { output } = await host.run("systemctl", "status", "weft.service");
     // systemd would show "activating (auto-restart)" if it were to start it again.
     expect(output).toMatch(/Active: failed[\s\S]*status=78[\s\S]*Status: ".*weft\.json: there is no setting "levle"/);
@@ -165,7 +168,7 @@ describe("the Debian package", () => {
     });
     await host.must("systemctl", "stop", "weft.service", "weft.socket", "weft-docker.socket");
     expect((await host.run("weft", "ps")).output).toMatch(/start it with `systemctl start weft`$/);
-    await host.must("sh", "-c", "echo '{}' > /etc/weft/weft.json; systemctl start weft");
+    await host.must("sh", "-c", "echo '{}' > /etc/weft/weft.json; systemctl start weft; dpkg --configure weft");
     expect(await host.must("weft", "status")).toContain("serving");
   });
 

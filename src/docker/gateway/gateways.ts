@@ -147,13 +147,13 @@ export class Gateways {
     }).catch(({ message }: Error) => log.debug({ reason: message }, "cannot restore a container's default route"));
   }
 
-  warningsOf({ name, namespacePath }: SandboxRecord): Diagnostic[] {
+  warningsOf({ id, name, namespacePath }: SandboxRecord): Diagnostic[] {
     const [failure, conflict] = [this.#failures.get(namespacePath), this.#conflicts.get(namespacePath)];
     const [cutOff, idle] = [diagnostic("container-cut-off", name), diagnostic("container-ports-idle", name)];
     return [
       failure &&
         this.#needsArranging(namespacePath) &&
-        (this.#options.kernel.namespaceInode(namespacePath) !== null || this.isStarting(namespacePath)) &&
+        (!this.#options.host.containers.hasEnded(id) || this.isStarting(namespacePath)) &&
         cutOff`container ${name} may be cut off, because Weft couldn't set up its routes and ports (${failure}): ${remedy`run ${command(`docker restart ${name}`)}`}`,
       conflict && idle`some ports of container ${name} don't reach it, because ${conflict}: ${remedy`choose other ports`}`,
     ].flatMap((one) => one || []);

@@ -135,7 +135,7 @@ describe("lmdb store", () => {
     ["all zero", (path) => writeFileSync(path, Buffer.alloc(32768))],
     ["of something else", (path) => writeFileSync(path, Buffer.alloc(32768, "not a database "))],
     ["ten bytes long", (path) => writeFileSync(path, "0123456789")],
-    ["cut in half", (path) => truncateSync(path, Math.floor(statSync(path).size / 2))],
+    ["cut off before its reserve", (path) => truncateSync(path, 65536)],
     ["without its first page", (path) => overwrite(path, 0, Buffer.alloc(4096, 0xff))],
     ["overwritten from the third page on", (path) => overwrite(path, 8192, Buffer.alloc(statSync(path).size - 12288, 0xff))],
   ];
