@@ -19,6 +19,9 @@ export interface ReplaceableRoutesOptions {
   readonly kernel: Pick<ContainerKernel, "leaseFile" | "setRouteMetrics">;
 }
 
+/** The pauses between attempts to lease a file that another process still has open for writing. */
+const PAUSE_MS = { first: 2, last: 1024 };
+
 const yielded = (routes: ContainerLayout["routes"]): ContainerLayout["routes"] =>
   routes.map((route) => ({ ...route, isReplaceable: false }));
 
@@ -44,7 +47,7 @@ export class ReplaceableRoutes {
       if (!routes.some(({ isReplaceable }) => isReplaceable)) return;
       this.#routes.set(path, routes);
       this.#watchStore();
-      if (!this.#leases.has(path)) this.#lease(path);
+      this.#lease(path);
       await this.#options.kernel.setRouteMetrics(path, this.#isAboutToJoin(path) ? yielded(routes) : routes);
     });
   }
@@ -59,12 +62,19 @@ export class ReplaceableRoutes {
     for (const path of this.#routes.keys()) if (!paths.has(path)) this.forget(path);
   }
 
-  #lease(path: string): void {
+  #lease(path: string, pauseMs = PAUSE_MS.first): void {
+    if (this.#leases.has(path) || !this.#routes.has(path)) return;
     const fd = orNull(() => openSync(hostsFile(this.#options.files, path), "r"));
     if (fd === null) return;
     if (this.#leases.size === 0) process.on("SIGWINCH", this.#writerWaits);
     this.#leases.set(path, fd);
-    if (!this.#options.kernel.leaseFile(fd)) this.#release(path);
+    if (!this.#options.kernel.leaseFile(fd)) this.#letWrite(path, pauseMs);
+  }
+
+  /** Takes the lease again afterwards. Docker 26 also writes the file at the end of a start, and a user may connect the container next. */
+  #letWrite(path: string, pauseMs = PAUSE_MS.first): void {
+    this.#release(path);
+    if (pauseMs <= PAUSE_MS.last) setTimeout(() => this.#lease(path, 2 * pauseMs), pauseMs).unref();
   }
 
   #release(path: string): void {
@@ -75,7 +85,7 @@ export class ReplaceableRoutes {
   }
 
   readonly #writerWaits = (): void => {
-    for (const [path, fd] of this.#leases) if (!this.#options.kernel.leaseFile(fd)) this.#yield(path).then(() => this.#release(path));
+    for (const [path, fd] of this.#leases) if (!this.#options.kernel.leaseFile(fd)) this.#yield(path).then(() => this.#letWrite(path));
   };
 
   /** The store's path changes when dockerd restarts. */
