@@ -6,6 +6,7 @@
 // lease on that file, which makes Docker wait while Weft sets that route or the VPN's aside, until the container is arranged again. Docker
 // 29 writes the file too late. There, Weft sees the change of Docker's store, and has some tens of milliseconds.
 import { closeSync, type FSWatcher, openSync, watch } from "node:fs";
+import { systemTimers } from "../../base/clock.ts";
 import { orNull } from "../../base/errors.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
@@ -74,7 +75,7 @@ export class ReplaceableRoutes {
   /** Takes the lease again afterwards. Docker 26 also writes the file at the end of a start, and a user may connect the container next. */
   #letWrite(path: string, pauseMs = PAUSE_MS.first): void {
     this.#release(path);
-    if (pauseMs <= PAUSE_MS.last) setTimeout(() => this.#lease(path, 2 * pauseMs), pauseMs).unref();
+    if (pauseMs <= PAUSE_MS.last) systemTimers.after(pauseMs, () => this.#lease(path, 2 * pauseMs));
   }
 
   #release(path: string): void {
