@@ -83,6 +83,14 @@ export function cannotWrite(path: string, error: unknown): WeftError {
   return new WeftError(kind, `cannot write ${path}: ${message}; ${remedy}`, { cause: error });
 }
 
+/** Reports whether this is a WeftError with that code. */
+export const hasCode = (error: unknown, code: ErrorCode): error is WeftError => error instanceof WeftError && error.code === code;
+
+/** Rethrows all errors but NOT_FOUND. */
+export function ifFound(error: unknown): void {
+  if (!hasCode(error, "NOT_FOUND")) throw error;
+}
+
 /** Null: `read` has failed, so the value is unknown. */
 export function orNull<T>(read: () => T): T | null {
   try {

@@ -1,7 +1,7 @@
 // Containers of CNI runtimes and of podman. Each is a sandbox in the namespace that its engine created, with one endpoint per interface.
 // Nothing is known about them except the stored sandboxes.
 
-import { alreadyExists, invalidArgument, WeftError } from "../base/errors.ts";
+import { alreadyExists, hasCode, ifFound, invalidArgument } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { SHORT_ID_DIGITS, shortId } from "../base/text.ts";
 import type { ContainerKey } from "../controller/changes/containers/in-place.ts";
@@ -206,7 +206,7 @@ export class Containers {
 
 /** The container's namespace may have an interface with that name from elsewhere. */
 function explained(error: unknown, { interfaceName, namespacePath }: Attachment): unknown {
-  if (!hasCode(error, "ADDRESS_IN_USE") || (error as WeftError).facts.address !== interfaceName) return error;
+  if (!hasCode(error, "ADDRESS_IN_USE") || error.facts.address !== interfaceName) return error;
   return alreadyExists(`${namespacePath} already has an interface ${interfaceName}: delete it, or use another name`);
 }
 
@@ -237,9 +237,3 @@ function attachRequest(wanted: Attachment, aliases: readonly string[]): AttachRe
     ...(aliases.length > 0 && policyOf(network).resolvesNames ? { aliases: [...aliases] } : {}),
   };
 }
-
-function ifFound(error: unknown): void {
-  if (!hasCode(error, "NOT_FOUND")) throw error;
-}
-
-const hasCode = (error: unknown, code: WeftError["code"]): boolean => error instanceof WeftError && error.code === code;

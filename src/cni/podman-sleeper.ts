@@ -4,7 +4,7 @@
 import { existsSync } from "node:fs";
 import type { Said } from "../base/phrase.ts";
 import type { CnmController } from "../controller/controller.ts";
-import { DockerApi, isUnknown } from "../docker/mirror/api.ts";
+import { DockerApi, ifUnknown } from "../docker/mirror/api.ts";
 import { awaitHealth, type HealthConfig } from "../docker/sleep/early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "../docker/sleep/engine-sleeper.ts";
 import { isPod } from "../projects/labels.ts";
@@ -53,9 +53,7 @@ export class PodmanSleeper extends EngineSleeper {
   /** Call this for a new sandbox, without making podman wait for it. Does nothing without podman's API, or for others' containers. */
   async applyLabels(sandbox: SandboxRecord): Promise<void> {
     if (this.#absence() !== null || isPod(sandbox)) return;
-    await applyPodmanLabels(this.#api, this.#host.containers, sandbox, () => this.prepare(sandbox)).catch((error) => {
-      if (!isUnknown(error)) throw error;
-    });
+    await applyPodmanLabels(this.#api, this.#host.containers, sandbox, () => this.prepare(sandbox)).catch(ifUnknown);
   }
 
   /** Call this from time to time. Forgets containers that have ended. */
@@ -80,7 +78,7 @@ export class PodmanSleeper extends EngineSleeper {
 
   async prepare(sandbox: SandboxRecord): Promise<void> {
     const isForeign = (error: Error): void => {
-      if (!isUnknown(error)) throw error;
+      ifUnknown(error);
       this.#notReady.set(sandbox.id, { text: FOREIGN });
     };
     await this.asked(() => this.learn(this.idOf(sandbox)).catch(isForeign));

@@ -7,7 +7,7 @@
 // Docker repeats a request that it couldn't deliver, and asks for the removal of objects without knowing whether they exist. So each
 // request may come twice, and missing objects aren't errors.
 
-import { addressInUse, forbidden, invalidArgument, WeftError } from "../base/errors.ts";
+import { addressInUse, forbidden, hasCode, ifFound, invalidArgument } from "../base/errors.ts";
 import { option, type Said, say } from "../base/phrase.ts";
 import { shortId } from "../base/text.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
@@ -216,7 +216,7 @@ export class DockerDriver {
 
   /** Docker doesn't say whether the user has chosen the address. If not, it would choose the same one again. */
   async #withHolder(error: Error, network: NetworkRecord, { ipv4, ipv6 }: DockerEndpoint): Promise<Error> {
-    if (!(error instanceof WeftError) || error.code !== "ADDRESS_IN_USE") return error;
+    if (!hasCode(error, "ADDRESS_IN_USE")) return error;
     for (const address of [ipv4, ipv6]) {
       const holder = address === "" ? null : this.#options.host.engines.holderOf(network.id, address);
       if (holder === null) continue;
@@ -308,7 +308,3 @@ const addressesOf = ({ ipv4, ipv6 }: DockerEndpoint): { ipv4?: string; ipv6?: st
   ...(ipv4 === "" ? {} : { ipv4 }),
   ...(ipv6 === "" ? {} : { ipv6 }),
 });
-
-function ifFound(error: unknown): void {
-  if (!(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
-}

@@ -1,7 +1,7 @@
 // The IPAM driver for Docker: Docker requests addresses of a Weft network, which are unique on all hosts. kept.ts gives each container
 // the address that it had before.
 
-import { forbidden, invalidArgument, notFound, WeftError } from "../../base/errors.ts";
+import { forbidden, ifFound, invalidArgument, notFound } from "../../base/errors.ts";
 import { option, say } from "../../base/phrase.ts";
 import { shortId } from "../../base/text.ts";
 import { NETWORK_OPTION } from "../../controller/views/engine-options.ts";
@@ -32,7 +32,7 @@ export function findNetwork(host: DockerHost, name: string): NetworkRecord {
     if (network.project === name && ![network.name, network.composeName].includes(name)) throw notFound(name);
     return network;
   } catch (error) {
-    if (!(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
+    ifFound(error);
     throw notFound(
       `this host has no Weft network ${name}: create it with \`weft network create\`, or join its cluster with \`weft cluster join\``,
     );

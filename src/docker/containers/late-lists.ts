@@ -1,5 +1,5 @@
 import { pause, systemTimers } from "../../base/clock.ts";
-import { invalidArgument, WeftError } from "../../base/errors.ts";
+import { hasCode, invalidArgument } from "../../base/errors.ts";
 import type { Phrase, Said } from "../../base/phrase.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
 import type { SandboxRecord } from "../../records/records.ts";
@@ -66,7 +66,7 @@ export class LateLists {
       lists = await containerLists(records, endpoints, sources);
       if (isClosed && hasLists(lists) && way !== undefined) throw invalidArgument(bypass(way));
     } catch (error) {
-      if (!(error instanceof WeftError) || error.code !== "INVALID_ARGUMENT") throw error;
+      if (!hasCode(error, "INVALID_ARGUMENT")) throw error;
       if (isClosed) this.#reasons.set(path, error);
       return;
     }

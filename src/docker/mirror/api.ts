@@ -23,10 +23,8 @@ export class DockerRefusal extends Error {
   }
 }
 
-export const isUnknown = (error: unknown): boolean => error instanceof DockerRefusal && error.status === 404;
-
 export function ifUnknown(error: unknown): null {
-  if (isUnknown(error)) return null;
+  if (error instanceof DockerRefusal && error.status === 404) return null;
   throw error;
 }
 

@@ -37,19 +37,6 @@ export interface DockerSettings {
   readonly dataRoot: string;
 }
 
-export const DEFAULT_SETTINGS: DockerSettings = {
-  hostGateways: [],
-  binding: null,
-  hasFirewall: true,
-  hasIpv6Firewall: null,
-  hasLiveRestore: false,
-  hasOwnPools: false,
-  bridgeOptions: {},
-  cgroupDriver: null,
-  cgroupParent: null,
-  dataRoot: "/var/lib/docker",
-};
-
 /** Reports whether Docker reads the text as false. */
 export const isFalse = (text: string | undefined): boolean => ["false", "0", "f", "F", "FALSE", "False"].includes(text ?? "");
 
@@ -95,6 +82,10 @@ function readSettings(folder: string): { readonly settings: DockerSettings; read
   const path = flags("config-file").at(-1) ?? CONFIG_FILE;
   // dockerd may have a mount namespace of its own.
   const { file, isComplete } = readConfig(join(folder, isAbsolute(path) ? "root" : "cwd", path));
+  return { settings: settingsIn(file, flags), isComplete };
+}
+
+function settingsIn(file: z.infer<typeof configFile>, flags: (name: string) => string[]): DockerSettings {
   const given = flags("default-network-opt").map((text) => /^bridge=([^=]+)=(.*)$/.exec(text)?.slice(1) ?? []);
   const bridgeOptions: Record<string, string> = {
     ...file["default-network-opts"]?.bridge,
@@ -105,7 +96,7 @@ function readSettings(folder: string): { readonly settings: DockerSettings; read
   const drivers = [...flags("exec-opt"), ...(file["exec-opts"] ?? [])].flatMap(
     (text) => /^\s*native\.cgroupdriver\s*=\s*(\w+)/i.exec(text)?.[1] ?? [],
   );
-  const settings = {
+  return {
     hostGateways: addressesIn([...flags("host-gateway-ip"), ...(file["host-gateway-ips"] ?? []), file["host-gateway-ip"]]),
     binding: binding === "0.0.0.0" ? null : binding,
     hasFirewall: file.iptables !== false && !isFalse(flags("iptables").at(-1)),
@@ -115,9 +106,8 @@ function readSettings(folder: string): { readonly settings: DockerSettings; read
     bridgeOptions,
     cgroupDriver: drivers.at(-1) ?? null,
     cgroupParent: flags("cgroup-parent").at(-1) || file["cgroup-parent"] || null,
-    dataRoot: flags("data-root").at(-1) || file["data-root"] || DEFAULT_SETTINGS.dataRoot,
+    dataRoot: flags("data-root").at(-1) || file["data-root"] || "/var/lib/docker",
   };
-  return { settings, isComplete };
 }
 
 /** Returns a function that lists the values of a flag. */
@@ -141,3 +131,5 @@ function readConfig(path: string): { readonly file: z.infer<typeof configFile>; 
 
 const addressesIn = (texts: readonly (string | undefined)[]): string[] =>
   texts.flatMap((text) => tryParseAddress(text ?? "") ?? []).map((address) => formatAddress(unmapped(address)));
+
+export const DEFAULT_SETTINGS: DockerSettings = settingsIn({}, () => []);

@@ -11,7 +11,7 @@
 //
 // Docker applies its `default-network-opts` only to its own bridge networks. Weft applies them to those that it creates for Docker.
 
-import { addressInUse, forbidden, invalidArgument, WeftError } from "../../base/errors.ts";
+import { addressInUse, forbidden, ifFound, invalidArgument, WeftError } from "../../base/errors.ts";
 import { command, option, parted, say } from "../../base/phrase.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { shortId } from "../../base/text.ts";
@@ -316,16 +316,11 @@ export class DockerNetworks {
     // A session that sees its forwarder end removes its sandbox, too.
     await Promise.allSettled(laptops.map(({ sandbox }) => host.sandboxes.remove(sandbox.id, true)));
     try {
-      await (isReplaced ? host.networks.remove(network) : host.projects.retireNetwork(network));
+      await (isReplaced ? host.networks.remove(network) : host.projects.retireNetwork(network)).catch(ifFound);
     } catch (error) {
       if (!(error instanceof WeftError)) throw error;
-      if (error.code !== "NOT_FOUND") {
-        log.info(
-          { network: shortId(network), reason: error.message },
-          "a network that Docker removed stays until its last sandbox leaves it",
-        );
-        return;
-      }
+      const fields = { network: shortId(network), reason: error.message };
+      return log.info(fields, "a network that Docker removed stays until its last sandbox leaves it");
     }
     await records.setNetwork(id, null);
   }
