@@ -21,8 +21,9 @@ Installed-Size: ${kilobytes}
 Depends: weft
 Recommends: ca-certificates
 Description: Caddy ${CADDY.version} as Weft's reverse proxy
- Weft runs this unmodified Caddy in a sandbox, as the reverse proxy for services
- that have a domain. It installs no systemd service and isn't in PATH.
+ Weft runs this Caddy in a sandbox, as the reverse proxy for services that have
+ a domain. It installs no systemd service and isn't in PATH. Unlike the original,
+ it passes on request headers with _ or . in their names, and logs only a few.
  .
  The package also has weft-acme, which gets certificates by DNS-01 and
  TLS-ALPN-01 with the library lego.
@@ -54,7 +55,9 @@ export async function makeCaddyDeb(architecture, caddy, output) {
   const bytes = PROGRAMS.reduce((sum, name) => sum + statSync(join(caddy, name)).size, 0);
   writeFileSync(join(weft, "build/caddy.cdx.json"), billOfCaddy(caddy));
   symlinkSync("../../../lib/weft/build/caddy.cdx.json", join(documents, "caddy.cdx.json"));
-  const introduction = "Caddy is licensed under the Apache License, Version 2.0. Caddy and weft-acme contain the following modules.";
+  const introduction =
+    "Caddy is licensed under the Apache License, Version 2.0. Weft has changed its filter and its log of headers.\n" +
+    "Caddy and weft-acme contain the following modules.";
   writeFileSync(join(documents, "copyright"), `${introduction}\n\n${readFileSync(join(caddy, "LICENSES"), "utf8")}`);
   writeFileSync(join(root, "DEBIAN/control"), control(architecture, Math.ceil(bytes / 1024)));
   writeFileSync(join(root, "DEBIAN/prerm"), PRERM, { mode: 0o755 });

@@ -1,5 +1,6 @@
-// Builds the programs of the package weft-caddy. Caddy is its makers' source, unchanged, with the options of their releases. weft-acme is
-// packaging/acme, whose go.sum pins lego. Both are built with the same options, so Go's library is only compiled once.
+// Builds the programs of the package weft-caddy. Caddy is its makers' source with the options of their releases, and with the two
+// changes in `CHANGES`. weft-acme is packaging/acme, whose go.sum pins lego. Both are built with the same options, so Go's library is only
+// compiled once.
 //
 // No registry of the build keeps a new enough program: Debian deletes those of testing and backports with the next upload. Go modules stay.
 // Two hashes fix every byte of the result: that of Caddy's module, whose go.sum names all others, and that of Go's compiler, which is a
@@ -25,7 +26,32 @@ export const GO = {
 };
 export const BUILD_TAGS = "nobadger,nomysql,nopgx";
 export const ACME_SOURCE = "packaging/acme";
+/** What `caddy version` prints. The daemon tells by its end that request headers are kept (src/doors/caddy.ts). */
+export const CADDY_VERSION = `${CADDY.version}-weft`;
 const OWN_ARCHITECTURE = process.arch === "arm64" ? "arm64" : "amd64";
+
+const LOGGED_HEADERS = ["User-Agent", "Referer", "Content-Type", "Content-Length", "Content-Encoding", "Accept", "Range", "Origin"];
+
+/** What no configuration of Caddy can do. Each text is inserted after a line that the file has exactly once. */
+const CHANGES = [
+  {
+    file: "modules/caddyhttp/server.go",
+    after: "\tfor k := range r.Header {\n",
+    // Caddy removes request headers with _ or . in their names, unless their start up to that character is listed. S3's metadata can have
+    // any name. Weft removes all spellings of the headers that it protects (src/doors/headers.ts).
+    text: "\t\tbreak // Changed for Weft: all headers are kept.\n",
+  },
+  {
+    file: "internal/logmarshalers.go",
+    after: "\tfor key, val := range h.Header {\n",
+    // Caddy's filters can only remove the headers that they name, and an application's token may have any name.
+    text: `\t\tswitch key { // Changed for Weft: only these headers are logged.
+\t\tcase ${LOGGED_HEADERS.map((name) => `"${name}"`).join(", ")}:
+\t\tdefault:
+\t\t\tcontinue
+\t\t}\n`,
+  },
+];
 
 /** Downloads a module, and returns its folder. @param {string} module with its version @param {string} sum */
 export async function download(module, sum) {
@@ -44,19 +70,30 @@ async function unpackGo(folder) {
     if (path.endsWith("/_go.mod")) copyFileSync(join(folder, path), join(folder, dirname(path), "go.mod"));
 }
 
+/** Copies Caddy's source to `folder`, and changes it. @param {string} folder */
+async function unpackCaddy(folder) {
+  await run(["cp", "-R", "--no-preserve=mode", await download(`${CADDY.module}@v${CADDY.version}`, CADDY.sum), folder]);
+  for (const { file, after, text } of CHANGES) {
+    const parts = readFileSync(join(folder, file), "utf8").split(after);
+    if (parts.length !== 2) throw new StepError(`Caddy's ${file} has changed: adapt CHANGES in scripts/release/caddy.mjs`);
+    writeFileSync(join(folder, file), parts.join(after + text));
+  }
+}
+
 /** @param {string} made @param {"amd64" | "arm64"} architecture */
 async function build(made, architecture) {
   if (!onPath("go")) await debianPackages({ "golang-go": "go" });
   const root = join(made, "go");
   await unpackGo(root);
-  const source = await download(`${CADDY.module}@v${CADDY.version}`, CADDY.sum);
+  const source = join(made, "source");
+  await unpackCaddy(source);
   // The machine's settings of Go mustn't change the result.
   const env = {
     ...{ GOROOT: root, GOTOOLCHAIN: "local", GOWORK: "off", GOFLAGS: `-mod=readonly -trimpath -tags=${BUILD_TAGS}` },
     ...{ CGO_ENABLED: "0", GOOS: "linux", GOARCH: architecture, GOAMD64: "v1", GOARM64: "v8.0", GOEXPERIMENT: "", GOFIPS140: "off" },
   };
   const go = (/** @type {string} */ cwd, /** @type {string[]} */ ...argv) => run([join(root, "bin/go"), ...argv], { cwd, env });
-  const linking = `-s -w -X ${CADDY.module}.CustomVersion=v${CADDY.version}`;
+  const linking = `-s -w -X ${CADDY.module}.CustomVersion=v${CADDY_VERSION}`;
   await go(source, "build", "-buildvcs=false", "-ldflags", linking, "-o", join(made, "caddy"), "./cmd/caddy");
   await go(join(ROOT, ACME_SOURCE), "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", join(made, "weft-acme"), ".");
 
@@ -71,7 +108,7 @@ async function build(made, architecture) {
   ];
   writeFileSync(join(made, "LICENSES"), licenseTexts(modules.map((one) => ({ ...one, license: "a Go module" }))));
   writeFileSync(join(made, "modules.json"), JSON.stringify(modules.map(({ name, version }) => ({ name, version }))));
-  rmSync(root, { recursive: true });
+  for (const folder of [root, source]) rmSync(folder, { recursive: true });
 }
 
 /**

@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { CADDY } from "../../scripts/release/caddy.mjs";
+import { CADDY_VERSION } from "../../scripts/release/caddy.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { releaseOf, VERSION } from "../support/packages/release.ts";
@@ -49,7 +49,7 @@ it("has all for arm64 in the image, and the same addons in the other packages", 
   expect(node(join(weft, "bin/start.cjs"), "--version")).toContain(VERSION);
   expect(node("-p", `process.arch + require("${weft}/build/weft.node").layoutConstants().length`)).toMatch(/^arm64\d\d/);
   run("dpkg-deb", "-x", join(release, `weft-caddy_${VERSION}_arm64.deb`), deb);
-  expect(run(emulator, join(deb, "usr/lib/weft/bin/caddy"), "version")).toBe(`v${CADDY.version}\n`);
+  expect(run(emulator, join(deb, "usr/lib/weft/bin/caddy"), "version")).toBe(`v${CADDY_VERSION}\n`);
   const store = `const db = require("${weft}/build/lmdb.cjs").open({ path: "${folder}/store" });`;
   expect(node("-e", `${store} db.put("a", 1).then(() => { console.log(db.get("a")); return db.close(); })`)).toBe("1\n");
 

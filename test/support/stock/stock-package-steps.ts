@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { CADDY } from "../../../scripts/release/caddy.mjs";
+import { CADDY_VERSION } from "../../../scripts/release/caddy.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { blocksOf, expectShown, run } from "../manual/pages.ts";
 import { caddyPackage } from "../packages/caddy-package.ts";
@@ -119,7 +119,7 @@ export function packageSteps(system: () => Promise<string>): void {
     });
 
     it("gets the pinned Caddy with its licences and modules, outside PATH and without a service", async () => {
-      expect(await host.must("env", "HOME=/root", PACKAGED, "version")).toBe(`v${CADDY.version}`);
+      expect(await host.must("env", "HOME=/root", PACKAGED, "version")).toBe(`v${CADDY_VERSION}`);
       const files = await host.must("dpkg-query", "--listfiles", "weft-caddy");
       expect(files.split("\n").filter((path) => !/^\/(\.|usr(\/lib|\/share(\/doc)?)?)$|^\/usr\/(lib|share\/doc)\/weft/.test(path))).toEqual(
         [],
