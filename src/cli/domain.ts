@@ -9,7 +9,7 @@ import { consumeUpTo, MIB } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
 import { someOf } from "../base/text.ts";
 import { decodeText } from "../base/text-input.ts";
-import { domainText, targetText } from "../net/domain.ts";
+import { domainText, redirectPlace, targetText } from "../net/domain.ts";
 import { addCommand, addGroup } from "./command.ts";
 import { registerDns } from "./domain-dns.ts";
 import { registerPassword } from "./domain-password.ts";
@@ -31,7 +31,7 @@ const domainRow = ({ domain, service, serviceDisplayName, certificate, open, unc
   ServiceDisplayName: serviceDisplayName || service,
   Port: domain!.port,
   Protocol: domain!.protocol,
-  Redirect: nameText(domain!.redirect),
+  Redirect: domainText(redirectPlace(domain!.redirect)),
   To: domain!.to && targetText(domain!),
   Restrictions: restrictions.join(", "),
   Issuer: certificate?.issuer ?? "",

@@ -12,7 +12,7 @@ import { browserOf } from "../map/browser.ts";
 import type { MapDomain, MapLine } from "../map/line.ts";
 import { pastReading } from "../map/past.ts";
 import { serveMap } from "../map/serve.ts";
-import { domainText } from "../net/domain.ts";
+import { domainText, redirectPlace } from "../net/domain.ts";
 import { DOOR, DOOR_NETWORK } from "../records/doors.ts";
 import { addCommand, integer } from "./command.ts";
 import { ONE_HOST, readPast, sinceSeconds } from "./connections/past.ts";
@@ -40,7 +40,7 @@ async function listDomains(client: CliSession["client"]): Promise<MapDomain[]> {
   return domains.map(({ domain, service, serviceDisplayName, open, problem }) => {
     const { name, path, port, redirect } = domain!;
     const shown = ![service, ""].includes(serviceDisplayName) && { shownService: serviceDisplayName };
-    return { text: domainText({ name, path }), service, ...shown, port, redirect: domainText({ name: redirect, path: "" }), open, problem };
+    return { text: domainText({ name, path }), service, ...shown, port, redirect: domainText(redirectPlace(redirect)), open, problem };
   });
 }
 

@@ -169,6 +169,12 @@ export const FEATURES: readonly Feature[] = [
     userIn: serviceIf(({ domains }) => domains?.some(({ protocol }) => protocol === "https")),
   },
   {
+    // Earlier versions would append the whole path.
+    name: "redirect-paths",
+    what: "domains with a path in redirect=",
+    userIn: serviceIf(({ domains }) => domains?.some(({ redirect }) => redirect?.includes("/"))),
+  },
+  {
     ...{ name: DOMAIN_OPTIONS, what: "domains with from=, password=, auth= or strip" },
     userIn: (key, value) => {
       const { service } = ((key.startsWith("service/") && value) || {}) as { readonly service?: { domains?: Domain[]; name?: unknown } };

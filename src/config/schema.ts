@@ -276,6 +276,17 @@ export const schema = z.strictObject({
         .array(z.string().regex(/^(\*\.)?[a-z0-9.-]+$/, { error: 'must be a domain\'s name in lower case: "mail.example.com"' }))
         .default([])
         .describe("domains whose certificate files this host writes although the key is also valid for other services or names"),
+      keepConnections: z
+        .boolean()
+        .default(true)
+        .describe("whether GET, HEAD and OPTIONS use kept connections to containers, and may be repeated; false: no request is repeated"),
+      compression: z.boolean().default(false).describe("whether the front door compresses text with zstd or gzip"),
+      accessLog: z
+        .string()
+        .regex(/^\/(?!(?:var\/)?run(?:\/|$))/, { error: 'must be the whole path of a folder outside /run, such as "/var/log/weft"' })
+        .nullable()
+        .default(null)
+        .describe("folder for the front door's access log; null: none is written"),
       httpPort: port.default(80).describe("the front door's HTTP port; must match on all managers"),
       httpsPort: port.default(443).describe("its HTTPS port; must match on all managers"),
       addresses: z.array(address).default([]).describe("host addresses that it listens on; empty: all; must match on all managers"),

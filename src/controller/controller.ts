@@ -153,7 +153,9 @@ export class CnmController {
 
   /** The records that the name service computes names from. It needs them before `restore`. */
   get nameRecords(): NameRecords {
-    return nameRecords(this.#context, (project) => declaredNames(this.#context, project));
+    const context = this.#context;
+    const isLocalName = (name: string): boolean => context.door.host?.isLocalName?.(name) ?? false;
+    return nameRecords(context, (project) => declaredNames(context, project), isLocalName);
   }
 
   /** Returns the result of `view`, which sees all endpoints of the network, or without one of all networks. */

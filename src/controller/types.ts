@@ -323,6 +323,10 @@ export interface DoorHost {
   domainPorts?(member: Id): DomainPorts | undefined;
   /** One entry for each of this host's doors that may connect to this address of a member without the VIP. */
   dialled?(address: string): readonly Dialled[];
+  /** Reports whether the door has a certificate for this name that containers can use. */
+  isLocalName?(name: string): boolean;
+  /** Tells the door at once which containers have an allowlist. Throws if that fails. */
+  followAllowlists?(): void;
 }
 
 export interface Dialled {

@@ -31,7 +31,7 @@ import { hasNdots, Resolver, type ResolverOptions, type View } from "./resolver.
 import type { socketExchange } from "./transport.ts";
 import { type Server, upstreamServers } from "./upstream.ts";
 import { IO_TIMEOUT_MS, UpstreamQueries } from "./upstream-queries.ts";
-import { type NetworkNames, networkNames, seenFrom, withLinks, type Zone } from "./zone.ts";
+import { findHosts, type Host, hostAt, type NetworkNames, networkNames, seenFrom, withLinks, type Zone } from "./zone.ts";
 
 export interface ResolversOptions {
   readonly exchange: ReturnType<typeof socketExchange>;
@@ -45,6 +45,8 @@ export interface ResolversOptions {
   /** What Docker knows about a container in which Weft answers instead. */
   readonly engineView: (id: Id) => EngineView | undefined;
 }
+
+const NO_ADDRESSES: NetworkNames["addresses"] = new Map();
 
 /** The sandbox's addresses on each of its networks. */
 export const ownAddresses = (records: NameRecords, sandbox: SandboxRecord): Pick<EndpointRecord, "ipv4" | "ipv6">[] =>
@@ -181,7 +183,16 @@ export class Resolvers {
   }
 
   view(id: Id, ofDocker = this.#options.engineView(id)): View & { readonly project?: ProjectNames } {
-    this.#current();
+    const [records, view] = [this.#current(), this.#viewOfNetworks(id, ofDocker)];
+    // A neighbour's alias takes precedence.
+    const get = (name: string): Host[] | undefined => {
+      const addresses = records.siteAddresses?.(id, name) ?? [];
+      return addresses.length === 0 || findHosts(view.networks, name) !== null ? undefined : [hostAt(name, addresses)];
+    };
+    return { ...view, networks: [...view.networks, { network: "", hosts: { get }, addresses: NO_ADDRESSES }] };
+  }
+
+  #viewOfNetworks(id: Id, ofDocker: EngineView | undefined): ReturnType<Resolvers["view"]> {
     const engine = ofDocker && this.#withheld.reduce((rest, { container }) => withoutContainer(rest, container), ofDocker);
     const [sandbox, named] = [this.#sandbox(id), this.#named(id)];
     const networks = named.map(({ network, endpoint }) => withLinks(seenFrom(this.#zoneOf(network), endpoint), endpoint.links));

@@ -12,7 +12,7 @@
 
 import { addressBytes, parseAddress } from "../net/address.ts";
 import { encodeName, isEncodable } from "../net/dns-name.ts";
-import { bareAddress } from "../net/text.ts";
+import { bareAddress, isIpv6 } from "../net/text.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import type { EndpointRecord, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 
@@ -90,6 +90,12 @@ function memberNames({ endpoint, sandbox }: Member): string[] {
 }
 
 const bytesOf = (address: string | null): Uint8Array | null => (address === null ? null : addressBytes(parseAddress(bareAddress(address))));
+
+/** A host outside the networks, with at most one address of each family. */
+export function hostAt(fullName: string, addresses: readonly string[]): Host {
+  const of = (isSix: boolean): Uint8Array | null => bytesOf(addresses.find((one) => isIpv6(one) === isSix) ?? null);
+  return { fullName, ipv4: of(false), ipv6: of(true), serves: [] };
+}
 
 function servedBy({ exposed, ports }: Member["sandbox"]): Host["serves"] {
   return [

@@ -34,10 +34,20 @@ export function isUsable(version = ""): boolean {
   return major > OLDEST.major || (major === OLDEST.major && minor >= OLDEST.minor);
 }
 
+export const isAtLeast = (version: string, oldest: string): boolean => version.localeCompare(oldest, "en", { numeric: true }) >= 0;
+
+/** Reports whether it removes request headers with _ or . in their names. Weft's own build doesn't (scripts/release/caddy.mjs). */
+export const dropsHeaders = (version: string): boolean => isAtLeast(version, "2.11.4") && !version.endsWith("-weft");
+
 /** Caddy's folder, as Caddy sees it. */
 export const FOLDER = "/proc/self/cwd";
 export const RUN = ["run", "--config", `${FOLDER}/start.json`];
 export const ENVIRONMENT = { HOME: FOLDER, XDG_CONFIG_HOME: FOLDER, XDG_DATA_HOME: FOLDER };
+/**
+ * With Go's default, a busy door spends a sixth of its time collecting the garbage of a heap of a few megabytes. Go's listeners would also
+ * use MPTCP, which the program in native/src/network/reuse_port.rs isn't meant for.
+ */
+export const TUNING = { GOGC: "400", GOMEMLIMIT: "512MiB", GODEBUG: "multipathtcp=0" };
 
 export type User = { readonly uid: number; readonly gid: number } | undefined;
 

@@ -1,4 +1,4 @@
-// How a door answers ACME challenges. Orders come and go, and each reload of Caddy may lose a request. So the configuration stays the same,
+// How a door answers ACME challenges. Orders come and go, and each reload of Caddy takes a second. So the configuration stays the same,
 // and files in the door's folder say what to answer now (challenge-files.ts):
 //
 //   HTTP-01       answering/<name>, while Weft orders the name. At other times the request goes to the service, which may have an ACME
@@ -9,7 +9,7 @@
 import type { Json } from "../store/store.ts";
 import { FOLDER } from "./caddy.ts";
 import type { Order } from "./certificates.ts";
-import type { Route } from "./routes.ts";
+import { type Route, subroute } from "./routes.ts";
 
 export interface Challenges {
   readonly thumbprint: string;
@@ -34,9 +34,9 @@ function challengeRoute({ thumbprint, names }: Challenges): Route {
   const isOrdered = { file: { root: `${FOLDER}/${ANSWERING}`, try_files: ["/{http.request.host}"] } };
   const answer = { handler: "static_response", status_code: 200, body: `{http.regexp.token.1}.${thumbprint}` };
   return {
-    match: [{ host: [...new Set(names)], path_regexp: { name: "token", pattern: "^/\\.well-known/acme-challenge/([A-Za-z0-9_-]+)$" } }],
-    // Nested, so that other requests cost no look at the folder.
-    handle: [{ handler: "subroute", routes: [{ match: [isCheck, isOrdered], handle: [answer] }] }],
+    match: [{ path_regexp: { name: "token", pattern: "^/\\.well-known/acme-challenge/([A-Za-z0-9_-]+)$" } }],
+    // Nested, so that other requests cost no look at the names or the folder.
+    handle: [subroute([{ match: [isCheck, isOrdered].map((one) => ({ ...one, host: [...new Set(names)] })), handle: [answer] }])],
   };
 }
 

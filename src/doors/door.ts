@@ -13,21 +13,27 @@ import { withReserve } from "../base/reserve.ts";
 import { shortId } from "../base/text.ts";
 import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
+import { bareAddress } from "../net/text.ts";
 import { isWorking, processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
 import { inScope } from "../netns/scope.ts";
 import { type Detached, type ShimFailure, startShim } from "../netns/shim.ts";
+import type { Native } from "../ports/native.ts";
+import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
 import { DOOR, DOOR_LABELS, isDoor } from "../records/doors.ts";
 import { subnetsOverlap } from "../records/project-networks.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { policyOf } from "../records/roles.ts";
-import type { Json } from "../store/store.ts";
-import { type Caddy, CaddyAdmin, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, type User } from "./caddy.ts";
+import { type Caddy, CaddyAdmin, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, TUNING, type User } from "./caddy.ts";
+import { type DoorSettings, doorConfig } from "./config.ts";
 import type { HostRows } from "./host-rows.ts";
+import { keptSign } from "./kept.ts";
+import { admitsFewer } from "./reloads.ts";
 import { type Signs, writeSigns } from "./signs.ts";
 import type { Sites } from "./sites.ts";
 import { Starts } from "./starts.ts";
-import { Upstreams } from "./upstreams.ts";
+import { type UpstreamState, Upstreams } from "./upstreams.ts";
+import { entranceSign, LIMITED_SIGN, limitedText } from "./visitors.ts";
 
 const START_MS = 15_000;
 const LOG_BYTES = 2 ** 20;
@@ -38,19 +44,16 @@ const LOOK_MS_MAX = 5000;
 const LAST_REQUESTS_S = 3600;
 /** Rows with the stamp of the Caddy that runs in each sandbox. */
 const STARTED = "started/";
-/**
- * For each configuration, Caddy opens new sockets and closes the old ones. From Linux 5.14 on, this moves the connections that wait there,
- * instead of resetting them.
- */
+/** From Linux 5.14 on, this moves the connections that wait at a closing listener to the next one, instead of resetting them. */
 const MIGRATE = "net.ipv4.tcp_migrate_req";
 /**
- * Each request has its own connection. Their ports would stay in TIME_WAIT for a minute, and run out at 470 requests a second. This isn't
+ * Each POST has its own connection. Their ports would stay in TIME_WAIT for a minute, and run out at 470 requests a second. This isn't
  * in the sandbox's record, because doors that an earlier version has created need it too.
  */
 const REUSE_PORTS = { "net.ipv4.tcp_tw_reuse": "1" };
 
 export interface DoorOptions {
-  readonly native: { writeSysctls(namespacePath: string, values: Record<string, string>): Promise<void> };
+  readonly native: Pick<Native, "writeSysctls" | "preferNewerListener">;
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services">;
   readonly programs: Pick<ProgramHost, "kill">;
   /** Whether it is a member of the cluster's service, or of this host's own. */
@@ -60,6 +63,8 @@ export interface DoorOptions {
   /** The daemon's socket, which Caddy mustn't see. */
   readonly socket: string;
   readonly user: User;
+  /** The setting `door.private`. */
+  readonly listed: readonly string[];
   readonly log: Logger;
   /** Called when a door that was replaced has ended, one was removed, or it is time to look at the members again. */
   readonly changed: () => void;
@@ -72,16 +77,26 @@ export interface WantedDoor extends Pick<Sites, "sites" | "networks" | "egress">
   readonly hostName: string;
   /** Null: the host has none that will do. One that runs goes on: the package may be in the middle of its upgrade. */
   readonly caddy: Caddy | null;
-  readonly config: Json;
+  /** Those whose domains it serves. */
+  readonly services: readonly ServiceRecord[];
+  readonly settings: DoorSettings;
 }
 
-type SignedDoor = WantedDoor & { readonly signs: Signs };
+type SignedDoor = WantedDoor & Pick<UpstreamState, "signs" | "direct">;
+
+/** What a Caddy was given, and when. */
+interface Loaded extends Pick<WantedDoor, "services" | "settings"> {
+  readonly version: string;
+  readonly atMs: number;
+}
 
 export class Door {
   readonly upstreams: Upstreams;
   readonly #options: DoorOptions;
-  /** What each Caddy was given, and when. */
-  readonly #loaded = new Map<Id, { readonly config: Json; readonly atMs: number }>();
+  readonly #loaded = new Map<Id, Loaded>();
+  /** The services whose members have changed since the last look. */
+  readonly #doubted = new Set<string>();
+  #sites: Sites["sites"] = [];
   readonly #retiring = new Set<Id>();
   readonly #starts = new Starts();
   /** The signs in each door's folder. */
@@ -112,10 +127,34 @@ export class Door {
 
   /** Throws why the door isn't as wanted. Null: this host has no door. */
   async keep(wanted: WantedDoor | null): Promise<void> {
-    const { signs, egress, againMs } = this.upstreams.look(wanted?.sites ?? [], wanted?.caddy?.version ?? "", systemClock.monotonicMs());
+    const { signs, direct, againMs } = this.upstreams.look(wanted?.sites ?? [], wanted?.caddy?.version ?? "", systemClock.monotonicMs());
     this.#cancelLook();
     if (againMs < LOOK_MS_MAX) this.#cancelLook = systemTimers.after(againMs, this.#options.changed);
-    await this.#keep(wanted && { ...wanted, signs, egress: [...wanted.egress, ...egress].sort() });
+    this.#doubted.clear();
+    this.#sites = wanted?.sites ?? [];
+    await this.#keep(wanted && { ...wanted, signs, direct, egress: [...wanted.egress, ...[...direct.values()].flat()].sort() });
+  }
+
+  /** Call this when a member of the service has changed. Its requests go to the VIP until the next round, which may wait for a reload. */
+  doubt(service: string): void {
+    this.#doubted.add(service);
+    if (this.#sites.some((site) => site.service === service)) this.signAgain();
+  }
+
+  /** Brings the signs up to date that can't wait for a round. Throws if they can't be written. */
+  signAgain(): void {
+    for (const sandbox of this.sandboxes) if (this.#signed.has(sandbox.id)) this.#sign(sandbox, this.#signed.get(sandbox.id)!);
+  }
+
+  #sign(sandbox: SandboxRecord, given: Signs): void {
+    const { controller, stateDir, listed } = this.#options;
+    const signs = new Map(given).set(LIMITED_SIGN, limitedText(controller.doors.limitedCallers(listed)));
+    for (const { service, dial } of this.#sites) if (dial !== null && this.#doubted.has(service)) signs.set(keptSign(dial), "");
+    for (const { network, endpoint } of controller.sandboxes.inspect(sandbox.id).endpoints)
+      for (const address of isDoor(network) ? [endpoint.ipv4, endpoint.ipv6] : [])
+        if (address) signs.set(entranceSign(bareAddress(address)), "");
+    withReserve(stateDir, () => writeSigns(this.#folderOf(sandbox), signs, this.#signed.get(sandbox.id)));
+    this.#signed.set(sandbox.id, signs);
   }
 
   async #keep(wanted: SignedDoor | null): Promise<void> {
@@ -190,16 +229,27 @@ export class Door {
         .catch((error: Error) => failures.push(`it can't join network ${network.name}: ${error.message}`));
     }
     // Requests use the old addresses until the new configuration is in force.
-    const both = [...new Set([...(sandbox.egress ?? []), ...egress])].filter((word) => word !== "none").sort();
-    if (both.length > 0 && !isDeepStrictEqual(both, sandbox.egress)) await sandboxes.update(sandbox.id, { egress: both });
+    const cut = this.#narrowed(sandbox, wanted);
+    const both = [...new Set([...(sandbox.egress ?? []), ...egress])].filter((word) => word !== "none" && !cut.includes(word)).sort();
+    const meanwhile = both.length > 0 ? both : ["none"];
+    if (!isDeepStrictEqual(meanwhile, sandbox.egress)) await sandboxes.update(sandbox.id, { egress: meanwhile });
     try {
       if (this.#isRunning(sandbox)) await this.#load(sandbox, wanted);
       else if (mayStart && caddy !== null) await this.#start(sandbox, caddy, wanted);
     } finally {
-      if (both.length > 0 && !isDeepStrictEqual(both, egress)) await sandboxes.update(sandbox.id, { egress });
+      if (!isDeepStrictEqual(meanwhile, egress)) await sandboxes.update(sandbox.id, { egress });
       for (const { id } of joined.filter(isUnwanted)) await sandboxes.disconnect(sandbox.id, id, true);
     }
     if (failures.length > 0) throw unavailable(failures.join("; "));
+  }
+
+  /** The addresses of the services that get a new restriction. The engine ends the door's connections there, and so its WebSockets. */
+  #narrowed({ id }: SandboxRecord, { services, sites, direct }: SignedDoor): string[] {
+    const before = new Map(this.#loaded.get(id)?.services.map((one) => [one.id, one]));
+    const names = services.flatMap((one) => (admitsFewer(before.get(one.id) ?? one, one) ? one.name : []));
+    return sites.flatMap(({ service, dial }) =>
+      dial !== null && names.includes(service) ? [`${dial}/tcp`, ...(direct.get(dial) ?? [])] : [],
+    );
   }
 
   /** Returns null if the sandbox is gone: its removal may be what has ended the last Caddy. */
@@ -217,7 +267,7 @@ export class Door {
       started = await startShim({
         ...{ namespacePath, argv: [caddy.path, ...RUN], cwd: folder, input: "null", hidden: [socket], ...(user && { user }) },
         wrapper: inScope("door", "Weft front door"),
-        env: { ...ENVIRONMENT, [SANDBOX_ID_VARIABLE]: id },
+        env: { ...ENVIRONMENT, ...TUNING, [SANDBOX_ID_VARIABLE]: id },
         output: { logPath: sandboxLogPath(stateDir, id), logBytes: LOG_BYTES, exitPath: sandboxExitPath(stateDir, id) },
       });
     });
@@ -239,7 +289,7 @@ export class Door {
       return admin.config().then(Boolean, () => false);
     };
     await waitUntil({ clock: systemClock, timers: systemTimers }, isReady, START_MS, ended);
-    this.#loaded.delete(id);
+    for (const known of [this.#loaded, this.#signed]) known.delete(id);
     // The health check begins with the program's record, and then succeeds at once.
     await this.#load(sandbox, wanted).finally(() =>
       controller.sandboxes.programStarted(id, { process: process!, supervisor: processOf(started.shimPid) }),
@@ -248,18 +298,26 @@ export class Door {
   }
 
   /** Caddy does nothing if it has this configuration. So loading it again is the audit. */
-  async #load(sandbox: SandboxRecord, { config, signs }: SignedDoor): Promise<void> {
-    const written = this.#signed.get(sandbox.id);
-    this.#signed.delete(sandbox.id);
-    if (written === undefined) await this.#options.native.writeSysctls(sandbox.namespacePath, REUSE_PORTS);
-    withReserve(this.#options.stateDir, () => writeSigns(this.#folderOf(sandbox), signs, written));
-    this.#signed.set(sandbox.id, signs);
+  async #load(sandbox: SandboxRecord, { settings, services, signs, caddy }: SignedDoor): Promise<void> {
+    const { native, own, user, log } = this.#options;
+    const { id, name, namespacePath } = sandbox;
+    const before = this.#loaded.get(id);
+    // One that is being replaced may be older or newer than the installed one.
+    const version = caddy !== null && own.get(STARTED + id) === caddy.stamp ? caddy.version : (before?.version ?? "");
+    const isSame = before?.version === version && isDeepStrictEqual(before.settings, settings);
+    if (!this.#signed.has(id)) await native.writeSysctls(namespacePath, REUSE_PORTS);
+    // The old configuration may still read the signs of sites that go.
+    const left = (before?.settings.sites ?? []).flatMap(({ dial }) => (isSame || dial === null ? [] : [[keptSign(dial), ""] as const]));
+    this.#sign(sandbox, new Map([...left, ...signs]));
     const atMs = systemClock.monotonicMs();
-    const before = this.#loaded.get(sandbox.id);
-    if (before !== undefined && atMs - before.atMs < AUDIT_MS && isDeepStrictEqual(before.config, config)) return;
-    this.#loaded.delete(sandbox.id);
-    await new CaddyAdmin(this.#folderOf(sandbox)).load(config);
-    this.#loaded.set(sandbox.id, { config, atMs });
+    if (isSame && atMs - before.atMs < AUDIT_MS) return;
+    if (before !== undefined) this.#loaded.set(id, { ...before, atMs: Number.NEGATIVE_INFINITY });
+    await new CaddyAdmin(this.#folderOf(sandbox)).load(doorConfig(settings, version));
+    this.#loaded.set(id, { settings, services, version, atMs });
+    if (before !== undefined) return;
+    await native
+      .preferNewerListener(namespacePath, [HTTP_PORT, HTTPS_PORT], user?.uid ?? null)
+      .catch((err: Error) => log.warn({ sandbox: name, err }, "the front door may lose a request when it reloads"));
   }
 
   /** Kills a Caddy that doesn't answer, unless it is only waiting for the CPU or the disk. The next round starts another. */

@@ -115,6 +115,14 @@ export class Doors implements DoorHost {
     return this.reconciler.dialled(address);
   }
 
+  isLocalName(name: string): boolean {
+    return this.reconciler.localNames.has(name);
+  }
+
+  followAllowlists(): void {
+    this.reconciler.followAllowlists();
+  }
+
   // ── for the API ──
 
   list(): DomainView[] {

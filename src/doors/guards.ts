@@ -2,17 +2,16 @@
 // visitors can't set themselves.
 import { LAN } from "../net/access.ts";
 import type { Json } from "../store/store.ts";
-import { UNLESS_BLOCKED } from "./guesses.ts";
-import { ANONYMOUS, FORWARDED, IDENTITY } from "./headers.ts";
+import { BASIC, UNLESS_BLOCKED } from "./guesses.ts";
+import { FORWARDED, IDENTITY, USER, userHeaders } from "./headers.ts";
 import { hiddenRefusal } from "./hidden-clients.ts";
-import { answer, type Route, UNAVAILABLE } from "./routes.ts";
+import { answer, type Route, subroute, UNAVAILABLE } from "./routes.ts";
 import type { Login, Rule } from "./rules.ts";
 import type { Guard } from "./sites.ts";
 import { knownIn } from "./visitors.ts";
 
 /** No real user has this name. With its colon it has three bytes, so its base64 can stand before any other. */
 const NOBODY = "##";
-const BASIC = "^(?i:basic) ";
 /** "$2b$10$": the part of a bcrypt hash that says how long a check takes. Salt and result follow. */
 const [COST_LENGTH, HASH_LENGTH] = [7, 60];
 
@@ -36,10 +35,11 @@ export const addressRoutes = (guards: readonly Guard[]): Route[] =>
 /** Several passwords may apply to a request, so the header only goes after the last. */
 const CHECKED: Route = {
   match: [{ vars: { checked: ["true"] } }],
-  handle: [{ handler: "headers", request: { delete: ["Authorization"], set: { "Remote-User": ["{http.auth.user.id}"] } } }],
+  handle: [{ handler: "headers", request: { delete: ["Authorization"], set: userHeaders("{http.auth.user.id}") } }],
 };
 
-export function guardRoute({ service, rules, wakers }: Guard): Route {
+/** `anonymous` returns the handler that removes users' names. */
+export function guardRoute({ service, rules, wakers, hasUsers }: Guard, anonymous: () => Route): Route {
   const passwords = rules.flatMap(({ match, passwords }) =>
     passwords === undefined ? [] : { match, handle: passwordHandlers(passwords) },
   );
@@ -47,11 +47,7 @@ export function guardRoute({ service, rules, wakers }: Guard): Route {
   const routes = [...passwords, ...(passwords.length === 0 ? [] : [CHECKED]), ...logins];
   return {
     match: [{ vars: { service: [service] } }],
-    // Members believe these headers on their open paths, too.
-    handle: [
-      ...(wakers === undefined ? [] : [onlyWakers(wakers)]),
-      ...(routes.length === 0 ? [] : [ANONYMOUS, { handler: "subroute", routes }]),
-    ],
+    handle: [...(wakers === undefined ? [] : [onlyWakers(wakers)]), ...(hasUsers ? [anonymous(), subroute(routes)] : [])],
   };
 }
 
@@ -110,7 +106,8 @@ function authHandlers({ dial, path, wakeTimeoutMs }: Login): Json[] {
   if (dial === null) return [answer(503, UNAVAILABLE)];
   const copy = (name: string): Route => {
     const value = `{http.reverse_proxy.header.${name}}`;
-    return { match: [{ not: [{ vars: { [value]: [""] } }] }], handle: [{ handler: "headers", request: { set: { [name]: [value] } } }] };
+    const set = name === USER ? userHeaders(value) : { [name]: [value] };
+    return { match: [{ not: [{ vars: { [value]: [""] } }] }], handle: [{ handler: "headers", request: { set } }] };
   };
   const original = { "X-Forwarded-Method": ["{http.request.method}"], "X-Forwarded-Uri": ["{http.request.uri}"] };
   return [

@@ -2,7 +2,7 @@
 //
 //   a wrong password ─> Caddy's guesses.log ─> the daemon's log, and a count ─> files in blocked/ ─> Caddy answers 429
 //
-// Caddy looks for the file at each request, so a block needs no reload, which could lose requests. A file's name has the period for which
+// Caddy looks for the file at each request, so a block needs no reload. A file's name has the period for which
 // it counts, so a block also ends while the daemon is down. Passwords are checked without the daemon, but nobody gets blocked then.
 import { closeSync, constants, type FSWatcher, fchmodSync, fstatSync, mkdirSync, openSync, readdirSync, unlinkSync, watch } from "node:fs";
 import { join } from "node:path";
@@ -52,9 +52,12 @@ export const UNLESS_BLOCKED: Json = {
   ],
 };
 
-/** An error route. Browsers first ask without a password, which is no guess. */
+/** How the header Authorization begins if it has a password. */
+export const BASIC = "^(?i:basic) ";
+
+/** An error route. Browsers first ask without a password, and programs may send an application's own token. Neither is a guess. */
 export const WRONG_PASSWORD: Route = {
-  match: [{ vars: { "{http.error.status_code}": ["401"] }, header_regexp: { Authorization: { pattern: "." } } }],
+  match: [{ vars: { "{http.error.status_code}": ["401"] }, header_regexp: { Authorization: { pattern: BASIC } } }],
   handle: [...loggedAs(NAME), logValue("site", "{http.vars.site}"), UNLESS_BLOCKED],
 };
 

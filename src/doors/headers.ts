@@ -1,6 +1,7 @@
 // The headers in which a door tells members and login services about a request. Visitors can neither set nor remove them.
+import { PACKAGED_CADDY_PATH } from "../base/paths.ts";
 import type { Json } from "../store/store.ts";
-import type { Route } from "./routes.ts";
+import { answer, type Route } from "./routes.ts";
 
 /** CGI and its heirs make the same variable of X-Real-Ip, X_Real_Ip and X.Real.Ip. */
 function spellings(name: string): string[] {
@@ -26,6 +27,11 @@ export const FORWARDED: Route = {
   "X-Forwarded-Proto": ["https"],
 };
 
+export const USER = "Remote-User";
+
+/** Radicale reads the second. */
+export const userHeaders = (value: string): Route => ({ [USER]: [value], "X-Remote-User": [value] });
+
 /** Those of Authelia and tinyauth, of oauth2-proxy, and of Authentik. */
 export const IDENTITY = [
   ...["User", "Groups", "Email", "Name"].map((name) => `Remote-${name}`),
@@ -37,7 +43,19 @@ export const IDENTITY = [
 export const ANONYMOUS: Json = {
   handler: "headers",
   request: {
-    delete: ["Remote-*", "X-Auth-*", "X-Authentik-*"].flatMap(spellings),
-    replace: { Connection: [{ search_regexp: "(?i)(?:remote|x-auth|x-authentik)-[^,]*", replace: "" }] },
+    delete: ["Remote-*", "X-Remote-User", "X-Auth-*", "X-Authentik-*"].flatMap(spellings),
+    replace: { Connection: [{ search_regexp: "(?i)(?:x-)?remote-[^,]*|(?:x-auth|x-authentik)-[^,]*", replace: "" }] },
   },
+};
+
+/** For a Caddy that drops headers (caddy.ts). An S3 server may otherwise store an object without its metadata, and report success. */
+export const LOST_SIGNED_HEADER: Route = {
+  match: [{ header_regexp: { Authorization: { pattern: "SignedHeaders=[^,]*[_.]" } } }],
+  handle: [
+    answer(
+      501,
+      "This request has a signed header with _ or . in its name, which this server's Caddy removes. The operator can install the package " +
+        `weft-caddy, and set door.caddy to ${PACKAGED_CADDY_PATH}.`,
+    ),
+  ],
 };

@@ -92,7 +92,11 @@ export function authorityFor(options: OrdersOptions): Authority {
       if (!acme.check) return null;
       const [probe, port]: [Probe, number] =
         challenge === "http-01" ? [{ thumbprint }, HTTP_PORT] : [{ keyAuthorization: checkAuthorization(thumbprint) }, HTTPS_PORT];
-      return await (await reach()).whyUnreachable(name, probe, surroundings(port));
+      // If the authority has failed for a new name, its DNS probably still leads elsewhere. The check notices at once when that changes.
+      const certificates = new Certificates(rows);
+      const { failures, isWanted, notBefore } = certificates.orderOf(name);
+      const triesRouter = failures === 0 || (isWanted && notBefore === null) || certificates.forName(name) !== undefined;
+      return await (await reach()).whyUnreachable(name, probe, { ...surroundings(port), triesRouter });
     },
 
     async order(names, accountKey, take) {

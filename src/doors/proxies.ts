@@ -1,11 +1,13 @@
 // The last routes of a door, which pass requests to members. Sites share them, unless they have buckets (upstreams.ts).
 //
-// Each request gets a connection of its own, so the engine balances requests. That also keeps them from being repeated: if a kept
-// connection ends without an answer, Go's HTTP client sends a GET again, although the member may have processed it. Only a failed dial is
-// retried, and only while upstreams.ts expects a member.
+// A request that may be repeated first tries a kept connection (kept.ts). Any other gets a new connection, so the engine balances it, and
+// it can't fail because the member has just closed an idle one. Only a failed dial is retried then, and only while upstreams.ts expects a
+// member.
+import { isWildcard } from "../net/domain.ts";
 import { FORWARDED } from "./headers.ts";
-import type { Route } from "./routes.ts";
-import { hasSign, signText } from "./signs.ts";
+import { KEEP_ALIVE, keptBucketRoute, keptRoutes, REPEATABLE, readingSign } from "./kept.ts";
+import { type Route, type SharedRoutes, subroute } from "./routes.ts";
+import { hashedSignText, hasSign } from "./signs.ts";
 import type { Site } from "./sites.ts";
 import { bucketSigns, HOLD_MS, heldSign, OLD_CADDY_SIGN, splitDial } from "./upstreams.ts";
 
@@ -25,9 +27,7 @@ const PROTOCOLS: Readonly<Record<Site["protocol"], { readonly transport?: Route;
   },
 };
 
-const IS_HELD: Route = { vars: { held: ["true"] } };
-
-const HOLDING: Route = { match: [hasSign(heldSign("{http.vars.dial}"))], handle: [{ handler: "vars", held: true }] };
+const IS_HELD: Route = hasSign(heldSign("{http.vars.dial}"));
 
 /**
  * After a failed dial, an old Caddy closes the request's body, so that the next attempt fails (caddyserver/caddy#7546). This placeholder
@@ -35,29 +35,32 @@ const HOLDING: Route = { match: [hasSign(heldSign("{http.vars.dial}"))], handle:
  * and the routes after a login service get a copy.
  */
 export const KEPT_BODIES: Route = {
-  match: [{ header_regexp: { "Content-Length": { pattern: "^[1-9]\\d{0,4}$" } }, ...hasSign(OLD_CADDY_SIGN) }],
-  handle: [{ handler: "vars", body: "{http.request.body}" }],
+  match: [{ header_regexp: { "Content-Length": { pattern: "^[1-9]\\d{0,4}$" } } }],
+  handle: [subroute([{ match: [hasSign(OLD_CADDY_SIGN)], handle: [{ handler: "vars", body: "{http.request.body}" }] }])],
 };
 
 type Kind = Pick<Site, "protocol" | "wakeTimeoutMs">;
 
-const matching = ({ protocol, wakeTimeoutMs }: Kind): Route[] => [
-  { vars: { protocol: [protocol] } },
-  { vars: { wakes: [wakeTimeoutMs === undefined ? "" : `${wakeTimeoutMs}ms`] } },
-];
-
-/** Caddy's `vars` matches if any of its variables does, and a set has each kind of matcher once. */
-const all = (...matchers: readonly Route[]): Route[] => [{ not: matchers.map((one) => ({ not: [one] })) }];
-
-function proxy({ protocol, wakeTimeoutMs }: Kind): Route {
+function proxy({ protocol, wakeTimeoutMs }: Kind, isKept: boolean): Route {
   const { transport, headers } = PROTOCOLS[protocol];
   return {
     handler: "reverse_proxy",
-    upstreams: [{ dial: "{http.vars.dial}" }],
-    transport: { protocol: "http", dial_timeout: `${wakeTimeoutMs ?? DIAL_MS}ms`, keep_alive: { enabled: false }, ...transport },
+    upstreams: [{ dial: isKept ? "{http.vars.kept}" : "{http.vars.dial}" }],
+    transport: {
+      protocol: "http",
+      dial_timeout: `${(isKept ? undefined : wakeTimeoutMs) ?? DIAL_MS}ms`,
+      keep_alive: isKept ? KEEP_ALIVE : { enabled: false },
+      // Go would otherwise ask members for gzip, and decompress their answers.
+      compression: false,
+      // A member can refuse an upload before the client sends it.
+      expect_continue_timeout: "1s",
+      ...transport,
+    },
     headers: { request: { set: { ...FORWARDED, ...headers } } },
-    // Each change of the configuration would otherwise end all websockets.
-    stream_close_delay: "1h",
+    // Caddy sends an answer without a length as it comes. One with a length would wait for a full buffer.
+    flush_interval: "100ms",
+    // A reload would otherwise end all WebSockets. door.ts ends those that a new restriction may forbid.
+    stream_close_delay: "3650d",
   };
 }
 
@@ -68,34 +71,38 @@ const retries = ({ wakeTimeoutMs }: Kind): Route => ({
   retry_match: [{ method: [] }],
 });
 
-const sharedRoutes = (kind: Kind): Route[] => [
-  { match: all(...matching(kind), IS_HELD), handle: [{ ...proxy(kind), load_balancing: retries(kind) }] },
-  { match: all(...matching(kind)), handle: [proxy(kind)] },
+const vipRoutes = (kind: Kind): Route[] => [
+  { match: [IS_HELD], handle: [{ ...proxy(kind, false), load_balancing: retries(kind) }] },
+  { handle: [proxy(kind, false)] },
 ];
 
 /** Caddy hashes the visitor's address with each upstream's text. So that has no port, and a visitor gets one member at all ports. */
-const bucketRoute = (site: Site): Route => ({
-  match: all({ vars: { dial: [site.dial] } }, ...matching(site), IS_HELD, hasSign(bucketSigns(site.service).at(-1)!)),
-  handle: [
-    { handler: "vars", member_port: String(splitDial(site.dial!).port) },
-    {
-      ...proxy(site),
-      upstreams: bucketSigns(site.service).map((name) => ({ dial: `${signText(name)}:{http.vars.member_port}` })),
-      load_balancing: { ...retries(site), selection_policy: { policy: site.hasAffinity ? "client_ip_hash" : "random" } },
-    },
-  ],
+const bucketProxy = (site: Site, isKept: boolean): Route => ({
+  ...proxy(site, isKept),
+  upstreams: bucketSigns(site.service).map((name) => ({ dial: `${hashedSignText(name)}:{http.vars.member_port}` })),
+  load_balancing: { ...(!isKept && retries(site)), selection_policy: { policy: site.hasAffinity ? "client_ip_hash" : "random" } },
 });
 
-const oneForEach = (sites: readonly Site[], key: (site: Site) => string): Site[] => [
-  ...new Map(sites.map((site) => [key(site), site])).values(),
-];
-
-export function proxyRoutes(sites: readonly Site[]): Route[] {
-  const proxied = sites.filter(({ dial }) => dial !== null);
-  const withBuckets = proxied.filter(({ hasAffinity, protocol }) => hasAffinity || protocol === "h2c");
+/** The routes for a site that has a `dial`. `keeps`: the setting `door.keepConnections`. */
+export function proxyRoutes(site: Site, shared: SharedRoutes, keeps: boolean): Route[] {
+  const { name, service, protocol, wakeTimeoutMs, hasAffinity } = site;
+  const dial = site.dial!;
+  // A TLS connection belongs to the name in its handshake. A server that `to` names has no sign, and can't be drained anyway.
+  const pool = protocol === "https" ? `${protocol} ${name}` : protocol;
+  const isKept = keeps && !(protocol === "https" && isWildcard(name));
+  const kept = (): Route[] => [
+    site.to === undefined ? readingSign(dial) : { handler: "vars", kept: dial },
+    ...(hasAffinity ? [shared.invoke(`kept buckets ${service} ${pool}`, () => [keptBucketRoute(bucketProxy(site, true))])] : []),
+    shared.invoke(`kept ${pool}`, () => keptRoutes(proxy(site, true))),
+  ];
+  const hasBuckets = hasAffinity || (protocol === "h2c" && site.to === undefined);
+  const buckets = (): Route[] => [
+    { match: [{ ...IS_HELD, not: [{ not: [hasSign(bucketSigns(service).at(-1)!)] }] }], handle: [bucketProxy(site, false)] },
+  ];
   return [
-    HOLDING,
-    ...oneForEach(withBuckets, ({ dial, protocol }) => `${dial} ${protocol}`).map(bucketRoute),
-    ...oneForEach(proxied, ({ protocol, wakeTimeoutMs }) => `${protocol} ${wakeTimeoutMs}`).flatMap(sharedRoutes),
+    ...(hasBuckets ? [{ handle: [{ handler: "vars", member_port: String(splitDial(dial).port) }] }] : []),
+    ...(isKept ? [{ match: [REPEATABLE], handle: kept() }] : []),
+    ...(hasBuckets ? [{ handle: [shared.invoke(`buckets ${service} ${protocol}`, buckets)] }] : []),
+    { handle: [shared.invoke(`vip ${protocol} ${wakeTimeoutMs}`, () => vipRoutes(site))] },
   ];
 }

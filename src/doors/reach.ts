@@ -59,8 +59,16 @@ const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
   isGlobalAddress(address) &&
   !hosts.some((host) => addressesOfHost(host).some((one) => isIpv6(one) === isIpv6(address) && isGlobalAddress(one)));
 
-/** Returns what would make the authority fail; null if nothing is known to. `replies`: by address. */
-export function whyUnreachableIn(asked: string, replies: ReadonlyMap<string, Reply>, hosts: readonly KnownHost[]): string | null {
+/**
+ * Returns what would make the authority fail; null if nothing is known to. `replies`: by address. `triesRouter`: an address that may be this
+ * host's router is worth an order whatever it answers, because from the LAN many routers show their own page there, or refuse.
+ */
+export function whyUnreachableIn(
+  asked: string,
+  replies: ReadonlyMap<string, Reply>,
+  hosts: readonly KnownHost[],
+  triesRouter = false,
+): string | null {
   const name = domainText({ name: asked, path: "" });
   const pointIt = whereToPoint(asked, hosts);
   if (replies.size === 0) return `${name} has no address in DNS yet: ${pointIt}`;
@@ -75,17 +83,19 @@ export function whyUnreachableIn(asked: string, replies: ReadonlyMap<string, Rep
     if (reply.kind === "redirect")
       return `${bracketed(address)}:80 redirects the challenge for ${name} to HTTPS, where it doesn't reach a front door. If that is your reverse proxy, let it forward /.well-known/acme-challenge/ over HTTP, or list it in the setting door.trust and let it accept any certificate. Otherwise ${pointIt}`;
     if (host === undefined) {
-      if (reply.kind === "silent" && mayBeRouter(address, hosts)) continue;
-      return `${name} resolves to ${address}, which isn't ${ourHostsOf(hosts)} and has no front door on port 80: ${pointIt}`;
+      const isRouter = mayBeRouter(address, hosts);
+      if (isRouter && (reply.kind === "silent" || triesRouter)) continue;
+      const ifRouter = `. If that is your router, forward port 80, and run \`weft domain renew ${name}\`, or set acme.check to false`;
+      return `${name} resolves to ${address}, which isn't ${ourHostsOf(hosts)} and has no front door on port 80: ${pointIt}${isRouter ? ifRouter : ""}`;
     }
     const place = `${bracketed(address)}:80 (host ${host.name})`;
+    const isTranslated = !host.addresses.includes(address);
+    // Many routers pass on their public address only from outside.
+    if (isTranslated && host.public!.isNear && !host.isDown && (reply.kind === "silent" || triesRouter)) continue;
     if (reply.kind === "other")
       return `${place} answers for ${name} with ${reply.server || "another program"} instead of the front door: stop that program, let it proxy the name to the front door, or remove the address from DNS`;
     if (host.isDown)
       return `host ${host.name} is down, and ${name} still resolves to ${address}: start the host, or remove that DNS record`;
-    const isTranslated = !host.addresses.includes(address);
-    // Many routers pass on their public address only from outside.
-    if (reply.kind === "silent" && isTranslated && host.public!.isNear) continue;
     const also = isTranslated ? ", and in the router or security group in front of it" : "";
     return `${place} ${reply.kind === "silent" ? "doesn't answer" : "refuses connections"}: open port 80 in its firewall${also}`;
   }
@@ -165,10 +175,12 @@ async function askByHttp(name: string, address: string, probe: HttpProbe, isSecu
 export interface Surroundings {
   readonly nameServers: readonly string[];
   readonly hosts: readonly KnownHost[];
+  readonly triesRouter?: boolean;
 }
 
 /** Returns what would make the authority fail; null if nothing is known to. The text is about port 80, for either probe. */
-export async function whyUnreachable(name: string, probe: Probe, { nameServers, hosts }: Surroundings): Promise<string | null> {
+export async function whyUnreachable(name: string, probe: Probe, surroundings: Surroundings): Promise<string | null> {
+  const { nameServers, hosts, triesRouter } = surroundings;
   let addresses: string[];
   try {
     addresses = await addressesOf(name, nameServers);
@@ -176,7 +188,7 @@ export async function whyUnreachable(name: string, probe: Probe, { nameServers, 
     return `cannot look up ${name} (${(error as NodeJS.ErrnoException).code}): check this host's DNS servers, and those of the domain`;
   }
   const replies = await Promise.all(addresses.sort().map(async (address) => [address, await ask(name, address, probe)] as const));
-  return whyUnreachableIn(name, new Map(replies), hosts);
+  return whyUnreachableIn(name, new Map(replies), hosts, triesRouter);
 }
 
 /**

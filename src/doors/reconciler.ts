@@ -6,8 +6,11 @@
 //                         ─> certificates         by the issuer (issuer.ts), in rounds of its own, because an authority takes its time
 //
 // All of that exists twice: for the cluster's networks, and for this host's own (kinds.ts).
+import { existsSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { systemTimers } from "../base/clock.ts";
+import { orNull } from "../base/errors.ts";
+import { announceChange } from "../base/generation.ts";
 import { type Job, job } from "../base/jobs.ts";
 import type { Logger } from "../base/log.ts";
 import { render } from "../base/phrase.ts";
@@ -23,6 +26,7 @@ import type { ProgramHost } from "../netns/programs.ts";
 import { hasDomains } from "../records/domains.ts";
 import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
+import { prepareLogFolder } from "./access-log.ts";
 import { forgetApart } from "./apart.ts";
 import { type Caddy, isUsable, type User, userWith } from "./caddy.ts";
 import { type FileSources, keepCertificateFiles } from "./certificate-files.ts";
@@ -65,7 +69,7 @@ export interface ReconcilerOptions {
   readonly log: Logger;
 }
 
-type Part = "caddy" | "sharing" | "service" | "door" | "challenges" | "keys" | "issuer" | "report";
+type Part = "caddy" | "sharing" | "service" | "door" | "challenges" | "keys" | "issuer" | "report" | "log";
 
 /** What the cluster's domains have, and this host's own. */
 interface Side {
@@ -86,12 +90,15 @@ const ERRORS: Readonly<Record<Part, string>> = {
   challenges: "this host's front door can't answer ACME challenges",
   keys: "this host's front door lacks certificates",
   issuer: "certificates can't be stored",
+  log: "the front door writes no access log",
   report: "other hosts can't be told whether this host's members answer the front door",
 };
 
 export class Reconciler {
   /** Null: this host has none. */
   caddy: Caddy | null = null;
+  /** The names that lead containers to this host (controller/plan/own-sites.ts). */
+  localNames: ReadonlySet<string> = new Set();
   /** Why folders in certificates/ don't get their files. */
   fileProblems: readonly Diagnostic[] = [];
   readonly user: User;
@@ -117,6 +124,7 @@ export class Reconciler {
   #watchdog: Job | null = null;
   #cancelIssuer = (): void => {};
   #isInUse = true;
+  #logFolder: string | null = null;
 
   constructor(options: ReconcilerOptions) {
     const { config, own, cluster, nameServers, log } = options;
@@ -141,7 +149,15 @@ export class Reconciler {
       });
     this.#sides = [true, false].map((isShared) => ({
       ...{ isShared, issuer: issuerFor(isShared), challenges: new ChallengeFiles(this.user) },
-      door: new Door({ ...options, isShared, stateDir, socket, user: this.user, changed: () => void this.follow() }),
+      door: new Door({
+        ...options,
+        isShared,
+        stateDir,
+        socket,
+        user: this.user,
+        listed: config.door.private,
+        changed: () => void this.follow(),
+      }),
     }));
   }
 
@@ -270,8 +286,10 @@ export class Reconciler {
       try {
         for await (const batch of events.follow(undefined, signal)) {
           if (!batch.events.some(matters)) continue;
-          for (const { type, action, attributes } of batch.events)
-            if (type === "member" && action === "asleep") this.#noteSleep(doors.serviceNamed(attributes.service ?? ""), true);
+          for (const { action, attributes } of batch.events.filter(({ type }) => type === "member")) {
+            if (action === "asleep") this.#noteSleep(doors.serviceNamed(attributes.service ?? ""), true);
+            for (const { door } of this.#sides) orNull(() => door.doubt(attributes.service ?? ""));
+          }
           // A round may be waiting for Caddy.
           void this.#reportRounds.next();
           void this.follow();
@@ -309,15 +327,30 @@ export class Reconciler {
     this.#askMembers();
     for (const service of this.#readVisits()) this.#noteSleep(service, false);
     const pairs = await this.#clustersPairs();
+    await this.#attempt("log", () => this.#prepareLog());
     for (const side of this.#sides)
       await this.#attempt("door", async () => await side.door.keep(await this.#wantedDoor(side, pairs)), side.isShared);
     for (const side of this.#sides) await this.#attempt("challenges", async () => this.#keepChallenges(side), side.isShared);
     this.#keepFiles(pairs);
+    this.#noteLocalNames();
     this.#watchDoors();
     void this.#reportRounds.next();
     // The network can only be removed when the doors have left it.
     for (const side of this.#sides)
       if (!this.kinds().has(side.isShared)) await this.#attempt("service", () => this.#keepService(side), side.isShared);
+  }
+
+  async #prepareLog(): Promise<void> {
+    const { accessLog } = this.#options.config.door;
+    if (accessLog === null || (this.#logFolder !== null && existsSync(accessLog))) return;
+    this.#logFolder = null;
+    await prepareLogFolder(accessLog, this.user);
+    this.#logFolder = accessLog;
+  }
+
+  /** Tells this host's doors which containers have an allowlist. Throws if that fails. */
+  followAllowlists(): void {
+    for (const { door } of this.#sides) door.signAgain();
   }
 
   #keepChallenges({ isShared, door, challenges }: Side): void {
@@ -356,6 +389,18 @@ export class Reconciler {
         hostName: self?.name ?? config.nodeName,
       };
     });
+  }
+
+  /** Until a name has a certificate, its site may still be on another server. One of the user's own may only be good for a CDN in front. */
+  #noteLocalNames(): void {
+    const { trust } = this.#options.config.door;
+    const names = [true, false].flatMap((isShared) => {
+      const rows = this.certificates(isShared);
+      const sources = Array.from(this.kinds().certified(isShared), (name) => [name, rows.forName(name)?.source] as const);
+      return sources.flatMap(([name, source]) => (source === undefined || (source === "own" && trust.length > 0) ? [] : name));
+    });
+    if (!isDeepStrictEqual(new Set(names), this.localNames)) announceChange();
+    this.localNames = new Set(names);
   }
 
   #watchDoors(): void {
@@ -447,6 +492,7 @@ export class Reconciler {
     return await wantedDoor(this.#options, {
       ...{ isShared, kinds, pairs, joined: door.joined, self: this.hosts(isShared).find(({ isSelf }) => isSelf)! },
       caddy: isUsable(this.caddy?.version) ? this.caddy : null,
+      logFolder: this.#logFolder,
     });
   }
 

@@ -47,7 +47,7 @@ export const loosely = (sites: readonly Place[], { name, path }: Place): Route =
 
 type Place = Pick<Domain, "name" | "path">;
 type Check = Omit<Rule, "match">;
-type LoginOf = (service: ServiceRecord, auth: ForwardAuth) => Login;
+export type LoginOf = (service: ServiceRecord, auth: ForwardAuth) => Login;
 
 const serviceChecks = (service: ServiceRecord, loginOf: LoginOf): Check[] => [
   ...(hasPasswords(service) ? [{ passwords: { realm: REALM, hashes: passwordsOf(service) } }] : []),
@@ -60,7 +60,7 @@ function domainCheck(service: ServiceRecord, domain: ServiceDomain, kind: Restri
   return { login: domain.login === undefined ? { dial: null, path: "/" } : loginOf(service, domain.login) };
 }
 
-/** `all`: the services at the same door. */
+/** `all`: the services at the same door. Each has only those of its domains that can get the requests for one name. */
 export function rulesOf(service: ServiceRecord, all: readonly ServiceRecord[], loginOf: LoginOf): Rules {
   const { name, domains = [] } = service;
   const rules: Rule[] = serviceChecks(service, loginOf).map((check) => ({ match: [{ vars: { service: [name] } }], ...check }));

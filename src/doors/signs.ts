@@ -1,5 +1,5 @@
 // Signs: small files in a door's folder, which Caddy reads for each request. They carry what changes with the members of a service. In the
-// configuration, each such change would need a reload, which can lose a request and ends those that wait. Signs outlast the daemon.
+// configuration, each such change would need a reload, which takes a second and closes idle connections. Signs outlast the daemon.
 import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unavailable } from "../base/errors.ts";
@@ -16,8 +16,11 @@ export type Signs = ReadonlyMap<string, string>;
 /** A matcher for requests whose sign exists. The name may have placeholders. */
 export const hasSign = (name: string): Route => ({ file: { root: `${FOLDER}/${SIGNS}`, try_files: [name] } });
 
-/** The placeholder for a sign's content. */
-export const signText = (name: string): string => `{file.${FOLDER}/${SIGNS}/${name}}`;
+/** The placeholder for a sign's content. Caddy logs an error if there is no such sign. */
+export const signText = (name: string): string => `{file.${SIGNS}/${name}}`;
+
+/** The same with the whole path, which is slower. Doors hash this text for affinity, so it must stay as in version 0.4.0. */
+export const hashedSignText = (name: string): string => `{file.${FOLDER}/${SIGNS}/${name}}`;
 
 /** Gives the door's folder exactly these signs. `written`: those of the last call, which needn't be written again. */
 export function writeSigns(folder: string, signs: Signs, written: Signs = new Map()): void {

@@ -1,13 +1,14 @@
 // What the door knows of services: the domains that lead to them, with everything that a request needs to get there.
+import { groupBy } from "../base/group-by.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { ServiceAddress } from "../controller/types.ts";
-import { type Domain, leadsToMembers } from "../net/domain.ts";
+import { covering, type Domain, leadsToMembers } from "../net/domain.ts";
 import { bracketed } from "../net/text.ts";
 import { httpPort, portOf } from "../records/domains.ts";
 import { isDoor } from "../records/doors.ts";
 import type { ForwardAuth, Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { isMesh } from "../records/roles.ts";
-import { type Login, type Rules, rulesOf } from "./rules.ts";
+import { type Login, type LoginOf, type Rules, rulesOf } from "./rules.ts";
 import { type Enclosure, listedWithin } from "./visitors.ts";
 
 /** One domain, and where it leads. */
@@ -24,9 +25,12 @@ export interface Site extends Omit<Domain, "port"> {
   readonly hasAffinity?: true;
 }
 
-/** What a visitor has to pass before a request reaches the service. */
+/** What a visitor of one name has to pass before a request reaches the service. */
 export interface Guard extends Rules {
+  readonly name: string;
   readonly service: string;
+  /** Whether the service gets a user's name for any of its requests. Members then believe those headers on all. */
+  readonly hasUsers: boolean;
   /** The subnets of the only visitors that may pass, because the service is asleep. Absent: all may. */
   readonly wakers?: readonly string[];
 }
@@ -68,15 +72,13 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: rea
     return place;
   };
   const sites: Site[] = [];
-  const guards: Guard[] = [];
-  const all = services.servicesWithDomains();
   const loginOf = (service: ServiceRecord, auth: ForwardAuth): Login => {
     const named = services.serviceNamed(auth.service);
     // One of this host's services may have the name of the cluster's.
     const judge = service.cluster && !named?.cluster ? null : named;
     return { path: auth.path, ...(judge && waits(judge)), dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
   };
-  for (const service of all) {
+  for (const service of services.servicesWithDomains()) {
     const { name, domains = [] } = service;
     for (const domain of domains) {
       const site = { ...domain, service: name, ...(services.whyClosed(service, domain) !== null && { isClosed: true as const }) };
@@ -89,15 +91,35 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: rea
           dial: dial(service, portOf(service, domain)),
         });
     }
-    const [rules, wakers] = [rulesOf(service, all, loginOf), services.visitingWakers(service) ?? undefined];
-    if (rules.rules.length > 0 || wakers !== undefined) guards.push({ service: name, ...rules, ...(wakers && { wakers }) });
   }
   for (const {
     domain: { name, path },
   } of services.closedPlaces())
     sites.push({ name, path, protocol: "http", redirect: null, dial: null, service: "", isClosed: true });
+  const guards = guardsOf(services, new Set(sites.map(({ name }) => name)), loginOf);
   const enclosures = [...networks.values()].filter(isEnclosed).map((network) => enclosureOf(services, network, listed));
   return { sites, guards, enclosures, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };
+}
+
+/** A request for a name only concerns the domains of that name and of its wildcard, so the work grows with the number of names. */
+function guardsOf(services: Services, names: ReadonlySet<string>, loginOf: LoginOf): Guard[] {
+  const all = services.servicesWithDomains();
+  const wakersOf = new Map(all.map((service) => [service.id, services.visitingWakers(service)]));
+  const domains = all.flatMap((service) => service.domains!.map((domain) => ({ name: domain.name, domain, service })));
+  const guards = [...names].flatMap((name) => {
+    const related = Array.from(
+      groupBy(covering(domains, name), ({ service }) => service),
+      ([service, own]) => ({ ...service, domains: own.map(({ domain }) => domain) }),
+    );
+    return related.map((service) => {
+      const wakers = wakersOf.get(service.id);
+      return { name, service: service.name, ...rulesOf(service, related, loginOf), ...(wakers && { wakers }) };
+    });
+  });
+  const withUsers = new Set(guards.flatMap(({ service, rules }) => (rules.some(({ from }) => from === undefined) ? service : [])));
+  return guards
+    .map((guard) => ({ ...guard, hasUsers: withUsers.has(guard.service) }))
+    .filter(({ rules, wakers, hasUsers }) => rules.length > 0 || wakers !== undefined || hasUsers);
 }
 
 /** Visitors of the host's ports may have addresses of other kinds of networks: a macvlan network's subnet is the LAN's. */

@@ -2,6 +2,7 @@
 //
 //   up-DIAL     a member answers at this VIP and port, or sleeps
 //   held-DIAL   one did until a moment ago, so it is probably being replaced, and requests wait for the next
+//   kept-DIAL   where requests may go on kept connections (kept.ts)
 //   old-caddy   requests need help to wait (proxies.ts)
 //   HASH-N      where the requests in a service's bucket N go
 //
@@ -18,6 +19,8 @@ import { leadsToMembers } from "../net/domain.ts";
 import { bracketed } from "../net/text.ts";
 import { domainPorts } from "../records/domains.ts";
 import type { ServiceRecord } from "../records/records.ts";
+import { isAtLeast } from "./caddy.ts";
+import { keptSign, keptTarget } from "./kept.ts";
 import type { Signs } from "./signs.ts";
 import type { Site } from "./sites.ts";
 
@@ -29,7 +32,7 @@ const BUCKETS = 128;
 const AGAIN_MS_MIN = 250;
 
 /** Reports whether this version of Caddy may ignore `keep_alive` for h2c, and close a request's body after a failed dial. */
-const isOld = (version: string): boolean => version.localeCompare("2.11.4", "en", { numeric: true }) < 0;
+const isOld = (version: string): boolean => !isAtLeast(version, "2.11.4");
 
 export const OLD_CADDY_SIGN = "old-caddy";
 export const upSign = (dial: string): string => `up-${dial}`;
@@ -75,8 +78,8 @@ export interface UpstreamSource {
 
 export interface UpstreamState {
   readonly signs: Signs;
-  /** The members that the door dials itself, or may still be connected to, in the words of `--egress`. */
-  readonly egress: readonly string[];
+  /** By dial: the members that the door dials itself, or may still be connected to, in the words of `--egress`. */
+  readonly direct: ReadonlyMap<string, readonly string[]>;
   /** When to look again. */
   readonly againMs: number;
 }
@@ -88,8 +91,10 @@ export class Upstreams {
   #silentSinceMs = new Map<string, number | null>();
   /** Since when sites and members haven't answered, by dial or address. */
   #awaitedSinceMs = new Map<string, number>();
-  #inBuckets = new Set<string>();
-  #dialled = new Set<string>();
+  /** The addresses of members that the signs may name. */
+  #chosen = new Set<string>();
+  /** Those to which the door may have connections. Null: this daemon hasn't looked yet, so it may have some to any. */
+  #dialled: Set<string> | null = null;
 
   constructor(source: UpstreamSource) {
     this.#source = source;
@@ -97,18 +102,19 @@ export class Upstreams {
 
   /** Null: the door only reaches this address of a member through the VIP. */
   dialled(address: string): Dialled | null {
-    return this.#dialled.has(address) ? { takesNew: this.#inBuckets.has(address) } : null;
+    return this.#dialled?.has(address) ? { takesNew: this.#chosen.has(address) } : null;
   }
 
   look(sites: readonly Site[], caddyVersion: string, nowMs: number): UpstreamState {
-    const { doors } = this.#source;
+    const { doors, services } = this.#source;
     const needsBuckets = ({ hasAffinity, protocol }: Site): boolean => hasAffinity || (protocol === "h2c" && isOld(caddyVersion));
     const withBuckets = new Set(sites.filter(needsBuckets).map(({ dial }) => dial));
-    const [signs, egress] = [new Map<string, string>(), new Set<string>()];
+    const [signs, direct] = [new Map<string, string>(), new Map<string, string[]>()];
     const [silentSinceMs, awaited] = [new Map<string, number | null>(), new Set<string>()];
     const endsMs: number[] = [];
     if (isOld(caddyVersion)) signs.set(OLD_CADDY_SIGN, "");
-    [this.#inBuckets, this.#dialled] = [new Set(), new Set()];
+    const dialledBefore = this.#dialled;
+    [this.#chosen, this.#dialled] = [new Set(), new Set()];
     for (const [dial, site] of new Map(
       sites.filter(leadsToMembers).flatMap((one) => (one.dial === null ? [] : [[one.dial, one] as const])),
     )) {
@@ -124,31 +130,44 @@ export class Upstreams {
         signs.set(heldSign(dial), "");
         endsMs.push(leftMs);
       }
-      if (!withBuckets.has(dial)) continue;
-      const backends = doors.backendsBehind(service, vip);
-      const mute = this.#mute(service);
+      // Affinity needs the same members on all hosts.
+      const backends = doors.backendsBehind(service.affinity ? { ...service, prefersNear: false } : service, vip);
+      const members = backends.length > 1 ? services.members(service) : [];
+      const mute = this.#mute(service, members);
       const ready = backends.filter(({ address, weight }) => weight > 0 && !mute.has(address));
-      const buckets = ready.length > 1 ? shareBuckets(ready) : [];
-      for (const [at, name] of bucketSigns(service.name).entries()) signs.set(name, bracketed(buckets[at] ?? vip));
-      for (const address of buckets) this.#inBuckets.add(address);
-      for (const { address } of backends) {
-        egress.add(`${bracketed(address)}:${port}/tcp`);
-        this.#dialled.add(address);
-        if (mute.has(address)) awaited.add(address);
+      // `weft forward --serve` only takes new connections. Its laptop is a member, unless the service publishes UDP.
+      const mayBeServed = members.some(({ laptop }) => laptop !== undefined) || service.ports.some(({ protocol }) => protocol !== "tcp");
+      const isKept = isUp && !mayBeServed;
+      signs.set(
+        keptSign(dial),
+        isKept ? keptTarget({ dial, port, ready, isAlone: backends.length === 1, byClient: service.affinity }) : "",
+      );
+      if (withBuckets.has(dial)) {
+        const buckets = ready.length > 1 ? shareBuckets(ready) : [];
+        for (const [at, name] of bucketSigns(service.name).entries()) signs.set(name, bracketed(buckets[at] ?? vip));
       }
+      // The VIP leads to an only member. The door may still have connections to it from the time when there were others.
+      const dialled = backends.filter(({ address }) => backends.length > 1 || (dialledBefore?.has(address) ?? true));
+      direct.set(
+        dial,
+        dialled.map(({ address }) => `${bracketed(address)}:${port}/tcp`),
+      );
+      for (const { address } of dialled) this.#dialled.add(address);
+      for (const { address } of backends.length > 1 ? ready : []) this.#chosen.add(address);
+      for (const address of mute) awaited.add(address);
     }
     this.#silentSinceMs = silentSinceMs;
     this.#awaitedSinceMs = new Map(Array.from(awaited, (key) => [key, this.#awaitedSinceMs.get(key) ?? nowMs]));
     const pausesMs = Array.from(this.#awaitedSinceMs.values(), (sinceMs) => Math.max(AGAIN_MS_MIN, (nowMs - sinceMs) / 4));
-    return { signs, egress: [...egress], againMs: Math.min(...endsMs, ...pausesMs) };
+    return { signs, direct, againMs: Math.min(...endsMs, ...pausesMs) };
   }
 
   /** The addresses of members that serve, but answer at none of the domains' ports. The engine would pass them over. */
-  #mute(service: ServiceRecord): Set<string> {
-    const { doors, services } = this.#source;
+  #mute(service: ServiceRecord, members: readonly ServiceMemberView[]): Set<string> {
+    const { doors } = this.#source;
     const failsAt = ({ isHere, sandbox, domainPorts: reported }: ServiceMemberView, port: number): boolean =>
       Boolean(isHere ? doors.whyUnanswered(service, port, sandbox.id) : reported?.find((one) => one.port === port)?.failure);
-    const members = services.members(service).filter(({ state }) => state === "serving");
-    return new Set(members.flatMap((one) => (domainPorts(service).every((port) => failsAt(one, port)) ? one.addresses : [])));
+    const serving = members.filter(({ state }) => state === "serving");
+    return new Set(serving.flatMap((one) => (domainPorts(service).every((port) => failsAt(one, port)) ? one.addresses : [])));
   }
 }

@@ -1,10 +1,12 @@
 // Who may visit a site, by address. A visitor can ask any door for any name, whatever DNS says, so a name alone keeps nobody out.
+import type { LimitedCaller } from "../controller/plan/own-sites.ts";
 import { addressBits, addressRange, tryParseAddress } from "../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../net/prefix.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";
 import type { Json } from "../store/store.ts";
 import { hiddenRefusal, isHidden } from "./hidden-clients.ts";
-import { answer, type Route } from "./routes.ts";
+import { answer, type Route, subroute } from "./routes.ts";
+import { hasSign, signText } from "./signs.ts";
 
 /** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
 const PRIVATE = [
@@ -52,7 +54,7 @@ const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
 export const trustsLoopback = (words: readonly string[]): boolean =>
   words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
 
-const firstOf = (...routes: readonly Route[]): Json => ({ handler: "subroute", routes });
+const firstOf = (...routes: readonly Route[]): Json => subroute(routes);
 
 const REFUSED = "Your address {http.vars.client_ip} isn't allowed to access this site.";
 /** Anybody can send that header, so a public proxy that isn't trusted causes no warning. Only its visitors learn the remedy. */
@@ -125,10 +127,52 @@ export const listedWithin = (subnets: readonly string[], words: readonly string[
     .filter((one) => subnets.some((subnet) => containsPrefix(parsePrefix(subnet), one)))
     .map(formatPrefix);
 
-/** A door is on the networks of all services with domains, but mustn't be a way out of an internal one, nor to another's private names. */
-export function enclosureRoute({ subnets, exempt, isInternal, services }: Enclosure): Route {
+/** The sign for an address that the door has on its own network, to which the hosts' ports lead. */
+export const entranceSign = (address: string): string => `entrance-${address}`;
+
+/**
+ * A door is on the networks of all services with domains, but mustn't be a way out of an internal one, nor a neighbour's way to another
+ * network's private names. A request through the host's ports is that of any other container.
+ */
+function enclosureRoute({ subnets, exempt, isInternal, services }: Enclosure): Route {
   const [from, own] = [{ remote_ip: { ranges: subnets } }, { vars: { service: services } }];
   if (isInternal) return { match: [{ ...from, not: [own] }], handle: [answer(403, ENCLOSED)] };
-  const not = [own, ...(exempt.length === 0 ? [] : [{ remote_ip: { ranges: exempt } }])];
+  const not = [
+    own,
+    ...(exempt.length === 0 ? [] : [{ remote_ip: { ranges: exempt } }]),
+    hasSign(entranceSign("{http.request.local.host}")),
+  ];
   return { match: [{ ...from, vars: { private: ["true"] }, not }], handle: [UNLESS_OF_CONTAINER, refusal(OF_OTHER_NETWORK)] };
 }
+
+/** Nested, so that other visitors pay for one comparison. */
+export const enclosureRoutes = (all: readonly Enclosure[]): Route[] =>
+  all.length === 0
+    ? []
+    : [{ match: [{ remote_ip: { ranges: all.flatMap(({ subnets }) => subnets) } }], handle: [subroute(all.map(enclosureRoute))] }];
+
+/** Lists the addresses of containers with an allowlist, and as ADDRESS=NAME the private sites that each may visit. */
+export const LIMITED_SIGN = "limited";
+
+export const limitedText = (callers: readonly LimitedCaller[]): string =>
+  ` ${callers.flatMap(({ address, names }) => [address, ...names.map((name) => `${address}=${name}`)]).join(" ")} `;
+
+const NOT_LISTED = "This site is only for local clients, and your allowlist doesn't have its name. The operator can add it to weft.egress.";
+
+/** One name in an allowlist opens the door's ports, which all sites share. That mustn't open the other sites of the LAN. */
+export const LIMITED_ROUTE: Route = {
+  match: [{ vars: { private: ["true"] } }],
+  handle: [
+    { handler: "vars", limited: signText(LIMITED_SIGN), caller: " {http.request.remote.host}" },
+    subroute([
+      {
+        match: [
+          {
+            expression: `{http.vars.limited}.contains({http.vars.caller} + " ") && !{http.vars.limited}.contains({http.vars.caller} + "=" + {http.vars.name} + " ")`,
+          },
+        ],
+        handle: [UNLESS_OF_CONTAINER, answer(403, NOT_LISTED)],
+      },
+    ]),
+  ],
+};

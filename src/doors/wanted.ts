@@ -1,4 +1,5 @@
 // What one of this host's doors should be: its sites, certificates and networks, from the domains, the rows and the settings.
+import { join } from "node:path";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
@@ -8,7 +9,7 @@ import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Caddy } from "./caddy.ts";
 import { Certificates, type Pair } from "./certificates.ts";
 import { proxiesOf } from "./clients.ts";
-import { type DoorSettings, doorConfig } from "./config.ts";
+import type { DoorSettings } from "./config.ts";
 import type { WantedDoor } from "./door.ts";
 import { type DoorCertificate, placeholderOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
@@ -35,12 +36,14 @@ export interface DoorSituation {
   readonly joined: ReadonlySet<Id>;
   readonly self: DoorHostView;
   readonly caddy: Caddy | null;
+  /** Null: there is no access log, or it can't be written. */
+  readonly logFolder: string | null;
 }
 
 /** Null: the door's service doesn't exist. */
 export async function wantedDoor(options: Options, situation: DoorSituation): Promise<WantedDoor | null> {
   const { controller, config, own } = options;
-  const { isShared, kinds, joined, self, caddy } = situation;
+  const { isShared, kinds, joined, self, caddy, logFolder } = situation;
   const [service, network] = [controller.doors.service(isShared), controller.doors.network(isShared)];
   if (service === null || network === null) return null;
   const sites = sitesOf(kinds.servedBy(isShared), joined, config.door.private);
@@ -74,8 +77,11 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
     insiders: privateVisitors(config.door.private, around),
     ...(narrowed && { narrowed }),
     hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
+    keepsConnections: config.door.keepConnections,
+    compresses: config.door.compression,
+    accessLogPath: logFolder && join(logFolder, `${service.name}.log`),
   };
-  return { ...sites, service, network, hostName: self.name, caddy, config: doorConfig(settings) };
+  return { ...sites, service, network, hostName: self.name, caddy, services: kinds.servedBy(isShared).servicesWithDomains(), settings };
 }
 
 function certificatesOf(

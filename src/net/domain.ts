@@ -6,11 +6,14 @@
 //   grpc.example.com,h2c                   the members speak HTTP/2 without TLS
 //   box.example.com,https                  the members speak HTTPS, with any certificate
 //   www.example.com,redirect=example.com   visitors are sent to another name
+//   shop.example.com/dav,redirect=/files/  or to another path, which replaces the domain's
 //   shop.example.com/api,strip             the members get the path without /api
 //   nas.example.com,to=192.168.1.5:5000    to a port of the LAN or of the host, instead of members
 //   shop.example.com/admin,from=lan        who may visit: see access.ts
 import { domainToASCII, domainToUnicode } from "node:url";
 import { invalidArgument } from "../base/errors.ts";
+import { groupBy } from "../base/group-by.ts";
+import { memo } from "../base/memo.ts";
 import { nearest } from "../base/nearest.ts";
 import { type Access, accessWords, checkAccess, hasAccess, isRestricted, type Restriction } from "./access.ts";
 import { addressRange, formatAddress, tryParseAddress, unmapped } from "./address.ts";
@@ -29,7 +32,7 @@ export interface Domain extends Access {
   /** The members' port. Null: it follows from the service's other settings. */
   readonly port: number | null;
   readonly protocol: (typeof DOMAIN_PROTOCOLS)[number];
-  /** Visitors are sent to this name instead. Null: they aren't. */
+  /** Visitors are sent to this name instead. With a path, as in "example.com/blog", that replaces `path`. Null: they aren't. */
   readonly redirect: string | null;
   /** The start of `path` that is removed from requests. Absent: none is. */
   readonly strip?: string;
@@ -45,6 +48,8 @@ type NameAndPath = Pick<Domain, "name" | "path">;
 const LABEL = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/;
 const PATH = /^(?:\/(?!\.\.?(?:\/|$))[^\p{C}\s/?#%*,\\{}]+)*$/u;
 const PATH_MAX = 1024;
+/** On one host, or in a cluster. Each change of a domain reloads all of them. */
+export const DOMAINS_MAX = 1000;
 /** A restriction whose comma is mistyped or missing. */
 const OPTION_IN_PATH = /^(.*?)[^\p{L}\d]?(from|password|auth)=(.*)$/isu;
 const FROM_IN_URL = /from=(?:lan|local|\d+\.|[\da-f]*:)/i;
@@ -52,7 +57,7 @@ const OPTIONS = [
   "port=PORT",
   "h2c",
   "https",
-  "redirect=NAME",
+  "redirect=NAME[/PATH]",
   "strip",
   "to=ADDRESS:PORT",
   "from=CLIENTS",
@@ -73,8 +78,10 @@ export const hasEnding = (name: string, endings: readonly string[]): boolean => 
 export const isPrivateName = (name: string): boolean => hasEnding(name, PRIVATE_ENDINGS);
 export const isWildcard = (name: string): boolean => name.startsWith("*.");
 
+const wildcardOf = (name: string): string => name.replace(/^[^.]+\./, "*.");
+
 /** Reports whether a certificate for `certified` is good for the name. A wildcard stands for one label (RFC 6125, 6.4.3). */
-export const covers = (certified: string, name: string): boolean => certified === name || certified === name.replace(/^[^.]+\./, "*.");
+export const covers = (certified: string, name: string): boolean => certified === name || certified === wildcardOf(name);
 
 /** As people write it: "münchen.example/api". */
 export const domainText = ({ name, path }: NameAndPath): string => `${domainToUnicode(name) || name}${path}`;
@@ -110,13 +117,24 @@ export const leadsToMembers = ({ redirect, to }: Pick<Domain, "redirect" | "to">
 /** Reports whether it has an option that Weft 0.3.0 would ignore, although it matters. */
 export const hasLaterOptions = (domain: Domain): boolean => isRestricted(domain) || domain.strip !== undefined || domain.to !== undefined;
 
+/** Hosts with hundreds of domains look each up several times. Lists of domains never change. */
+const byName = memo((domains: readonly Pick<Domain, "name">[]) => groupBy(domains, ({ name }) => name));
+const named = <T extends Pick<Domain, "name">>(domains: readonly T[], name: string): readonly T[] =>
+  (byName(domains).get(name) ?? []) as T[];
+
+/** The domains of this name, and those of its wildcard. */
+export const covering = <T extends Pick<Domain, "name">>(domains: readonly T[], name: string): T[] =>
+  [...new Set([name, wildcardOf(name)])].flatMap((one) => named(domains, one));
+
 /** The domains of the same name at this path and above it, the nearest first. */
 export const domainsAround = <T extends NameAndPath>(domains: readonly T[], { name, path }: NameAndPath): T[] =>
-  domains.filter((one) => one.name === name && isWithin(path, one.path)).sort((a, b) => b.path.length - a.path.length);
+  named(domains, name)
+    .filter((one) => isWithin(path, one.path))
+    .sort((a, b) => b.path.length - a.path.length);
 
 /** The domains that could get the requests for this place: also those of a wildcard. */
 export const domainsOver = <T extends NameAndPath>(domains: readonly T[], { name, path }: NameAndPath): T[] =>
-  domains.filter((one) => covers(one.name, name) && isWithin(path, one.path));
+  covering(domains, name).filter((one) => isWithin(path, one.path));
 
 /**
  * The domain whose restriction of this kind applies at the place. Unless it is `public`, it inherits each kind that it lacks from the paths
@@ -129,7 +147,7 @@ export function restrictedBy<T extends NameAndPath & Access>(
 ): T | undefined {
   const nearestOf = (name: string): T | undefined =>
     domainsAround(domains, { name, path: place.path }).find((one) => one[kind] !== undefined || one.isPublic);
-  const [own, wild] = [nearestOf(place.name), nearestOf(place.name.replace(/^[^.]+\./, "*."))];
+  const [own, wild] = [nearestOf(place.name), nearestOf(wildcardOf(place.name))];
   const inherits = wild?.[kind] !== undefined && !place.redirect && !own?.isPublic && wild.path.length > (own?.path.length ?? -1);
   const found = inherits ? wild : own;
   return found?.[kind] === undefined ? undefined : found;
@@ -178,10 +196,7 @@ export function checkDomain(domain: Domain): Domain {
   if (port !== null && !(Number.isInteger(port) && port >= 1 && port <= PORT_MAX)) refuse(`port ${port} isn't from 1 to ${PORT_MAX}`);
   if (!DOMAIN_PROTOCOLS.includes(protocol))
     refuse(`protocol ${protocol} isn't ${DOMAIN_PROTOCOLS.join(", ").replace(/, (?=\w+$)/, " or ")}`);
-  if (target?.includes("/"))
-    refuse(`redirect= takes a name without a path, because visitors keep theirs: remove ${target.slice(target.indexOf("/"))}`);
-  const redirect = target === null ? null : checkDomainName(target);
-  if (redirect !== null && (redirect === name || isWildcard(redirect))) refuse(`it can't redirect to ${target}: name one other domain`);
+  const redirect = target === null ? null : checkRedirect(target, { name, path }, refuse);
   if (redirect !== null && (port !== null || protocol !== "http"))
     refuse(`a redirect doesn't reach members, so leave out port and ${protocol === "https" ? protocol : "h2c"}`);
   if (redirect !== null && (hasLaterOptions(domain) || domain.isPublic))
@@ -192,6 +207,19 @@ export function checkDomain(domain: Domain): Domain {
   const to = domain.to === undefined ? undefined : checkTarget(domain.to, refuse);
   if (to !== undefined && port === null) refuse(`to= needs a port: write to=${bracketed(to)}:PORT`);
   return { name, path, port, protocol, redirect, ...(strip && { strip }), ...(to && { to }), ...checkAccess(domain, refuse) };
+}
+
+/** "example.com/blog/" is the name example.com with the path /blog/. Without a slash, the path is empty. */
+export const redirectPlace = (redirect: string): NameAndPath => ({ name: redirect.split("/")[0]!, path: redirect.replace(/^[^/]*/, "") });
+
+function checkRedirect(text: string, from: NameAndPath, refuse: (why: string) => never): string {
+  const { name: given, path } = redirectPlace(text);
+  const name = given === "" && path !== "" ? from.name : checkDomainName(given);
+  if (!PATH.test(path.replace(/\/$/, "")) || path.length > PATH_MAX)
+    refuse("write the path in redirect= as /dav or /remote.php/dav/, without *, ?, % and spaces");
+  if (isWildcard(name) || (name === from.name && (path === "" || isWithin(path, from.path))))
+    refuse(`it can't redirect to ${text}: name one other domain, or a path outside this one`);
+  return name + path;
 }
 
 function checkTarget(text: string, refuse: (why: string) => never): string {
@@ -236,7 +264,8 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
   if (/^\d+$/.test(word)) throw wrong(`${word} isn't an option: write port=${word}`);
   if (word === "public") return { ...last, isPublic: true };
   if (key === "strip") return { ...last, strip: value ?? last.path };
-  if (key === "redirect") return { ...last, redirect: withoutScheme(value ?? "").replace(/\/$/, "") };
+  // Earlier versions read "example.com/" as the name alone.
+  if (key === "redirect") return { ...last, redirect: withoutScheme(value ?? "").replace(/^([^/]+)\/$/, "$1") };
   if (key === "from" && value !== undefined) {
     check({ from: [value] });
     return { ...last, from: [...(last.from ?? []), value] };
@@ -278,6 +307,9 @@ export function correctedPath({ name, path }: NameAndPath): string | null {
   return key === undefined ? null : withoutSecrets(`${name}${before},${key.toLowerCase()}=${value}`);
 }
 
+export const tooManyDomains = (what: string): string =>
+  `${what}, but a host or cluster can have at most ${DOMAINS_MAX}: remove some, or use a wildcard such as *.example.com`;
+
 /** Reads one or several domains, separated by commas or white space. Options belong to the name before them. Throws INVALID_ARGUMENT. */
 export const parseDomains = (text: string): Domain[] => readDomains(text, false);
 
@@ -301,6 +333,7 @@ function readDomains(text: string, isStored: boolean): Domain[] {
       if (withoutSecrets(name) !== name) checkDomainName(name);
       const correction = isStored ? null : correctedPath({ name, path });
       if (correction !== null) throw wrong(`its option would be a part of the path, and restrict nobody: write ${correction}`);
+      if (domains.length === DOMAINS_MAX) throw invalidArgument(tooManyDomains(`there are more than ${DOMAINS_MAX} domains`));
       domains.push({ name, path, port: null, protocol: "http", redirect: null });
       continue;
     }

@@ -319,7 +319,7 @@ export class Edges {
     if (outcome !== undefined) counts[outcome] = Math.max(1, counts[outcome] - others.size);
     const one = { ...NOTHING, [outcome ?? "connections"]: Number(outcome !== undefined || !isNew) };
     const guess = isGuess ? { sharedAddress: line.address } : {};
-    // A container may call a host by one of its domains. An allowlist needs the name for the lookup, and the address for the connection.
+    // A name may lead to a host. Unless it is one of this host's domains, an allowlist needs the address too.
     const isNamedHost = line.peer.kind === "name" && (line.isThisHost || this.#peers.isOfOtherHost(line.address));
     const host = isNamedHost ? { hostAddress: line.address } : line.peer.kind === "host" ? { calledAddresses: [line.address] } : {};
     for (const each of [...others, line]) {

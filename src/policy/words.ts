@@ -90,12 +90,15 @@ export function readIngress(given: readonly string[]): readonly Allowed[] {
 /** Returns the words of a request in the form that is stored. Throws INVALID_ARGUMENT even for names that can't exist. */
 export function requestedWords(list: ListName, given: readonly string[]): string[] {
   const words = given.flatMap(allowlistWords).map((word) => word.replace(RESERVED, (reserved) => reserved.toLowerCase()));
+  if (words.length > ENTRIES_MAX)
+    throw invalidArgument(`${list} has ${words.length} entries, but a list can have at most ${ENTRIES_MAX}: use subnets, or *.DOMAIN`);
   for (const word of words) refuseMistaken(list, word);
   if (list === "egress") readEgress(words);
   else readIngress(words);
   return words;
 }
 
+const ENTRIES_MAX = 10_000;
 const RESERVED = /^(?:internet|none)(?=:|$)/i;
 const EVERYTHING = ["*", "0.0.0.0", "::", "all", "any", "everything"];
 const HOST = ["host-gateway", "localhost"];

@@ -604,6 +604,8 @@ export interface Native extends Observing {
   forgetFlows(namespace: string | null, filters: FlowFilter[]): Promise<number>;
   /** Writes entries of /proc/sys inside the namespace: {"net.ipv6.conf.all.disable_ipv6": "1"}. */
   writeSysctls(namespace: string | null, values: Record<string, string>): Promise<void>;
+  /** While two of the user's sockets listen at all addresses of one of these TCP ports, the newer gets all new connections. */
+  preferNewerListener(namespace: string, ports: number[], uid: number | null): Promise<void>;
   /** Returns /proc/net/tcp and /proc/net/tcp6 of the namespace. */
   tcpTable(namespace: string | null): Promise<string>;
   /**

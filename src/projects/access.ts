@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../base/errors.ts";
 import { nearest } from "../base/nearest.ts";
 import { OPTION_OF, RESTRICTIONS, type Restriction } from "../net/access.ts";
-import { covers, type Domain, domainsOver, domainText, isSamePlace, parseDomains, restrictedBy } from "../net/domain.ts";
+import { covering, type Domain, domainsOver, domainText, isSamePlace, parseDomains, restrictedBy } from "../net/domain.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
 import { DOMAIN_LABEL, isPod, OPTION_LABELS, SERVICE_LABEL } from "./labels.ts";
@@ -59,7 +59,7 @@ function firstLack(
 ): Lack | null {
   const at = (domains: readonly Domain[], place: Domain, kind: Restriction): unknown => restrictedBy(domains, place, kind)?.[kind];
   const inherited = wanted.flatMap((one) =>
-    wanted.flatMap(({ name, path }) => (name !== one.name && covers(name, one.name) ? { ...one, path } : [])),
+    covering(wanted, one.name).flatMap(({ name, path }) => (name === one.name ? [] : { ...one, path })),
   );
   for (const place of [...wanted, ...inherited]) {
     if (domainsOver(present, place).length === 0) continue;
@@ -78,6 +78,15 @@ export const lackOf = (present: readonly Domain[], wanted: readonly Domain[]): L
 /** The same, or that has another value. */
 export const differenceOf = (present: readonly Domain[], wanted: readonly Domain[]): Lack | null =>
   firstLack(present, wanted, isDeepStrictEqual);
+
+/** Reports whether `wanted` may refuse a visitor that `present` admits. More addresses or users don't. */
+export function isNarrower(present: readonly Domain[], wanted: readonly Domain[]): boolean {
+  const parts = (value: unknown): unknown[] =>
+    typeof value === "string" || Array.isArray(value) ? [value].flat() : Object.entries(value!);
+  const isWithin = (some: unknown, all: unknown): boolean =>
+    parts(some).every((one) => parts(all).some((other) => isDeepStrictEqual(one, other)));
+  return firstLack(present, wanted, (some, all) => some !== undefined && isWithin(some, all)) !== null;
+}
 
 type Replica = Pick<ServiceClaim, "container" | "domains" | "closed" | "isStopped"> & { readonly hostName?: string };
 

@@ -4,6 +4,7 @@
 // claim. It stays until their engine lists its containers without them, so an engine that doesn't answer removes nothing. That only applies
 // to Compose: other containers have no name that lasts, so their claim ends when they stop.
 
+import { groupBy } from "../base/group-by.ts";
 import { compareText } from "../base/text.ts";
 import type { ComposeNames } from "../records/projects.ts";
 import type { Id } from "../records/records.ts";
@@ -42,11 +43,7 @@ const LISTS = "docker";
 const sorted = (texts: Iterable<string>): string[] => [...new Set(texts)].sort();
 const keyOf = ({ composeName = "" }: Pick<ServiceClaim, "composeName">): string => composeName;
 
-function byProject<T extends { readonly project: string }>(containers: readonly T[]): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const one of containers) groups.set(one.project, [...(groups.get(one.project) ?? []), one]);
-  return groups;
-}
+const byProject = <T extends { readonly project: string }>(all: readonly T[]): Map<string, T[]> => groupBy(all, ({ project }) => project);
 
 /** `before`: the last claims, by project. */
 export function claimsOf(containers: Containers, before: ReadonlyMap<string, Claim>): Map<string, Claim> {

@@ -1,10 +1,11 @@
 // What follows from the domains of services.
-import { alreadyExists, type WeftError } from "../base/errors.ts";
+import { alreadyExists, exhausted, type WeftError } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { RESTRICTIONS, type Restriction } from "../net/access.ts";
 import {
   covers,
+  DOMAINS_MAX,
   type Domain,
   domainsAround,
   domainText,
@@ -14,6 +15,7 @@ import {
   isWithin,
   leadsToMembers,
   restrictedBy,
+  tooManyDomains,
 } from "../net/domain.ts";
 import type { ForwardAuth, HealthCheck, ServiceRecord } from "./records.ts";
 
@@ -50,12 +52,16 @@ export function memberCheck(service: Pick<ServiceRecord, "health" | "ports" | "d
 
 export const hasDomains = ({ domains = [] }: Pick<ServiceRecord, "domains">): boolean => domains.length > 0;
 
-/** Returns the error if the service has a new domain that leads to another one. */
+/** Returns the error if the service has a new domain that leads to another one, or that is one too many. */
 export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, all: Iterable<ServiceRecord>): WeftError | undefined {
-  const added = (after.domains ?? []).filter((domain) => !before?.domains?.some((one) => isSamePlace(one, domain)));
+  const [own, others] = [after.domains ?? [], [...all].filter(({ id }) => id !== after.id)];
+  const count = others.reduce((sum, { domains = [] }) => sum + domains.length, own.length);
+  if (count > DOMAINS_MAX && own.length > (before?.domains?.length ?? 0))
+    return exhausted(tooManyDomains(`that would make ${count} domains`));
+  const added = own.filter((domain) => !before?.domains?.some((one) => isSamePlace(one, domain)));
   if (added.length === 0) return undefined;
-  for (const { id, name, domains = [] } of all) {
-    const taken = id === after.id ? undefined : added.find((domain) => domains.some((one) => isSamePlace(one, domain)));
+  for (const { name, domains = [] } of others) {
+    const taken = added.find((domain) => domains.some((one) => isSamePlace(one, domain)));
     if (taken === undefined) continue;
     const text = domainText(taken);
     return alreadyExists(

@@ -12,7 +12,7 @@
 //   clients       counts the packets of connections that others open
 //   diversion     takes the connections to some of a namespace's ports
 //   machine_tap   a TAP of the host for a virtual machine
-//   tcp_table     lists TCP connections
+//   tcp_table     lists TCP connections                 reuse_port   steers connections to a server's newer listener
 
 mod adopt;
 mod anchor;
@@ -25,6 +25,7 @@ mod loopback;
 mod machine_tap;
 mod netns;
 mod rate_limit;
+mod reuse_port;
 mod siblings;
 pub mod sysctl;
 pub mod tap;

@@ -5,6 +5,7 @@ import type { DescribeProjectResponse__Output } from "../../api/generated/weft/v
 import type { HistoryRow__Output } from "../../api/generated/weft/v1/HistoryRow.ts";
 import type { ListHistoryResponse__Output } from "../../api/generated/weft/v1/ListHistoryResponse.ts";
 import { someOf } from "../../base/text.ts";
+import { covers, isPrivateName } from "../../net/domain.ts";
 import { DOOR, HOST_DOOR } from "../../records/doors.ts";
 import { roughly } from "../text.ts";
 
@@ -42,6 +43,13 @@ export const endText = ({ kind, name }: End): string => name || (kind === "other
 const hasWorked = ({ workedAt, protocol, sentBytes, result }: HistoryRow__Output): boolean =>
   workedAt !== "" || (protocol === "udp" && Number(sentBytes) > 0 && result === "unanswered");
 
+/** The name of one of this host's domains opens its ports like that of any other server. */
+function withSites(row: HistoryRow__Output, { sites }: Layout): HistoryRow__Output {
+  const isOpened = ({ name, protocol, first, last }: Layout["sites"][number]): boolean =>
+    covers(name, row.peer) && protocol === row.protocol && first <= row.port && row.port <= last;
+  return row.hostAddress !== "" && sites.some(isOpened) ? { ...row, hostAddress: "", public: !isPrivateName(row.peer) } : row;
+}
+
 export class Project {
   readonly name: string;
   readonly layout: Layout;
@@ -59,7 +67,7 @@ export class Project {
     this.#byName = new Map(layout.services.map((one) => [one.name, one]));
     const flows = new Map<string, Flow>();
     // Both ends of a connection between services have a row.
-    for (const row of [...history.rows].sort((a, b) => a.direction.localeCompare(b.direction))) {
+    for (const row of history.rows.map((one) => withSites(one, layout)).sort((a, b) => a.direction.localeCompare(b.direction))) {
       const isDoor = row.peerKind === "service" && FRONT_DOOR.test(row.peer) && !this.#byName.has(row.peer);
       const ends = [
         { kind: "service", name: row.service, isPublic: false },

@@ -10,6 +10,7 @@ import { isComposeName, readEgress } from "../../policy/words.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { belongsTo, nameRules, opensName } from "../plan/allowlists.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
+import { isOwnSite } from "../plan/own-sites.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { endpointOwner, nameOwner, neighboursOwner } from "../state/declared.ts";
@@ -36,13 +37,17 @@ export async function openAddresses(
   const { refusals } = allowlistsOf(context);
   // The sandbox's lists may have changed since its query.
   const sandbox = state.sandboxes.get(id);
-  if (sandbox === undefined || addresses.length === 0 || !opensName(context, sandbox, name, isLocal)) return;
+  if (sandbox === undefined || addresses.length === 0) return;
+  const isSite = addresses.some((address) => isOwnSite(context, id, name, address));
+  if (!isSite && !opensName(context, sandbox, name, isLocal)) return;
   const looked = addresses.map((address) => ({ name, address, isLocal }));
   const isMissing = (one: LookedUp): boolean =>
     ownersOf(context, id, one).some((owner) => !declared.has(owner) || declared.errors.has(owner));
   const missing = looked.filter(isMissing);
   const closed = missing.filter(({ address }) => openNames.find(id, name, address) === undefined);
   try {
+    // The door must know of the list before the sandbox can reach it.
+    if (isSite && missing.length > 0) context.door.host?.followAllowlists?.();
     await makeRoom(context, sandbox, missing);
     openNames.open(id, looked);
     follow(context, id, missing);
@@ -149,7 +154,10 @@ export async function closeNames(context: ApplyContext, leadsTo: (sandbox: Id, n
   const { openNames, state } = context;
   const ended = openNames.ended(({ sandbox, name, address }) => {
     const asker = state.sandboxes.get(sandbox);
-    return asker !== undefined && (leadsTo(sandbox, name).includes(address) || belongsTo(context, asker, name, address));
+    if (asker === undefined) return false;
+    return (
+      leadsTo(sandbox, name).includes(address) || belongsTo(context, asker, name, address) || isOwnSite(context, sandbox, name, address)
+    );
   });
   await close(context, ended);
 }

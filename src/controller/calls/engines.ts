@@ -38,6 +38,7 @@ import { removeProject } from "../changes/projects/removal.ts";
 import { refuseOtherOptions } from "../checks/same-options.ts";
 import { holderOf } from "../plan/address-owners.ts";
 import { hiddenRoute } from "../plan/host-conflicts.ts";
+import { sitePorts } from "../plan/own-sites.ts";
 import { settingOfSandbox } from "../plan/settings.ts";
 import type { Context } from "../state/context.ts";
 import { type ComposeLayout, type EnginePlugin, enginesOf, type NetworkHold } from "../state/engines.ts";
@@ -93,6 +94,7 @@ export const PROJECTS = {
     enginesOf(context)
       .plugins.find((one) => one.layoutOfProject)
       ?.layoutOfProject?.(project),
+  sitePorts,
   /** The domains that containers ask for in vain, on any host. */
   refusedDomains,
   follow: followProjects,

@@ -12,6 +12,7 @@ import { removePlaceholder } from "../changes/sleep/placeholders.ts";
 import { noteRefusedClient, refusedClient } from "../changes/sleep/refused.ts";
 import { backendsBehind } from "../plan/backends.ts";
 import { placedStations } from "../plan/faults.ts";
+import { limitedCallers } from "../plan/own-sites.ts";
 import { type Context, sleepWarning } from "../state/context.ts";
 import type { DoorHost, Sleeper } from "../types.ts";
 import { followBandwidths } from "../upkeep/bandwidth.ts";
@@ -67,6 +68,7 @@ export const DOORS = {
   targetAddress,
   gateways: doorGateways,
   backendsBehind,
+  limitedCallers,
   visitingWakers,
   whileHeld,
   checkService: checkDoorService,

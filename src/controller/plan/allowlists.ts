@@ -25,6 +25,7 @@ import { isInside } from "./dns-rebinding.ts";
 import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { withLaptopHoles } from "./laptop-holes.ts";
+import { allowedAtSite } from "./own-sites.ts";
 import { type ClosingPolicies, closingPolicies, composeStations, hasIngressPolicy, isUnsure } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
@@ -176,15 +177,20 @@ export const allowedAs = (allowed: readonly Allowed[], name: string, isLocal: bo
   return own.length > 0 || isLocal ? own : allowedFor(allowed, serviceHost(name), false);
 };
 
+/** What the sandbox's list allows at an address that it has looked up. */
+export function allowedAt(context: NameContext, sandbox: Id, allowed: readonly Allowed[], looked: LookedUp): readonly Ports[] {
+  const { name, address, isLocal } = looked;
+  if (!isLocal && !isInside(context, address)) return allowedAs(allowed, name, false);
+  return allowedAtSite(context, sandbox, allowed, name, address) ?? (isLocal ? allowedAs(allowed, name, true) : []);
+}
+
 /** Returns a function that computes the endpoint's rules for one address of a name. */
 export function nameRules(context: NameContext, sandbox: Limited, view: EndpointView): (looked: LookedUp) => RuleDeclaration[] {
   const lists = listsOf(context, sandbox, view);
-  return ({ name, address, isLocal }) => {
-    if (!isLocal && isInside(context, address)) return [];
-    return lists.flatMap(({ list, allowed }) =>
-      allowedAs(allowed, name, isLocal).map((ports) => addressRule(view.endpoint.id, list, address, ports)),
+  return (looked) =>
+    lists.flatMap(({ list, allowed }) =>
+      allowedAt(context, sandbox.id, allowed, looked).map((ports) => addressRule(view.endpoint.id, list, looked.address, ports)),
     );
-  };
 }
 
 /** The lists of each endpoint. Null: the sandbox has an endpoint without limits, so it can look up all names. */

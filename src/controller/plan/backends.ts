@@ -74,9 +74,9 @@ export function serviceDeclaration(context: BackendContext, service: ServiceReco
   return { vips, backends };
 }
 
-/** The members behind one of the service's VIPs, as all hosts see them: without a preference for near ones. */
+/** The members behind one of the service's VIPs. */
 export const backendsBehind = (context: BackendContext, service: ServiceRecord, vip: string): BackendDeclaration[] =>
-  (serviceDeclaration(context, { ...service, prefersNear: false }).backends ?? []).filter((one) => one.vip === vip);
+  (serviceDeclaration(context, service).backends ?? []).filter((one) => one.vip === vip);
 
 function membersOf(context: BackendContext, service: ServiceRecord): Members {
   const { state, members, cluster } = context;

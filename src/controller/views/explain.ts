@@ -10,15 +10,14 @@ import { withAzure } from "../../policy/clouds.ts";
 import { decide, type Peer } from "../../policy/decide.ts";
 import { coversPort, isListed } from "../../policy/listed.ts";
 import { fromProjectOf, isOwnName, meantBy } from "../../policy/meant.ts";
-import type { LookedUp } from "../../policy/open-names.ts";
 import type { Direction } from "../../policy/policies.ts";
 import { insideRules } from "../../policy/rules.ts";
 import { isOf } from "../../policy/shares.ts";
 import { hasName, type Station, type StationNetwork } from "../../policy/stations.ts";
+import type { Allowed, Ports } from "../../policy/words.ts";
 import type { EndpointRecord, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
-import { allowedAs, namedLists } from "../plan/allowlists.ts";
-import { isInside } from "../plan/dns-rebinding.ts";
+import { allowedAs, allowedAt, namedLists } from "../plan/allowlists.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { exitOf } from "../plan/exits.ts";
 import { stationNetwork } from "../plan/policies.ts";
@@ -235,21 +234,19 @@ interface Side {
   readonly port: Port;
 }
 
-/** The names for which a list opens the peer's addresses to the client, as in plan/allowlists.ts. */
-function namesFor(context: Records, client: Peer, { addresses, calledAs, station }: Peer): LookedUp[] {
+/** The ports that the list opens at the peer's addresses because the client knows them by a name, as in plan/allowlists.ts. */
+function portsByName(context: Records, client: Peer, { addresses, calledAs, station }: Peer, allowed: readonly Allowed[]): Ports[] {
   const sandbox = sandboxOf(context, client);
   if (sandbox === undefined) return [];
-  const given = (context.names.extraHosts?.(sandbox) ?? []).map(({ name, address }) => ({
-    name: name.toLowerCase(),
-    address,
-    isLocal: false,
-  }));
+  const given = (context.names.extraHosts?.(sandbox) ?? []).filter(({ address }) => addresses.includes(address));
   // A name can end with that of its network: db.shop.
   const isLocal = calledAs !== undefined && hasName(station?.names ?? [], calledAs.replace(/\.[^.]*$/, ""));
   const asked = calledAs === undefined ? [] : addresses.map((address) => ({ name: calledAs, address, isLocal }));
-  const isOfPeer = ({ address }: LookedUp): boolean => addresses.includes(address);
-  const looked = [...context.openNames.of(sandbox.id), ...asked].filter(isOfPeer);
-  return [...given.filter(isOfPeer), ...looked.filter((one) => one.isLocal || !isInside(context, one.address))];
+  const looked = [...context.openNames.of(sandbox.id), ...asked].filter(({ address }) => addresses.includes(address));
+  return [
+    ...given.flatMap(({ name }) => allowedAs(allowed, name.toLowerCase(), false)),
+    ...looked.flatMap((one) => allowedAt(context, sandbox.id, allowed, one)),
+  ];
 }
 
 /** The decision of each list and of the policies of one side. */
@@ -265,10 +262,7 @@ function stepsOf(context: Records, { network, own, direction, subject, peer, por
     step(
       by,
       isListed(withAzure(allowed, direction), peer, port, inside) ||
-        (direction === "egress" &&
-          namesFor(context, subject, peer).some(({ name, isLocal }) =>
-            allowedAs(allowed, name, isLocal).some((one) => coversPort(one, port)),
-          )),
+        (direction === "egress" && portsByName(context, subject, peer, allowed).some((one) => coversPort(one, port))),
     ),
   );
   const wanted = port === null ? null : { protocol: port.protocol, first: port.number };

@@ -2,6 +2,8 @@
 // START_MS, it serves HTTP/1.1 at port 5000, and HTTP/2 without TLS at 5001. It answers with its host name and the length of the body.
 //
 //   /drop    closes the connection instead
+//   /once    does so the first time
+//   /port    answers with the client's port
 //   /slow    answers after two seconds
 //
 // With SOCKET_IO set to a folder that has socket.io, it also serves that, and answers the event "who".
@@ -14,6 +16,7 @@ import { setTimeout as pause } from "node:timers/promises";
 
 const [log = "", startMs = "0"] = process.argv.slice(2);
 const name = process.env.MEMBER ?? hostname();
+let drops = 0;
 
 /** @param {any} request @param {any} response */
 async function serve(request, response) {
@@ -21,6 +24,8 @@ async function serve(request, response) {
   let bytes = 0;
   for await (const part of request) bytes += part.length;
   if (request.url.startsWith("/drop")) return void request.socket.destroy();
+  if (request.url === "/once" && drops++ === 0) return void request.socket.destroy();
+  if (request.url.startsWith("/port")) return void response.end(`${request.socket.remotePort}\n`);
   if (request.url.startsWith("/slow")) await pause(2000);
   response.end(`${name} ${bytes}\n`);
 }

@@ -255,7 +255,8 @@ export function testAccess(caddy: () => Promise<string>): void {
     expect(await status(FROM.stranger, "next/", "-m", "1")).toBe(0);
     await daemon.must("service", "update", "--domain-add", "next.example.org,port=5000,from=lan", "next");
     await startMember(daemon, "next-2", "next");
-    expect([502, 503]).toContain(await held);
+    // With 307, the visitor asks again, and the new configuration refuses that.
+    expect([307, 502, 503]).toContain(await held);
   });
 
   it("shows no hash", async () => {

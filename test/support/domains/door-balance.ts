@@ -94,13 +94,21 @@ export function testBalance(caddy: () => Promise<string>): void {
   });
 
   it.each([
-    ["GET", WEB, []],
+    ["DELETE", WEB, ["-X", "DELETE"]],
+    ["GET-with-body", WEB, ["-X", "GET", ...POST]],
     ["POST", WEB, POST],
-    ["h2c", H2C, []],
+    ["h2c", H2C, POST],
   ])("doesn't repeat a request that a member has got: %s", async (kind, url, flags) => {
     await visit(`${url}/[1-3]`);
     expect(await status(`${url}/drop-${kind}`, ...flags)).toBe("502");
     expect(count(`/drop-${kind}`)).toBe(1);
+  });
+
+  it("keeps connections for GET alone, and repeats one whose connection is closed", async () => {
+    const connections = async (...flags: readonly string[]): Promise<number> => new Set(await visit(`${WEB}/port[1-20]`, ...flags)).size;
+    expect([await connections(), await connections(...POST)]).toEqual([1, 20]);
+    expect(await visit(`${WEB}/{warm,once}`)).toEqual(["web-1 0", "web-1 0"]);
+    expect(count("/once")).toBe(2);
   });
 
   it("spreads the requests of one connection, by weight", async () => {
@@ -122,7 +130,7 @@ export function testBalance(caddy: () => Promise<string>): void {
     await range("40000 40199");
     onTestFinished(async () => void (await range("32768 60999")));
     for (const url of [WEB, H2C])
-      expect((await visit(`${url}/[1-400]`, "--fail-early")).filter((one) => /^web-\d 0$/.test(one))).toHaveLength(400);
+      expect((await visit(`${url}/[1-400]`, "-X", "DELETE", "--fail-early")).filter((one) => /^web-\d 0$/.test(one))).toHaveLength(400);
   });
 
   it("has needed no reload for these changes of members", async () => {
@@ -187,6 +195,13 @@ export function testBalance(caddy: () => Promise<string>): void {
     const held = visit(`${WEB}/admitted`, "-m", "25", ...POST);
     await start("web-1", "web", 1000);
     expect([await held, count("/admitted")]).toEqual([["web-1 5"], 1]);
+  });
+
+  it("repeats nothing with door.keepConnections off", async () => {
+    await daemon.killWeft();
+    await daemon.start(["--set", "door.keepConnections=false"]);
+    await expect.poll(async () => new Set(await visit(`${WEB}/port[1-5]`)).size, SOON).toBe(5);
+    expect([await status(`${WEB}/drop-GET`), count("/drop-GET")]).toEqual(["502", 1]);
   });
 
   it("holds requests and follows visitors on a network without IPv4", async () => {

@@ -34,6 +34,7 @@ async function serve(request, response) {
   if (!pathname.startsWith("/bytes/")) {
     const { method, url, headers, httpVersion } = request;
     if (pathname === "/refuse") response.statusCode = 401;
+    response.setHeader("Content-Type", "application/json");
     return void response.end(JSON.stringify({ member, method, url, headers, httpVersion, bytes }));
   }
   for (let left = Number(pathname.slice("/bytes/".length)); left > 0; left -= PIECE_BYTES) {

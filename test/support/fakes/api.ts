@@ -93,7 +93,11 @@ async function closedDoors(controller: DoorsOptions["controller"], stateDir: str
     ...{
       own: await HostRows.open(new MemoryStore()),
       nameServers: () => [],
-      native: { connectTcp: () => Promise.reject(new Error("no namespaces")), writeSysctls: async () => {} },
+      native: {
+        connectTcp: () => Promise.reject(new Error("no namespaces")),
+        writeSysctls: async () => {},
+        preferNewerListener: async () => {},
+      },
       whyUnavailable: null,
     },
   });

@@ -68,7 +68,7 @@ describe("suggest", () => {
     expect(await lost(stdout)).toEqual([]);
   });
 
-  it("lists one of the host's domains with its address, and `check` wants both", async () => {
+  it("lists another name of the host with its address, and `check` wants both", async () => {
     services[0] = service("shop/app", { extraHosts: { "host.docker.internal": "host-gateway" } });
     record(call("shop/app", "office.example", 443, { hostAddress: "192.168.1.2" }));
     expect(await suggested()).toBe("192.168.1.2:443, office.example:443");

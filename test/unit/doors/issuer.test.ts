@@ -235,6 +235,12 @@ describe("what would make a challenge fail", () => {
     expect(whyUnreachableIn(NAME, new Map([[address, reply]]), hosts(own))).toEqual(text && expect.stringContaining(text));
   });
 
+  it.each<Reply>([{ kind: "other", server: "FRITZ!Box" }, { kind: "refused" }])("a router that is %j from the LAN is tried", (reply) => {
+    const why = (own: string, triesRouter: boolean) => whyUnreachableIn(NAME, new Map([[PUBLIC, reply]]), hosts(own), triesRouter);
+    expect([why("10.0.0.1", true), why("10.0.0.1", false)]).toEqual([null, expect.stringContaining("set acme.check to false")]);
+    expect(why(OTHER_PUBLIC, true)).toContain("which isn't a host of this cluster");
+  });
+
   const node = (number: number, name: string, address: string, more: object) => ({
     ...{ isSelf: number === 1, state: "ready" },
     node: { number, name, addresses: [address], labels: {}, features: ["public-addresses"], ...more },

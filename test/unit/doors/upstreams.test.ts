@@ -1,7 +1,9 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { keptSign, keptTarget } from "../../../src/doors/kept.ts";
 import { writeSigns } from "../../../src/doors/signs.ts";
 import type { Site } from "../../../src/doors/sites.ts";
 import { type Backend, bucketSigns, HOLD_MS, shareBuckets, type UpstreamSource, Upstreams } from "../../../src/doors/upstreams.ts";
@@ -15,6 +17,8 @@ interface World {
   backends: Backend[];
   /** The addresses of members on other hosts, which have reported that they don't listen. */
   mute: string[];
+  ports?: object[];
+  affinity?: boolean;
 }
 
 function upstreamsOf(world: World): Upstreams {
@@ -23,7 +27,12 @@ function upstreamsOf(world: World): Upstreams {
     domainPorts: [{ port: 80, failure: world.mute.includes(address) ? "closed" : null }],
   });
   const doors = {
-    serviceNamed: (name: string) => ({ name, domains: [{ ...SITE, port: 80 }] }),
+    serviceNamed: (name: string) => ({
+      name,
+      ports: world.ports ?? [],
+      affinity: world.affinity ?? false,
+      domains: [{ ...SITE, port: 80 }],
+    }),
     whyUnanswered: () => world.failure,
     backendsBehind: () => world.backends,
   };
@@ -36,7 +45,7 @@ describe("holding", () => {
     const upstreams = upstreamsOf(world);
     const signsAt = (nowMs: number, failure: string | null): string[] => {
       world.failure = failure;
-      return [...upstreams.look([SITE], "2.11.4", nowMs).signs.keys()];
+      return [...upstreams.look([SITE], "2.11.4", nowMs).signs.keys()].filter((name) => name !== keptSign(DIAL));
     };
     const [up, held] = [`up-${DIAL}`, `held-${DIAL}`];
     expect(signsAt(0, "no members")).toEqual([]);
@@ -47,6 +56,47 @@ describe("holding", () => {
     expect(signsAt(100_000 + HOLD_MS, "it is starting")).toEqual([]);
     expect(signsAt(200_000, "no members")).toEqual([]);
     expect(signsAt(201_000, null)).toEqual([up, held]);
+  });
+});
+
+describe("kept connections", () => {
+  const signOf = (world: Partial<World>): string | undefined =>
+    upstreamsOf({ failure: null, backends: [A], mute: [], ...world })
+      .look([SITE], "2.11.4", 0)
+      .signs.get(keptSign(DIAL));
+
+  it.each<[string, Partial<World>, string]>([
+    ["to the VIP of an only member", {}, DIAL],
+    ["past a member that drains", { backends: [{ ...A, weight: 0 }, B] }, "10.0.0.2:80"],
+    ["past a member that doesn't listen", { backends: [A, B], mute: [B.address] }, "10.0.0.1:80"],
+    ["to the visitor's bucket", { backends: [A, B], affinity: true }, "affinity"],
+    ["nowhere while the only member drains", { backends: [{ ...A, weight: 0 }] }, ""],
+    ["nowhere while no member answers", { failure: "it is starting" }, ""],
+    ["nowhere if a laptop may serve unseen", { ports: [{ protocol: "udp" }] }, ""],
+  ])("go %s", (_, world, expected) => {
+    expect(signOf(world)).toBe(expected);
+  });
+
+  it("give each member exactly its share of the slots, or leave the choice to the engine", () => {
+    fc.assert(
+      fc.property(fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 2, maxLength: 6 }), (weights) => {
+        const ready = weights.map((weight, at) => ({ address: `fd00::${at + 1}`, weight }));
+        const slots = keptTarget({ dial: DIAL, port: 80, ready, isAlone: false, byClient: false }).split(" ").slice(1);
+        const perWeight = ready.map(({ address, weight }) => slots.filter((one) => one === `[${address}]:80`).length / weight);
+        expect(new Set(perWeight).size).toBe(1);
+        if (weights.reduce((sum, one) => sum + one) <= 16) expect([slots.length, perWeight[0]! > 0]).toEqual([16, true]);
+      }),
+    );
+  });
+
+  it("stay allowed to a member that is left alone, and aren't to one that always was", () => {
+    const world: World = { failure: null, backends: [A, B], mute: [] };
+    const upstreams = upstreamsOf(world);
+    const directTo = (...backends: Backend[]): readonly string[] | undefined => {
+      world.backends = backends;
+      return upstreams.look([SITE], "2.11.4", 0).direct.get(DIAL);
+    };
+    expect([directTo(A, B), directTo(B), directTo(C)]).toEqual([["10.0.0.1:80/tcp", "10.0.0.2:80/tcp"], ["10.0.0.2:80/tcp"], []]);
   });
 });
 
@@ -65,10 +115,10 @@ describe("buckets", () => {
     ["the VIP if one is left", [A, B], [A.address], ["10.0.0.9"]],
     ["the VIP without members", [], [], ["10.0.0.9"]],
   ])("have %s", (_, backends, mute, expected) => {
-    const { signs, egress } = upstreamsOf({ failure: null, backends, mute }).look([{ ...SITE, hasAffinity: true }], "2.11.4", 0);
+    const { signs, direct } = upstreamsOf({ failure: null, backends, mute }).look([{ ...SITE, hasAffinity: true }], "2.11.4", 0);
     expect([...new Set(bucketSigns("web").map((name) => signs.get(name)))].sort()).toEqual(expected);
     // The connections of a member that drains mustn't be cut.
-    expect(egress).toEqual(backends.map(({ address }) => `${address}:80/tcp`));
+    expect(direct.get(DIAL)).toEqual(backends.map(({ address }) => `${address}:80/tcp`));
   });
 
   it.each([

@@ -42,9 +42,14 @@ it("recognises a user's credentials in base64, and no other user's", () => {
   );
 });
 
-it("limits the time for headers, which Caddy 2.8 doesn't by itself", () => {
-  const empty = { sites: [], guards: [], enclosures: [], certificates: [], trust: [], insiders: [] };
+it.each([
+  ["2.8.0", undefined],
+  ["2.11.9-weft", "1h"],
+])("sets the limits that Caddy %s has", (version, pause) => {
+  const empty = { sites: [], guards: [], enclosures: [], certificates: [], trust: [], insiders: [], near: [], challenges: [] };
   const proxies = { enclosures: [], local: [], balancers: [], cdns: [], dedicated: [], server: [] };
-  const config = doorConfig({ ...empty, proxies, near: [], ready: new Set(), challenges: [], hasHttp3: false });
-  expect(config).toHaveProperty("apps.http.servers.door.read_header_timeout", "1m");
+  const options = { hasHttp3: false, keepsConnections: true, compresses: false, accessLogPath: null };
+  const config = doorConfig({ ...empty, ...options, proxies, ready: new Set() }, version);
+  const { door } = (config as { apps: { http: { servers: { door: Record<string, unknown> } } } }).apps.http.servers;
+  expect([door.read_header_timeout, door.read_idle_timeout, door.write_idle_timeout]).toEqual(["1m", pause, pause]);
 });

@@ -16,6 +16,8 @@ describe("the value of --domain", () => {
     ["münchen.example/Straße/", { name: "xn--mnchen-3ya.example", path: "/Straße" }],
     ["*.example.com,port=8080,h2c", { name: "*.example.com", port: 8080, protocol: "h2c" }],
     ["www.example.com,redirect=https://Example.com/", { name: "www.example.com", redirect: "example.com" }],
+    ["a.example/dav,redirect=/remote.php/dav/", { name: "a.example", path: "/dav", redirect: "a.example/remote.php/dav/" }],
+    ["a.example,redirect=https://b.example/blog", { name: "a.example", redirect: "b.example/blog" }],
     ["h2c.example.com", { name: "h2c.example.com" }],
     ["box.example.com,https,port=8443", { name: "box.example.com", port: 8443, protocol: "https" }],
     ["localhost", { name: "localhost" }],
@@ -26,6 +28,12 @@ describe("the value of --domain", () => {
   it("may have several, whose options follow them", () => {
     const ports = parseDomains("a.example.com,port=81, b.example.com\nc.example.com port=83").map(({ port }) => port);
     expect(ports).toEqual([81, null, 83]);
+  });
+
+  it("may have 1,000, and no more", () => {
+    const names = Array.from({ length: 1001 }, (_, at) => `s${at}.example.com`);
+    expect(parseDomains(names.slice(1).join())).toHaveLength(1000);
+    expect(() => parseDomains(names.join())).toThrow("can have at most 1000: remove some, or use a wildcard");
   });
 
   it.each([
@@ -45,6 +53,8 @@ describe("the value of --domain", () => {
     ["example.com,port=65536", "port 65536 isn't from 1 to 65535"],
     ["example.com,prot=80", "prot=80 isn't an option"],
     ["example.com,redirect=example.com", "name one other domain"],
+    ["example.com/a,redirect=/a/b", "or a path outside this one"],
+    ["example.com/a,redirect=/b?c={env.HOME}", "write the path in redirect= as /dav"],
     ["www.example.com,redirect=example.com,port=80", "leave out port and h2c"],
     ["example.com,tls", "tls isn't an option: write NAME[/PATH][,OPTION...]"],
     ["example.com,5000", "5000 isn't an option: write port=5000"],

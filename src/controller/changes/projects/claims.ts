@@ -19,13 +19,14 @@ import {
 } from "../../../projects/labels.ts";
 import { isMeant, serviceFor } from "../../../projects/matching.ts";
 import { CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../../projects/records.ts";
+import { protectingLabel, undecided } from "../../../projects/traefik.ts";
 import type { Facts } from "../../../projects/wanted.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
 import { copiesHere } from "../../plan/copies.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
-import { changeProject, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
+import { changeProject, keptServices, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
 import { liveServices, ownAsk, serviceNetworksOf, sharedClaim } from "../../views/claims.ts";
 import { declaredNames } from "../../views/declared-names.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
@@ -42,7 +43,19 @@ export function readDomains(context: Context, sandbox: SandboxRecord): Domain[] 
   if (!text || typeof domains === "string") return domains;
   // Whoever may create pods has no say in the host's ports.
   if (isPod(sandbox) && domains.some(({ to }) => to !== undefined)) return "a pod's domain can't have to=: remove that option";
-  return strayLabel(sandbox, usedByPolicies(context, sandbox.id)) ?? domains;
+  return strayLabel(sandbox, usedByPolicies(context, sandbox.id)) ?? untranslated(context, sandbox, domains) ?? domains;
+}
+
+const TRANSLATE = "give the domain from=, password= or auth=, or the option public if it needs no protection";
+
+/** A site that is public already stays so, with a warning (views/label-warnings.ts). */
+function untranslated(context: Context, { labels }: SandboxRecord, domains: readonly Domain[]): string | null {
+  const key = protectingLabel(labels);
+  if (key === undefined) return null;
+  const services = [...context.state.services.values(), ...keptServices(context).map(({ record }) => record)];
+  const published = services.flatMap((one) => undecided(one.domains ?? []));
+  const open = undecided(domains).find((domain) => !published.some(({ name }) => name === domain.name));
+  return open === undefined ? null : `Weft doesn't apply its label ${key}, so ${domainText(open)} would be open to everyone: ${TRANSLATE}`;
 }
 
 /** Reports whether its labels decide about its service. A user may have moved it to another one, which mustn't become public by that. */

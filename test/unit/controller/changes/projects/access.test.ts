@@ -1,5 +1,6 @@
 // A site stays closed unless it is protected as its labels say. test/nightly/docker-domains-access.test.ts has a real Docker and door.
 import { beforeEach, describe, expect, it } from "vitest";
+import { admitsFewer } from "../../../../../src/doors/reloads.ts";
 import { domainSpec, parseDomains, restrictedBy } from "../../../../../src/net/domain.ts";
 import { whyKeptOut } from "../../../../../src/projects/access.ts";
 import { gapsAmong } from "../../../../../src/records/domains.ts";
@@ -301,6 +302,57 @@ describe("a restricted path of another service", () => {
   });
 });
 
-it("says that a redirect takes no path", () => {
-  expect(() => parseDomains(`${SHOP},redirect=${SHOP}/app/`)).toThrow("redirect= takes a name without a path");
+describe("a site with Traefik's labels", () => {
+  const BASIC = { "traefik.http.middlewares.gate.basicauth.users": "ann:$apr1$secret" };
+
+  it.each([BASIC, { "traefik.http.routers.web.middlewares": "gzip,authelia@docker" }])("isn't newly opened with %j", async (labels) => {
+    await up(SHOP, labels);
+    expect(await bench.controller.services.list()).toEqual([]);
+    const said = sentences(bench.controller.warnings()).join();
+    expect(said).toMatch(/Weft doesn't apply its label traefik\.http\..* would be open to everyone: give the domain from=/);
+    expect(said).not.toContain("secret");
+    for (const option of ["from=lan", "public"]) {
+      await up(`${SHOP},${option}`, labels);
+      expect(await site()).toMatchObject({ members: 1, closed: null });
+    }
+  });
+
+  it.each([
+    { "traefik.http.routers.web.middlewares": "gzip,redirect-to-https,plan" },
+    { ...BASIC, "traefik.http.routers.dashboard.service": "api@internal" },
+  ])("opens with %j", async (labels) => {
+    await up(SHOP, labels);
+    expect(await site()).toMatchObject({ members: 1, closed: null });
+  });
+
+  it("stays open if it was, with a warning", async () => {
+    await up(SHOP);
+    await up(SHOP, BASIC);
+    expect(await site()).toMatchObject({ members: 1, closed: null });
+    const warnings = async () => bench.controller.warnings();
+    await expectRemedy("label-idle", warnings, () => up(`${SHOP},${ANN}`, BASIC));
+  });
+});
+
+it.each([
+  ["", ",from=lan", true],
+  [",from=lan,from=192.0.2.1", ",from=lan", true],
+  [`,${ANN},${BOB}`, `,${ANN}`, true],
+  ["", ` ${SHOP}/admin,${ANN}`, true],
+  [",from=lan", ",from=lan,from=192.0.2.1", false],
+  [`,${ANN}`, `,${ANN},${BOB}`, false],
+  [",from=lan", "", false],
+  ["", " other.example.com,from=lan", false],
+])("ends a site's open connections when %j becomes %j: %s", async (before, after, ends) => {
+  await up(SHOP + before);
+  const old = await record();
+  await up(SHOP + after);
+  expect(admitsFewer(old, await record())).toBe(ends);
+});
+
+it("refuses the domain that is one too many for the host", async () => {
+  await up(SHOP);
+  const names = (count: number): string => Array.from({ length: count }, (_, at) => `s${at}.example.com`).join();
+  await expect(update(names(1000))).rejects.toThrow("that would make 1001 domains, but a host or cluster can have at most 1000");
+  expect((await record()).domains).toHaveLength(1);
 });
