@@ -21,6 +21,7 @@ import * as dnsDocker from "./dns-docker.mjs";
 import * as docker from "./docker.mjs";
 import * as dockerGateway from "./docker-gateway.mjs";
 import * as dockerStarts from "./docker-starts.mjs";
+import * as door from "./door.mjs";
 import * as encrypted from "./encrypted.mjs";
 import * as fastPath from "./fast-path.mjs";
 import * as fdb from "./fdb.mjs";
@@ -73,6 +74,7 @@ const OWN_QUESTIONS = {
   restart,
   outage,
   siteGaps,
+  door,
   dns,
   dnsDocker,
   names,
