@@ -6,8 +6,8 @@
 //
 // The three take turns in random order, and each figure is the median of the turns. Both Caddys are the same program. The later subjects
 // add 200 domains with `from=` and `password=` to the door. The other proxies keep their three sites.
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { inNamespace } from "../scripts/lab.mjs";
 import { HOST_ADDRESS } from "../scripts/oracle/machine.mjs";
@@ -137,6 +137,17 @@ async function prepare() {
   for (const [name] of sites) for (const port of Object.values(PORTS)) await untilOpen(name, port);
 }
 
+/** With systemd, the door has a scope beside the containers, without the daemon's CPU weight. @param {() => Promise<Record<string, number>>} work */
+async function besideContainers(work) {
+  const daemons = dirname(host.groupFile("cpu.stat"));
+  const scope = join(daemons, "../docker/door");
+  const pids = readFileSync(join(daemons, "cgroup.procs"), "utf8").trim().split("\n");
+  const caddy = pids.find((pid) => readFileSync(`/proc/${pid}/comm`, "utf8") === "caddy\n") ?? "";
+  mkdirSync(scope, { recursive: true });
+  writeFileSync(join(scope, "cgroup.procs"), caddy);
+  return await work().finally(() => writeFileSync(join(daemons, "cgroup.procs"), caddy));
+}
+
 /** Ten services get twenty each. A last domain shows when the door has them all. */
 async function addDomains() {
   await host.must(["sh", "-c", `umask 077; echo sesame >${FOLDER}/password`]);
@@ -189,7 +200,7 @@ export async function measure(subject) {
     if (at === 0) await prepare();
     if (at === FIRST.length) await addDomains();
     const load = LOADS[subject.replace(MANY, "")];
-    const figures = await (load === undefined ? idle() : compare(load));
+    const figures = await (load === undefined ? idle() : besideContainers(() => compare(load)));
     isOver = at === subjects.length - 1;
     return figures;
   } finally {

@@ -1,4 +1,4 @@
-// Builds the programs of the package weft-caddy. Caddy is its makers' source with the options of their releases, and with the two
+// Builds the programs of the package weft-caddy. Caddy is its makers' source with the options of their releases, and with the
 // changes in `CHANGES`. weft-acme is packaging/acme, whose go.sum pins lego. Both are built with the same options, so Go's library is only
 // compiled once.
 //
@@ -32,24 +32,53 @@ const OWN_ARCHITECTURE = process.arch === "arm64" ? "arm64" : "amd64";
 
 const LOGGED_HEADERS = ["User-Agent", "Referer", "Content-Type", "Content-Length", "Content-Encoding", "Accept", "Range", "Origin"];
 
-/** What no configuration of Caddy can do. Each text is inserted after a line that the file has exactly once. */
+/** What no configuration of Caddy can do. Each `text` replaces one that the file has exactly once, for which `$&` stands. */
 const CHANGES = [
   {
     file: "modules/caddyhttp/server.go",
-    after: "\tfor k := range r.Header {\n",
+    old: "\tfor k := range r.Header {\n",
     // Caddy removes request headers with _ or . in their names, unless their start up to that character is listed. S3's metadata can have
-    // any name. Weft removes all spellings of the headers that it protects (src/doors/headers.ts).
-    text: "\t\tbreak // Changed for Weft: all headers are kept.\n",
+    // any name. Weft removes all spellings of the headers that it protects (src/doors/headers.ts). That is slow, so the variable tells it
+    // when there are no such names.
+    text: `\tisPlain := true
+\tfor name := range r.Header {
+\t\tisPlain = isPlain && !strings.ContainsAny(name, "_.")
+\t}
+\tSetVar(r.Context(), "plain_names", fmt.Sprint(isPlain))
+$&\t\tbreak // Changed for Weft: all headers are kept.\n`,
   },
   {
     file: "internal/logmarshalers.go",
-    after: "\tfor key, val := range h.Header {\n",
+    old: "\tfor key, val := range h.Header {\n",
     // Caddy's filters can only remove the headers that they name, and an application's token may have any name.
-    text: `\t\tswitch key { // Changed for Weft: only these headers are logged.
+    text: `$&\t\tswitch key { // Changed for Weft: only these headers are logged.
 \t\tcase ${LOGGED_HEADERS.map((name) => `"${name}"`).join(", ")}:
 \t\tdefault:
 \t\t\tcontinue
 \t\t}\n`,
+  },
+  {
+    file: "replacer.go",
+    old: "func readFileIntoBuffer(filename string, size int) ([]byte, error) {\n",
+    // Each request reads which member it goes to (src/doors/kept.ts, `hashedSignText`), which takes a tenth of a busy door's time. Signs
+    // that decide who gets in are never cached.
+    text: `var recentSigns sync.Map
+
+$&\tif strings.HasPrefix(filename, "signs/kept-") || strings.HasPrefix(filename, "/proc/self/cwd/signs/") { // Changed for Weft.
+\t\tread, ok := recentSigns.Load(filename)
+\t\tif !ok {
+\t\t\tread = sync.OnceValues(func() ([]byte, error) { return os.ReadFile(filename) })
+\t\t\trecentSigns.Store(filename, read)
+\t\t\ttime.AfterFunc(20*time.Millisecond, func() { recentSigns.Delete(filename) })
+\t\t}
+\t\treturn read.(func() ([]byte, error))()
+\t}\n`,
+  },
+  {
+    file: "modules/caddyhttp/reverseproxy/selectionpolicies.go",
+    old: "h := hash(up.String() + s)",
+    // The same hash, without an allocation for each of a service's 128 buckets.
+    text: "h := xxhash.Sum64(append(append(make([]byte, 0, 128), up.Dial...), s...))",
   },
 ];
 
@@ -73,10 +102,10 @@ async function unpackGo(folder) {
 /** Copies Caddy's source to `folder`, and changes it. @param {string} folder */
 async function unpackCaddy(folder) {
   await run(["cp", "-R", "--no-preserve=mode", await download(`${CADDY.module}@v${CADDY.version}`, CADDY.sum), folder]);
-  for (const { file, after, text } of CHANGES) {
-    const parts = readFileSync(join(folder, file), "utf8").split(after);
-    if (parts.length !== 2) throw new StepError(`Caddy's ${file} has changed: adapt CHANGES in scripts/release/caddy.mjs`);
-    writeFileSync(join(folder, file), parts.join(after + text));
+  for (const { file, old, text } of CHANGES) {
+    const source = readFileSync(join(folder, file), "utf8");
+    if (source.split(old).length !== 2) throw new StepError(`Caddy's ${file} has changed: adapt CHANGES in scripts/release/caddy.mjs`);
+    writeFileSync(join(folder, file), source.replace(old, text));
   }
 }
 

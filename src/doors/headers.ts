@@ -17,7 +17,14 @@ const OF_PROXIES = [
 ];
 
 /** This includes requests from proxies in `door.trust`, which pass on what they don't know. clients.ts has read X-Forwarded-For by now. */
-export const UNFORGED: Route = { handle: [{ handler: "headers", request: { delete: OF_PROXIES.flatMap(spellings) } }] };
+export const UNFORGED: readonly Route[] = [
+  { handle: [{ handler: "headers", request: { delete: OF_PROXIES.map((name) => name.toLowerCase()) } }] },
+  // Only Weft's build of Caddy sets this variable, if no name has _ or . (scripts/release/caddy.mjs).
+  {
+    match: [{ vars: { plain_names: ["", "false"] } }],
+    handle: [{ handler: "headers", request: { delete: OF_PROXIES.flatMap((name) => spellings(name.toLowerCase()).slice(1)) } }],
+  },
+];
 
 /** Members get exactly one address, so nothing that the client wrote before it can be taken for the client's. */
 export const FORWARDED: Route = {

@@ -150,7 +150,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
     ...dividedRoutes(guards.flatMap(({ divided }) => divided)),
     ...sharing(sleepy.length > 0, "monitors", () => MONITORS),
     ...judgedRoutes(guards.flatMap(({ service, rules }) => (rules.some(({ login }) => login !== undefined) ? service : []))),
-    ...sharing(true, "unforged", () => [UNFORGED]),
+    ...sharing(true, "unforged", () => UNFORGED),
     ...guards
       .filter(({ wakers, hasUsers }) => wakers !== undefined || hasUsers)
       .map((guard) => guardRoute(guard, () => shared.invoke("anonymous", () => [{ handle: [ANONYMOUS] }]))),
