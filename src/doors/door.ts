@@ -37,7 +37,8 @@ import { entranceSign, LIMITED_SIGN, limitedText } from "./visitors.ts";
 
 const START_MS = 15_000;
 const LOG_BYTES = 2 ** 20;
-const AUDIT_MS = 60_000;
+/** The cost of an audit grows with the number of sites, so its interval does, too. */
+const auditMs = (sites: number): number => Math.max(60_000, 6000 * sites);
 /** The reconciler's next round comes by then. */
 const LOOK_MS_MAX = 5000;
 /** How long downloads may go on at a door that was replaced. */
@@ -310,7 +311,7 @@ export class Door {
     const left = (before?.settings.sites ?? []).flatMap(({ dial }) => (isSame || dial === null ? [] : [[keptSign(dial), ""] as const]));
     this.#sign(sandbox, new Map([...left, ...signs]));
     const atMs = systemClock.monotonicMs();
-    if (isSame && atMs - before.atMs < AUDIT_MS) return;
+    if (isSame && atMs - before.atMs < auditMs(settings.sites.length)) return;
     if (before !== undefined) this.#loaded.set(id, { ...before, atMs: Number.NEGATIVE_INFINITY });
     await new CaddyAdmin(this.#folderOf(sandbox)).load(doorConfig(settings, version));
     this.#loaded.set(id, { settings, services, version, atMs });

@@ -58,7 +58,8 @@ export class DomainKinds {
   /** The services as a door may know them. */
   servedBy(isShared: boolean): Services {
     if (isShared) return { ...this.#source, servicesWithDomains: () => [...this.#shared] };
-    const own = this.own.map((one) => ({ ...one, domains: (one.domains ?? []).filter((domain) => this.#winner(domain) === undefined) }));
+    const isOwn = (domain: Domain): boolean => this.#winner(domain) === undefined;
+    const own = this.own.map((one) => (one.domains!.every(isOwn) ? one : { ...one, domains: one.domains!.filter(isOwn) }));
     return { ...this.#source, servicesWithDomains: () => [...own, ...this.#shared], addressesOfService: (id) => this.#reachable(id) };
   }
 

@@ -7,7 +7,7 @@ import { passwordsOf } from "../../records/domains.ts";
 import type { ServiceDomain, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { projectsOf } from "../state/projects.ts";
-import { loopbackAtDoor } from "./door-loopback.ts";
+import { hidesVisitors } from "./door-loopback.ts";
 import { doorNetwork, doorService, serviceNamed } from "./doors.ts";
 
 /** The host's interfaces on the network of its own door. */
@@ -28,8 +28,9 @@ export const targetAddress = (context: ViewContext, { to }: Domain): string | nu
 
 /** Each request would come back for ever. */
 function leadsToDoor(context: ViewContext, { to, port }: Domain): boolean {
+  if (to === undefined) return false;
   const own = [...context.attached.addresses, ...hostAtDoor(context)];
-  if (to === undefined || (to !== HOST && !own.some((one) => canonicalAddress(one) === to))) return false;
+  if (to !== HOST && !own.some((one) => canonicalAddress(one) === to)) return false;
   const isAtPort = doorService(context, false)?.ports.filter(({ protocol, hostPort }) => protocol === "tcp" && hostPort === port) ?? [];
   return isAtPort.some(({ hostAddress }) => hostAddress === null || hostAddress === to);
 }
@@ -42,7 +43,7 @@ export function whyClosed(context: ViewContext, service: ServiceRecord, domain: 
   if (byLabels !== undefined) return byLabels;
   if (leadsToDoor(context, domain)) return `${targetText(domain)} is the front door itself: name the port of another server`;
   // The door would take every visitor for the host, which is on the LAN.
-  if (restrictedBy(domains, domain, "from") && loopbackAtDoor(context, doorService(context, service.cluster)) === null)
+  if (restrictedBy(domains, domain, "from") && hidesVisitors(context, doorService(context, service.cluster)))
     return "from= needs the visitors' addresses, which the front door doesn't see without root, or without IPv6 on its network: use password= instead";
   const login = restrictedBy(domains, domain, "auth")?.login;
   if (login !== undefined && serviceNamed(context, login.service) === null)
