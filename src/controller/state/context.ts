@@ -211,6 +211,8 @@ export interface ViewContext extends PlanContext, HasFeatures {
 
 /** The dependencies for applying records to the host and the engine. The records themselves aren't changed. */
 export interface ApplyContext extends ViewContext {
+  /** Null: the daemon is starting, or has no front door. */
+  readonly door: { host: DoorHost | null };
   readonly datapath: ControllerOptions["datapath"];
   readonly namespaces: NetworkNamespaces;
   readonly names: NameService;
@@ -251,8 +253,6 @@ export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Om
   /** What container engines hold without a container, mostly for endpoints that they are about to create. */
   readonly leases: AddressLeases;
   readonly sleepers: Map<string, Sleeper>;
-  /** Null: the daemon is starting, or has no front door. */
-  readonly door: { host: DoorHost | null };
 }
 
 /** `memberChanged`, `yields`: as in MemberWatchOptions. `createRouter`: creates the RangeRouter. */

@@ -45,7 +45,11 @@ async function doorsOf({ controller, host }: ControlledHost, door: Partial<Confi
   const doors = new Doors({
     ...{ controller, cluster: host.cluster!, config: { ...config, door: { ...config.door, ...door } }, programs: { async kill() {} } },
     ...{ own: await HostRows.open(new MemoryStore()), nameServers: () => nameServers, whyUnavailable: null },
-    native: { connectTcp: () => Promise.reject(new Error("no namespaces")), writeSysctls: async () => {} },
+    native: {
+      connectTcp: () => Promise.reject(new Error("no namespaces")),
+      writeSysctls: async () => {},
+      preferNewerListener: async () => {},
+    },
     log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
     packageService: join(folder, "caddy.service"),
   });
