@@ -222,6 +222,8 @@ export interface Refusal {
   /** The destination that isn't allowed, or the client that isn't. */
   readonly address: AddressText;
   readonly isCaller: boolean;
+  /** Set if it has passed, because the list is only audited. */
+  readonly isAudit?: true;
   /** IP protocol number; 0: it couldn't be read. */
   readonly protocol: number;
   /** 0: the protocol has none. */

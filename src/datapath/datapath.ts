@@ -68,7 +68,7 @@ import { Repair } from "./repair.ts";
 import type { ShardClient } from "./shard-client.ts";
 import { ShardSupervisor } from "./shard-supervisor.ts";
 import { readStats } from "./stats.ts";
-import { limits } from "./tables/allowlists.ts";
+import { limits, restricts } from "./tables/allowlists.ts";
 import { domains } from "./tables/domains.ts";
 import { HOST_INDEXES } from "./tables/hosts.ts";
 import { ports } from "./tables/ports.ts";
@@ -422,7 +422,7 @@ export class WeftDatapath implements DatapathService {
   }
 
   isLimited(port: string): boolean {
-    return this.#state.desired.get(limits, port) !== undefined;
+    return restricts(this.#state.desired.get(limits, port));
   }
 
   freeRules(): number {

@@ -2,6 +2,7 @@
 import {
   REFUSAL_ADDRESS,
   REFUSAL_DESTINATION_PORT,
+  REFUSAL_IS_AUDIT,
   REFUSAL_IS_CALLER,
   REFUSAL_LENGTH,
   REFUSAL_PORT,
@@ -21,6 +22,7 @@ export function readRefusals(records: Uint8Array, portName: (index: number) => s
       port,
       address: addressText(readAddress(view, at + REFUSAL_ADDRESS)),
       isCaller: view.getUint8(at + REFUSAL_IS_CALLER) !== 0,
+      ...(view.getUint8(at + REFUSAL_IS_AUDIT) !== 0 && { isAudit: true }),
       protocol: view.getUint8(at + REFUSAL_PROTOCOL),
       destinationPort: view.getUint16(at + REFUSAL_DESTINATION_PORT, true),
     });

@@ -10,6 +10,7 @@ import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import * as abi from "../../wasm/shared/abi.ts";
 import { ARGUMENTS, CONNECTION_LOG, REFUSALS } from "../../wasm/shared/layout.ts";
 import { CONNECTION_DATAGRAM_S, CONNECTION_ENDED_S, CONNECTION_TCP_S, ICMP_ERRORS_PER_SECOND, RULE_MAX } from "../../wasm/shared/limits.ts";
+import { refusalsOf } from "../support/engine/engine-verdict.ts";
 import {
   ACK,
   arpRequest,
@@ -109,6 +110,52 @@ describe.each(BUILDS)("limits (%s)", (build) => {
       const rest = concat(new Uint8Array(4), quoted.bytes);
       return family === 4 ? icmp(3, 3, rest) : icmpv6(1, 4, rest);
     };
+
+    describe("in audit mode", () => {
+      const AUDITS = abi.LIMIT_AUDITS_SENDER | abi.LIMIT_AUDITS_CALLERS;
+      const noted = (engine: Engine): unknown[] => refusalsOf(engine).map((one) => [one.isAudit, one.isCaller, one.destinationPort]);
+
+      it("drops nothing, and notes only the first packet of what the lists lack", () => {
+        const engine = network(build);
+        engine.exports.limitSet(1, AUDITS, 0, 1);
+        const [out, back] = [
+          (one: L4) => passes(engine, "box", "server", to("server", one)),
+          (one: L4) => passes(engine, "server", "box", from("server", one)),
+        ];
+        const outcomes = [
+          ...[443, 444].flatMap((port) => [
+            out(segment(40000, port)),
+            back(segment(port, 40000, SYN | ACK)),
+            out(segment(40000, port, ACK)),
+          ]),
+          out(datagram(40000, 123)),
+          back(datagram(123, 40000)),
+          out(datagram(40000, 123)),
+          back(datagram(50000, 53)),
+          out(datagram(53, 50000)),
+          back(segment(50000, 22)),
+          out(unreachable(from("server", datagram(1, 2)))),
+          passes(engine, "box", "allowed", packet(family, "other", "allowed", datagram(1, 2))),
+        ];
+        expect([outcomes.every(Boolean), engine.drops()]).toEqual([true, {}]);
+        expect(noted(engine)).toEqual([
+          [true, false, 444],
+          [true, false, 123],
+          [true, true, 53],
+          [true, true, 22],
+        ]);
+      });
+
+      it("opens nothing that another list refuses", () => {
+        const engine = network(build);
+        engine.exports.limitSet(1, AUDITS | (2 << abi.RULE_LIST_CALLERS) | 2, 0, 1);
+        for (let round = 0; round < 2; round++) {
+          expect(passes(engine, "box", "other", to("other", datagram(40000, 123)))).toBe(false);
+          expect(passes(engine, "other", "box", from("other", datagram(123, 40000)))).toBe(false);
+        }
+        expect(refusalsOf(engine).filter(({ isAudit }) => isAudit)).toEqual([]);
+      });
+    });
 
     it.each<[string, HostName, () => L4, boolean]>([
       ["TCP to an allowed prefix", "allowed", () => segment(40000, 22), true],

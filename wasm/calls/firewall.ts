@@ -1,8 +1,8 @@
 // Calls for node firewall: they write limits and rules of ports, save and restore connections, and tell what was refused.
 //
 import {
-  CONNECTION_RECORD_LENGTH, DONE, LIMIT_SILENT, REFUSED_FULL, REFUSED_RANGE, REFUSED_UNKNOWN, RULE_LENGTH_GROUP, RULE_LENGTH_PORT,
-  RULE_LIST_UNREACHABLE, RULE_LISTS,
+  CONNECTION_RECORD_LENGTH, DONE, LIMIT_AUDITS_CALLERS, LIMIT_AUDITS_SENDER, LIMIT_SILENT, REFUSED_FULL, REFUSED_RANGE, REFUSED_UNKNOWN,
+  RULE_LENGTH_GROUP, RULE_LENGTH_PORT, RULE_LIST_CALLERS, RULE_LIST_UNREACHABLE, RULE_LISTS,
 } from "../shared/abi";
 import { ARGUMENTS, ARGUMENTS_LENGTH, RULE_KEY } from "../shared/layout";
 import { PORT_MAX, SLOTS_PER_CALL } from "../shared/limits";
@@ -18,23 +18,24 @@ const RECORDS: u32 = ARGUMENTS_LENGTH / CONNECTION_RECORD_LENGTH;
 let nextBucket: u32 = 0;
 
 /**
- * `bits`: one for each list that applies to the port's sandbox, and LIMIT_SILENT. `ownerHigh`, `ownerLow`: identify the sandbox, whichever
+ * `bits`: one for each list that applies to the port's sandbox, and LIMIT_*. `ownerHigh`, `ownerLow`: identify the sandbox, whichever
  * port it has.
  */
 export function limitSet(port: u32, bits: u32, ownerHigh: u32, ownerLow: u32): u32 {
-  const lists = bits & ~<u32>LIMIT_SILENT;
+  const lists = bits & ~<u32>(LIMIT_SILENT | LIMIT_AUDITS_SENDER | LIMIT_AUDITS_CALLERS);
+  const audited: u32 = (bits & LIMIT_AUDITS_SENDER ? 1 : 0) | (bits & LIMIT_AUDITS_CALLERS ? 1 << RULE_LIST_CALLERS : 0);
   if (port >= <u32>PORT_MAX || bits == 0 || lists >> RULE_LISTS != 0) return REFUSED_RANGE;
   if (!ports.isSet(port) || !ports.isBridged(ports.at(port).kind)) return REFUSED_UNKNOWN;
   connections.prepare();
   if (lists == 0) limitDelete(port);
-  ports.limit(port, lists, (<u64>ownerHigh << 32) | ownerLow, bits != lists);
+  ports.limit(port, lists, (<u64>ownerHigh << 32) | ownerLow, (bits & LIMIT_SILENT) != 0, audited);
   return DONE;
 }
 
 /** Also forgets the connections of the port's sandbox. */
 export function limitDelete(port: u32): void {
   if (port >= <u32>PORT_MAX) return;
-  if (ports.at(port).lists != 0) connections.forgetPort(port);
+  if (ports.isJudged(ports.at(port))) connections.forgetPort(port);
   ports.limit(port, 0, 0);
 }
 

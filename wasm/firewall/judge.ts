@@ -46,6 +46,8 @@ import * as connections from "../state/connection";
 import * as fragments from "../state/fragment";
 import * as groups from "../state/group";
 import * as refusals from "../state/refusal";
+import { audit } from "./audit";
+import { isError, isIcmp, portsOf, tcpFlagsOf } from "./protocols";
 import { allow, end, isOver, mayGoOn, OF_SENDER } from "./revise";
 import { hasBorrowedSource, isFrom, isFromOutside, isTrue, mayAnswer, misleads } from "./sender";
 
@@ -70,6 +72,7 @@ export function passes(packet: Packet, errors: u32, onward: u32, isForLb: bool):
   const lists: u32 = packet.flags & FROM_UNDERLAY ? 0 : ports.at(packet.port).lists;
   const isFlood = ethernet.isMulticast(packet.offset);
   const receiver = isFlood || isForLb ? 0 : limitedReceiver(packet);
+  if (!isFlood && !isDiscovery && (packet.flags & FROM_UNDERLAY) == 0) audit(packet, packet.port, false);
   if ((lists == 0 && receiver == 0) || isDiscovery) return true;
   if ((lists & OF_SENDER) != 0 && isFlood && !isRouterSolicitation(packet)) {
     groups.noteDropped(packet);
@@ -104,33 +107,12 @@ function isForClosed(packet: Packet): bool {
 /** The receiver's local port if that has limits; otherwise 0. */
 @inline function limitedReceiver(packet: Packet): u32 {
   const place = fdb.find(fdb.keyOf(packet.domain, ethernet.destination(packet.offset)));
-  return place === null || place.vtep != 0 || ports.at(place.port).lists == 0 ? 0 : <u32>place.port;
+  return place === null || place.vtep != 0 || !ports.isJudged(ports.at(place.port)) ? 0 : <u32>place.port;
 }
 
 function isRouterSolicitation(packet: Packet): bool {
   if (<u32>packet.ethertype != <u32>ETHERTYPE_IPV6 || packet.protocol != IP_PROTOCOL_ICMPV6 || packet.l4 == 0) return false;
   return icmpv6.type(<usize>packet.offset + packet.l4) == ndp.ROUTER_SOLICITATION;
-}
-
-@inline export function isIcmp(protocol: u32): bool {
-  return protocol == <u32>IP_PROTOCOL_ICMP || protocol == <u32>IP_PROTOCOL_ICMPV6;
-}
-
-/** Reports whether the ICMP message at `message` is an error. */
-@inline export function isError(protocol: u32, message: usize): bool {
-  const type = icmp.type(message);
-  return protocol == <u32>IP_PROTOCOL_ICMP ? icmp.isError(type) : icmpv6.isError(type);
-}
-
-/** The ports of the packet that `transport` has read. Echo requests and replies use their identifier instead, which both have in common. */
-function portsOf(ip: usize, length: u32): u32 {
-  if (!isIcmp(transport.protocol()) || transport.offset() + icmp.LENGTH > length) return transport.ports();
-  const identifier: u32 = load<u16>(ip + transport.offset(), icmp.IDENTIFIER);
-  return identifier | (identifier << 16);
-}
-
-@inline function tcpFlagsOf(packet: Packet): u32 {
-  return packet.l4 != 0 && <u32>packet.protocol == <u32>IP_PROTOCOL_TCP ? tcp.flags(<usize>packet.offset + packet.l4) : 0;
 }
 
 /** Judges a packet from a sandbox with limits. Reports false if it has dropped the packet. */
@@ -265,6 +247,8 @@ function quotedConnection(port: u32, hasSent: bool, ip: usize, length: u32): con
 
 /** Judges a packet to a sandbox with limits, and records it to let the answer pass. Reports false if it has dropped the packet. */
 function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): bool {
+  audit(packet, receiver, true);
+  if (ports.at(receiver).lists == 0) return true;
   const lists: u32 = ports.at(receiver).lists & ~OF_SENDER;
   if (packet.l3 == 0) return lists == 0 || refuseCaller(packet, errors);
   const ip = <usize>packet.offset + packet.l3;

@@ -19,7 +19,7 @@ import { Packet } from "../core/packet";
 import * as transport from "../core/transport";
 import * as ports from "../tables/port";
 import { ANY, names } from "../tables/rule";
-import { isError, isIcmp } from "./judge";
+import { isError, isIcmp } from "./protocols";
 
 /** Reports whether a frame from one isolated port may leave through another, `to`. */
 export function mayPass(packet: Packet, to: u32): bool {

@@ -49,7 +49,8 @@ import { DESTINATION, highOf, l4, lowOf, ports, readTransport, SOURCE, swapped, 
 import { sendReset } from "../core/tcp-reset";
 import * as trace from "../core/trace";
 import { clear, forward, packetAt, room, waiting } from "../core/vector";
-import { arrives, isError, mayTranslateAnswer } from "../firewall/judge";
+import { arrives, mayTranslateAnswer } from "../firewall/judge";
+import { isError } from "../firewall/protocols";
 import * as backends from "../tables/backend";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";

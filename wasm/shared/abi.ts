@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 25;
+export const ABI_VERSION = 26;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -279,6 +279,7 @@ export const PORT_LISTS = 76; // u16
 export const PORT_SILENT = 78; // u16: 1 if the firewall refuses its packets, and those to it, without an error
 export const PORT_OWNER = 80; // u64
 export const PORT_SHARED_MAC = 104; // u64: of an uplink, the MAC that its stations have outside; 0: their own
+export const PORT_AUDITED = 112; // u16: like PORT_LISTS, for lists that refuse nothing
 export const PORT_DROPS = 56; // of frames that it received, or that the kernel refused to send by it
 
 export const DOMAIN_LENGTH = 64;
@@ -399,6 +400,9 @@ export const RULE_LIST_CALLERS = 8;
 export const RULE_LISTS = 16;
 /** Beside the bits of a port's lists: sets PORT_SILENT. */
 export const LIMIT_SILENT = 0x1000000;
+/** Beside them too: the first list of that direction isn't among the port's lists, but in PORT_AUDITED. */
+export const LIMIT_AUDITS_SENDER = 0x2000000;
+export const LIMIT_AUDITS_CALLERS = 0x4000000;
 /** A further list, which allows nothing: addresses of members. The sandbox's open TCP connections to them, also through VIPs, are reset. */
 export const RULE_LIST_UNREACHABLE = 16;
 /** The rule excludes the addresses in the rules of RULE_PORT_INSIDE. */
@@ -483,6 +487,7 @@ export const REFUSAL_PORT = 16; // u16: the sandbox
 export const REFUSAL_DESTINATION_PORT = 18; // u16, 0: none
 export const REFUSAL_PROTOCOL = 20; // u8
 export const REFUSAL_IS_CALLER = 21; // u8
+export const REFUSAL_IS_AUDIT = 22; // u8: the packet has passed
 
 // ── Connections on watched networks, as the host reads them in ARGUMENTS ─────────────────────────────────────────────
 //   0       16       32      36       38         39      40            56              72       80    96

@@ -2,7 +2,7 @@
 // sandbox has a limit for both directions, so a flood costs no more than ICMP errors do.
 //
 import {
-  REFUSAL_ADDRESS, REFUSAL_DESTINATION_PORT, REFUSAL_IS_CALLER, REFUSAL_LENGTH, REFUSAL_PORT, REFUSAL_PROTOCOL,
+  REFUSAL_ADDRESS, REFUSAL_DESTINATION_PORT, REFUSAL_IS_AUDIT, REFUSAL_IS_CALLER, REFUSAL_LENGTH, REFUSAL_PORT, REFUSAL_PROTOCOL,
 } from "../shared/abi";
 import { REFUSALS, REFUSALS_LENGTH } from "../shared/layout";
 import { IP_PROTOCOL_TCP } from "../shared/protocol";
@@ -30,7 +30,12 @@ export function noteCaller(packet: Packet, receiver: u32): void {
   write(packet, receiver, true, protocol, transport.hasPorts(protocol) ? transport.destination() : 0);
 }
 
-function write(packet: Packet, port: u32, isCaller: bool, protocol: u32, destination: u32): void {
+/** Records a packet that has passed, although an audited list lacks it. That leaves the sandbox its allowance of ICMP errors. */
+export function noteAudited(packet: Packet, port: u32, isCaller: bool, protocol: u32, destination: u32): void {
+  if (ports.takeCallerAllowance(port)) write(packet, port, isCaller, protocol, destination, true);
+}
+
+function write(packet: Packet, port: u32, isCaller: bool, protocol: u32, destination: u32, isAudit: bool = false): void {
   if (noted == REFUSALS_LENGTH / REFUSAL_LENGTH) return;
   const record = <usize>REFUSALS + <usize>(noted * REFUSAL_LENGTH);
   const ip = <usize>packet.offset + packet.l3;
@@ -41,6 +46,7 @@ function write(packet: Packet, port: u32, isCaller: bool, protocol: u32, destina
   store<u16>(record, <u16>destination, REFUSAL_DESTINATION_PORT);
   store<u8>(record, <u8>protocol, REFUSAL_PROTOCOL);
   store<u8>(record, <u8>isCaller, REFUSAL_IS_CALLER);
+  store<u8>(record, <u8>isAudit, REFUSAL_IS_AUDIT);
   noted++;
 }
 

@@ -21,7 +21,7 @@
 import {
   DOMAIN_FLAG_CAPTURE, PORT_DOMAIN, PORT_DROPS, PORT_ESP, PORT_FLAG_CAPTURE, PORT_FLAGS, PORT_HANDOVER, PORT_KIND, PORT_LENGTH, PORT_LISTS,
   PORT_MTU, PORT_NONE, PORT_OWNER, PORT_PACKET, PORT_PARENT, PORT_PATH_MTU, PORT_RX_BYTES, PORT_RX_PACKETS, PORT_SERVES, PORT_SERVICE,
-  PORT_SHARED_MAC, PORT_SILENT, PORT_SOCKETS,
+  PORT_AUDITED, PORT_SHARED_MAC, PORT_SILENT, PORT_SOCKETS,
   PORT_TX_BYTES, PORT_TX_PACKETS, PORT_UDP_PORT, PORT_UNDERLAY, PORT_VID, RX_PORT,
 } from "../shared/abi";
 import { PORTS, PORTS_LENGTH } from "../shared/layout";
@@ -62,9 +62,11 @@ import * as domains from "./bridge-domain";
   narrowed: u32; // the revision in which its connections are due, because its rules may have become stricter
   answersUntil: u32; // the second until which it may answer datagrams from before its first limits
   sharedMac: u64; // uplink: the MAC that its stations have outside (tables/shared-mac); 0: their own
+  audited: u16; // like `lists`, for those that only record what they would refuse (firewall/audit)
 }
 
-if (offsetof<Port>() != 112) ERROR("Port's fields must end at 112 bytes");
+if (offsetof<Port>() != 114) ERROR("Port's fields must end at 114 bytes");
+if (offsetof<Port>("audited") != PORT_AUDITED) ERROR("audited is not at PORT_AUDITED");
 if (offsetof<Port>("sharedMac") != PORT_SHARED_MAC) ERROR("sharedMac is not at PORT_SHARED_MAC");
 if (offsetof<Port>("lists") != PORT_LISTS) ERROR("lists is not at PORT_LISTS");
 if (offsetof<Port>("silent") != PORT_SILENT) ERROR("silent is not at PORT_SILENT");
@@ -185,21 +187,26 @@ export function set(port: u32, kind: u32, domain: u32, flags: u32): void {
     if (list.firstPort != 0) at(<u32>list.firstPort - 1).previous = <u16>(port + 1);
     list.firstPort = <u16>(port + 1);
     list.ports++;
-    if (entry.lists != 0) list.limited++;
+    if (isJudged(entry)) list.limited++;
   }
 }
 
+@inline export function isJudged(entry: Port): bool {
+  return (entry.lists | entry.audited) != 0;
+}
+
 /** Sets which lists apply to the port's sandbox; 0: none. */
-export function limit(port: u32, lists: u32, owner: u64, isSilent: bool = false): void {
+export function limit(port: u32, lists: u32, owner: u64, isSilent: bool = false, audited: u32 = 0): void {
   const entry = at(port);
   const list = domains.at(entry.domain);
-  if (isBridged(entry.kind) && (entry.lists != 0) != (lists != 0)) {
-    if (lists != 0) list.limited++;
-    else list.limited--;
+  if (isBridged(entry.kind) && isJudged(entry) != ((lists | audited) != 0)) {
+    if (isJudged(entry)) list.limited--;
+    else list.limited++;
   }
   // A sandbox created with limits hasn't sent anything yet.
   if (entry.lists == 0 && lists != 0 && entry.rxPackets != 0) entry.answersUntil = clock.seconds() + ANSWERS_S;
   entry.lists = <u16>lists;
+  entry.audited = <u16>audited;
   entry.silent = <u16>isSilent;
   entry.owner = owner;
   if (lists != 0) narrow(port);
@@ -280,7 +287,7 @@ function unlink(port: u32): void {
   entry.next = 0;
   entry.previous = 0;
   list.ports--;
-  if (entry.lists != 0) list.limited--;
+  if (isJudged(entry)) list.limited--;
 }
 
 export function reset(): void {

@@ -14,7 +14,7 @@ import type { Delta } from "../desired/delta.ts";
 import type { DesiredState } from "../desired/desired-state.ts";
 import type { EngineRows } from "../sync/engine-rows.ts";
 import type { Descriptors } from "../sync/table-sync.ts";
-import { limits } from "../tables/allowlists.ts";
+import { limits, restricts } from "../tables/allowlists.ts";
 import { type BackendDeclaration, backends, gatewayMac } from "../tables/backends.ts";
 import { DOMAIN_INDEXES, domains } from "../tables/domains.ts";
 import { faults } from "../tables/faults.ts";
@@ -155,7 +155,7 @@ export class Stations {
     if (veth !== 0) this.#setSender(port.domain, veth);
     // The engine balances what other hosts send to a gateway of the routing mesh.
     const isOfMesh = port.mac.startsWith(MESH_MACS) && port.isTransit !== true;
-    const isOpen = veth !== 0 && !isOfMesh && port.macvlan === undefined && desired.get(limits, port.id) === undefined;
+    const isOpen = veth !== 0 && !isOfMesh && port.macvlan === undefined && !restricts(desired.get(limits, port.id));
     const isRouter = port.isHost === true || port.isTransit === true;
     // The gateway of a routed network also carries the traffic of other hosts' sandboxes.
     const isLasting = port.isHost === true && desired.get(domains, port.domain)?.ownSources !== true;
