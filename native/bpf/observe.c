@@ -7,6 +7,8 @@
 
 #define PASS 1
 #define DNS_PORT 53
+/** Docker answers at 127.0.0.11, and Weft there and at the next address. */
+#define RESOLVER 0x7f00000b
 #define DNS_HEADER_BYTES 12
 #define PRIVILEGED_PORTS 1024
 #define EPHEMERAL_FIRST 32768
@@ -66,7 +68,8 @@ struct state {
 
 struct answer {
   __u64 cgroup;
-  __u32 length, is_stream;
+  __u32 length;
+  __u8 is_stream, is_local, is_resolver, unused;
   __u8 bytes[];
 };
 
@@ -166,6 +169,8 @@ INLINE void copy_answer(struct __sk_buff *skb, const struct edge *key, __u32 at,
   asm volatile("if %0 <= %1 goto +1\n%0 = %1\nif %0 >= 1 goto +1\n%0 = 1" : "+r"(length) : "i"(room));
   answer->cgroup = key->cgroup;
   answer->is_stream = key->protocol == IPPROTO_TCP;
+  answer->is_local = is_loopback(key->peer);
+  answer->is_resolver = is_ipv4(key->peer) && (key->peer[3] == NETWORK32(RESOLVER) || key->peer[3] == NETWORK32(RESOLVER + 1));
   answer->length = copy(skb, at, answer->bytes, length) ? 0 : length;
   submit(answer, BPF_RB_NO_WAKEUP);
 }

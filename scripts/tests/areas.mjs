@@ -19,7 +19,7 @@ export const AREAS = {
   packages:
     /^(arm64|demo|first-examples|installed(-.*)?|journey-tutorial|laptop|pages|publish-files|release|site(-.*)?|stock-systems|stock-ubuntu)$/,
   podman: /^podman|^lan-containers$/,
-  policies: /polic|^(changed-lists|forbidden)$|egress/,
+  policies: /polic|^(changed-lists|forbidden)$|egress|suggest/,
   relay: /relay/,
   remote: /^(forward|remote|windows)/,
   rootless: /rootless/,

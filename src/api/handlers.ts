@@ -42,7 +42,7 @@ export function allHandlers(
     node: nodeHandlers(controller, datapath, keys, cluster, facts),
     project: projectHandlers(controller, facts),
     route: routeHandlers(controller, facts),
-    policy: policyHandlers(controller, facts.observation ?? null),
+    policy: policyHandlers(controller, facts.observation ?? null, facts.history ?? null),
     fault: faultHandlers(faults, controller),
     staticPeer: staticPeerHandlers(controller),
     key: keyHandlers(controller, keys, cluster),

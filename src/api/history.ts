@@ -1,6 +1,7 @@
 // The history's rows as messages, for ListHistory and Status.
 import { forbidden } from "../base/errors.ts";
 import type { History } from "../history/history.ts";
+import { worded } from "../history/names.ts";
 import { select } from "../history/select.ts";
 import type { Row } from "../history/types.ts";
 import type { HistoryRow } from "./generated/weft/v1/HistoryRow.ts";
@@ -29,10 +30,12 @@ const rowMessage = (row: Row): HistoryRow => ({
   firstAt: iso(row.firstMs),
   lastAt: iso(row.lastMs),
   workedAt: row.workedMs === 0 ? "" : iso(row.workedMs),
-  result: row.result,
+  result: worded(row).result,
   sharedAddress: row.sharedAddress ?? "",
   hostAddress: row.hostAddress ?? "",
   calledAddresses: [...(row.calledAddresses ?? [])],
+  askedNames: [...(row.askedNames ?? [])],
+  direct: row.isDirect === true,
   noticedAt: row.noticedMs === 0 ? "" : iso(row.noticedMs),
 });
 
@@ -40,10 +43,16 @@ const rowMessage = (row: Row): HistoryRow => ({
 export function listHistory(history: History | null, { names, sinceS }: ListHistoryRequest__Output): ListHistoryResponse {
   if (history === null) throw forbidden("this host keeps no history, because the setting history is false");
   const nowMs = history.nowMs();
-  const found = select(history, names, Number(sinceS) === 0 ? 0 : nowMs - Number(sinceS) * 1000);
+  const sinceMs = Number(sinceS) === 0 ? 0 : nowMs - Number(sinceS) * 1000;
+  const found = select(history, names, sinceMs);
   return {
     rows: found.rows.map(rowMessage),
-    services: found.services.map(({ name, firstMs, isStartRecorded }) => ({ name, firstAt: iso(firstMs), startRecorded: isStartRecorded })),
+    services: found.services.map(({ name, firstMs, isStartRecorded, otherLookupMs = 0 }) => ({
+      name,
+      firstAt: iso(firstMs),
+      startRecorded: isStartRecorded,
+      otherLookups: otherLookupMs > sinceMs,
+    })),
     gaps: found.gaps.map(({ fromMs, untilMs }) => ({ from: iso(fromMs), until: iso(untilMs) })),
     recordedFrom: iso(found.fromMs),
     at: iso(nowMs),

@@ -3,6 +3,7 @@ import { invalidArgument, type WeftError } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { ListedPolicy, NewPolicy } from "../controller/types.ts";
+import type { History } from "../history/history.ts";
 import { PORT_MAX, parseProtocol } from "../net/port-spec.ts";
 import type { Observer } from "../observe/observer.ts";
 import { withComposeLabels } from "../records/compose-references.ts";
@@ -68,7 +69,11 @@ function stackOwner({ containers }: Observation, name: string): string {
   return (all.find((one) => one.name === owner) ?? all.find(({ id }) => id.startsWith(owner)))?.name ?? name;
 }
 
-export const policyHandlers = (controller: Controller, observation: Observation | null): AllHandlers["policy"] => ({
+export const policyHandlers = (
+  controller: Controller,
+  observation: Observation | null,
+  history: History | null,
+): AllHandlers["policy"] => ({
   async Apply({ network, policies: given, dryRun }) {
     const { outcomes, losing, warnings } = await controller.policies.apply(network, given.map(policyOf), dryRun);
     return {
@@ -92,7 +97,8 @@ export const policyHandlers = (controller: Controller, observation: Observation 
     if (port > PORT_MAX) throw invalidArgument(`port ${port} is too high: the last port is ${PORT_MAX}`);
     const wanted = port === 0 ? null : { protocol: parseProtocol(protocol || "tcp"), number: port };
     const between = async (client: string, server: string) => {
-      const request = { from: client, to: server, port: wanted, ...(network && { network }) };
+      const recorded = (service: string) => history?.callTo(service, server.toLowerCase(), port);
+      const request = { from: client, to: server, port: wanted, recorded, ...(network && { network }) };
       const addresses = await controller.policies.resolveExplained(request);
       return await controller.withAllEndpoints(network, () => {
         const found = controller.policies.explainResolved(request, addresses);
@@ -119,6 +125,7 @@ export const policyHandlers = (controller: Controller, observation: Observation 
       diagnosis: explained.isAllowed || isAboutPath ? diagnosis : null,
       ...place,
       steps,
+      doubt: (allowed && explained.doubt) || "",
       unchecked: allowed ? [...(explained.unchecked ?? [])] : [],
     };
   },

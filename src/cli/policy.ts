@@ -170,6 +170,7 @@ export function register(program: Command, host: CliRun): void {
         Steps: steps,
         Cause: cause,
         Diagnosis: text,
+        ...(answer.doubt !== "" && { Doubt: answer.doubt }),
         Unchecked: answer.unchecked.map(({ sandbox, direction, host }) => ({ Sandbox: sandbox, Direction: direction, Host: host })),
       };
       session.printObject({ ...fields, ...(answer.bypass !== "" && { Bypass: answer.bypass, Bypassed: bypassed }) }, () => {
@@ -184,6 +185,7 @@ export function register(program: Command, host: CliRun): void {
           const verdict = `partly checked on network ${place}: policies and this host's allowlists don't refuse it`;
           return `${verdict}\n${lines}${uncheckedText(answer.unchecked, question)}`;
         }
+        if (answer.doubt !== "") return `uncertain on network ${place}: ${answer.doubt}\n${lines}`;
         const why = steps.length === 0 ? ": nothing limits either of them" : "";
         return `${answer.allowed ? "allowed" : "refused"} on network ${place}${why}\n${lines}`;
       });

@@ -111,6 +111,8 @@ export interface Explanation {
    * there is none.
    */
   readonly bypass?: { readonly network: string; readonly isOnly: boolean };
+  /** Set if `isAllowed` depends on something that Weft doesn't know: a sentence on that. */
+  readonly doubt?: string;
   /** What `steps` and `isAllowed` leave out. */
   readonly unchecked?: readonly UncheckedLists[];
 }

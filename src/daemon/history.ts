@@ -41,9 +41,17 @@ function refusedPeer({ name, address, end }: RefusedAttempt, observed: Observed)
 
 /** Observation can't see a refused name, and takes a refused connection for one that failed. */
 export function recordRefusal(history: History, attempt: RefusedAttempt, observed: Observed): void {
-  const { sandbox, isCaller, address, protocol, port, guesses = [] } = attempt;
+  const { sandbox, isCaller, isAudit, address, protocol, port, guesses = [] } = attempt;
   const service = serviceOf(composeNamesOf(sandbox), sandbox.name, observed);
-  const counts = { connections: 0, sentBytes: 0, receivedBytes: 0, closed: 0, unanswered: 0, refused: 1 };
+  const counts = {
+    connections: 0,
+    sentBytes: 0,
+    receivedBytes: 0,
+    closed: 0,
+    unanswered: 0,
+    refused: Number(!isAudit),
+    isAudited: isAudit || undefined,
+  };
   const sharedAddress = guesses.length === 0 ? undefined : address;
   for (const name of guesses.length === 0 ? [attempt.name] : guesses) {
     const peer = refusedPeer({ ...attempt, name }, observed);

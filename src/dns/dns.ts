@@ -122,12 +122,12 @@ export class EmbeddedDns implements NameService {
   }
 
   #serve({ id, namespacePath }: SandboxRecord, sockets: LoopbackService, answering: Answering, isBeforeDocker: boolean): Serving {
-    const isLimited = (): boolean => this.#limits(id) !== null;
+    const isLimited = (): boolean => this.#resolvers.isRestricted(id);
     const local = this.#resolvers.local(id);
     return this.#helper.serve({
       ...{ namespacePath, sockets, answering, isLimited },
       lifetimeS: (query, isPrompt) => {
-        if (this.#followed.sandbox(id) === undefined || isLimited()) return 0;
+        if (this.#followed.sandbox(id) === undefined || this.#limits(id) !== null) return 0;
         // Docker's events may be late or missing.
         if (isBeforeDocker) return local.answerLocally(query, false) === null ? 0 : LOCAL_TTL_S;
         return isPrompt ? REPEATED_S : 0;
@@ -226,8 +226,16 @@ export class EmbeddedDns implements NameService {
     await this.#learn(id);
     if (this.#followed.sandbox(id) === undefined) return null;
     // Answers from these open nothing, and keep nothing open.
-    if (this.#resolvers.upstreamServers(id).some(({ isForgeable }) => isForgeable)) return { addresses: [], ttlS: 0 };
+    if (this.isForgeable(id)) return { addresses: [], ttlS: 0 };
     return await whereTo(this.#resolvers.of(id, null), question);
+  }
+
+  isForgeable(id: Id): boolean {
+    return this.#resolvers.upstreamServers(id).some(({ isForgeable }) => isForgeable);
+  }
+
+  searchOf(id: Id): readonly string[] {
+    return this.#resolvers.searchOf(id);
   }
 
   namesOf(address: string): readonly string[] {

@@ -51,6 +51,10 @@ export interface NamedAttachment {
 
 /** What a sandbox with an egress list can look up. */
 export interface LookupLimits {
+  /** False: its lists are only audited. */
+  readonly isEnforced?: boolean;
+  /** Called for each answer from outside that has records. Other lookups would end the same way if they were refused. */
+  answered?(name: string, isForKeys: boolean): void;
   /**
    * Reports whether the name can be looked up outside. `isForKeys`: the query is for the keys of a zone, with which resolvers verify
    * answers.
@@ -93,6 +97,10 @@ export interface NameService {
   hasFiles(sandboxId: Id): boolean;
   /** What doesn't work in this sandbox, for example because of the host's kernel; null if nothing. */
   warning?(sandboxId: Id): Diagnostic | null;
+  /** The sandbox's search domains, in lower case. */
+  searchOf?(sandboxId: Id): readonly string[];
+  /** Reports whether its programs could forge the answers of its DNS servers, which then open nothing. */
+  isForgeable?(sandboxId: Id): boolean;
   /** The host's search domains. */
   hostSearch?(): readonly string[];
   /** Calls `changed` after each change of the host's resolv.conf. */

@@ -26,6 +26,7 @@ import {
   TYPE,
   UDP_BYTES_MAX,
   UDP_BYTES_MIN,
+  u16,
 } from "./message.ts";
 import type { LookupLimits } from "./names.ts";
 import { type Admission, admitted, QueryLimit } from "./query-limits.ts";
@@ -108,8 +109,12 @@ export class Resolver {
     if (local !== null) return limits === null ? local : this.#opened(limits, query, local, true);
     if (limits !== null && !limits.mayAsk(query.name, OF_KEYS.includes(query.type))) return blockedAnswer(query);
     const answer = this.#outside(query, overTcp, limit);
-    if (limits === null || this.#isForgeable) return answer;
-    return answer.then((bytes) => this.#opened(limits, query, bytes, false));
+    if (limits === null) return answer;
+    const isForgeable = this.#isForgeable;
+    return answer.then((bytes) => {
+      if (u16(bytes, 6) > 0) limits.answered?.(query.name, OF_KEYS.includes(query.type));
+      return isForgeable ? bytes : this.#opened(limits, query, bytes, false);
+    });
   }
 
   /** Null: the query is for other servers. It opens nothing. */

@@ -176,7 +176,7 @@ export class Resolvers {
       ...{ zones: this.zones(id), networks, engine, isBeforeDocker: inFront !== null },
       ...(project && { project }),
       linkAliases: this.#named(id).flatMap(({ endpoint }) => endpoint.links.map(({ alias }) => alias)),
-      isLimited: this.#options.limits(id) !== null,
+      isLimited: this.isRestricted(id),
       hasNdots: hasNdots(sandbox),
       servers: this.upstreamServers(id),
     };
@@ -205,6 +205,17 @@ export class Resolvers {
     // The service may run on a network of another driver, which Docker knows best.
     const isReserved = (name: string): boolean => (sandbox.foreign?.length ? project.isContested(name) : project.isDeclared(name));
     return { ...view, networks: withProject(view.networks, ofProject, project), isReserved, project };
+  }
+
+  /** Reports whether a list may refuse the sandbox's lookups. */
+  isRestricted(id: Id): boolean {
+    const limits = this.#options.limits(id);
+    return limits !== null && limits.isEnforced !== false;
+  }
+
+  searchOf(id: Id): string[] {
+    const { search } = this.#sandbox(id).dns;
+    return (search.length > 0 ? search : this.#options.hostConf.current.search).map((domain) => domain.toLowerCase().replace(/\.$/, ""));
   }
 
   upstreamServers(id: Id): Server[] {

@@ -24,7 +24,16 @@ const head = z.object({
   untilMs: time,
   greeted: z.string(),
   gaps: z.array(z.object({ fromMs: time, untilMs: time })),
-  services: z.array(z.object({ name: z.string(), firstMs: time, lastMs: time, postedMs: time, isStartRecorded: z.boolean() })),
+  services: z.array(
+    z.object({
+      name: z.string(),
+      firstMs: time,
+      lastMs: time,
+      postedMs: time,
+      isStartRecorded: z.boolean(),
+      otherLookupMs: time.optional(),
+    }),
+  ),
 });
 const row = z.object({
   service: z.string(),
@@ -38,6 +47,9 @@ const row = z.object({
   sharedAddress: z.string().optional(),
   hostAddress: z.string().optional(),
   calledAddresses: z.array(z.string()).optional(),
+  askedNames: z.array(z.string()).optional(),
+  isDirect: z.literal(true).optional(),
+  isAudited: z.literal(true).optional(),
 });
 
 export const historyPath = (stateDir: string): string => join(stateDir, "history.gz");

@@ -1,6 +1,18 @@
 // The history in memory: a row for each service, direction, peer and port. It adds up sightings, keeps within its limits, and decides which
 // rows deserve a notice. Each service has its own limits, so one that talks to the whole internet takes nothing from the others.
-import { anyPeer, checkedAddress, checkedCalls, checkedSubject, isUndirected, type Subject, serviceName } from "./names.ts";
+
+import { serviceHost } from "../policy/led-names.ts";
+import {
+  anyPeer,
+  checkedAddress,
+  checkedCalls,
+  checkedNames,
+  checkedSubject,
+  isUndirected,
+  refusedName,
+  type Subject,
+  serviceName,
+} from "./names.ts";
 import type { Contents, Gap, Recorder, Result, Row, Service, Sighting } from "./types.ts";
 
 export const DAY_MS = 86_400_000;
@@ -21,6 +33,8 @@ const GAPS_MAX = 200;
 /** Observation takes a refusal of the engine for a closed port or a silent server, and reports it within this time. */
 const ECHO_MS = 60_000;
 const SAME_ATTEMPT_MS = 1000;
+/** Observation reports a connection within this time after the audit. */
+const AUDIT_MS = 5000;
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -30,6 +44,8 @@ interface Entry extends Mutable<Service> {
   readonly ports: Map<string, number>;
   /** This daemon has seen it. It may still run, however long it has been silent. */
   isPresent: boolean;
+  /** When it has looked up names outside. They never leave this object, and only tell `otherLookupMs`. */
+  readonly lookups: Map<string, number>;
 }
 
 /** In one literal: with spreads, V8 takes much more time and memory. */
@@ -54,11 +70,20 @@ const newRow = ({ service, direction, peer, protocol, port }: Subject, nowMs: nu
   sharedAddress: undefined,
   hostAddress: undefined,
   calledAddresses: undefined,
+  askedNames: undefined,
+  isDirect: undefined,
+  isAudited: undefined,
 });
 
 const rowKey = ({ peer, protocol, port }: Subject): string => `${peer.kind} ${peer.name} ${protocol} ${port}`;
 const portKey = ({ direction, peer, protocol, port }: Subject): string => `${direction} ${peer.isPublic} ${protocol} ${port}`;
 const rowsOf = ({ rows }: Entry): Mutable<Row>[] => [...rows.out.values(), ...rows.in.values()];
+
+function serviceOf({ rows, ports: _, isPresent: __, lookups, ...service }: Entry): Service {
+  const known = new Set([...rows.out.values()].flatMap(({ peer, askedNames = [] }) => [peer.name, ...askedNames].map(serviceHost)));
+  const times = [...lookups].flatMap(([name, atMs]) => (known.has(serviceHost(name)) ? [] : atMs));
+  return times.length === 0 ? service : { ...service, otherLookupMs: Math.max(...times) };
+}
 
 /** Reports whether the row stands for servers beyond the limit. */
 export const isOverflow = (row: Subject): boolean =>
@@ -81,6 +106,9 @@ export class History implements Recorder {
   /** The one that was idle longest comes first. */
   readonly #services = new Map<string, Entry>();
   readonly #notices = new Set<Row>();
+  readonly #auditedMs = new WeakMap<Row, number>();
+  /** Rows that were direct before their service last started. It may use its resolver now. */
+  readonly #restarted = new WeakSet<Row>();
   #rowCount = 0;
   #greeted: string;
   #gaps: Gap[];
@@ -102,9 +130,9 @@ export class History implements Recorder {
       const subject = checkedSubject(row);
       const entry = this.#services.get(subject.service);
       const [sharedAddress, hostAddress] = [row.sharedAddress, row.hostAddress].map((one) => checkedAddress(subject, one));
-      const calledAddresses = checkedCalls(subject, row.calledAddresses);
+      const [calledAddresses, askedNames] = [checkedCalls(subject, row.calledAddresses), checkedNames(subject, row.askedNames)];
       if (entry !== undefined && !entry.rows[subject.direction].has(rowKey(subject)))
-        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress, hostAddress, calledAddresses }));
+        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress, hostAddress, calledAddresses, askedNames }));
     }
     this.expire();
   }
@@ -113,11 +141,25 @@ export class History implements Recorder {
     const entry = this.#entry(serviceName(service), this.nowMs());
     entry.isPresent = true;
     entry.isStartRecorded ||= fromStart;
+    for (const row of fromStart ? entry.rows.out.values() : []) if (row.isDirect) this.#restarted.add(row);
+  }
+
+  lookedUp(service: string, name: string): void {
+    const entry = this.#services.get(serviceName(service));
+    if (entry === undefined || name.endsWith(".arpa")) return;
+    if (refusedName(name) !== null && (entry.lookups.has(name) || entry.lookups.size < SERVICE_ROWS)) entry.lookups.set(name, this.nowMs());
+    else entry.otherLookupMs = this.nowMs();
+  }
+
+  /** The observed calls of a service to a name. `port` 0: any. */
+  callTo(service: string, name: string, port: number): Row | undefined {
+    const rows = [...(this.#services.get(service)?.rows.out.values() ?? [])];
+    return rows.find((row) => row.peer.name === name && [0, row.port].includes(port) && row.calledAddresses !== undefined);
   }
 
   add(sighting: Sighting): void {
     const { connections, sentBytes, receivedBytes, closed, unanswered, refused } = sighting;
-    if (!(connections + sentBytes + receivedBytes + closed + unanswered + refused > 0)) return;
+    if (!(connections + sentBytes + receivedBytes + closed + unanswered + refused > 0) && !sighting.isAudited) return;
     const [nowMs, seen] = [this.nowMs(), checkedSubject(sighting)];
     const entry = this.#entry(seen.service, nowMs);
     const rows = entry.rows[seen.direction];
@@ -127,7 +169,8 @@ export class History implements Recorder {
     const isEcho = refused === 0 && row.refusedMs !== 0 && nowMs - row.refusedMs < ECHO_MS;
     const result = resultOf(sighting, isEcho);
     const isFirstSuccess = result === "ok" && row.workedMs === 0;
-    const isFirstRefusal = refused > 0 && row.refused === 0;
+    const isFirstRefusal = (refused > 0 && row.refused === 0) || (sighting.isAudited && !row.isAudited && row.protocol !== "");
+    this.#noteOrigin(row, sighting, nowMs);
 
     row.connections += connections;
     row.sentBytes += sentBytes;
@@ -157,6 +200,13 @@ export class History implements Recorder {
     row.noticedMs = nowMs;
     this.#notices.add(row);
     this.noticed(row);
+  }
+
+  #noteOrigin(row: Mutable<Row>, { askedNames, isDirect, isAudited, connections, refused }: Sighting, nowMs: number): void {
+    if (askedNames) row.askedNames = checkedNames(row, [...(row.askedNames ?? (row.workedMs === 0 ? [] : [row.peer.name])), ...askedNames]);
+    if ((askedNames && connections > 0 && this.#restarted.delete(row)) || isDirect) row.isDirect = isDirect;
+    if (isAudited) this.#auditedMs.set(row, nowMs);
+    if (isAudited || refused > 0 || (connections > 0 && nowMs - (this.#auditedMs.get(row) ?? 0) > AUDIT_MS)) row.isAudited = isAudited;
   }
 
   tick(): void {
@@ -206,7 +256,7 @@ export class History implements Recorder {
   /** The rows are the history's own, and keep changing. */
   contents(): Contents {
     const entries = [...this.#services.values()];
-    const services = entries.map(({ rows: _, ports: __, isPresent: ___, ...service }) => service);
+    const services = entries.map(serviceOf);
     return {
       fromMs: this.#fromMs,
       untilMs: this.#untilMs,
@@ -235,7 +285,17 @@ export class History implements Recorder {
     if (entry === undefined) {
       if (this.#services.size >= SERVICES_MAX) this.#forget(this.#services.values().next().value!);
       const rows = { out: new Map(), in: new Map() };
-      entry = { name, firstMs: nowMs, lastMs: nowMs, postedMs: 0, isStartRecorded: false, isPresent: false, rows, ports: new Map() };
+      entry = {
+        name,
+        firstMs: nowMs,
+        lastMs: nowMs,
+        postedMs: 0,
+        isStartRecorded: false,
+        isPresent: false,
+        rows,
+        ports: new Map(),
+        lookups: new Map(),
+      };
       this.news++;
     }
     entry.lastMs = Math.max(entry.lastMs, nowMs);

@@ -52,10 +52,19 @@ export function checkedAddress({ peer }: Subject, given: string | undefined): st
 
 const CALLED_MAX = 8;
 
-/** Returns the addresses of this host that are kept with a row, each once. The latest come last. */
+/** Returns the called addresses that are kept with a row, each once. The latest come last. */
 export function checkedCalls({ peer, direction }: Subject, given: readonly string[] = []): string[] | undefined {
-  const addresses = peer.kind === "host" && direction === "out" ? given.flatMap((one) => tryParseAddress(one) ?? []) : [];
+  const addresses = ["host", "name"].includes(peer.kind) && direction === "out" ? given.flatMap((one) => tryParseAddress(one) ?? []) : [];
   return addresses.length === 0 ? undefined : [...new Set(addresses.map(formatAddress))].slice(-CALLED_MAX);
+}
+
+/** More than `weft policy suggest` lists one by one. */
+const ASKED_MAX = 24;
+
+/** The same for the names that have led to the peer. Undefined: only its own has. */
+export function checkedNames({ peer }: Subject, given: readonly string[] = []): string[] | undefined {
+  const names = peer.kind === "name" ? [...new Set(given)].filter((one) => refusedName(one) !== null) : [];
+  return names.every((one) => one === peer.name) ? undefined : names.slice(-ASKED_MAX);
 }
 
 /** Servers look up their clients' addresses, in reverse zones and in blocklists: "7.2.0.192.dnsbl.example". */
@@ -65,4 +74,9 @@ const OF_ADDRESS = /\.(in-addr|ip6)\.arpa\.?$|(^|\.)(\d{1,3}\.){4}|(^|\.)([0-9a-
 export const refusedName = (name: string): Peer | null =>
   OF_ADDRESS.test(name) || !isDomain(name.toLowerCase()) ? null : { kind: "name", name, isPublic: name.includes(".") };
 
-export const worded = (row: Row): Worded => ({ ...row, peerKind: row.peer.kind, peer: row.peer.name });
+export const worded = (row: Row): Worded => ({
+  ...row,
+  peerKind: row.peer.kind,
+  peer: row.peer.name,
+  result: row.isAudited ? "audited" : row.result,
+});

@@ -42,8 +42,14 @@ export interface Sighting extends Counts {
   readonly sharedAddress?: string | undefined;
   /** The peer's name leads to this address: this host's, or another host's on one of Weft's networks. An allowlist needs both. */
   readonly hostAddress?: string | undefined;
-  /** If the server is this host: which of its addresses the service has called. An allowlist needs each. */
+  /** If the server is this host or a name: which of its addresses the service has called lately. */
   readonly calledAddresses?: readonly string[] | undefined;
+  /** The names that the service has asked for first, such as that of an SRV record. Absent: only the peer's. */
+  readonly askedNames?: readonly string[] | undefined;
+  /** The service had the address from another source than its resolver, so no name in an allowlist would open it. */
+  readonly isDirect?: true | undefined;
+  /** A list in audit mode would have refused the latest attempt. */
+  readonly isAudited?: true | undefined;
 }
 
 export const RESULTS = ["ok", "closed", "unanswered", "refused"] as const;
@@ -68,6 +74,8 @@ export interface Service {
   /** Its notices from before this time have been posted. */
   readonly postedMs: number;
   readonly isStartRecorded: boolean;
+  /** When it last looked up a name that none of its rows has. That name isn't kept. */
+  readonly otherLookupMs?: number | undefined;
 }
 
 export interface Gap {
@@ -93,6 +101,8 @@ export interface Recorder {
   /** Called for each container when observation finds it. `fromStart`: it was observed from its first packet. */
   present(service: string, fromStart: boolean): void;
   add(sighting: Sighting): void;
+  /** Called for the names outside that a container's resolver has answered. */
+  lookedUp(service: string, name: string): void;
   /** Called about once a second while containers are observed. Longer pauses are gaps in the history. */
   tick(): void;
 }

@@ -14,7 +14,7 @@ export interface Worded {
 }
 
 const PEERS: Readonly<Record<string, string>> = { host: "this host", others: "other peers" };
-const RESULTS: Readonly<Record<string, string>> = { closed: "port closed", unanswered: "no answer" };
+const RESULTS: Readonly<Record<string, string>> = { closed: "port closed", unanswered: "no answer", audited: "would be refused" };
 
 export const peerText = ({ peerKind, peer }: Worded): string => peer || (PEERS[peerKind] ?? peerKind);
 
@@ -36,6 +36,7 @@ export function noticeText(row: Worded): string {
   const port = row.protocol === "" ? "" : ` ${row.port === 0 ? "with" : "on"} ${portText(row)}`;
   if (row.direction === "in") return `the internet reached ${row.service}${port}`;
   const server = row.peerKind === "internet" ? "more public servers than the history keeps" : certainPeer(row);
+  if (row.result === "audited") return `${row.service} called ${server}${port}: its allowlist would refuse that, but isn't enforced`;
   if (row.result === "ok") return `${row.service} reached ${server}${port}`;
   return `${row.service} tried to ${portText(row) === "lookup" ? "look up" : "reach"} ${server}${port}: ${resultText(row)}`;
 }

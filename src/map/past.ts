@@ -25,10 +25,11 @@ function endOf(number: number, name: string, isService: boolean): ConnectionEnd_
 
 function connectionOf(number: number, client: number, server: number, row: HistoryRow__Output): Connection__Output {
   const [clientBytes, serverBytes] = row.direction === "out" ? [row.sentBytes, row.receivedBytes] : [row.receivedBytes, row.sentBytes];
+  const rule = row.result === "audited" ? "an allowlist would refuse it, but isn't enforced" : "";
   return {
     ...{ number: String(number), protocol: row.protocol || portText(row), client, clientPort: 0, server, serverPort: row.port },
     ...{ service: 0, servicePort: 0, publishedPort: 0, clientBytes, clientPackets: "0", serverBytes, serverPackets: "0" },
-    ...{ beganAt: row.firstAt, older: false, verdict: "allowed", rule: "", ended: false, intervalMs: 0, diagnosis: null },
+    ...{ beganAt: row.firstAt, older: false, verdict: "allowed", rule, ended: false, intervalMs: 0, diagnosis: null },
     summed: { connections: row.connections, failures: "0" },
   };
 }
@@ -56,7 +57,7 @@ export function pastReading(at: string, rows: readonly HistoryRow__Output[], uns
     const name = row.direction === "in" && row.peerKind === "internet" ? "internet clients" : peerText(row);
     const [own, peer] = [numberOf(row.service, true), numberOf(name, row.peerKind === "service")];
     const [client, server] = row.direction === "out" ? [own, peer] : [peer, own];
-    if (row.workedAt !== "") connections.push(connectionOf(index + 1, client, server, row));
+    if (row.workedAt !== "" || row.result === "audited") connections.push(connectionOf(index + 1, client, server, row));
     const drop = dropOf(index + 1, client, server, row);
     if (drop !== undefined) drops.push(drop);
   }

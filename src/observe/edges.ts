@@ -2,7 +2,7 @@
 //
 // The kernel counts by cgroup and address. Docker says later whose these are, because a container's first connection usually comes before
 // its start event. So counts wait in their edge until both ends are known.
-import type { Peer, Recorder } from "../history/types.ts";
+import type { Peer, Recorder, Sighting } from "../history/types.ts";
 import { protocolName } from "../net/port-spec.ts";
 import type { Observed, ObservedEdge } from "../ports/observed.ts";
 import type { Cgroup } from "./cgroups.ts";
@@ -89,6 +89,13 @@ interface Group {
 const isOfKernel = ({ protocol, peer, receivedBytes }: ObservedEdge): boolean =>
   CONTROL_PROTOCOLS.has(protocol) && (peer !== "" || protocol !== 0) && (receivedBytes === 0 || /^f[ef]..:/.test(peer));
 
+/** How the container has come to the server's address. Unless it was observed from its start, it may have looked one up before. */
+function originOf({ lookups, fromStart }: Group, { peer, address, isInbound }: Line): Partial<Sighting> {
+  if (peer.kind === "address") return fromStart && !isInbound ? { isDirect: true } : {};
+  const found = peer.kind === "name" ? lookups.find(address, peer.name) : undefined;
+  return found === undefined ? {} : { calledAddresses: [address], askedNames: [found.asked], ...(found.isDirect && { isDirect: true }) };
+}
+
 export class Edges {
   /** Without those that the engine reports. */
   readonly lines = new Set<Line>();
@@ -166,6 +173,17 @@ export class Edges {
         this.#containers.noteAddress(container, seen.local);
     }
     for (const edge of this.#open) this.#tell(edge, nowMs);
+    for (const group of this.#groups.values()) this.#tellLookups(group);
+  }
+
+  /** No list is needed for the names of neighbours, nor for those that a blocklist answers with 0.0.0.0. */
+  #tellLookups({ container, lookups }: Group): void {
+    if (container === undefined) return;
+    const isNear = (one: string): boolean =>
+      ["0.0.0.0", "::"].includes(one) || this.#isOfNeighbour(one) || this.#peers.at(one, false).peer.kind === "service";
+    for (const [name, addresses] of lookups.news)
+      if (name.includes(".") && !addresses.some(isNear)) this.#recorder?.lookedUp(container.service, name);
+    lookups.news.clear();
   }
 
   /** Forgets what has been idle. */
@@ -325,7 +343,11 @@ export class Edges {
     for (const each of [...others, line]) {
       const own = each === line ? counts : one;
       if (!edge.isOfEngine) this.#show(each, own, nowMs);
-      this.#recorder?.add({ ...subject, ...own, ...(mayBeClient(edge, each) ? UNDIRECTED : { ...guess, ...host, peer: each.peer }) });
+      this.#recorder?.add({
+        ...subject,
+        ...own,
+        ...(mayBeClient(edge, each) ? UNDIRECTED : { ...guess, ...host, ...originOf(group, each), peer: each.peer }),
+      });
     }
   }
 

@@ -1,8 +1,12 @@
 // The names by which one container has looked up addresses. They stay in memory, and only a name that it then connects to goes any further.
+// They are read with the code that enforces allowlists, so that the history knows what a list needs.
 // The container can send itself any answer, so these names describe its traffic, and never decide anything.
-import { addressesIn } from "../dns/allowlists.ts";
+
+import { systemClock } from "../base/clock.ts";
+import { addressesIn, targetsIn } from "../dns/allowlists.ts";
 import { readName, u16 } from "../dns/message.ts";
 import { isDomain } from "../history/names.ts";
+import { LedNames } from "../policy/led-names.ts";
 import type { ObservedAnswer } from "../ports/observed.ts";
 
 const HEADER_BYTES = 12;
@@ -13,10 +17,14 @@ export const NAMES_MAX = 16;
 const UNUSED_MS = 30_000;
 
 /** In an allowlist, "internet" and "192.0.2.7" would mean something else than a name. */
-const isServerName = (name: string): boolean => isDomain(name) && /\.[a-z][^.]*$/.test(name);
+const isServerName = (name: string): boolean => isDomain(name) && /(^|\.)[a-z][^.]*$/.test(name) && name !== "internet";
 
 interface Lookup {
   readonly name: string;
+  /** The name whose SRV, MX or CNAME record has led to this one, or else the same. */
+  readonly asked: string;
+  /** The container has asked another server than its resolver. */
+  readonly isDirect: boolean;
   readonly atMs: number;
   /** A connection has been put down to it. */
   isUsed: boolean;
@@ -32,17 +40,29 @@ export interface Named {
 export class Lookups {
   /** The address that was used least recently comes first, and of its names the latest. */
   readonly #byAddress = new Map<string, readonly Lookup[]>();
+  readonly #led = new LedNames(systemClock);
+  /** The names that its resolver has answered, with their addresses, until the caller clears them. */
+  readonly news = new Map<string, readonly string[]>();
 
-  add({ message: bytes, isStream }: Omit<ObservedAnswer, "cgroup">, atMs: number): void {
+  add({ message: bytes, isStream, isLocal, isResolver }: Omit<ObservedAnswer, "cgroup">, atMs: number): void {
     // Some servers send the length in a segment of its own. Then the number of questions, which is 1, is in its usual place.
     const message = isStream && u16(bytes, 4) !== 1 ? bytes.subarray(2) : bytes;
     if (message.length <= HEADER_BYTES || (message[2]! & ANSWER_BIT) === 0 || u16(message, 4) !== 1) return;
     const name = readName(message, HEADER_BYTES)?.text.toLowerCase() ?? "";
-    if (!isServerName(name)) return;
-    for (const address of addressesIn(message)) {
+    if (!isServerName(name) || u16(message, 6) === 0) return;
+    const [asked, addresses] = [this.#led.from("", name) ?? name, addressesIn(message)];
+    if (isResolver) this.#led.note("", asked, targetsIn(message));
+    if (isResolver && this.news.size < ADDRESSES_MAX) this.news.set(asked, addresses);
+    for (const address of addresses) {
+      // A cache in the container repeats what it was told.
+      const isDirect = !isResolver && (!isLocal || this.find(address, name)?.isDirect !== false);
       const others = (this.#byAddress.get(address) ?? []).filter((one) => one.name !== name);
-      this.#put(address, [{ name, atMs, isUsed: false }, ...others].slice(0, NAMES_MAX));
+      this.#put(address, [{ name, asked, isDirect, atMs, isUsed: false }, ...others].slice(0, NAMES_MAX));
     }
+  }
+
+  find(address: string, name: string): Lookup | undefined {
+    return this.#byAddress.get(address)?.find((one) => one.name === name);
   }
 
   /** The latest first. A program may keep using an address for much longer than its TTL. */

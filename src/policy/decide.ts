@@ -17,7 +17,7 @@ export interface Peer {
   /** A name on the internet whose addresses nobody has looked up. */
   readonly name?: string;
   /** The name that leads the client to this address. */
-  readonly calledAs?: string;
+  readonly calledAs?: readonly string[];
 }
 
 export interface Decision {

@@ -4,6 +4,7 @@
 // answer that contained them: its author learns nothing new from the question. Addresses of such a name are open like those of the allowed
 // name, at the same ports.
 import type { Clock } from "../base/clock.ts";
+import { type Allowed, allowedFor, mayAsk, type Ports } from "./words.ts";
 
 export interface Led {
   readonly name: string;
@@ -62,3 +63,13 @@ const SERVICE = /^_[a-z0-9-]{1,15}\._(?:tcp|udp|sctp|https)\.(.+)$/;
 
 /** The host whose services a name asks for. Any other name is returned as it is. */
 export const serviceHost = (name: string): string => SERVICE.exec(name)?.[1] ?? name;
+
+/** Where a name is allowed, so are its services: `_http._tcp.deb.example.org` names the servers that have what deb.example.org has. */
+export const allowedAs = (allowed: readonly Allowed[], name: string, isLocal: boolean): readonly Ports[] => {
+  const own = allowedFor(allowed, name, isLocal);
+  return own.length > 0 || isLocal ? own : allowedFor(allowed, serviceHost(name), false);
+};
+
+/** Reports whether the list lets a sandbox ask for this name, without another name that has led there. */
+export const allowsLookup = (allowed: readonly Allowed[], name: string): boolean =>
+  mayAsk(allowed, name) || mayAsk(allowed, serviceHost(name));

@@ -53,6 +53,11 @@ export class Refusals<What extends { readonly by: string }> {
     if (all.size > KEPT) all.delete(all.keys().next().value!);
   }
 
+  /** When this was last refused. NaN: never. */
+  lastMs(sandbox: Id, what: What): number {
+    return Date.parse(this.#sandboxes.get(sandbox)?.get(Object.values(what).join(" "))?.lastAt ?? "");
+  }
+
   /** The latest last. */
   of(sandbox: Id): readonly Refused<What>[] {
     return [...(this.#sandboxes.get(sandbox)?.values() ?? [])];

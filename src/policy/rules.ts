@@ -1,9 +1,9 @@
 // Turns a list of allowed words into the engine's rules. Names outside lead to rules when they are looked up (open-names.ts).
 import { RULE_LIST_CALLERS, RULE_LISTS } from "../../wasm/shared/abi.ts";
 import type { RuleDeclaration } from "../datapath/declarations.ts";
-import { type Address, addressBits, parseAddress } from "../net/address.ts";
+import { type Address, addressBits, addressRange, parseAddress, unmapped } from "../net/address.ts";
 import { containsAddress, parsePrefix } from "../net/prefix.ts";
-import { PUBLIC_CLOUD_SERVICES } from "./clouds.ts";
+import { isCloudService, PUBLIC_CLOUD_SERVICES } from "./clouds.ts";
 import { type Allowed, ANY_PORT, type Ports } from "./words.ts";
 
 /** The numbers of a port's first lists: what its sandbox can connect to, and who can connect to it. */
@@ -58,6 +58,12 @@ const TRANSLATED = parsePrefix("64:ff9b::/96");
 export function placeOf(text: string): Address {
   const address = parseAddress(text);
   return containsAddress(TRANSLATED, address) ? { family: 4, value: address.value & 0xffffffffn } : address;
+}
+
+/** Reports whether no name outside opens this address on any host, because it is local, or a service of the host's cloud. */
+export function isNeverOpened(text: string): boolean {
+  const address = unmapped(placeOf(text));
+  return ["loopback", "linkLocal", "unspecified"].includes(addressRange(address)) || isCloudService(address);
 }
 
 /** The rules for what isn't on the internet. `own`: the host's subnets and addresses, as prefixes. */

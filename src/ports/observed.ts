@@ -30,6 +30,9 @@ export interface ObservedAnswer {
   readonly cgroup: number;
   /** It came over TCP, so it may start with a length. */
   readonly isStream: boolean;
+  /** It came from a loopback address; and from Docker's or Weft's resolver there. */
+  readonly isLocal: boolean;
+  readonly isResolver: boolean;
   readonly message: Buffer;
 }
 

@@ -22,9 +22,12 @@ const HARMLESS: readonly string[] = [SERVICE_LABEL, ...OPTION_LABELS, ...SETTING
 const shown = (key: string): string => key.replace(/[^\w.-]/g, "?").slice(0, 40);
 
 /** Why a label may have been meant to restrict visitors. `usedKeys`: those that policies use. Null: there is no such label. */
-export function strayLabel(sandbox: Pick<SandboxRecord, "labels" | "doubtful" | "ingress">, usedKeys: readonly string[]): string | null {
+export function strayLabel(
+  sandbox: Pick<SandboxRecord, "labels" | "doubtful" | "ingress" | "audit">,
+  usedKeys: readonly string[],
+): string | null {
   if (isPod(sandbox)) return null;
-  const effective = [...usedKeys, ...(sandbox.ingress === undefined ? [] : ["weft.ingress"])];
+  const effective = [...usedKeys, "weft.audit", ...((sandbox.audit ?? sandbox).ingress === undefined ? [] : ["weft.ingress"])];
   const labels = Object.entries({ ...sandbox.doubtful?.labels, ...sandbox.labels }).filter(([key]) => !effective.includes(key));
   // YAML reads { weft.domain: a.example.com,from=lan } as two labels.
   const [cut] = labels.find(([key]) => /^(?!port=|redirect=)[\w-]+=/.test(key)) ?? [];

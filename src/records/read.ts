@@ -207,6 +207,7 @@ const storedSandbox = z.object({
   container: z.object({ id: z.string(), inode: z.number().int(), boot: z.string() }).exactOptional(),
   egress: z.array(z.string()).exactOptional(),
   ingress: z.array(z.string()).exactOptional(),
+  audit: z.object({ egress: z.array(z.string()).exactOptional(), ingress: z.array(z.string()).exactOptional() }).exactOptional(),
   machine: z
     .object({
       folder: z.string().startsWith("/"),

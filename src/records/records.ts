@@ -220,6 +220,8 @@ export interface SandboxRecord {
   readonly egress?: readonly string[];
   /** Who can connect to it, in the words of `--ingress`. Absent: everyone. */
   readonly ingress?: readonly string[];
+  /** With `weft.audit`, a container's lists are here instead. They refuse nothing, and Weft records what they would refuse. */
+  readonly audit?: Pick<SandboxRecord, "egress" | "ingress">;
   /** Set for a virtual machine. Its namespace contains its service interfaces, and no programs. */
   readonly machine?: Machine;
   /** Set from the moment at which Weft decides to put it to sleep until it is awake again. */

@@ -116,7 +116,7 @@ describe("see, learn, lock down", () => {
   });
 
   it("suggests allowlists without applying them, and says what a shorter one would break", async () => {
-    await host.must("cd store && weft policy suggest store >compose.override.yaml && weft policy check store -f compose.override.yaml");
+    await host.must("cd store && weft policy suggest store --write && weft policy check store -f compose.override.yaml");
     await host.must(`cd store && sed s/${PAYMENTS}/other.example.com/ compose.override.yaml >shorter.yaml`);
     const lost = new RegExp(`^store/app +${PAYMENTS} +8443/tcp`, "m");
     expect(await host.type("cd store && weft policy check store -f shorter.yaml")).toEqual({

@@ -51,7 +51,7 @@ it("observes the project on Docker's bridge, and runs it with the suggested allo
   await a.must("weft observe on && cd shop && docker compose up -d");
   await databaseAnswers();
   await expect.poll(() => a.must("weft connections --since 7d"), SOON).toMatch(/^shop\/web +shop\/db +5432/m);
-  await a.must("cd shop && weft policy suggest shop >compose.override.yaml");
+  await a.must("cd shop && weft policy suggest shop --write");
   await a.must(REDEPLOY);
   await databaseAnswers();
 });
@@ -60,7 +60,7 @@ it("serves the domain, with an allowlist that is suggested again", async () => {
   await a.write("shop/compose.yaml", ON_WEFT);
   await a.must("cd shop && docker compose up -d");
   await siteOpens();
-  await a.must("cd shop && weft policy suggest shop >compose.override.yaml && docker compose up -d");
+  await a.must("cd shop && weft policy suggest shop --write && docker compose up -d");
   await expectLimitedSite();
 });
 

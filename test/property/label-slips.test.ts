@@ -4,9 +4,9 @@ import { expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
 import { KNOWN_LABELS } from "../../src/controller/views/label-warnings.ts";
 import { containerLists } from "../../src/docker/containers/lists.ts";
-import type { Lists } from "../../src/docker/records.ts";
 import { RESTRICTIONS } from "../../src/net/access.ts";
 import { type Domain, parseDomains, restrictedBy } from "../../src/net/domain.ts";
+import type { OwnLists } from "../../src/policy/audit.ts";
 import { readEgress } from "../../src/policy/words.ts";
 import { meantLabel } from "../../src/records/label-spelling.ts";
 import { type Random, random } from "../support/random.ts";
@@ -42,7 +42,7 @@ async function unlessRefused<T>(read: () => T | Promise<T>): Promise<T | null> {
   }
 }
 
-const listsOf = (line: string): Promise<Lists | null> =>
+const listsOf = (line: string): Promise<OwnLists | null> =>
   unlessRefused(() =>
     containerLists(NO_RECORDS, [], { id: "1", subject: "web", driverOptions: [], labels: labelsOf(line), createdAt: undefined }),
   );

@@ -89,6 +89,8 @@ pub struct ObservedEdge {
 pub struct ObservedAnswer {
     pub cgroup: f64,
     pub is_stream: bool,
+    pub is_local: bool,
+    pub is_resolver: bool,
     pub message: Buffer,
 }
 
@@ -136,7 +138,8 @@ fn answer(record: &[u8]) -> Option<ObservedAnswer> {
     let cgroup = u64::from_ne_bytes(record.get(..8)?.try_into().ok()?) as f64;
     let length = u32::from_ne_bytes(record.get(8..12)?.try_into().ok()?) as usize;
     let message = record.get(ANSWER_HEADER_BYTES..)?.get(..length)?.to_vec().into();
-    Some(ObservedAnswer { cgroup, is_stream: record[12..ANSWER_HEADER_BYTES] != [0; 4], message })
+    let [is_stream, is_local, is_resolver] = [12, 13, 14].map(|at| record[at] != 0);
+    Some(ObservedAnswer { cgroup, is_stream, is_local, is_resolver, message })
 }
 
 impl Observer {

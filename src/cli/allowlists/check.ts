@@ -2,19 +2,37 @@
 // connection. Neighbours that only share Docker's own networks reach each other whatever their lists say.
 import { containsPrefix, parsePrefix } from "../../net/prefix.ts";
 import { withAzure } from "../../policy/clouds.ts";
+import { allowedAs, allowsLookup } from "../../policy/led-names.ts";
 import { coversPort, isListed } from "../../policy/listed.ts";
-import { insideRules } from "../../policy/rules.ts";
-import { type Allowed, isComposeName, mayAsk, readEgress } from "../../policy/words.ts";
+import { isNeverOpened } from "../../policy/rules.ts";
+import { type Allowed, isComposeName, readEgress } from "../../policy/words.ts";
 import { DOOR } from "../../records/doors.ts";
-import { type End, type Flow, type Network, type Project, type Service, shortName } from "./project.ts";
+import {
+  addressesOf,
+  askedNames,
+  type End,
+  type Flow,
+  isLookup,
+  isMulticast,
+  type Network,
+  type Project,
+  type Service,
+  shortName,
+} from "./project.ts";
 
 export const DIRECTIONS = ["egress", "ingress"] as const;
 export type Direction = (typeof DIRECTIONS)[number];
 export type Lists = { [direction in Direction]?: readonly Allowed[] };
 
+/** How a file has a service's `weft.egress`. `places`: the keys of the networks whose `driver_opts` have it, and "" for the label. */
+export interface Written {
+  words?: readonly string[];
+  places?: readonly string[];
+}
+
 /** What Compose files change, by their keys of services and networks. */
 export interface Changes {
-  readonly services: Map<string, Lists>;
+  readonly services: Map<string, Lists & Written>;
   readonly networks: Map<string, Lists & { isWeft?: boolean }>;
 }
 
@@ -34,7 +52,6 @@ export class Judge {
   readonly #project: Project;
   readonly #lists: ReadonlyMap<Service, Lists>;
   readonly #networks: ReadonlyMap<string, Network & Lists>;
-  readonly #inside: readonly string[];
   /** Sentences on the connections that `refusal` has let pass because it can't judge them. */
   readonly undecided = new Set<string>();
 
@@ -56,8 +73,6 @@ export class Judge {
       return { ...network, ...now, ...lists, ...(isWeft && { driver: "weft" }) };
     };
     this.#networks = new Map(layout.networks.map((one) => [one.name, changed(one)]));
-    const ofHost = layout.hostAddresses.map((address) => `${address}/${address.includes(":") ? 128 : 32}`);
-    this.#inside = insideRules(ofHost).map(({ prefix }) => prefix);
   }
 
   #weftNetworks({ networks }: Service): (Network & Lists)[] {
@@ -73,7 +88,7 @@ export class Judge {
   /** Says which lists and entries would have no effect. */
   warnings(): string[] {
     const known = this.#project.layout.services.flatMap((one) => [...namesOf(one), ...Object.keys(one.extraHosts)]);
-    const names = new Set([DOOR, ...known].map((name) => name.toLowerCase()));
+    const names = new Set([DOOR, ...known, ...this.#project.flows.map(({ server }) => server.name)].map((name) => name.toLowerCase()));
     const isUnknown = (name: string): boolean => (!name.includes(".") || isComposeName(name)) && !names.has(name);
     return this.restricted.flatMap((service) => {
       const { name, sharesWith } = service;
@@ -90,12 +105,30 @@ export class Judge {
     });
   }
 
-  /** The list that refuses the connection: "weft.egress of shop/app". Null: none does. */
-  refusal(flow: Flow): string | null {
-    return this.#refusalAt("egress", flow.client, flow.server, flow) ?? this.#refusalAt("ingress", flow.server, flow.client, flow);
+  /** The services that look up names which the history doesn't keep, and whose lists would hide more names than they do now. */
+  get unsureOfLookups(): Service[] {
+    const now = new Judge(this.#project, noChanges());
+    return this.#project.services.filter((service) => {
+      const [before, after] = [now, this].map((judge) =>
+        [judge.#lists.get(service)!, ...judge.#weftNetworks(service)].flatMap(({ egress }) => (egress ? [egress] : [])),
+      );
+      const names = (before![0] ?? readEgress(["internet"])).flatMap((one) =>
+        one.kind === "prefix" ? [] : one.kind === "internet" ? "*" : `${one.below ? "*." : ""}${one.name}`,
+      );
+      return (
+        this.#project.hasOtherLookups(service) &&
+        names.some((name) => /[*.]/.test(name) && after!.some((list) => !allowsLookup(list, name)))
+      );
+    });
   }
 
-  #refusalAt(direction: Direction, end: End, peer: End, flow: Flow): string | null {
+  /** The list that refuses the connection: "weft.egress of shop/app". Null: none does. */
+  refusal(flow: Flow, directions: readonly Direction[] = DIRECTIONS): string | null {
+    return directions.flatMap((direction) => this.#refusalAt(direction, flow) ?? [])[0] ?? null;
+  }
+
+  #refusalAt(direction: Direction, flow: Flow): string | null {
+    const [end, peer] = direction === "egress" ? [flow.client, flow.server] : [flow.server, flow.client];
     const service = this.#project.serviceAt(end);
     const lists = service && this.#lists.get(service);
     if (service === undefined || lists === undefined || (direction === "ingress" && peer.kind === "host")) return null;
@@ -105,19 +138,25 @@ export class Judge {
     // Without any Weft network, there is a warning, and the user wants to know what the list would do.
     if (shared.length > 0 && carrying.length === 0 && own.length > 0) return null;
     const refuses = ({ [direction]: allowed }: Lists): boolean => {
+      if (allowed !== undefined && isMulticast(flow)) {
+        this.undecided.add(`can't tell whether ${service.name} needs its multicast to ${peer.name}, which any weft.egress drops`);
+        return false;
+      }
       if (allowed === undefined || this.#allows(withAzure(allowed, direction), service, peer, flow)) return false;
       if (direction === "egress" || peer.kind !== "internet" || !this.#hasPublicPrefix(allowed, flow)) return true;
       const clients = `the public clients of ${service.name} on port ${flow.row.port}`;
       this.undecided.add(`can't tell whether weft.ingress allows ${clients}, because the history doesn't keep their addresses`);
       return false;
     };
-    if (refuses(lists)) return `weft.${direction} of ${service.name}`;
+    const why = this.#project.hasOwnResolver(flow) ? ", which uses its own DNS server" : "";
+    if (refuses(lists)) return `weft.${direction} of ${service.name}${why}`;
     const network = carrying.find(refuses);
     return network === undefined ? null : `weft.${direction} of network ${network.name}`;
   }
 
   #hasPublicPrefix(allowed: readonly Allowed[], { row }: Flow): boolean {
-    const isPublic = (prefix: string): boolean => !this.#inside.some((inner) => containsPrefix(parsePrefix(inner), parsePrefix(prefix)));
+    const isPublic = (prefix: string): boolean =>
+      !this.#project.inside.some((inner) => containsPrefix(parsePrefix(inner), parsePrefix(prefix)));
     return allowed.some(
       (one) => one.kind === "prefix" && isPublic(one.prefix) && coversPort(one, { protocol: row.protocol, number: row.port }),
     );
@@ -132,10 +171,7 @@ export class Judge {
     const isAll = (one: Allowed): boolean => one.kind === "prefix" && one.prefix.endsWith("/0");
     if (kind === "internet" || kind === "others")
       return allowed.some((one) => coversPort(one, port) && (one.kind === "internet" || isAll(one)));
-    // The name only allows the lookup of a host's address (plan/dns-rebinding.ts).
-    if (kind === "name" && row.hostAddress !== "")
-      return mayAsk(all, name) && this.#allows(all, service, { kind: "address", name: row.hostAddress, isPublic: false }, flow);
-    if (kind === "name") return isListed(allowed, { station: null, addresses: [], name }, port, this.#inside);
+    if (kind === "name") return this.#allowsName(all, service, flow);
     if (kind === "service") {
       const other = this.#project.serviceAt(peer);
       const station = { names: other === undefined ? [name, shortName(name)] : namesOf(other) };
@@ -146,12 +182,31 @@ export class Judge {
     }
     if (kind === "host" && row.calledAddresses.length > 0)
       return row.calledAddresses.every((address) =>
-        isListed(allowed, { station: { names: this.#project.namesOfHost(service, address) }, addresses: [address] }, port, this.#inside),
+        isListed(
+          allowed,
+          { station: { names: this.#project.namesOfHost(service, address) }, addresses: [address] },
+          port,
+          this.#project.inside,
+        ),
       );
     const addresses = kind === "host" ? this.#project.layout.hostAddresses : [name];
     const given = [...addresses, ...(kind === "host" ? ["host-gateway"] : [])];
     const names = Object.keys(extraHosts).filter((one) => given.includes(extraHosts[one]!));
-    return isListed(allowed, { station: { names }, addresses }, port, this.#inside);
+    return isListed(allowed, { station: { names }, addresses }, port, this.#project.inside);
+  }
+
+  /** The resolver's steps (controller/apply/lookups.ts): the lookup of each first name, and what its answers open. */
+  #allowsName(allowed: readonly Allowed[], service: Service, flow: Flow): boolean {
+    const [project, { row }] = [this.#project, flow];
+    if (!row.direct && !askedNames(flow).every((name) => allowsLookup(allowed, name))) return false;
+    if (isLookup(flow)) return true;
+    const opens = (name: string): boolean =>
+      allowedAs(allowed, name, false).some((one) => coversPort(one, { protocol: row.protocol, number: row.port }));
+    const isOpened = !project.hasOwnResolver(flow) && row.hostAddress === "" && (opens(row.peer) || askedNames(flow).every(opens));
+    const addresses = row.hostAddress === "" ? addressesOf(flow) : [row.hostAddress];
+    const allows = (kind: string, name: string): boolean => this.#allows(allowed, service, { ...flow.server, kind, name }, flow);
+    if (addresses.length === 0) return isOpened || allows("internet", "");
+    return addresses.every((address) => (isOpened && !isNeverOpened(address)) || allows("address", address));
   }
 }
 

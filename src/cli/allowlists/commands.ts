@@ -1,4 +1,4 @@
-// weft policy suggest and check: allowlists from a Compose project's history. Both only read.
+// weft policy suggest and check: allowlists from a Compose project's history.
 import type { Command } from "commander";
 import { tryDurationMs } from "../../base/durations.ts";
 import { notFound } from "../../base/errors.ts";
@@ -6,11 +6,13 @@ import { addCommand, collect } from "../command.ts";
 import { UsageError } from "../errors.ts";
 import type { CliRun, CliSession } from "../session.ts";
 import { roughly } from "../text.ts";
-import { Judge, noChanges } from "./check.ts";
-import { overrideText, suggest } from "./override.ts";
-import { endText, Project, shortName } from "./project.ts";
+import { type Changes, Judge, noChanges } from "./check.ts";
+import type { Suggestion } from "./override.ts";
+import { endText, isLookup, OTHER_LOOKUPS, Project, shortName } from "./project.ts";
 
 const SINCE = ["--since <duration>", "only use the connections of this period, such as 7d (default: the whole history)"] as const;
+
+const UNDECIDED = "Weft found no loss, but can't tell whether the lists allow everything: see the warnings.\n";
 
 async function load({ client }: CliSession, name: string, since: string | undefined): Promise<Project> {
   if (!/^[a-z0-9][a-z0-9_-]*$/.test(name))
@@ -26,23 +28,66 @@ async function load({ client }: CliSession, name: string, since: string | undefi
   return new Project(name, layout, history);
 }
 
-function registerSuggest(parent: Command, host: CliRun): void {
-  addCommand<{ since?: string }>(parent, host, {
-    usage: "suggest <project>",
-    summary: "Print a Compose override that only allows what each service has connected to",
-    examples: ["weft policy suggest shop >compose.override.yaml", "weft policy suggest --since 30d shop"],
-    async run(session, [name], { since }) {
-      const suggestion = suggest(await load(session, name!, since));
-      const { suggested, skipped, warnings } = suggestion;
-      if (suggested.length === 0)
-        throw notFound(`there is nothing to suggest for project ${name}: ${[...skipped, ...warnings].join("; ")}`);
-      const Services = suggested.map(({ service, entries, notes }) => ({ Name: service.name, Egress: entries, Notes: notes }));
-      const Override = overrideText(name!, suggestion);
-      session.printObject({ Project: name, Services, Skipped: skipped, Warnings: warnings, Override }, () => Override);
-      if (!session.host.stdoutIsTerminal) session.reportWarnings([...skipped, ...warnings]);
-    },
-  }).option(...SINCE);
+/** Says what a file has gained, with the notes that a printed override has as comments. */
+function summary(file: string, isChanged: boolean, { suggested, steps }: Suggestion): string {
+  const lines = suggested.flatMap(({ service, entries, added, notes, isNew }) => [
+    `${shortName(service.name)}: ${isNew ? entries.join(", ") : `added ${added.join(", ") || "nothing"}`}`,
+    ...notes.map((note) => `  ${note}`),
+  ]);
+  const last = isChanged
+    ? `Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.`
+    : `${file} needs no change.`;
+  return `${[...lines, ...steps, last].join("\n")}\n`;
 }
+
+function registerSuggest(parent: Command, host: CliRun): void {
+  addCommand<{ since?: string; write?: string | true; labels?: true }>(parent, host, {
+    usage: "suggest <project>",
+    summary: "Write or amend a Compose project's allowlists, from what each service has connected to",
+    examples: [
+      "weft policy suggest shop --write     # in the project's folder",
+      "weft policy suggest shop --labels    # to paste into a panel",
+      "weft policy suggest --since 30d shop",
+    ],
+    async run(session, [name], { since, write, labels = false }) {
+      // These have large libraries.
+      const [{ overrideText, suggest }, { amended, pathsFor, replaceFile }] = [await import("./override.ts"), await import("./amend.ts")];
+      const [{ filesAt }, { changesIn }] = [await import("../policy-files.ts"), await import("./compose-files.ts")];
+      const { target = "", paths = [] } = write === undefined ? {} : pathsFor(write);
+      const files = await filesAt(paths, session.host);
+      const changes = target === "" ? noChanges() : changesIn(files, session.host.env).changes;
+      const suggestion = suggest(await load(session, name!, since), changes, labels);
+      const { suggested, skipped, warnings, steps } = suggestion;
+      if (suggested.length === 0)
+        throw notFound([`there is nothing to suggest for project ${name}: ${[...skipped, ...warnings].join("; ")}`, ...steps].join("\n"));
+      const Services = suggested.map(({ service, entries, added, notes }) => ({
+        Name: service.name,
+        Egress: entries,
+        Added: added,
+        Notes: notes,
+      }));
+      const Override = overrideText(name!, suggestion, labels);
+      const text = target === "" ? null : amended(target, files, suggestion, Override);
+      if (text !== null) replaceFile(target, text);
+      const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
+      session.printObject(fields, () => (target === "" ? Override : summary(target, text !== null, suggestion)));
+      if (!session.host.stdoutIsTerminal || target !== "") session.reportWarnings([...skipped, ...warnings]);
+    },
+  })
+    .option("-w, --write [file]", "add the lists to this Compose file (default: the override in the current folder)")
+    .option("--labels", "write new lists as labels, to paste into a panel")
+    .option(...SINCE);
+}
+
+/** What `check` takes from the containers instead of the files. */
+const assumptions = ({ services }: Project, files: Changes | undefined): string[] =>
+  services.flatMap(({ name, lists, audited }) => {
+    const absent = lists.filter(({ key }) => files && !(key.slice("weft.".length) in (files.services.get(shortName(name)) ?? {})));
+    return [
+      ...absent.map(({ key }) => `the files lack the ${key} that ${name} has now: it is checked, but ends unless another file has it`),
+      ...(audited ? [`the lists of ${name} aren't enforced now, because it has the label weft.audit`] : []),
+    ];
+  });
 
 function registerCheck(parent: Command, host: CliRun): void {
   addCommand<{ since?: string; file?: string[] }>(parent, host, {
@@ -56,8 +101,8 @@ function registerCheck(parent: Command, host: CliRun): void {
     async run(session, [name], { since, file }) {
       let read = { changes: noChanges(), warnings: [] as string[] };
       if (file !== undefined) {
-        const [{ filesAt }, { changesIn }] = await Promise.all([import("../policy-files.ts"), import("./compose-files.ts")]);
-        read = changesIn(await filesAt(file, session.host), session.host.env);
+        const [{ filesAt }, { listsIn }] = await Promise.all([import("../policy-files.ts"), import("./compose-files.ts")]);
+        read = listsIn(await filesAt(file, session.host), session.host.env);
       }
       const project = await load(session, name!, since);
       const judge = new Judge(project, read.changes);
@@ -72,20 +117,31 @@ function registerCheck(parent: Command, host: CliRun): void {
         throw notFound(
           `no container of project ${name} has an allowlist: name its Compose file with -f, or run \`weft policy suggest ${name}\``,
         );
-      session.reportWarnings([...judge.warnings(), ...project.doubts(judge.restricted)]);
+      session.reportWarnings([...judge.warnings(), ...assumptions(project, file && read.changes), ...project.doubts(judge.restricted)]);
+      for (const { name } of judge.unsureOfLookups)
+        judge.undecided.add(
+          `can't tell whether ${name} may look up all that it needs, because ${OTHER_LOOKUPS}: try its list with weft.audit`,
+        );
       const working = project.flows.filter(({ hasWorked }) => hasWorked);
       const lost = working.flatMap((flow) => {
         const [By, { protocol, port, connections, workedAt, lastAt }] = [judge.refusal(flow), flow.row];
         if (By === null) return [];
         const ends = { Client: endText(flow.client), Server: endText(flow.server) };
-        return { ...ends, Protocol: protocol, Port: port, Count: Number(connections), LastAt: workedAt || lastAt, By };
+        return {
+          ...ends,
+          Protocol: isLookup(flow) ? "lookup" : protocol,
+          Port: port,
+          Count: Number(connections),
+          LastAt: workedAt || lastAt,
+          By,
+        };
       });
       session.reportWarnings([...judge.undecided]);
       lost.sort((a, b) => `${a.Client} ${a.Server}`.localeCompare(`${b.Client} ${b.Server}`, "en") || a.Port - b.Port);
       const age = (time: string): string => roughly((Date.parse(project.history.at) - Date.parse(time)) / 1000);
       if (lost.length > 0) session.host.exitCode = 1;
       else if (session.format === "table" && !session.quiet)
-        return session.print("The lists allow every recorded connection that has worked.\n");
+        return session.print(judge.undecided.size > 0 ? UNDECIDED : "The lists allow every recorded connection that has worked.\n");
       session.printList(lost, {
         header: ["CLIENT", "WOULD LOSE", "PORT", "COUNT", "LAST", "REFUSED BY"],
         cells: ({ Client, Server, Port, Protocol, Count, LastAt, By }) => [

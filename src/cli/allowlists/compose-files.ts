@@ -9,7 +9,7 @@ import { misspeltLists } from "../../records/label-spelling.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import type { CliHost } from "../session.ts";
-import { type Changes, DIRECTIONS, type Lists, noChanges } from "./check.ts";
+import { type Changes, DIRECTIONS, type Lists, noChanges, type Written } from "./check.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 type Variables = CliHost["env"];
@@ -31,23 +31,24 @@ function interpolated(text: string, variables: Variables): string {
 }
 
 /** Compose has lists of names or of KEY=VALUE beside most maps. */
-function fieldsOf(value: unknown): Fields {
+export function fieldsOf(value: unknown): Fields {
   if (!Array.isArray(value)) return typeof value === "object" && value !== null ? (value as Fields) : {};
   return Object.fromEntries(value.map((one) => /^([^=]*)(?:=(.*))?$/s.exec(String(one))!.slice(1)));
 }
 
 /** Refuses what the daemon would refuse. `places`: options and labels. */
-function listsAt(places: readonly unknown[], where: string, variables: Variables): Lists {
+function listsAt(places: readonly unknown[], where: string, variables: Variables): Lists & Written {
   const texts = (place: unknown) => Object.entries(fieldsOf(place)).map(([key, value]) => [key, String(value ?? "")]);
   const [misspelt] = places.flatMap((place) => misspeltLists(Object.fromEntries(texts(place))));
   if (misspelt !== undefined) throw new UsageError(`${where}: ${misspelt.shown} would restrict nothing: write ${misspelt.meant}`);
-  const lists: Lists = {};
+  const lists: Lists & Written = {};
   for (const direction of DIRECTIONS) {
     const key = `weft.${direction}`;
     const read = (text: unknown): readonly Allowed[] => {
       if (typeof text === "object" && text !== null) throw new Error("write its entries in one string, separated by commas");
       const words = allowlistWords(interpolated(String(text ?? ""), variables));
       if (words.join("") === "") throw new Error("it is empty: write none to allow nothing, or remove it");
+      if (direction === "egress") lists.words = words;
       return readEgress(requestedWords(direction, [...new Set(words)].sort()));
     };
     try {
@@ -64,17 +65,10 @@ function listsAt(places: readonly unknown[], where: string, variables: Variables
   return lists;
 }
 
-/** Throws UsageError for a mistake in a list, and if the files have none. */
-export function changesIn(
-  files: readonly (readonly [name: string, bytes: Uint8Array])[],
-  env: Variables,
-): { readonly changes: Changes; readonly warnings: string[] } {
-  // The shell empties the file before `suggest` runs.
-  const empty = files.find(([name, bytes]) => textOf(name, bytes).trim() === "");
-  if (empty !== undefined)
-    throw new UsageError(
-      `${empty[0]} is empty, so it restricts nothing: if the command that wrote it failed, run it again before you start the project`,
-    );
+export type Files = readonly (readonly [name: string, bytes: Uint8Array])[];
+
+/** Throws UsageError for a mistake in a list. */
+export function changesIn(files: Files, env: Variables): { readonly changes: Changes; readonly warnings: string[] } {
   const dotEnv = join(dirname(files[0]![0]), ".env");
   const variables = { ...(existsSync(dotEnv) ? parseEnv(decodeText(readFileSync(dotEnv))) : {}), ...env };
   const [changes, warnings] = [noChanges(), new Set<string>()];
@@ -86,6 +80,8 @@ export function changesIn(
       if (base !== undefined) warnings.add(`${where}: what ${name} extends isn't read: ${RESOLVED}`);
       const options = Object.values(fieldsOf(joined)).map((one) => fieldsOf(one).driver_opts);
       const lists = listsAt([...options, labels], `${where}: service ${name}`, variables);
+      if (lists.egress)
+        lists.places = [...Object.keys(fieldsOf(joined)), ""].filter((_, at) => "weft.egress" in fieldsOf([...options, labels][at]));
       if (Object.keys(lists).length > 0) changes.services.set(name, { ...changes.services.get(name), ...lists });
     }
     for (const [name, network] of Object.entries(fieldsOf(networks))) {
@@ -94,9 +90,21 @@ export function changesIn(
       changes.networks.set(name, { ...changes.networks.get(name), ...lists, ...(driver !== undefined && { isWeft: driver === "weft" }) });
     }
   }
+  return { changes, warnings: [...warnings] };
+}
+
+/** The same, and also if the files have no list. */
+export function listsIn(files: Files, env: Variables): ReturnType<typeof changesIn> {
+  // The shell empties a file before the command runs whose output goes there.
+  const empty = files.find(([name, bytes]) => textOf(name, bytes).trim() === "");
+  if (empty !== undefined)
+    throw new UsageError(
+      `${empty[0]} is empty, so it restricts nothing: if the command that wrote it failed, run it again before you start the project`,
+    );
+  const { changes, warnings } = changesIn(files, env);
   if (changes.services.size === 0 && ![...changes.networks.values()].some((one) => one.egress ?? one.ingress)) {
-    const why = [...warnings].map((one) => `. ${one}`).join("");
+    const why = warnings.map((one) => `. ${one}`).join("");
     throw new UsageError(`${files.map(([name]) => name).join(" and ")}: no service or network has weft.egress or weft.ingress${why}`);
   }
-  return { changes, warnings: [...warnings] };
+  return { changes, warnings };
 }

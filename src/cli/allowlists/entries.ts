@@ -1,21 +1,45 @@
-// Turns a service's outbound connections into the entries of `weft.egress`. Only connections that worked count, by exact name and port.
+// Turns a service's outbound connections into the entries of `weft.egress`. Only connections that worked count. What the user has
+// written stays, and gets the entries that the judge (check.ts) finds missing.
 //
 // Containers choose the names that they look up. So a name only becomes an entry if the parser of allowlists reads it as that same name.
+
+import { groupBy } from "../../base/group-by.ts";
 import { isUndirected } from "../../history/names.ts";
 import { bracketed } from "../../net/text.ts";
-import { allowlistWords, readEgress, requestedWords } from "../../policy/words.ts";
+import { allowsLookup, serviceHost } from "../../policy/led-names.ts";
+import { isNeverOpened } from "../../policy/rules.ts";
+import { readEgress, requestedWords } from "../../policy/words.ts";
 import type { Judge } from "./check.ts";
-import { DAY_MS, endText, type Flow, type Project, type Service, shortName } from "./project.ts";
+import {
+  addressesOf,
+  askedNames,
+  DAY_MS,
+  endText,
+  type Flow,
+  isLookup,
+  isMulticast,
+  OTHER_LOOKUPS,
+  type Project,
+  type Service,
+  shortName,
+} from "./project.ts";
+import { wildcardsFor } from "./wildcards.ts";
 
 /** With more public peers on one port, a service probably has no finite list. */
 const PEERS_MAX = 20;
+const DNS_PORT = 53;
 
 export interface Entries {
   readonly entries: readonly string[];
+  /** Those among them that the service's list lacks. */
+  readonly added: readonly string[];
   readonly notes: readonly string[];
 }
 
-function portSuffix({ row: { protocol, port } }: Flow): string {
+/** Long DNS answers need TCP too. A name with any port allows its lookup. */
+function portSuffix(flow: Flow): string {
+  const { protocol, port } = flow.row;
+  if (port === DNS_PORT || isLookup(flow)) return `:${DNS_PORT}`;
   return port === 0 ? "" : `:${port}${["udp", "sctp"].includes(protocol) ? `/${protocol}` : ""}`;
 }
 
@@ -29,8 +53,12 @@ function isEntry(target: string, kind: "name" | "prefix"): boolean {
   }
 }
 
+/** A program may ask for the server's own name long after the record that led there has expired, so a list needs both. */
+const namesOf = (flow: Flow): string[] => [...new Set([...askedNames(flow), flow.server.name].map(serviceHost))];
+
 /** The targets that allow the server, or why there are none. */
-function targetsOf(project: Project, client: Service, { server, row }: Flow): string[] | string {
+function targetsOf(project: Project, client: Service, flow: Flow): string[] | string {
+  const { server, row } = flow;
   const { kind, name, isPublic } = server;
   const usable = (targets: readonly string[], as: "name" | "prefix"): string[] => targets.filter((one) => isEntry(one, as));
   const given = (address: string): string[] =>
@@ -54,10 +82,18 @@ function targetsOf(project: Project, client: Service, { server, row }: Flow): st
     );
     return orWhy(given("host-gateway").length > 0 ? given("host-gateway") : addresses, "the host has no fixed address");
   }
-  if (kind === "address") return orWhy(given(name).length > 0 || isPublic ? given(name) : usable([name], "prefix"), "no lookup led there");
+  if (isMulticast(flow)) return "a container with weft.egress can't send multicast";
+  if (kind === "address") {
+    const isCertain = !isPublic || row.direct || row.result === "audited" || row.port === DNS_PORT;
+    const why = "its lookup may be older than the history (restart the service, and ask again)";
+    return orWhy(given(name).length > 0 || !isCertain ? given(name) : usable([name], "prefix"), why);
+  }
   if (kind === "name") {
-    // The name allows the lookup, but never opens a host's address.
-    const targets = isEntry(name, "name") ? [name, ...usable([row.hostAddress], "prefix")] : [];
+    // The name allows the lookup, but never opens the address of a host or of a cloud's service.
+    const closed = [row.hostAddress, ...addressesOf(flow).filter((one) => project.hasOwnResolver(flow) || isNeverOpened(one))];
+    const targets = isEntry(name, "name")
+      ? [...usable(namesOf(flow), "name"), ...usable(isLookup(flow) ? [] : [...new Set(closed)], "prefix")]
+      : [];
     return orWhy(targets, "an allowlist can't have this name");
   }
   if (kind !== "service") return "the history doesn't have their names";
@@ -69,40 +105,72 @@ function targetsOf(project: Project, client: Service, { server, row }: Flow): st
   return orWhy(usable([...(isShort ? [shortName(full)] : []), full], "name").slice(0, 1), "an allowlist can't have this name");
 }
 
-/** `judge`: has the lists that the project has now. */
-export function entriesOf(project: Project, service: Service, judge: Judge): Entries {
-  const flows = project.flows.filter(({ client }) => project.serviceAt(client) === service);
-  const publicPeers = new Map<string, Set<string>>();
-  for (const flow of flows.filter(({ server, hasWorked, row }) => server.isPublic && hasWorked && !isUndirected(row)))
-    publicPeers.set(portSuffix(flow), (publicPeers.get(portSuffix(flow)) ?? new Set()).add(flow.server.name));
+/** For each port: the wildcards that replace names, and why it needs the whole internet. */
+function widenings(project: Project, flows: readonly Flow[]): Map<string, { wildcards: Map<string, string>; whyInternet: string | null }> {
   // The row without a name is for peers beyond the history's limit. But it may also be for a single invalid name.
-  const isCrowded = new Set([...publicPeers.values()].flatMap((peers) => [...peers])).size > PEERS_MAX;
-  const isEndless = (suffix: string, peers = publicPeers.get(suffix)): boolean =>
-    peers !== undefined && (peers.size > PEERS_MAX || (isCrowded && peers.has("")));
+  const isCrowded = new Set(flows.flatMap(({ server }) => (server.isPublic ? server.name : []))).size > PEERS_MAX;
+  return new Map(
+    Array.from(groupBy(flows, portSuffix), ([suffix, same]) => {
+      const wildcards = wildcardsFor(same.filter(({ server }) => server.kind === "name").flatMap(namesOf));
+      const outside = same.filter((one) => project.isOnInternet(one) && !isLookup(one));
+      const peers = new Set(outside.flatMap(namesOf).map((name) => wildcards.get(name) ?? name));
+      const direct = outside.find((one) => project.hasOwnResolver(one))?.server.name;
+      const isEndless = peers.size > PEERS_MAX || (isCrowded && peers.has(""));
+      const ofResolver = `is needed for ${direct}, because only answers from 127.0.0.11 open a name, and this service uses its own DNS server`;
+      return [suffix, { wildcards, whyInternet: isEndless ? `stands for more than ${PEERS_MAX} servers` : direct ? ofResolver : null }];
+    }),
+  );
+}
+
+/** `now` has the lists that the containers have. `words` is the list to amend, and `written` has it too. Undefined: there is none. */
+export function entriesOf(project: Project, service: Service, now: Judge, written: Judge, words: readonly string[] | undefined): Entries {
+  const flows = project.flows
+    .filter(({ client }) => project.serviceAt(client) === service)
+    .sort((a, b) => Number(isLookup(a)) - Number(isLookup(b)));
+  // Its user may have removed an entry on purpose. But an audit is there to find the missing ones.
+  const isBanned = (flow: Flow): boolean => !(service.audited && flow.row.result === "audited") && now.refusal(flow, ["egress"]) !== null;
+  const missing = flows.filter((one) => words === undefined || written.refusal(one, ["egress"]) !== null);
+  const wider = widenings(
+    project,
+    flows.filter((one) => one.hasWorked && !isUndirected(one.row) && !isBanned(one)),
+  );
   const since = new Map(project.history.services.map(({ name, firstAt }) => [name, Date.parse(firstAt)]));
-  const [entries, notes] = [new Set<string>(), new Set<string>()];
-  for (const flow of flows) {
+  const kept = (words ?? []).filter((word) => word.toLowerCase() !== "none");
+  const [entries, notes] = [new Set(kept), new Set<string>()];
+  const mayAsk = (name: string): boolean => allowsLookup(readEgress([...entries]), name);
+  for (const flow of missing) {
     const { client, server, row, hasWorked } = flow;
-    const isOpenEnded = server.isPublic && (isEndless("") || isEndless(portSuffix(flow)));
-    const suffix = isOpenEnded && isEndless("") ? "" : portSuffix(flow);
+    if (hasWorked && isLookup(flow) && askedNames(flow).every(mayAsk)) continue;
+    const suffix = project.isOnInternet(flow) && wider.get("")?.whyInternet ? "" : portSuffix(flow);
+    const whyInternet = project.isOnInternet(flow) && wider.get(suffix)?.whyInternet;
     const withPort = (target: string): string => (suffix === "" ? target : `${bracketed(target)}${suffix}`);
-    const targets = isOpenEnded ? ["internet"] : targetsOf(project, service, flow);
-    const leaveOut = (why: string): unknown => notes.add(`left out, because ${why}: ${withPort(endText(server))}`);
+    const targets = whyInternet ? ["internet"] : targetsOf(project, service, flow);
+    const leaveOut = (why: string): unknown =>
+      notes.add(`left out, because ${why}: ${isLookup(flow) ? server.name : withPort(endText(server))}`);
     if (!hasWorked) {
-      if (!isOpenEnded) leaveOut(Number(row.refused) > 0 ? "it was refused" : "it never worked");
-    } else if (judge.refusal(flow) !== null) leaveOut("an allowlist now refuses it");
+      if (!whyInternet) leaveOut(Number(row.refused) > 0 ? "it was refused" : "it never worked");
+    } else if (isBanned(flow)) leaveOut("an allowlist now refuses it");
     else if (typeof targets === "string") leaveOut(targets);
     else {
-      const shown = targets.map(withPort).join(", ");
-      for (const target of targets) entries.add(withPort(target));
-      if (isOpenEnded) notes.add(`${shown} stands for more than ${PEERS_MAX} servers`);
+      const all = [...new Set(targets.map((one) => withPort(wider.get(suffix)?.wildcards.get(one) ?? one)))];
+      const [shown, wildcard] = [all.join(", "), all.find((one) => one.startsWith("*"))];
+      for (const one of all) entries.add(one);
+      if (whyInternet) notes.add(`${shown} ${whyInternet}`);
+      else if (wildcard) notes.add(`${wildcard} stands for changing subdomains. Other customers of that provider may have some too`);
       else if (Date.parse(row.firstAt) > (since.get(client.name) ?? Number.POSITIVE_INFINITY) + DAY_MS)
         notes.add(`new since ${row.firstAt.slice(0, "2000-01-01".length)}, so make sure that you expect it: ${shown}`);
+      if (whyInternet) continue;
+      if (isLookup(flow)) notes.add(`only for its lookups: ${shown}`);
       if (server.kind === "host") notes.add(`this host: ${shown}`);
+      if (server.kind === "address" && server.isPublic) notes.add(`no lookup led there, so make sure that you expect it: ${shown}`);
+      if (project.hasOwnResolver(flow)) notes.add(`${server.name} needs its address too, because this service uses its own DNS server`);
       if (row.hostAddress !== "") notes.add(`${server.name} leads to a host's own address, so it needs ${withPort(row.hostAddress)} too`);
-      if (suffix === "" && !isOpenEnded)
-        notes.add(`all ports, because ${row.protocol || "its protocol"} needs an entry without a port: ${shown}`);
+      if (suffix === "") notes.add(`all ports, because ${row.protocol || "its protocol"} needs an entry without a port: ${shown}`);
     }
+  }
+  if (words === undefined && project.hasOtherLookups(service) && !mayAsk("*")) {
+    entries.add(`internet:${DNS_PORT}`);
+    notes.add(`internet:${DNS_PORT} allows all lookups, because ${OTHER_LOOKUPS}. To learn these, remove the entry and set weft.audit`);
   }
   if (project.history.services.some(({ name, startRecorded }) => name === service.name && !startRecorded))
     notes.add("may lack connections that were already open and idle: restart this service, and ask again");
@@ -112,8 +180,6 @@ export function entriesOf(project: Project, service: Service, judge: Judge): Ent
   const reached = [...new Set(visits.map((flow) => portSuffix(flow).slice(1) || flow.row.protocol))].sort();
   if (reached.length > 0 && !service.lists.some(({ key }) => key === "weft.ingress"))
     notes.add(`the internet has reached it on ${reached.join(", ")}: if it shouldn't, add weft.ingress`);
-  const before = allowlistWords(service.lists.find(({ key }) => key === "weft.egress")?.text ?? "none");
-  const dropped = before.filter((word) => word !== "none" && !entries.has(word));
-  if (dropped.length > 0) notes.add(`its current list also has: ${dropped.join(", ")}`);
-  return { entries: entries.size === 0 ? ["none"] : [...entries].sort(), notes: [...notes].sort() };
+  const added = [...entries].filter((one) => !kept.includes(one)).sort();
+  return { entries: entries.size === 0 ? ["none"] : [...kept, ...added], added, notes: [...notes].sort() };
 }

@@ -2,10 +2,11 @@
 //
 //   - It only names services that have containers, and networks that they are already on. Compose would add any other.
 //   - It only changes the driver of the project's own bridges that no other project uses, because `down` can't remove the others.
-//   - It repeats `driver: weft`, because it may replace an earlier override that had it.
+//   - It repeats `driver: weft`, `weft.ingress` and `weft.audit`, because it may replace an earlier override that had them.
 //   - It leaves `weft.driver` to the project's own file, where it would otherwise overrule or contradict a later change.
 //   - A list stays where the service has one now, because two differing values would stop the container.
-import { Judge, noChanges } from "./check.ts";
+import { allowlistWords } from "../../policy/words.ts";
+import { type Changes, Judge, noChanges } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
 import { type Network, type Project, type Service, shortName } from "./project.ts";
 
@@ -13,6 +14,8 @@ export interface Suggested extends Entries {
   readonly service: Service;
   /** The keys of the networks whose `driver_opts` get the list. An empty one stands for the label. */
   readonly places: readonly string[];
+  /** The service had no list. */
+  readonly isNew: boolean;
 }
 
 export interface Suggestion {
@@ -21,6 +24,8 @@ export interface Suggestion {
   /** The services that get no list, and why. */
   readonly skipped: readonly string[];
   readonly warnings: readonly string[];
+  /** Lines that say how to move shared bridges to Weft. */
+  readonly steps: readonly string[];
 }
 
 const willBeWeft = ({ driver, key, shared }: Network): boolean => driver === "weft" || (driver === "bridge" && key !== "" && !shared);
@@ -38,37 +43,66 @@ function obstacle({ networkMode, sharesWith }: Service, networks: readonly Netwo
   if (exit !== undefined) return `its outbound traffic uses the ${exit.driver} network ${exit.name}`;
   const ways = networks.some(({ internal }) => !internal) ? networks.filter(({ internal }) => !internal) : networks;
   if (ways.some(willBeWeft)) return null;
-  return `it needs a network of its own project that no other project uses, beside ${ways.map(({ name }) => name).join(", ") || "none"}`;
+  return `it needs a Weft network, or one that no other project uses, beside ${ways.map(({ name }) => name).join(", ") || "none"}`;
 }
 
-export function suggest(project: Project): Suggestion {
-  const judge = new Judge(project, noChanges());
+/** No list applies between the neighbours on a bridge, such as a reverse proxy's. The subnet stays, because applications may trust it. */
+function movingSteps({ layout }: Project, { name, project, pools, internal, ipv6, options }: Network): string[] {
+  const users = layout.services.filter(({ networks }) => networks.includes(name)).map((one) => one.name);
+  const stopping = users.map((one) => (one.includes("/") ? `docker compose -p ${one.split("/")[0]} stop` : `docker stop ${one}`));
+  const flags = [
+    ...pools.map(({ subnet, ipRange }) => `--subnet ${subnet}${ipRange && ` --ip-range ${ipRange}`}`),
+    ...Object.entries(options).flatMap(([key, value]) => (key.endsWith(".mtu") ? `-o ${key}=${value}` : [])),
+    ...(internal ? ["--internal"] : []),
+    ...(ipv6 ? ["--ipv6"] : []),
+  ];
+  const creating = `  docker network create -d weft ${flags.join(" ")} ${name}`;
+  return [
+    `No list applies between the containers on Docker's network ${name}. To change that, move it to Weft:`,
+    ...Array.from(new Set(stopping), (line) => `  ${line}`),
+    `  docker network rm ${name}`,
+    project === "" ? creating : `Set \`driver: weft\` for it in the file of project ${project}, and start that project first.`,
+    "Recreate these containers with `docker compose down && docker compose up -d` in each project, and ask again.",
+  ];
+}
+
+/** `files`: what the project's files have, which may be newer than its containers. `asLabels`: new lists become labels. */
+export function suggest(project: Project, files: Changes, asLabels: boolean): Suggestion {
+  const [judge, written] = [new Judge(project, noChanges()), new Judge(project, files)];
   const [suggested, skipped, changed]: [Suggested[], string[], Set<Network>] = [[], [], new Set()];
   const recorded = project.history.services.map(({ name }) => name);
   for (const service of project.services) {
     const networks = project.layout.networks.filter(({ name }) => service.networks.includes(name));
     const own = networks.filter((one) => willBeWeft(one) && one.key !== "");
     const now = service.lists.filter(({ key }) => key === "weft.egress");
-    const kept = now.map(({ network }) => (network === "" ? "" : networks.find(({ name }) => name === network)?.key || null));
+    const inFile = files.services.get(shortName(service.name));
+    const words = inFile?.words ?? (now[0] && allowlistWords(now[0].text));
+    const kept: readonly (string | null)[] =
+      inFile?.places ?? now.map(({ network }) => (network === "" ? "" : networks.find(({ name }) => name === network)?.key || null));
     const why =
       obstacle(service, networks) ??
       (kept.includes(null) ? "it has one on an external network, whose key only your file knows" : null) ??
-      (project.isUnseen(service) ? "Weft can't see its traffic" : null) ??
-      (recorded.includes(service.name) ? null : "the history has nothing on it");
+      (project.isUnseen(service) && words === undefined ? "Weft can't see its traffic" : null) ??
+      (recorded.includes(service.name) || words !== undefined ? null : "the history has nothing on it");
     if (why !== null) {
       skipped.push(`${shortName(service.name)} gets no list, because ${why}`);
       continue;
     }
-    const { entries, notes } = entriesOf(project, service, judge);
-    const first = hasDriverOptions(service) ? (own.find(({ internal }) => !internal) ?? own[0]) : undefined;
+    const { entries, added, notes } = entriesOf(project, service, judge, written, words);
+    const first = hasDriverOptions(service) && !asLabels ? (own.find(({ internal }) => !internal) ?? own[0]) : undefined;
     const open = networks.filter((one) => !willBeWeft(one)).map(({ name }) => `it can reach all neighbours on Docker's network ${name}`);
-    suggested.push({ service, entries, notes: [...notes, ...open], places: now.length > 0 ? (kept as string[]) : [first?.key ?? ""] });
+    if (service.audited) open.push("its lists aren't enforced until you remove weft.audit");
+    const places = kept.length > 0 ? (kept as string[]) : [first?.key ?? ""];
+    suggested.push({ service, entries, added, notes: [...notes, ...open], places, isNew: words === undefined });
     for (const one of own) changed.add(one);
   }
   for (const name of recorded)
     if (name.startsWith(`${project.name}/`) && !project.services.some((one) => one.name === name))
       skipped.push(`${shortName(name)} gets no list, because it has no container now`);
-  return { suggested, skipped, networks: [...changed], warnings: project.doubts(suggested.map(({ service }) => service)) };
+  const isUsed = ({ name }: Network): boolean => project.services.some(({ networks }) => networks.includes(name));
+  const shared = project.layout.networks.filter((one) => one.driver === "bridge" && !willBeWeft(one) && isUsed(one));
+  const steps = shared.flatMap((one) => movingSteps(project, one));
+  return { suggested, skipped, steps, networks: [...changed], warnings: project.doubts(suggested.map(({ service }) => service)) };
 }
 
 const quoted = (text: string): string => JSON.stringify(text).replaceAll("$", "$$$$");
@@ -81,7 +115,12 @@ const section = (key: string, lines: readonly string[]): string[] => (lines.leng
 function serviceLines({ service, entries, notes, places }: Suggested): string[] {
   const list = [`weft.egress: ${quoted(entries.join(", "))}`];
   const networks = places.flatMap((key) => (key === "" ? [] : section(key, section("driver_opts", list))));
-  const labels = places.includes("") ? list : [];
+  const ingress = service.lists.find(({ key }) => key === "weft.ingress");
+  const labels = [
+    ...(places.includes("") ? list : []),
+    ...(ingress ? [`weft.ingress: ${quoted(allowlistWords(ingress.text).join(", "))}`] : []),
+    ...(service.audited ? ['weft.audit: "true"'] : []),
+  ];
   return section(shortName(service.name), [...notes.map(comment), ...section("labels", labels), ...section("networks", networks)]);
 }
 
@@ -103,16 +142,15 @@ function networkLines(network: Network, isWhole: boolean): string[] {
   return section(key, [note, "driver: weft", ...section("driver_opts", driverOptions), ...rest]);
 }
 
-export function overrideText(project: string, { suggested, networks, skipped, warnings }: Suggestion): string {
+export function overrideText(project: string, { suggested, networks, skipped, warnings, steps }: Suggestion, isForPanel = false): string {
   const isFirstCompose = suggested.some(({ service }) => service.composeVersion.startsWith("1."));
   const compose = isFirstCompose ? "docker-compose" : "docker compose";
+  const applying = ["In the project's folder, run:", `  weft policy suggest ${project} --write && ${compose} down && ${compose} up -d`];
   const head = [
     `Allowlists for project ${project}, from its history. Read them: they also allow what an intruder did.`,
-    "Save this as compose.override.yaml, or merge it into your files. Then run:",
-    `  weft policy check ${project} -f compose.override.yaml &&`,
-    `  ${compose} down && ${compose} up -d`,
-    "These services then need Weft's daemon for new connections.",
-    "To undo it, remove the file and repeat the last line.",
+    ...(isForPanel ? ["Paste the labels and the driver into your stack's file. Stop the stack, and deploy it again."] : applying),
+    'These services then need Weft\'s daemon for new connections. To try a list first, add the label weft.audit: "true".',
+    ...steps,
     ...warnings.map((text) => `Warning: ${text}`),
   ];
   const services = section("services", [...suggested.flatMap(serviceLines), ...skipped.map(comment)]);

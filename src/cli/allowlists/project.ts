@@ -6,6 +6,9 @@ import type { HistoryRow__Output } from "../../api/generated/weft/v1/HistoryRow.
 import type { ListHistoryResponse__Output } from "../../api/generated/weft/v1/ListHistoryResponse.ts";
 import { someOf } from "../../base/text.ts";
 import { covers, isPrivateName } from "../../net/domain.ts";
+import { isListed } from "../../policy/listed.ts";
+import { insideRules } from "../../policy/rules.ts";
+import { readEgress } from "../../policy/words.ts";
 import { DOOR, HOST_DOOR } from "../../records/doors.ts";
 import { roughly } from "../text.ts";
 
@@ -33,21 +36,38 @@ export interface Flow {
 const FRONT_DOOR = new RegExp(`^(${DOOR}|${HOST_DOOR})-[^/]+$`);
 
 export const DAY_MS = 86_400_000;
+export const OTHER_LOOKUPS = "it looks up names without connecting there, and the history doesn't keep such names";
 
 /** "db" for "shop/db". */
 export const shortName = (service: string): string => service.slice(service.indexOf("/") + 1);
 
 export const endText = ({ kind, name }: End): string => name || (kind === "others" ? "other peers" : kind);
 
-/** Syslog and StatsD never answer. */
-const hasWorked = ({ workedAt, protocol, sentBytes, result }: HistoryRow__Output): boolean =>
-  workedAt !== "" || (protocol === "udp" && Number(sentBytes) > 0 && result === "unanswered");
+/** Syslog and StatsD never answer. Without observation, an audit only tells that the service has tried. */
+const hasWorked = ({ workedAt, protocol, sentBytes, result, closed, unanswered }: HistoryRow__Output): boolean =>
+  workedAt !== "" ||
+  (protocol === "udp" && Number(sentBytes) > 0 && result === "unanswered") ||
+  (result === "audited" && Number(closed) + Number(unanswered) === 0);
+
+/** Reports whether the service only needs the answer for this name. */
+export const isLookup = ({ row }: Flow): boolean => row.peerKind === "name" && row.protocol === "";
+
+/** The names that the service has asked for to find the server. */
+export const askedNames = ({ row }: Flow): readonly string[] => (row.askedNames.length > 0 ? row.askedNames : [row.peer]);
+
+/** The server's addresses, as far as the history has them. */
+export const addressesOf = ({ server, row }: Flow): readonly string[] => (server.kind === "address" ? [server.name] : row.calledAddresses);
+
+/** A sandbox with `weft.egress` can't send to these, whatever the list has. */
+export const isMulticast = ({ server }: Flow): boolean => server.kind === "address" && /^(22[4-9]\.|23\d\.|255\.|ff..:)/.test(server.name);
 
 /** The name of one of this host's domains opens its ports like that of any other server. */
 function withSites(row: HistoryRow__Output, { sites }: Layout): HistoryRow__Output {
   const isOpened = ({ name, protocol, first, last }: Layout["sites"][number]): boolean =>
     covers(name, row.peer) && protocol === row.protocol && first <= row.port && row.port <= last;
-  return row.hostAddress !== "" && sites.some(isOpened) ? { ...row, hostAddress: "", public: !isPrivateName(row.peer) } : row;
+  return row.hostAddress !== "" && !row.direct && sites.some(isOpened)
+    ? { ...row, hostAddress: "", calledAddresses: [], public: !isPrivateName(row.peer) }
+    : row;
 }
 
 export class Project {
@@ -57,14 +77,17 @@ export class Project {
   /** Its own services that have containers. */
   readonly services: readonly Service[];
   readonly flows: readonly Flow[];
-  /** Not among `flows`: connections that were open before the recording began, and that one to a name has replaced. */
+  /** Not among `flows`: connections to addresses that were looked up before the recording, and that one to a name has replaced. */
   readonly outdated: readonly Flow[];
+  /** The subnets that `internet` doesn't allow. */
+  readonly inside: readonly string[];
   readonly #byName: ReadonlyMap<string, Service>;
 
   constructor(name: string, layout: Layout, history: History) {
     [this.name, this.layout, this.history] = [name, layout, history];
     this.services = layout.services.filter((one) => one.name.startsWith(`${name}/`)).sort((a, b) => a.name.localeCompare(b.name, "en"));
     this.#byName = new Map(layout.services.map((one) => [one.name, one]));
+    this.inside = insideRules(layout.hostAddresses.map((one) => `${one}/${one.includes(":") ? 128 : 32}`)).map(({ prefix }) => prefix);
     const flows = new Map<string, Flow>();
     // Both ends of a connection between services have a row.
     for (const row of history.rows.map((one) => withSites(one, layout)).sort((a, b) => a.direction.localeCompare(b.direction))) {
@@ -77,7 +100,7 @@ export class Project {
       const key = JSON.stringify([client, server, row.protocol, row.port]);
       if (hasWorked(row) || flows.get(key)?.hasWorked !== true) flows.set(key, { client, server, row, hasWorked: hasWorked(row) });
     }
-    // A connection from before the recording has no name. After a recorded start, the service has made it again if it still needs it.
+    // Programs keep addresses, so a lookup may be older than the recording. After a recorded start, the service has repeated it.
     const started = new Set(history.services.flatMap(({ name, startRecorded }) => (startRecorded ? name : [])));
     const all = [...flows.values()];
     const callOf = ({ client, row }: Flow): string => `${client.name} ${row.protocol} ${row.port}`;
@@ -86,16 +109,39 @@ export class Project {
       flow.hasWorked &&
       flow.server.kind === "address" &&
       flow.server.isPublic &&
-      flow.row.protocol === "tcp" &&
-      Number(flow.row.connections) === 0 &&
+      !flow.row.direct &&
+      flow.row.result !== "audited" &&
       started.has(flow.client.name) &&
       named.has(callOf(flow));
     this.outdated = all.filter(isOutdated);
-    this.flows = all.filter((one) => !isOutdated(one));
+    // A program may not start unless its servers have addresses, even those that are down.
+    const lookups = all
+      .filter(({ hasWorked, server, row }) => !hasWorked && server.kind === "name" && Number(row.refused) === 0 && !row.direct)
+      .map((one) => ({ ...one, row: { ...one.row, protocol: "", port: 0 }, hasWorked: true }));
+    this.flows = [...all.filter((one) => !isOutdated(one)), ...lookups];
+  }
+
+  /** Reports whether the entry `internet` means this server. */
+  isOnInternet(flow: Flow): boolean {
+    const isOutside = (address: string): boolean =>
+      isListed(readEgress(["internet"]), { station: null, addresses: [address] }, null, this.inside);
+    return flow.server.isPublic && addressesOf(flow).every(isOutside);
+  }
+
+  /** Reports whether the server's name would open nothing: the client asks another DNS server itself, or runs the one in its `dns:`. */
+  hasOwnResolver(flow: Flow): boolean {
+    const { dnsServers = [], addresses = [] } = this.serviceAt(flow.client) ?? {};
+    const isOwn = (server: string): boolean => /^(127\.(?!0\.0\.1[12]$)|::1$)/.test(server) || addresses.some((one) => one === server);
+    return flow.server.kind === "name" && !isLookup(flow) && (flow.row.direct || dnsServers.some(isOwn));
+  }
+
+  /** Reports whether a container in the service's namespace has looked up names that the history doesn't keep. */
+  hasOtherLookups(service: Service): boolean {
+    return this.history.services.some(({ name, otherLookups }) => otherLookups && this.serviceAt({ kind: "service", name }) === service);
   }
 
   /** The service whose namespace this end uses. Undefined: it is no service, or has no container near the project. */
-  serviceAt({ kind, name }: End): Service | undefined {
+  serviceAt({ kind, name }: Pick<End, "kind" | "name">): Service | undefined {
     const service = kind === "service" ? this.#byName.get(name) : undefined;
     return service?.sharesWith ? this.#byName.get(service.sharesWith) : service;
   }
@@ -130,7 +176,7 @@ export class Project {
       unstarted.length > 0 &&
         `no start of ${names(unstarted)} was recorded, so the history lacks calls at the start, and connections that have been idle since: run \`docker compose restart\`, and ask again`,
       this.outdated.length > 0 &&
-        `connections to ${someOf(this.outdated.map(({ server }) => server.name))} don't count: they are older than the history, and a name has been used on their port since`,
+        `connections to ${someOf(this.outdated.map(({ server }) => server.name))} don't count: their lookups seem older than the history, and a name has been used on their port`,
       gapS >= 60 && `nothing was recorded for ${roughly(gapS).toLowerCase()} in all`,
     ].flatMap((one) => one || []);
   }

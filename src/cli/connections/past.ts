@@ -44,7 +44,7 @@ export const pastDocument = (row: HistoryRow__Output) => {
 function pairs(rows: readonly HistoryRow__Output[]): HistoryRow__Output[] {
   const kept = new Map<string, HistoryRow__Output>();
   const rank = ({ direction, result }: HistoryRow__Output): number =>
-    result === "refused" ? 2 : direction === "in" ? 0 : result === "ok" ? 3 : 1;
+    result === "audited" ? 4 : result === "refused" ? 2 : direction === "in" ? 0 : result === "ok" ? 3 : 1;
   for (const row of rows) {
     const key = [...endsOf(row), portText(row), row.peerKind].join("\n");
     const other = kept.get(key);

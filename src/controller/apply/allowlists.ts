@@ -1,59 +1,23 @@
-// What sandboxes may look up, and what they were refused.
+// Records the connections that the engine has refused, or would have in audit mode.
 
 import type { Refusal } from "../../datapath/datapath-api.ts";
-import type { LookupLimits } from "../../dns/names.ts";
 import { PROTOCOL_NAMES, type Protocol, protocolName } from "../../net/port-spec.ts";
-import { serviceHost } from "../../policy/led-names.ts";
+import { auditedBy } from "../../policy/audit.ts";
 import type { Destination } from "../../policy/refusals.ts";
-import { isGrantSession } from "../../records/laptops.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import { holderOf } from "../plan/address-owners.ts";
-import { hiddenBy, isLimited, mayAskKeys, mayLookUp, opensName, opensPort } from "../plan/allowlists.ts";
+import { opensPort } from "../plan/allowlists.ts";
 import { isInside } from "../plan/dns-rebinding.ts";
 import { viewEndpoint } from "../plan/endpoints.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { refusedBy, stepsAt } from "../views/explain.ts";
-import { openAddresses } from "./open-names.ts";
-import { reportAttempt, reportLookup } from "./refused-attempts.ts";
+import { reportAttempt } from "./refused-attempts.ts";
 
 type RefusedContext = Pick<
   ApplyContext,
   "clock" | "attached" | "cluster" | "drivers" | "leases" | "names" | "openNames" | "overShare" | "features" | "pending" | "state"
 >;
-
-/** The names that a sandbox can look up, for its resolver. Null: all. */
-export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null {
-  const { state } = context;
-  const { askedNames, ledNames, refusals } = allowlistsOf(context);
-  const sandbox = state.sandboxes.get(id);
-  if (sandbox === undefined || !isLimited(context, sandbox)) return null;
-  return {
-    mayAsk: (name, isForKeys) => {
-      const from = ledNames.from(id, name);
-      const isListed =
-        mayLookUp(context, sandbox, name) ||
-        (from !== undefined && mayLookUp(context, sandbox, from)) ||
-        (isForKeys && (mayAskKeys(context, sandbox, name) || ledNames.hasIn(id, name)));
-      // A grant's db.shop means the network's db, even while that doesn't run and other servers know the name.
-      const isAllowed = isListed && !isGrantSession(sandbox);
-      if (isAllowed) return true;
-      const by = hiddenBy(context, sandbox, name);
-      refusals.add(id, { destination: name, by });
-      reportAttempt(context, id, null, { isCaller: false, address: "", name, protocol: "", port: 0 });
-      if (!isListed) reportLookup(context, { sandbox: id, name, by });
-      return false;
-    },
-    open: (asked, addresses, isLocal, targets = []) => {
-      const name = isLocal || opensName(context, sandbox, asked, false) ? asked : (ledNames.from(id, asked) ?? asked);
-      ledNames.note(id, name, targets);
-      // The other addresses are only open if a list names the addresses themselves.
-      const named = addresses.filter((address) => isLocal || !isInside(context, address));
-      askedNames.note(id, serviceHost(name), named, Date.parse(context.clock.nowIso()));
-      return openAddresses(context, sandbox, name, addresses, isLocal);
-    },
-  };
-}
 
 /** The name that the sandbox's programs have for the address, because its list may contain it. */
 function nameFor(context: RefusedContext, id: Id, address: string): string | undefined {
@@ -98,24 +62,25 @@ function isOldAddress(context: RefusedContext, endpoint: EndpointRecord, address
 
 /** Notes what the engine has refused, for `weft drops` and for the user who started the program. */
 export function noteRefused(context: RefusedContext, refused: readonly Refusal[]): void {
-  for (const { port, address, isCaller, protocol, destinationPort } of refused) {
+  for (const { port, address, isCaller, isAudit = false, protocol, destinationPort } of refused) {
     const endpoint = context.state.endpoints.get(port);
     if (endpoint === undefined || endpoint.sandboxId === null) continue;
     const wanted: Wanted = { protocol: PROTOCOL_NAMES.get(protocol) ?? "other", number: destinationPort };
     if (isCaller) {
-      const by = refusedBy(context, endpoint, "ingress", address, wanted);
+      const by = isAudit ? auditedBy("ingress", false) : refusedBy(context, endpoint, "ingress", address, wanted);
       const holder = holderOf(context, endpoint.networkId, address) ?? "";
       const called = destinationPort === 0 ? "" : `${destinationPort}${suffixOf(wanted)}`;
       allowlistsOf(context).refusedCallers.add(endpoint.sandboxId, { address, holder, port: called, by });
     } else {
-      allowlistsOf(context).refusals.add(endpoint.sandboxId, destinationOf(context, endpoint, address, wanted));
+      const { destination, by } = destinationOf(context, endpoint, address, wanted);
+      allowlistsOf(context).refusals.add(endpoint.sandboxId, { destination, by: isAudit ? auditedBy("egress", false) : by });
     }
     const name = (isCaller ? undefined : nameFor(context, endpoint.sandboxId, address)) ?? "";
     if (!isCaller && isOldAddress(context, endpoint, address, name, wanted)) continue;
     const guesses = isCaller
       ? []
       : allowlistsOf(context).askedNames.guesses(endpoint.sandboxId, address, Date.parse(context.clock.nowIso()));
-    const attempt = { isCaller, address, name, guesses, protocol: protocolName(protocol), port: destinationPort };
+    const attempt = { isCaller, isAudit, address, name, guesses, protocol: protocolName(protocol), port: destinationPort };
     reportAttempt(context, endpoint.sandboxId, endpoint.networkId, attempt);
   }
 }

@@ -20,7 +20,9 @@ export const firstLimits = (
   changes: Declarations,
 ): [string, Declaration][] =>
   [...changes].flatMap(([owner, declaration]): [string, Declaration][] =>
-    declared.has(owner) && declaration?.limits?.some(({ port }) => !datapath.isLimited(port)) ? [[owner, declaration]] : [],
+    declared.has(owner) && declaration?.limits?.some(({ port, lists }) => lists !== "" && !datapath.isLimited(port))
+      ? [[owner, declaration]]
+      : [],
   );
 
 /**

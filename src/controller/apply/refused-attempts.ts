@@ -9,6 +9,8 @@ export interface RefusedAttempt {
   readonly sandbox: SandboxRecord;
   /** The sandbox is the server. */
   readonly isCaller: boolean;
+  /** It has passed, because the list is only audited. */
+  readonly isAudit?: boolean;
   /** Of the other end. Empty: the lookup of `name` was refused. */
   readonly address: string;
   /** What the sandbox has looked up. Empty: nothing. */

@@ -9,15 +9,18 @@ import { IS_ROOTLESS } from "../../base/rootless.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration, RuleDeclaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";
+import { asEnforced } from "../../policy/audit.ts";
 import { withAzure } from "../../policy/clouds.ts";
-import { isInZone, serviceHost } from "../../policy/led-names.ts";
+import { allowedAs, allowsLookup, isInZone } from "../../policy/led-names.ts";
 import type { LookedUp } from "../../policy/open-names.ts";
 import { policyRules } from "../../policy/policies.ts";
 import { addressRule, CALLER_LISTS, LISTS_MAX, SENDER_LISTS, staticRules } from "../../policy/rules.ts";
 import { policiesWithout } from "../../policy/shares.ts";
 import { hasName } from "../../policy/stations.ts";
-import { type Allowed, ANY_PORT, allowedFor, isComposeName, mayAsk, type Ports, readEgress, readIngress } from "../../policy/words.ts";
+import { type Allowed, ANY_PORT, allowedFor, isComposeName, type Ports, readEgress, readIngress } from "../../policy/words.ts";
+import { composeNamesIn } from "../../records/compose-references.ts";
 import { isDoor } from "../../records/doors.ts";
+import { composeNamesOf } from "../../records/projects.ts";
 import type { ExtraHost, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -31,7 +34,7 @@ import { type ClosingPolicies, closingPolicies, composeStations, hasIngressPolic
 type Records = Pick<PlanContext, "state" | "drivers">;
 type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare">;
 type NameContext = Records & Pick<PlanContext, "attached">;
-type Limited = Pick<SandboxRecord, "id" | "egress" | "ingress">;
+type Limited = Pick<SandboxRecord, "id" | "egress" | "ingress" | "audit">;
 
 interface List {
   /** Its number at the port. */
@@ -124,13 +127,16 @@ export function endpointDeclaration(context: HostsContext, sandbox: SandboxRecor
   const { driver, network, endpoint } = view;
   const declaration = driver.declareEndpoint(network, endpoint, sandbox.namespacePath);
   const isDeclared = declaration.ports?.some(({ id }) => id === endpoint.id);
-  const lists = isDeclared ? [EGRESS, INGRESS].flatMap((direction) => numberedRules(context, sandbox, view, direction)) : [];
+  const lists = isDeclared ? [EGRESS, INGRESS].flatMap((direction) => numberedRules(context, asEnforced(sandbox), view, direction)) : [];
+  const unenforced = [EGRESS, INGRESS].flatMap(({ words, first }) => (words(sandbox) === words(asEnforced(sandbox)) ? [] : first));
+  const enforced = lists.flatMap(({ list }) => (unenforced.includes(list) ? [] : list));
+  const audited = unenforced.reduce((bits, list) => bits | (1 << list), 0);
   // A neighbour's policy may refuse it too.
-  const isSilent = isDeclared && isUnsure(sandbox) && (lists.length > 0 || network.policies !== undefined);
+  const isSilent = isDeclared && isUnsure(sandbox) && (enforced.length > 0 || network.policies !== undefined);
   if (lists.length === 0 && !isSilent) return declaration;
   return {
     ...declaration,
-    limits: [{ port: endpoint.id, lists: lists.map(({ list }) => list).join(" "), ...(isSilent && { isSilent }) }],
+    limits: [{ port: endpoint.id, lists: enforced.join(" "), ...(isSilent && { isSilent }), ...(audited !== 0 && { audited }) }],
     rules: lists.flatMap(({ rules }) => rules),
   };
 }
@@ -171,12 +177,6 @@ function numberedRules(
   return lists;
 }
 
-/** Where a name is allowed, so are its services: `_http._tcp.deb.example.org` names the servers that have what deb.example.org has. */
-export const allowedAs = (allowed: readonly Allowed[], name: string, isLocal: boolean): readonly Ports[] => {
-  const own = allowedFor(allowed, name, isLocal);
-  return own.length > 0 || isLocal ? own : allowedFor(allowed, serviceHost(name), false);
-};
-
 /** What the sandbox's list allows at an address that it has looked up. */
 export function allowedAt(context: NameContext, sandbox: Id, allowed: readonly Allowed[], looked: LookedUp): readonly Ports[] {
   const { name, address, isLocal } = looked;
@@ -186,7 +186,7 @@ export function allowedAt(context: NameContext, sandbox: Id, allowed: readonly A
 
 /** Returns a function that computes the endpoint's rules for one address of a name. */
 export function nameRules(context: NameContext, sandbox: Limited, view: EndpointView): (looked: LookedUp) => RuleDeclaration[] {
-  const lists = listsOf(context, sandbox, view);
+  const lists = listsOf(context, asEnforced(sandbox), view);
   return (looked) =>
     lists.flatMap(({ list, allowed }) =>
       allowedAt(context, sandbox.id, allowed, looked).map((ports) => addressRule(view.endpoint.id, list, looked.address, ports)),
@@ -227,7 +227,7 @@ export function callerRules(
 ): RuleDeclaration[] {
   const { endpoint, driver, network } = view;
   const ofPolicies = policyLists(context, sandbox, view, INGRESS).map(({ list }) => ({ list, allowed: [] }));
-  const lists = [...listsOf(context, sandbox, view, INGRESS), ...ofPolicies];
+  const lists = [...listsOf(context, asEnforced(sandbox), view, INGRESS), ...ofPolicies];
   if (lists.length === 0) return [];
   const own = [
     ...context.attached.addresses,
@@ -245,7 +245,10 @@ export function callerRules(
   return withoutDuplicates(rules);
 }
 
-/** The addresses of all sandboxes with this name on the sandbox's networks, and of the members of a service with this name. */
+/**
+ * The addresses of all sandboxes with this name on the sandbox's networks, and of the members of a service with this name. The containers
+ * of `docker compose run` belong to their service, although they lack its alias.
+ */
 function addressesOfCaller(context: Records & Pick<PlanContext, "cluster">, sandbox: Limited, name: string): string[] {
   const { state, cluster } = context;
   const networks = viewEndpoints(context, sandbox).filter(({ network }) => !isEgress(network));
@@ -256,11 +259,11 @@ function addressesOfCaller(context: Records & Pick<PlanContext, "cluster">, sand
   const callers = networks.flatMap(({ network: { id } }) => {
     const others = state.endpointsOfNetwork(id).filter(({ sandboxId, aliases }) => {
       const sandbox = state.sandboxes.get(sandboxId ?? "");
-      return (sandbox !== undefined && hasName([sandbox.name], name)) || hasName(aliases, name);
+      return (sandbox !== undefined && hasName([sandbox.name, composeNamesOf(sandbox)?.composeName ?? ""], name)) || hasName(aliases, name);
     });
     const remote = (cluster?.endpointsOf(id) ?? [])
       .map((row) => withoutFalseDoor(context, row))
-      .filter((row) => !isOfHost(row) && (hasName([row.name], name) || hasName(row.aliases, name)));
+      .filter((row) => !isOfHost(row) && (hasName([row.name, composeNamesIn(row)?.composeName ?? ""], name) || hasName(row.aliases, name)));
     return [...others.flatMap((one) => (one.sandboxId === null ? [] : state.endpointsOfSandbox(one.sandboxId))), ...remote];
   });
   const service = [...state.services.values()].find((one) => hasName([one.name, ...one.aliases], name));
@@ -307,8 +310,7 @@ export const withoutDuplicates = (rules: readonly RuleDeclaration[]): RuleDeclar
 
 /** Reports whether the sandbox can look up the name outside. Otherwise it could leak data in the name itself. */
 export const mayLookUp = (context: Records, sandbox: Limited, name: string): boolean =>
-  allLists(context, sandbox)?.some((lists) => lists.every(({ allowed }) => mayAsk(allowed, name) || mayAsk(allowed, serviceHost(name)))) ??
-  true;
+  allLists(context, sandbox)?.some((lists) => lists.every(({ allowed }) => allowsLookup(allowed, name))) ?? true;
 
 /** Reports whether the sandbox can look up the keys of this zone, because an allowed name is in it. */
 export const mayAskKeys = (context: Records, sandbox: Limited, zone: string): boolean =>
@@ -320,7 +322,7 @@ export const mayAskKeys = (context: Records, sandbox: Limited, zone: string): bo
 export const hiddenBy = (context: Records, sandbox: Limited, name: string): string =>
   viewEndpoints(context, sandbox)
     .flatMap((view) => namedLists(context, sandbox, view, "egress"))
-    .find(({ allowed }) => !mayAsk(allowed, name))?.by ?? "";
+    .find(({ allowed }) => !allowsLookup(allowed, name))?.by ?? "";
 
 /** Reports whether the endpoint's lists allow this port at an address that the name has. */
 export const opensPort = (
@@ -330,12 +332,12 @@ export const opensPort = (
   name: string,
   { protocol, number }: { readonly protocol: string; readonly number: number },
 ): boolean =>
-  listsOf(context, sandbox, view).every(({ allowed }) =>
+  listsOf(context, asEnforced(sandbox), view).every(({ allowed }) =>
     allowedAs(allowed, name, true).some((one) => ["any", protocol].includes(one.protocol) && one.first <= number && number <= one.last),
   );
 
 /** Reports whether an address of the name would be opened for the sandbox. */
 export const opensName = (context: Records, sandbox: Limited, name: string, isLocal: boolean): boolean =>
   viewEndpoints(context, sandbox).some((view) =>
-    listsOf(context, sandbox, view).some(({ allowed }) => allowedAs(allowed, name, isLocal).length > 0),
+    listsOf(context, asEnforced(sandbox), view).some(({ allowed }) => allowedAs(allowed, name, isLocal).length > 0),
   );

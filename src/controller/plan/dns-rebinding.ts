@@ -1,19 +1,16 @@
 // Checks the addresses to which names outside lead. The owner of such a name could point it to this host's own ports, to sandboxes, or to
 // the address where clouds keep a machine's credentials. So no name outside opens such an address.
 
-import { addressRange, isSameAddress, unmapped } from "../../net/address.ts";
+import { isSameAddress, unmapped } from "../../net/address.ts";
 import { containsAddress } from "../../net/prefix.ts";
-import { isCloudService } from "../../policy/clouds.ts";
-import { placeOf } from "../../policy/rules.ts";
+import { isNeverOpened, placeOf } from "../../policy/rules.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { subnetsOf } from "./host-conflicts.ts";
-
-const OWN_RANGES: readonly string[] = ["loopback", "linkLocal", "unspecified"];
 
 /** Reports whether the address belongs to this host or its cloud, is link-local, or is in one of Weft's networks. */
 export function isInside({ attached, state }: Pick<PlanContext, "attached" | "state">, text: string): boolean {
   const address = unmapped(placeOf(text));
-  if (OWN_RANGES.includes(addressRange(address)) || isCloudService(address) || attached.addresses.includes(text)) return true;
+  if (isNeverOpened(text) || attached.addresses.includes(text)) return true;
   const networks = [...state.networks.values()].filter((network) =>
     subnetsOf([network]).some(({ prefix }) => containsAddress(prefix, address)),
   );

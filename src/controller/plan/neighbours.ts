@@ -3,6 +3,7 @@
 
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
+import { asEnforced } from "../../policy/audit.ts";
 import { addressRule } from "../../policy/rules.ts";
 import { hasName } from "../../policy/stations.ts";
 import { isComposeName } from "../../policy/words.ts";
@@ -21,7 +22,7 @@ type Named = Pick<EndpointRecord, "name" | "aliases">;
 export function neighbourDeclaration(context: Records, endpoint: EndpointRecord, sandbox: SandboxRecord): Declaration | null {
   const view = viewEndpoint(context, endpoint);
   if (isEgress(view.network) || !policyOf(view.network).resolvesNames) return null;
-  const rules = listsOf(context, sandbox, view).flatMap(({ list, allowed }) =>
+  const rules = listsOf(context, asEnforced(sandbox), view).flatMap(({ list, allowed }) =>
     allowed.flatMap((one) => {
       const addresses = one.kind === "name" && !one.below ? addressesListed(context, view, one.name) : [];
       return addresses.map((to) => addressRule(endpoint.id, list, to, one));

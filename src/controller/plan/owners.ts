@@ -6,6 +6,7 @@
 
 import type { Declaration } from "../../datapath/declarations.ts";
 import { formatPrefix } from "../../net/prefix.ts";
+import { asEnforced } from "../../policy/audit.ts";
 import { insideRules } from "../../policy/rules.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX, SERVICE_PREFIX } from "../../store/keys.ts";
@@ -137,7 +138,7 @@ export const hasRules = (owner: string): boolean => /^(endpoint|callers|neighbou
 /** Each address of a name has an owner, so one more costs the same however many there are. */
 const nameDeclaration = (context: PlanContext, id: Id, name: string, address: string): Declaration | null =>
   ofEndpoint((_, endpoint, sandbox) => {
-    const looked = isLimited(context, sandbox) ? context.openNames.find(sandbox.id, name, address) : undefined;
+    const looked = isLimited(context, asEnforced(sandbox)) ? context.openNames.find(sandbox.id, name, address) : undefined;
     const rules = looked === undefined ? [] : nameRules(context, sandbox, viewEndpoint(context, endpoint))(looked);
     return rules.length === 0 ? null : { rules };
   })(context, id);

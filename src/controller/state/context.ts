@@ -185,7 +185,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly running: ReadonlyMap<Id, ProgramRecord> & { readonly generation: number };
   readonly datapath: Pick<DatapathService, "dumpBackends">;
   readonly nat?: Pick<HostNat, "blocked" | "isUnconfined" | "warnings">;
-  readonly names: Pick<NameService, "extraHosts" | "namesOf" | "warning" | "whereTo">;
+  readonly names: Pick<NameService, "extraHosts" | "isForgeable" | "namesOf" | "searchOf" | "warning" | "whereTo">;
   readonly openNames: Pick<OpenNames, "find" | "of">;
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;

@@ -22,9 +22,11 @@ export interface LayoutService extends Readonly<Record<"name" | "composeVersion"
   readonly networks: string[];
   readonly lists: Readonly<Record<"key" | "network" | "text", string>>[];
   readonly extraHosts: Record<string, string>;
+  readonly dnsServers: string[];
+  readonly audited: boolean;
 }
 
-export interface LayoutNetwork extends Readonly<Record<"name" | "key" | "driver" | "ipamDriver", string>> {
+export interface LayoutNetwork extends Readonly<Record<"name" | "key" | "driver" | "ipamDriver" | "project", string>> {
   readonly ipv6: boolean;
   readonly pools: Readonly<Record<"subnet" | "gateway" | "ipRange", string>>[];
   readonly internal: boolean;

@@ -126,9 +126,8 @@ export const outsideName = ({ names }: Pick<ViewContext, "names">, address: stri
 
 export const isOwnAddress = ({ attached }: Pick<ViewContext, "attached">, address: string): boolean => attached.addresses.includes(address);
 
-const mayBeJudged = ({ egress, ingress }: SandboxRecord, networks: readonly NetworkRecord[]): boolean =>
-  egress !== undefined ||
-  ingress !== undefined ||
+const mayBeJudged = ({ egress, ingress, audit }: SandboxRecord, networks: readonly NetworkRecord[]): boolean =>
+  (egress ?? ingress ?? audit) !== undefined ||
   networks.some(({ policies = [], options }) => policies.length > 0 || "weft.egress" in options || "weft.ingress" in options);
 
 /**

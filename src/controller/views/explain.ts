@@ -6,8 +6,10 @@ import { tryParseAddress } from "../../net/address.ts";
 import type { Protocol } from "../../net/port-spec.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { asEnforced, auditedBy } from "../../policy/audit.ts";
 import { withAzure } from "../../policy/clouds.ts";
 import { decide, type Peer } from "../../policy/decide.ts";
+import { allowedAs } from "../../policy/led-names.ts";
 import { coversPort, isListed } from "../../policy/listed.ts";
 import { fromProjectOf, isOwnName, meantBy } from "../../policy/meant.ts";
 import type { Direction } from "../../policy/policies.ts";
@@ -17,7 +19,7 @@ import { hasName, type Station, type StationNetwork } from "../../policy/station
 import type { Allowed, Ports } from "../../policy/words.ts";
 import type { EndpointRecord, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isEgress, policyOf } from "../../records/roles.ts";
-import { allowedAs, allowedAt, namedLists } from "../plan/allowlists.ts";
+import { allowedAt, namedLists } from "../plan/allowlists.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { exitOf } from "../plan/exits.ts";
 import { stationNetwork } from "../plan/policies.ts";
@@ -39,8 +41,12 @@ export interface ExplainRequest {
   readonly port: Port;
   /** Absent: the first network that both are on. */
   readonly network?: string;
-  /** The name that leads the client to `to`, which is an address. */
-  readonly calledAs?: string;
+  /** The names that lead the client to `to`, and open it if they are listed. Default: `to`, if that is a name outside. */
+  readonly calledAs?: readonly string[];
+  /** What the history knows about a service's calls to the name `to`. */
+  readonly recorded?: (
+    service: string,
+  ) => { readonly isDirect?: true | undefined; readonly calledAddresses?: readonly string[] | undefined } | undefined;
 }
 
 type Records = Pick<ViewContext, "attached" | "cluster" | "drivers" | "names" | "openNames" | "overShare" | "state">;
@@ -144,7 +150,8 @@ function explainOn(
   const end = (text: string): Peer => {
     const peer = peerAt(own, text);
     if (peer !== null) return text === to && calledAs !== undefined ? { ...peer, calledAs } : peer;
-    if (text === to && text.includes(".")) return { station: null, network: null, addresses: [], name: text.toLowerCase() };
+    if (text === to && text.includes("."))
+      return { station: null, network: null, addresses: [], name: calledAs?.length === 0 ? "" : text.toLowerCase() };
     throw notFound(`network ${network.name} has no sandbox or service ${text}: use one of its names, or an address`);
   };
   const [client, server] = [end(from), end(to)];
@@ -235,13 +242,13 @@ interface Side {
 }
 
 /** The ports that the list opens at the peer's addresses because the client knows them by a name, as in plan/allowlists.ts. */
-function portsByName(context: Records, client: Peer, { addresses, calledAs, station }: Peer, allowed: readonly Allowed[]): Ports[] {
+function portsByName(context: Records, client: Peer, { addresses, calledAs = [], station }: Peer, allowed: readonly Allowed[]): Ports[] {
   const sandbox = sandboxOf(context, client);
   if (sandbox === undefined) return [];
   const given = (context.names.extraHosts?.(sandbox) ?? []).filter(({ address }) => addresses.includes(address));
   // A name can end with that of its network: db.shop.
-  const isLocal = calledAs !== undefined && hasName(station?.names ?? [], calledAs.replace(/\.[^.]*$/, ""));
-  const asked = calledAs === undefined ? [] : addresses.map((address) => ({ name: calledAs, address, isLocal }));
+  const isLocal = (name: string): boolean => hasName(station?.names ?? [], name.replace(/\.[^.]*$/, ""));
+  const asked = calledAs.flatMap((name) => addresses.map((address) => ({ name, address, isLocal: isLocal(name) })));
   const looked = [...context.openNames.of(sandbox.id), ...asked].filter(({ address }) => addresses.includes(address));
   return [
     ...given.flatMap(({ name }) => allowedAs(allowed, name.toLowerCase(), false)),
@@ -258,19 +265,22 @@ function stepsOf(context: Records, { network, own, direction, subject, peer, por
   const sandbox = subject.station.names[0]!;
   const step = (by: string, isAllowed: boolean): ExplainedStep => ({ sandbox, direction, by, isAllowed });
   const inside = insideRules(context.attached.subnets.map(formatPrefix)).map(({ prefix }) => prefix);
-  const lists = listsOf(context, network, subject.station, direction).map(({ by, allowed }) =>
-    step(
-      by,
-      isListed(withAzure(allowed, direction), peer, port, inside) ||
-        (direction === "egress" && portsByName(context, subject, peer, allowed).some((one) => coversPort(one, port))),
-    ),
-  );
+  // As in addressesOfCaller.
+  const service = direction === "ingress" ? peer.station?.compose?.composeName : undefined;
+  const named = service === undefined ? peer : { ...peer, station: { names: [...peer.station!.names, service] } };
+  const lists = listsOf(context, network, subject.station, direction).map(({ by, allowed }, at) => {
+    const isAllowed =
+      isListed(withAzure(allowed, direction), named, port, inside) ||
+      (direction === "egress" && portsByName(context, subject, peer, allowed).some((one) => coversPort(one, port)));
+    const own = at === 0 ? sandboxOf(context, subject) : undefined;
+    return own?.audit?.[direction] && !own[direction] ? step(auditedBy(direction, isAllowed), true) : step(by, isAllowed);
+  });
   const wanted = port === null ? null : { protocol: port.protocol, first: port.number };
   const { closing, allowing } = decide(network.policies ?? [], direction, { subject: subject.station, peer, own }, wanted);
   if (closing.length === 0) return lists;
   if (peer.name !== undefined) {
     throw invalidArgument(
-      `policy ${closing[0]!.name} restricts ${sandbox}, and policies match addresses, not names: use one of the addresses of ${peer.name}`,
+      `policy ${closing[0]!.name} restricts ${sandbox}, and policies match addresses, not names: use one of the addresses of ${peer.name || "that name"}`,
     );
   }
   const isAllowed = allowing !== null && !isOf(context.overShare.namespaces, allowing);
@@ -311,5 +321,5 @@ function listsOf(
 ): ReturnType<typeof namedLists> {
   const sandbox = isService ? undefined : context.state.sandboxByName(names[0]!);
   const view = sandbox && viewEndpoints(context, sandbox).find((one) => one.network.id === network.id);
-  return sandbox === undefined || view === undefined ? [] : namedLists(context, sandbox, view, direction);
+  return sandbox === undefined || view === undefined ? [] : namedLists(context, asEnforced(sandbox), view, direction);
 }

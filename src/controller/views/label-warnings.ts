@@ -3,6 +3,7 @@
 import type { Said } from "../../base/phrase.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { AUDIT_LABEL, asEnforced } from "../../policy/audit.ts";
 import { coversPort } from "../../policy/listed.ts";
 import { readIngress } from "../../policy/words.ts";
 import {
@@ -34,9 +35,10 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnos
     ? []
     : [
         ...ofDoubtful(context, sandbox),
-        ...ofLists(sandbox),
+        ...ofLists(asEnforced(sandbox)),
+        ...ofAudit(sandbox),
         ...ofMisspelt(sandbox),
-        ...ofIngressPorts(sandbox),
+        ...ofIngressPorts(asEnforced(sandbox)),
         ...ofUnknown(context, sandbox),
         ...ofOtherProxies(sandbox),
         ...ofOptions(context, sandbox),
@@ -71,7 +73,7 @@ const KEYS_MAX = 10;
 export const usedByPolicies = ({ state }: Pick<Records, "state">, id: Id): string[] =>
   state.endpointsOfSandbox(id).flatMap(({ networkId }) => labelKeys(state.networks.get(networkId)?.policies ?? []));
 
-export const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS];
+export const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS, AUDIT_LABEL];
 
 const misspeltOf = ({ engine, labels, doubtful }: SandboxRecord): MisspeltList[] =>
   engine === "docker" ? misspeltLists({ ...doubtful?.labels, ...labels }).slice(0, KEYS_MAX) : [];
@@ -179,6 +181,13 @@ const ofLists = (sandbox: SandboxRecord): Diagnostic[] =>
     const warn = diagnostic("label-idle", name);
     return warn`the label ${key} doesn't limit container ${name}, because Weft couldn't read it before the container started: ${advice}`;
   });
+
+function ofAudit({ name, labels, audit }: SandboxRecord): Diagnostic[] {
+  const [warn, remove] = [diagnostic(audit ? "allowlist-audited" : "label-idle", name), remedy`remove the label ${AUDIT_LABEL}`];
+  if (audit)
+    return [warn`the allowlists of container ${name} aren't enforced, and only record what they would refuse. To enforce them, ${remove}`];
+  return /^true$/i.test(labels[AUDIT_LABEL] ?? "") ? [warn`container ${name} has no allowlist of its own to audit: ${remove}`] : [];
+}
 
 /** `weft.ingress` judges the container's port, but users often write the host's. */
 function ofIngressPorts({ name, ingress, ports }: SandboxRecord): Diagnostic[] {

@@ -22,6 +22,7 @@ export const CONTAINERS = {
   "label-from-image": ["warning", "sandbox", "A label may come from the container's image, so it grants nothing."],
   "setting-idle": ["warning", "sandbox", "A sandbox's bandwidth isn't limited, or it isn't advertised, although it asks for that."],
   "egress-address-idle": ["warning", "sandbox", "A sandbox's connections don't use its egress address, or get no replies there."],
+  "allowlist-audited": ["warning", "sandbox", "A container's allowlists aren't enforced, because it has the label `weft.audit`."],
   "rules-bypassed": ["warning", "sandbox", "Another network carries a container's traffic past its allowlists or policies."],
   "fault-bypassed": ["warning", "sandbox", "One of Docker's networks carries a container's traffic past a fault."],
   "second-copy": ["error", "sandbox", "A service with a volume has started on a second host, and its name stays with the first."],

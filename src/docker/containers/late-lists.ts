@@ -2,16 +2,16 @@ import { pause, systemTimers } from "../../base/clock.ts";
 import { hasCode, invalidArgument } from "../../base/errors.ts";
 import type { Phrase, Said } from "../../base/phrase.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
+import type { OwnLists } from "../../policy/audit.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { Gateways } from "../gateway/gateways.ts";
 import type { DockerContext } from "../host.ts";
 import type { Connected } from "../mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
-import type { Lists } from "../records.ts";
 import { containerLists, hasLists, type ListSources } from "./lists.ts";
 import { LEARN_MS } from "./names.ts";
 
-export const UNTIL_KNOWN: Lists = { egress: ["none"], ingress: ["none"] };
+export const UNTIL_KNOWN: OwnLists = { egress: ["none"], ingress: ["none"] };
 
 export interface LateListsOptions extends Pick<DockerContext, "host" | "records" | "log"> {
   readonly gateways: Pick<Gateways, "open">;
@@ -61,7 +61,7 @@ export class LateLists {
     const way = this.#otherWay(path, container);
     if (way === undefined) this.#otherWays.delete(path);
     else this.#otherWays.set(path, way);
-    let lists: Lists;
+    let lists: OwnLists;
     try {
       lists = await containerLists(records, endpoints, sources);
       if (isClosed && hasLists(lists) && way !== undefined) throw invalidArgument(bypass(way));

@@ -9,6 +9,7 @@
 // If Docker's files can't be read, the lists follow from its API, and the container has no traffic until then (late-lists.ts).
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import { label, remedy, say } from "../../base/phrase.ts";
+import { AUDIT_LABEL, isAudit, type OwnLists } from "../../policy/audit.ts";
 import { allowlistWords, requestedWords } from "../../policy/words.ts";
 import type { Labels } from "../../projects/labels.ts";
 import { composeReference } from "../../records/compose-references.ts";
@@ -38,7 +39,7 @@ export function listsIn(given: Readonly<Record<string, unknown>> | null | undefi
   return lists;
 }
 
-export const hasLists = ({ egress, ingress }: Lists): boolean => egress !== undefined || ingress !== undefined;
+export const hasLists = ({ egress, ingress }: OwnLists): boolean => egress !== undefined || ingress !== undefined;
 
 /** Throws unless all that have a list for a direction have the same one. */
 function agreed(all: readonly Lists[]): Lists {
@@ -88,7 +89,7 @@ export async function containerLists(
   records: Pick<DockerRecords, "keptLists" | "keepLists" | "hasDamaged" | "predatesSpellingCheck">,
   endpoints: readonly DockerEndpoint[],
   sources: ListSources,
-): Promise<Lists> {
+): Promise<OwnLists> {
   const { id, driverOptions, labels, doubtful, createdAt } = sources;
   if (!records.predatesSpellingCheck(createdAt)) refuseMisspelt(sources);
   const given = agreed([listsOfEndpoints(endpoints), ...[...driverOptions, labels].map((one) => listsIn(one))]);
@@ -97,7 +98,8 @@ export async function containerLists(
   const lists = { ...records.keptLists(id), ...given };
   if (hasLists(given)) await records.keepLists(id, lists);
   const missing = DIRECTIONS.filter((direction) => lists[direction] === undefined);
-  return { ...listsIn(doubtful?.labels, missing), ...lists };
+  const all = { ...listsIn(doubtful?.labels, missing), ...lists };
+  return hasLists(all) && isAudit(labels[AUDIT_LABEL]) ? { audit: all } : all;
 }
 
 /** Docker doesn't say whose start a refused Join has failed. */

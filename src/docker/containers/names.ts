@@ -135,7 +135,7 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
     const answers = await Promise.all(places.map(({ NetworkID }) => (NetworkID === networkId ? first : docker.network(NetworkID))));
     const networks = places.flatMap((place, at) => (answers[at] ? { place, network: answers[at] } : []));
     const named = networks.filter(({ network }) => network.Name !== DEFAULT_BRIDGE && !network.Ingress);
-    const { Dns, DnsOptions } = container.HostConfig ?? {};
+    const { Dns, DnsSearch, DnsOptions } = container.HostConfig ?? {};
     const foreign = named.flatMap(({ place, network }) => (records.network(place.NetworkID) ? [] : membersOf(network)));
     const publish = (): void => {
       known.view = {
@@ -143,7 +143,7 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
           ...engineNetwork(network, place, known.names),
           stopped: known.stopped?.get(place.NetworkID) ?? [],
         })),
-        dns: { servers: Dns ?? [], search: [], options: DnsOptions ?? [] },
+        dns: { servers: Dns ?? [], search: DnsSearch ?? [], options: DnsOptions ?? [] },
         isPartial: foreign.some(([, { EndpointID }]) => !known.names.has(EndpointID)),
         hasOtherEgress: networks.some(({ place, network }) => !records.network(place.NetworkID) && !network.Internal && !network.Ingress),
       };

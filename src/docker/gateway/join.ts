@@ -2,13 +2,14 @@
 // closed until it is arranged (gateways.ts).
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import { option, parted, remedy, say } from "../../base/phrase.ts";
+import type { OwnLists } from "../../policy/audit.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { type DockerHost, networkOf } from "../host.ts";
 import { GATEWAY_BRIDGE, type StoredContainer, type StoredNetwork } from "../mirror/files/container.ts";
 import type { DockerNetworks } from "../networks/networks.ts";
 import { isOfSwarm } from "../networks/swarm.ts";
 import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../protocol/messages.ts";
-import type { DockerEndpoint, DockerNetwork, DockerRecords, Lists } from "../records.ts";
+import type { DockerEndpoint, DockerNetwork, DockerRecords } from "../records.ts";
 import type { GatewayBridge } from "./bridge.ts";
 import type { Gateways } from "./gateways.ts";
 import { hasNumberedName, nameInterface } from "./interface-names.ts";
@@ -27,7 +28,7 @@ interface Request extends Pick<Message<typeof join>, "Options"> {
   readonly endpoint: DockerEndpoint;
   readonly network: NetworkRecord;
   readonly namespacePath: string;
-  readonly lists: Lists;
+  readonly lists: OwnLists;
 }
 
 const FULL = `the subnet of ${GATEWAY_BRIDGE} is full. The ports still work. To list them, recreate that network with a larger subnet`;

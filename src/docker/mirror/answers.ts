@@ -95,6 +95,7 @@ export interface Inspected {
     readonly ExtraHosts?: Texts;
     readonly VolumesFrom?: Texts;
     readonly Dns?: Texts;
+    readonly DnsSearch?: Texts;
     readonly DnsOptions?: Texts;
   };
   readonly NetworkSettings?: NonNullable<Connected["NetworkSettings"]> & { readonly Ports?: Bindings };

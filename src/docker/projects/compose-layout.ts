@@ -4,6 +4,7 @@ import { networkInterfaces } from "node:os";
 import { forbidden } from "../../base/errors.ts";
 import type { ComposeLayout, LayoutNetwork, LayoutService } from "../../controller/state/engines.ts";
 import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
+import { AUDIT_LABEL } from "../../policy/audit.ts";
 import { isOneOff } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type DockerContext, networkOf } from "../host.ts";
@@ -45,7 +46,9 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   for (const [name, members] of replicas) {
     const inspected = await docker.inspect(members[0]!.Id).catch(cannotAsk);
     const owner = ownerAmong(all, members[0]!);
-    if (inspected !== null) services.push({ name, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
+    const { Id, Labels } = members[0]!;
+    const audited = /^true$/i.test(Labels?.[AUDIT_LABEL] ?? "") && records.givenLabels(Id)?.includes(AUDIT_LABEL) === true;
+    if (inspected !== null) services.push({ name, audited, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
   }
   const described = networks
     .filter(({ Name }) => used.has(Name))
@@ -55,6 +58,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
       return {
         ...{ name: Name, driver: weft === undefined ? Driver : "weft", internal: Boolean(Internal || weft?.internal) },
         key: Labels?.[PROJECT_LABEL] === project ? keyOf(Name, Labels) : "",
+        project: Labels?.[PROJECT_LABEL] ?? "",
         shared: all.some((one) => projectOf(one) !== project && userNetworksOf(one).includes(Name)),
         ...{ options: { ...Object.fromEntries(lists), ...Options }, ipv6: EnableIPv6 === true, ipamDriver: IPAM?.Driver ?? "default" },
         pools: (IPAM?.Config ?? []).map(({ Subnet = "", Gateway = "", IPRange = "" }) => ({
@@ -76,7 +80,7 @@ function keyOf(name: string, labels: NonNullable<NetworkAnswer["Labels"]>): stri
   return key === name && labels["com.docker.compose.version"]?.startsWith("1.") ? "" : key;
 }
 
-function describe(members: readonly Listed[], inspected: Inspected): Omit<LayoutService, "name" | "sharesWith"> {
+function describe(members: readonly Listed[], inspected: Inspected): Omit<LayoutService, "name" | "audited" | "sharesWith"> {
   const [{ Labels, HostConfig }] = members as [Listed];
   const mode = HostConfig?.NetworkMode ?? "";
   const places = Object.entries(inspected.NetworkSettings?.Networks ?? {}).map(
@@ -90,6 +94,7 @@ function describe(members: readonly Listed[], inspected: Inspected): Omit<Layout
     composeVersion: Labels?.["com.docker.compose.version"] ?? "",
     networkMode: mode.startsWith("container:") ? "container" : MODES.includes(mode) ? mode : "",
     networks: userNetworksOf(inspected),
+    dnsServers: [...(inspected.HostConfig?.Dns ?? [])],
     lists: [...places, ["", Labels] as const].flatMap(([network, given]) =>
       Object.entries(given ?? {}).flatMap(([key, text]) => (LIMIT_OPTIONS.includes(key) ? { key, network, text: String(text) } : [])),
     ),

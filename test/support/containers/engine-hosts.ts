@@ -68,9 +68,9 @@ export abstract class EngineHost extends WeftHost {
     await this.weft("status", "--wait", "50s");
   }
 
-  async killWeft(): Promise<void> {
+  async killWeft(signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
     // nsenter can't collect the daemon while it is stopped itself.
-    this.signalWeft("SIGKILL");
+    this.signalWeft(signal);
     process.kill(this.#parent, "SIGCONT");
     await this.machine.lab.ended(this.#parent);
   }

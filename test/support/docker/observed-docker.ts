@@ -21,14 +21,15 @@ export class ObservedDocker {
   nowMs = 1_000_000;
   /** How many containers Docker has described, in all answers. */
   described = 0;
-  readonly history = new History(() => this.nowMs);
+  readonly history: History;
   readonly mirror = new DockerMirror(dockerdAt("", () => null));
   readonly containers: Containers;
   readonly edges: Edges;
   readonly #listed = new Map<string, object>();
   #tell: (event: DockerEvent) => void = () => {};
 
-  constructor(engine: Engine = NO_ENGINE) {
+  constructor(engine: Engine = NO_ENGINE, history?: History) {
+    this.history = history ?? new History(() => this.nowMs);
     this.mirror.api.get = async <T>(path: string): Promise<T> => {
       if (path === "/version") return {} as T;
       if (path === "/networks") return NETWORKS as T;

@@ -25,6 +25,7 @@ import { startController } from "./controller.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 import { FakeDatapath } from "./fake-datapath.ts";
 import { MemoryKeys } from "./memory-keys.ts";
+import type { MemoryNames } from "./memory-names.ts";
 import { MemoryNamespaces } from "./memory-namespaces.ts";
 import { MemoryNat } from "./memory-nat.ts";
 import { MemoryStore } from "./memory-store.ts";
@@ -70,6 +71,7 @@ export interface ServedApi {
   readonly datapath: FakeDatapath;
   readonly faults: Faults;
   readonly keys: MemoryKeys;
+  readonly names: MemoryNames;
   readonly cluster: FakeCluster;
   readonly client: ApiClient;
   readonly server: ApiServer;
@@ -143,7 +145,8 @@ export async function serveApi(at?: string, observation?: Observation): Promise<
   const underlay = { addresses: ["192.0.2.1", "2001:db8::1"], mtuBytes: 1500, vxlanPort: 4789 };
   const options = { underlay, clock: { nowIso: () => clock.now }, nat: new MemoryNat(), machines, healthProbe: async () => {} };
   const store = new MemoryStore();
-  const controller = observe((await startController({ store, namespaces, datapath, keys, options })).controller);
+  const bench = await startController({ store, namespaces, datapath, keys, options });
+  const controller = observe(bench.controller);
   const cluster = new FakeCluster();
   const logged: Record<string, unknown>[] = [];
   const log = createLogger({ level: "debug", format: "json", to: { write: (line) => logged.push(JSON.parse(line)) } });
@@ -178,6 +181,7 @@ export async function serveApi(at?: string, observation?: Observation): Promise<
   const client = new ApiClient(socketPath);
   return {
     ...{ controller, datapath, faults, keys, clock, namespaces, store, cluster, client, server, socketPath, folder, logged, history },
+    names: bench.names,
     async close() {
       client.close();
       await server.close();

@@ -13,6 +13,8 @@ export class MemoryNames implements NameService {
   /** How to resolve names outside. Null: no server answers. */
   outside: (question: WhereTo) => readonly string[] | null = () => null;
 
+  searchOf: () => readonly string[] = () => [];
+
   constructor(namespaces: MemoryNamespaces) {
     this.#namespaces = namespaces;
   }

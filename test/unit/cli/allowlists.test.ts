@@ -1,5 +1,5 @@
 // weft policy suggest and check, over a real socket and history. test/nightly/docker-suggestions.test.ts has real Dockers and Composes.
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { parse } from "yaml";
@@ -8,19 +8,11 @@ import type { Sighting } from "../../../src/history/types.ts";
 import { type CliResult, cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 import { call, failed, visit } from "../../support/map/sightings.ts";
+import { network, service } from "../../support/policies/layouts.ts";
 
 let api: ServedApi;
 let services: LayoutService[];
 let networks: LayoutNetwork[];
-
-const service = (name: string, more: Partial<LayoutService> = {}): LayoutService => ({
-  ...{ name, aliases: [], addresses: [], composeVersion: "2.40.3", networkMode: "", sharesWith: "" },
-  ...{ networks: ["shop_default"], lists: [], extraHosts: {}, ...more },
-});
-const network = (name: string, key: string, more: Partial<LayoutNetwork> = {}): LayoutNetwork => ({
-  ...{ name, key, driver: "bridge", internal: false, shared: key === "", options: {} },
-  ...{ ipv6: false, ipamDriver: "default", pools: [], ...more },
-});
 
 beforeEach(async () => {
   api = await serveApi();
@@ -152,7 +144,7 @@ describe("suggest", () => {
     networks[0] = network("shop_default", "default", { driver: "weft" });
     record(call("shop/app", "api.pay.example", 443), call("shop/app", "telemetry.example", 443));
     const { stdout } = await weft("suggest shop");
-    expect(parse(stdout)).toMatchObject({ services: { app: { labels: { "weft.egress": "api.pay.example:443" } } } });
+    expect(parse(stdout)).toMatchObject({ services: { app: { labels: { "weft.egress": "*.pay.example" } } } });
     expect(parse(stdout).networks).toEqual({ default: { driver: "weft" } });
     expect((await weft("check shop")).stdout).toMatch(/shop\/app +telemetry.example +443\/tcp +1 .*weft.egress of shop\/app/);
   });
@@ -170,7 +162,7 @@ describe("suggest", () => {
   it("drops a nameless connection from before the history once a restart has shown a name", async () => {
     services.push(service("shop/old"));
     api.history.present("shop/old", false);
-    record(call("shop/old", "9.9.9.9", 7000, { connections: 0 }), call("shop/old", "9.9.9.8", 7000));
+    record(call("shop/old", "9.9.9.9", 7000), call("shop/old", "9.9.9.8", 7000, { isDirect: true }));
     const file = fileWith('old: { labels: { weft.egress: "feed.example:7000" } }');
     expect(await lost(file)).toEqual(["9.9.9.8 7000", "9.9.9.9 7000"]);
     api.history.present("shop/old", true);
@@ -186,6 +178,96 @@ describe("suggest", () => {
     const { stdout, stderr } = await weft("suggest shop");
     expect(stderr).toMatch(/and 1 other covers only less than [\s\S]*no start of shop\/old was recorded/);
     expect(stdout.match(/\w+(?=:\n +# may lack connections that were already open and idle)/g)).toEqual(["old"]);
+  });
+});
+
+describe("changing subdomains", () => {
+  it.each([
+    ["podN.blob.example.com", 3, "*.blob.example.com:443"],
+    ["podN.blob.example.com", 30, "*.blob.example.com:443"],
+    ["video.nodeN.example.co.uk", 10, "*.example.co.uk:443"],
+  ])("%s, %d times, become %s", async (form, count, list) => {
+    for (let at = 0; at < count; at++) record(call("shop/app", form.replace("N", String(at)), 443));
+    expect(await suggested()).toBe(list);
+  });
+
+  it.each(["co.uk", "github.io", "s3.amazonaws.com", "blob.core.windows.net", "lan"])("never open all of %s", async (suffix) => {
+    for (let at = 0; at < 12; at++) record(call("shop/app", `name${at}.${suffix}`, 443));
+    expect((await suggested()).split(", ")).toHaveLength(12);
+  });
+});
+
+it("keeps no name that was only looked up, and says what it therefore can't tell", async () => {
+  api.history.lookedUp("shop/app", "private.example");
+  expect(JSON.stringify(api.history.contents())).not.toContain("private");
+  expect(await suggested()).toBe("internet:53");
+  const check = (): Promise<CliResult> => weft("check shop -f -", fileWith("app: { labels: { weft.egress: '*.example' } }"));
+  expect(await check()).toMatchObject({ stdout: expect.stringContaining("can't tell"), stderr: expect.stringContaining("weft.audit") });
+  record(call("shop/app", "private.example", 443));
+  expect([await suggested(), (await check()).stdout]).toEqual(["private.example:443", expect.stringContaining("allow every")]);
+});
+
+it("narrows a list once a restarted service uses its resolver", async () => {
+  const usual = call("shop/app", "pay.example", 443, { askedNames: ["pay.example"] });
+  record({ ...usual, isDirect: true }, usual);
+  expect(await suggested()).toBe("internet:443");
+  api.history.present("shop/app", true);
+  record(usual);
+  expect(await suggested()).toBe("pay.example:443");
+});
+
+it("prints labels for a panel, with the service's weft.ingress", async () => {
+  services[1] = service("shop/db", { lists: [{ key: "weft.ingress", network: "", text: "app:5432" }] });
+  const { db } = parse((await weft("suggest shop --labels")).stdout).services;
+  expect(db).toEqual({ labels: { "weft.egress": "none", "weft.ingress": "app:5432" } });
+  expect((await weft("check shop -f -", fileWith("db: { labels: { weft.egress: none } }"))).stderr).toContain(
+    "the files lack the weft.ingress",
+  );
+});
+
+describe("suggest --write", () => {
+  const path = (): string => join(api.folder, "compose.override.yaml");
+  const write = async (text: string, main = "services: { app: {}, db: {} }"): Promise<CliResult & { text: string }> => {
+    record(call("shop/app", "pay.example", 443), call("shop/app", "a.own.example", 443));
+    writeFileSync(join(api.folder, "compose.yaml"), main);
+    writeFileSync(path(), text);
+    return { ...(await weft(`suggest shop --labels --write ${path()}`)), text: readFileSync(path(), "utf8") };
+  };
+
+  it.each([
+    `    labels:\n      weft.egress: "\${OWN:-*.own.example}@" # ours\n      weft.domain: shop.example.com\n`,
+    "    labels:\n      # ours\n      - weft.egress=*.own.example@\n      - weft.ingress=door\n",
+    "    networks:\n      default:\n        driver_opts:\n          weft.egress: a.own.example, unused.example@\n",
+  ])("only adds to what the user has written, and only once: %j", async (app) => {
+    const before = `# Mine.\nservices:\n  app:\n${app}`;
+    const { text } = await write(before.replace("@", ""));
+    const more = '  db:\n    labels:\n      weft.egress: "none"\nnetworks:\n  default:\n    driver: weft\n';
+    expect(text).toBe(before.replace("@", ", pay.example:443") + more);
+    expect(await write(text)).toMatchObject({ text, stdout: expect.stringContaining("needs no change") });
+  });
+
+  it.each(["{ labels: *own }", "{ <<: *base }", "*base"])("doesn't widen a list that another service shares, with %s", async (form) => {
+    const { text } = await write(
+      `x-a: &own { weft.egress: a.own.example, team: b }\nx-b: &base { labels: *own }\nservices: { app: ${form}, db: ${form} }`,
+    );
+    expect(parse(text, { merge: true }).services).toEqual({
+      app: { labels: { "weft.egress": "a.own.example, pay.example:443", team: "b" } },
+      db: { labels: { "weft.egress": "a.own.example", team: "b" } },
+    });
+  });
+
+  it("leaves other values as they are spelt", async () => {
+    const before =
+      "services:\n  app:\n    environment:\n      UMASK: 022\n      ID: 123456789012345678901\n      V: 1.10\n    ports: !reset []\n";
+    expect((await write(before)).text).toContain(before);
+  });
+
+  it.each([
+    ["services: [", undefined, "compose.override.yaml: "],
+    ["", "services: { blog: {} }", "has no service app"],
+    ["services: { app: { labels: &a { b: c } }, db: { labels: *a } }", undefined, "has the anchor &a"],
+  ])("changes nothing in %j beside %j", async (text, main, message) => {
+    expect(await write(text, main)).toMatchObject({ code: 2, text, stderr: expect.stringContaining(message) });
   });
 });
 

@@ -78,7 +78,10 @@ describe("a call by a domain has one row, with all connections and bytes", () =>
     await start(docker, 2, "db", "172.18.0.3");
     for (const name of names) {
       const message = packet.encode({ type: "response", questions: [{ name, type: "A" }], answers: [{ name, type: "A", data: address }] });
-      docker.edges.take({ edges: [], answers: [{ cgroup: 1, message, isStream: false }], missedPackets: 0 }, docker.nowMs);
+      docker.edges.take(
+        { edges: [], answers: [{ cgroup: 1, message, isStream: false, isLocal: true, isResolver: true }], missedPackets: 0 },
+        docker.nowMs,
+      );
       read(docker, [edge(1, address, { ...WORKED, attempts: 3, connections: 3 })]);
       read(docker, [edge(1, address, { receivedBytes: 1000 })]);
     }
@@ -133,7 +136,7 @@ describe("names that share an address", () => {
   function use(docker: ObservedDocker, names: readonly string[], ...calls: Partial<ObservedEdge>[]): void {
     const answers = names.map((name) => {
       const message = packet.encode({ type: "response", questions: [{ name, type: "A" }], answers: [{ name, type: "A", data: CDN }] });
-      return { cgroup: 1, message, isStream: false };
+      return { cgroup: 1, message, isStream: false, isLocal: true, isResolver: true };
     });
     docker.nowMs += 1000;
     docker.edges.take({ edges: calls.map((one) => edge(1, CDN, one)), answers, missedPackets: 0 }, docker.nowMs);

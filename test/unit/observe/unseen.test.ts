@@ -51,6 +51,8 @@ async function start(isRootless: boolean, startObserving: Observing["startObserv
   const services = Object.keys(DRIVERS).map((name) => ({
     ...{ name: `shop/${name}`, aliases: [], addresses: [], composeVersion: "2.40.3", networkMode: "", sharesWith: "" },
     ...{ networks: ["shop_default"], lists: [], extraHosts: {} },
+    dnsServers: [],
+    audited: false,
   }));
   const addressing = { ipv6: false, pools: [], ipamDriver: "default" };
   const networks = [{ name: "shop_default", key: "default", driver: "bridge", internal: false, shared: false, options: {}, ...addressing }];

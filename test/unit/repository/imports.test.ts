@@ -159,11 +159,11 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   // A client of the LAN's DHCP server. The controller stores its leases.
   dhcp: ["records"],
   // What Docker's containers talk to, on any network. It tells the history, and the API reads it.
-  observe: ["controller", "docker", "dns", "history", "ports", "records"],
+  observe: ["controller", "docker", "dns", "history", "policy", "ports", "records"],
   // mDNS and SSDP between networks and the LAN.
   discovery: ["controller"],
   // What services have talked to, and notices about what is new. It is told what happens.
-  history: ["store"],
+  history: ["policy", "store"],
   // What containers ask for with their labels, and which services follow from that. It does no I/O.
   projects: ["records"],
   // What is stored of the CNM, as plain data: known to whoever computes from it.

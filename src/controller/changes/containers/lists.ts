@@ -7,15 +7,15 @@ import { attempt, commit, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
 
-export type ContainerLists = Pick<SandboxRecord, "egress" | "ingress">;
+export type ContainerLists = Pick<SandboxRecord, "egress" | "ingress" | "audit">;
 
 /** `next` gets the present lists, and returns all new ones. Returns whether they differ. */
 export async function changeContainerLists(context: Context, id: Id, next: (present: ContainerLists) => ContainerLists): Promise<boolean> {
   const isChanged = await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return false;
-    const { egress, ingress, ...rest } = sandbox;
-    const changed = { ...rest, ...next({ ...(egress && { egress }), ...(ingress && { ingress }) }) };
+    const { egress, ingress, audit, ...rest } = sandbox;
+    const changed = { ...rest, ...next({ ...(egress && { egress }), ...(ingress && { ingress }), ...(audit && { audit }) }) };
     if (isDeepStrictEqual(changed, sandbox)) return false;
     await commit(context, [put(sandboxKey(id), changed)]);
     await settle(context, [id, ...context.state.endpointsOfSandbox(id).map((endpoint) => endpoint.id)]);

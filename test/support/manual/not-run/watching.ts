@@ -10,9 +10,9 @@ export const WATCHING: Omissions = {
   "docs/policies.md": {
     notRun: [
       {
-        reason: "test/nightly/docker-suggestions.test.ts has a project with a history",
+        reason: "test/nightly/docker-suggested-apps.test.ts has a project with a history",
         commands: [
-          "weft policy suggest shop >compose.override.yaml",
+          "weft policy suggest shop --write",
           "weft policy check shop -f compose.override.yaml && docker compose down && docker compose up -d",
         ],
       },

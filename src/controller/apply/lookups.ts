@@ -1,0 +1,74 @@
+// What a sandbox with an allowlist may look up, what the answers open, and which refused lookups its user hears of.
+import type { LookupLimits } from "../../dns/names.ts";
+import { asEnforced, auditedBy } from "../../policy/audit.ts";
+import { serviceHost } from "../../policy/led-names.ts";
+import { isGrantSession } from "../../records/laptops.ts";
+import type { Id, SandboxRecord } from "../../records/records.ts";
+import { hiddenBy, isLimited, mayAskKeys, mayLookUp, opensName } from "../plan/allowlists.ts";
+import { isInside } from "../plan/dns-rebinding.ts";
+import { allowlistsOf } from "../state/allowlists.ts";
+import type { ApplyContext } from "../state/context.ts";
+import { openAddresses } from "./open-names.ts";
+import { reportAttempt, reportLookup } from "./refused-attempts.ts";
+
+/** A program tries its search domains within this time. */
+const SEARCH_MS = 2000;
+
+/** The names that a sandbox can look up, for its resolver. Null: all. */
+export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null {
+  const { askedNames, ledNames, refusals } = allowlistsOf(context);
+  const sandbox = context.state.sandboxes.get(id);
+  if (sandbox === undefined || !isLimited(context, asEnforced(sandbox))) return null;
+  const isEnforced = isLimited(context, sandbox);
+  const note = (name: string, by: string, isAudit: boolean): void => {
+    refusals.add(id, { destination: name, by });
+    reportAttempt(context, id, null, { isCaller: false, isAudit, address: "", name, protocol: "", port: 0 });
+  };
+  return {
+    isEnforced,
+    mayAsk: (name, isForKeys) => {
+      const isListed = mayResolve(context, sandbox, name, isForKeys);
+      // A grant's db.shop means the network's db, even while that doesn't run and other servers know the name.
+      if (isListed && !isGrantSession(sandbox)) return true;
+      if (!isListed && isStepOfSearch(context, sandbox, name)) return false;
+      const by = hiddenBy(context, sandbox, name);
+      note(name, by, false);
+      if (!isListed) reportLookup(context, { sandbox: id, name, by });
+      return false;
+    },
+    answered: (name, isForKeys) => {
+      if (sandbox.audit && !mayResolve(context, asEnforced(sandbox), name, isForKeys)) note(name, auditedBy("egress", false), true);
+    },
+    open: async (asked, addresses, isLocal, targets = []) => {
+      const from = isLocal ? undefined : ledNames.from(id, asked);
+      const name = from === undefined || opensName(context, sandbox, asked, false) ? asked : from;
+      ledNames.note(id, name, targets);
+      // The other addresses are only open if a list names the addresses themselves.
+      const named = addresses.filter((address) => isLocal || !isInside(context, address));
+      askedNames.note(id, serviceHost(name), named, Date.parse(context.clock.nowIso()));
+      // If a list has both names, the ports of both count.
+      const opening = Array.from(new Set([name, from ?? name]), (one) => openAddresses(context, sandbox, one, addresses, isLocal));
+      await (isEnforced ? Promise.all(opening) : Promise.allSettled(opening));
+    },
+  };
+}
+
+function mayResolve(context: ApplyContext, sandbox: SandboxRecord, name: string, isForKeys: boolean): boolean {
+  const { ledNames } = allowlistsOf(context);
+  if ([name, ledNames.from(sandbox.id, name)].some((one) => one !== undefined && mayLookUp(context, sandbox, one))) return true;
+  return isForKeys && (mayAskKeys(context, sandbox, name) || ledNames.hasIn(sandbox.id, name));
+}
+
+/** Reports whether the program also asks for this name with or without a search domain, and that is allowed or has just been reported. */
+function isStepOfSearch(context: ApplyContext, sandbox: SandboxRecord, name: string): boolean {
+  const endings = context.names.searchOf?.(sandbox.id).map((domain) => `.${domain}`) ?? [];
+  const sinceMs = Date.parse(context.clock.nowIso()) - SEARCH_MS;
+  const isReported = (destination: string): boolean =>
+    allowlistsOf(context).refusals.lastMs(sandbox.id, { destination, by: hiddenBy(context, sandbox, destination) }) > sinceMs;
+  return ["", ...endings].some((ending) => {
+    const typed = name.slice(0, name.length - ending.length);
+    const others = name.endsWith(ending) ? ["", ...endings].flatMap((one) => (one === ending ? [] : typed + one)) : [];
+    // `*.lan` would otherwise hide every refusal, because it allows evil.example.lan.
+    return others.some((one) => isReported(one) || ((one === typed || !typed.includes(".")) && mayResolve(context, sandbox, one, false)));
+  });
+}
