@@ -58,6 +58,18 @@ export const PARTNERS = {
   names: both("bind9", "bind9-dnsutils"),
   nginx: both("nginx"),
   databases: both("postgresql", "redis-server"),
+  clients: both(
+    "apt",
+    "python3-pip",
+    "git",
+    "python3-pymongo",
+    "python3-dnspython",
+    "default-jre-headless",
+    "nginx",
+    "postfix",
+    "dnsmasq-base",
+    "busybox-static",
+  ),
   visitors: both("curl", "libnss3-tools"),
   wireguard: both("wireguard-go", "wireguard-tools", "socat"),
 } as const satisfies Readonly<Record<string, Readonly<Record<Edition, Source>>>>;
