@@ -14,7 +14,7 @@ const bundle = await rolldown({ input: join(SOURCE, "main.ts"), platform: "brows
 const { output } = await bundle.generate({ format: "iife", minify: true });
 const script = output[0].code.trim();
 if (/<\/script|<!--/i.test(script)) throw new StepError("the map's script has a text that would end it: write </ and <!-- in another way");
-const style = `${read("style.css")}${read("panel.css")}`
+const style = `${read("style.css")}${read("cards.css")}${read("panel.css")}`
   .replaceAll(/\/\*[\s\S]*?\*\//g, "")
   .replaceAll(/\s+/g, " ")
   .replaceAll(/\s*([{};,])\s*/g, "$1")

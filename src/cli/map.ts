@@ -2,26 +2,17 @@
 // itself, because a port that is always open would need logins. This port closes with the command, and access to the daemon's socket
 // already decides who may see what.
 import { readFileSync } from "node:fs";
-import { isDeepStrictEqual } from "node:util";
 import type { Command } from "commander";
-import { pause, systemTimers } from "../base/clock.ts";
-import { WeftError } from "../base/errors.ts";
 import { MAP_PAGE_PATH } from "../base/paths.ts";
 import { untilAborted } from "../base/waiting.ts";
 import { browserOf } from "../map/browser.ts";
-import type { MapDomain, MapLine } from "../map/line.ts";
-import { pastReading } from "../map/past.ts";
 import { serveMap } from "../map/serve.ts";
-import { domainText, redirectPlace } from "../net/domain.ts";
-import { DOOR, DOOR_NETWORK } from "../records/doors.ts";
 import { addCommand, integer } from "./command.ts";
 import { ONE_HOST, readPast, sinceSeconds } from "./connections/past.ts";
 import { UsageError } from "./errors.ts";
 import type { CliRun, CliSession } from "./session.ts";
-import { span } from "./text.ts";
 
 const PORT = 9470;
-const PAST_REFRESH_MS = 30_000;
 
 interface Flags {
   readonly port?: number;
@@ -29,42 +20,6 @@ interface Flags {
   readonly cluster?: boolean;
   /** Seconds before now. */
   readonly since?: number;
-}
-
-/** Daemons of earlier versions don't have the call, and have no domains. If the daemon is gone, the stream of readings says so. */
-async function listDomains(client: CliSession["client"]): Promise<MapDomain[]> {
-  const { domains } = await client.call("domain", "List", {}).catch((error: unknown) => {
-    if (error instanceof WeftError && error.code === "UNAVAILABLE") return { domains: [] };
-    throw error;
-  });
-  return domains.map(({ domain, service, serviceDisplayName, open, problem }) => {
-    const { name, path, port, redirect } = domain!;
-    const shown = ![service, ""].includes(serviceDisplayName) && { shownService: serviceDisplayName };
-    return { text: domainText({ name, path }), service, ...shown, port, redirect: domainText(redirectPlace(redirect)), open, problem };
-  });
-}
-
-async function* lines({ client }: CliSession, host: string, cluster: boolean, signal: AbortSignal): AsyncGenerator<MapLine> {
-  yield cluster ? { host, cluster } : { host };
-  let sent: MapDomain[] = [];
-  for await (const reading of client.stream("diagnostics", "WatchConnections", { cluster }, signal)) {
-    // Sent before the end of a reading, because the page then shows both together.
-    if (!reading.more) {
-      const [faults, domains] = await Promise.all([client.call("fault", "List", {}), listDomains(client)]);
-      yield faults;
-      if (!isDeepStrictEqual(domains, sent)) yield { door: { service: DOOR, network: DOOR_NETWORK, domains } };
-      sent = domains;
-    }
-    yield { reading };
-  }
-}
-
-async function* pastLines(session: CliSession, host: string, sinceS: number, signal: AbortSignal): AsyncGenerator<MapLine> {
-  while (!signal.aborted) {
-    const { answer, rows, limits } = await readPast(session, [], sinceS);
-    yield { host, period: span(sinceS), reading: pastReading(answer.at, rows, limits) };
-    await pause(systemTimers, PAST_REFRESH_MS, signal);
-  }
 }
 
 /** Throws errors that the page would only show once it is open. */
@@ -92,11 +47,12 @@ export function register(program: Command, host: CliRun): void {
       if (since !== undefined) await readPast(session, [], 1);
       // Without a terminal, ssh closes the input when it ends, and sends no signal.
       const over = untilAborted(session.host.interrupted(), session.host.inputClosed());
+      const { mapLines } = await import("./connections/lines.ts");
       const page = readFileSync(MAP_PAGE_PATH, "utf8");
       const server = await serveMap({
         port,
         page,
-        lines: (signal) => (since === undefined ? lines(session, nodeName, cluster, signal) : pastLines(session, nodeName, since, signal)),
+        lines: (signal) => mapLines(session, { host: nodeName, cluster, sinceS: since }, signal),
       });
       session.printObject({ URL: server.url }, () => `${server.url}\n`);
       if (!session.quiet) session.report("anyone with this address can see the map until you press ctrl-c");

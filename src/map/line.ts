@@ -1,5 +1,6 @@
-// What the command sends to the page: lines of JSON, each with one of these fields.
+// What the command sends to the page: lines of JSON, each with some of these fields.
 import type { Fault__Output } from "../api/generated/weft/v1/Fault.ts";
+import type { HistoryRow__Output } from "../api/generated/weft/v1/HistoryRow.ts";
 import type { WatchConnectionsResponse__Output } from "../api/generated/weft/v1/WatchConnectionsResponse.ts";
 
 export type Reading = WatchConnectionsResponse__Output;
@@ -27,13 +28,26 @@ export interface MapDoor {
   readonly domains: readonly MapDomain[];
 }
 
+export interface MapHistory {
+  /** One for each client, server and port. `isNew`: it began in the last week, and not on the history's first day. */
+  readonly rows: readonly (HistoryRow__Output & { readonly isNew: boolean })[];
+  /** Sentences about what is missing. */
+  readonly limits: readonly string[];
+  /** It covers less than a day, so nothing is new yet. */
+  readonly isYoung: boolean;
+}
+
 export interface MapLine {
   /** The first line: the name of the host whose connections follow. */
   readonly host?: string;
   /** Whether connections of all the cluster's other hosts follow too. */
   readonly cluster?: boolean;
-  /** "7d": the reading in this line is the whole history of that period, and replaces the one before. */
+  /** "7d": the map shows the history of that period, and readings only have ends. */
   readonly period?: string;
+  /** That history, or else the last week's. It replaces the one before. */
+  readonly history?: MapHistory;
+  /** For the names of servers in this line. The Public Suffix List is too large for the page. */
+  readonly domainOf?: readonly (readonly [name: string, domain: string])[];
   readonly reading?: Reading;
   /** All active faults. */
   readonly faults?: readonly Fault__Output[];

@@ -91,10 +91,10 @@ describe("see, learn, lock down", () => {
     const errors: string[] = [];
     try {
       const page = await openMap(browser, (await command.until(/http:\S+(?=\n)/))[0], { width: 1400, height: 900 }, errors);
-      await page.getByRole("button", { name: /^store-app-1 , container/ }).click();
+      await page.getByRole("region", { name: "store" }).getByRole("link", { name: /^app/ }).click();
       for (let order = 0; order < 3; order++) await expectOrder(host);
       const details = page.getByRole("complementary", { name: "Details" });
-      for (const peer of ["edge-proxy-1", "store-db-1", "store-cache-1", PAYMENTS])
+      for (const peer of ["edge/proxy", "store/db", "store/cache", PAYMENTS])
         await expect.poll(() => details.ariaSnapshot(), WAITING).toContain(peer);
       expect(errors).toEqual([]);
     } finally {

@@ -1,12 +1,11 @@
 // Follows docs/tutorial.md on stock Debian 13 (test/support/manual/tutorial-scene.ts). The commands and files are read from the page, and each
 // test checks what the prose of its section promises. What the reader does in Miniflux's pages is done through its API.
 //
-// The option -u writes new output into the page. WEFT_SCREENSHOT=docs/map.png saves the map that the laptop shows.
+// The option -u writes new output into the page.
 // @needs image:postgres:17
 // @reads docs/tutorial.md
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { parse, stringify } from "yaml";
 import { ROOT } from "../../src/base/paths.ts";
@@ -77,24 +76,6 @@ async function expectRefresh(): Promise<void> {
 async function expectRefusal(): Promise<void> {
   expect(await subscribe(OTHER_FEED)).toMatch(/lookup go\.dev.* 500$/);
   expect(scene.feeds.stdout).not.toContain("go.dev");
-}
-
-/** Lines only have a colour and a rate while they carry traffic. */
-async function savePicture(page: Page, path: string): Promise<void> {
-  const done = new AbortController();
-  const visit = async (): Promise<void> => {
-    while (!done.signal.aborted) await expectRefresh();
-  };
-  const save = async (): Promise<void> => {
-    await page
-      .locator(".busiest")
-      .getByRole("button", { name: /^news-app-1 to miniflux/ })
-      .waitFor();
-    for (const button of await page.getByRole("button", { name: "Rearrange" }).all()) await button.click();
-    await page.waitForFunction("document.getAnimations().length === 0");
-    await page.screenshot({ path });
-  };
-  await Promise.all([visit(), save().finally(() => done.abort())]);
 }
 
 beforeAll(async () => {
@@ -175,9 +156,8 @@ it("shows both hosts on the laptop's map", async () => {
     const page = await openMap(browser, /http:\S+/.exec(running.stdout)![0], { width: 1100, height: 800 }, errors);
     await expectRefresh();
     await expectRefusal();
-    for (const text of [/news-app-1.*on a/, /news-db-1.*on b/, /miniflux\.app/, /news-app-1 to go\.dev/])
+    for (const text of [/app on a/, /db on b/, /miniflux\.app/, /go\.dev ?, refused/])
       await expect.poll(() => page.locator("body").ariaSnapshot(), WAITING).toMatch(text);
-    if (process.env.WEFT_SCREENSHOT !== undefined) await savePicture(page, process.env.WEFT_SCREENSHOT);
     expect(errors).toEqual([]);
   } finally {
     await browser.close();

@@ -63,37 +63,30 @@ test.each([
   { what: "a host without a door", host: 2, flags: [] },
 ])("the map of $what shows visitors, the front door, and where names lead", async ({ host, flags }) => {
   const page = await mapOf(doors.daemons[host]!, ...flags);
-  const map = page.getByRole("group", { name: "Map" });
+  const map = page.getByRole("main");
   const details = page.getByRole("complementary", { name: "Details" });
-  await details.getByRole("button", { name: /^new\.example\.com to web:5000 Closed: .*has no address in DNS yet/ }).waitFor();
+  await details.getByText(/^Closed: .*has no address in DNS yet/).waitFor();
+  await map.getByRole("heading", { name: "front door" }).getByRole("link").click();
+  await details.getByText(`${visitorAddress()} → front door`).first().waitFor();
+  await details.getByText("wiki.internal → wiki:5000").waitFor();
   await details
-    .getByRole("button", { name: new RegExp(`^${visitorAddress()} to door`) })
+    .getByText(/^front door → (shop\/api|office\/wiki) 5000/)
     .first()
     .waitFor();
-  const topOf = async (name: string): Promise<number> =>
-    (await map.getByRole("button", { name: new RegExp(`^${name} `) }).boundingBox())!.y;
-  await map.getByText("front door").waitFor();
-  await expect.poll(async () => (await topOf(visitorAddress())) < (await topOf("door"))).toBe(true);
-  for (const service of ["web", "api", "wiki"]) expect(await topOf(service)).toBeGreaterThan(await topOf("door"));
-
-  await details
-    .getByRole("button", { name: /^door-[ab] to (api|wiki)/ })
-    .first()
-    .click();
-  await details.getByRole("heading", { name: /^door to (api|wiki)$/ }).waitFor();
-  expect(await details.getByRole("button", { name: /\.internal/ }).count()).toBe(1);
   await page.getByRole("combobox").fill("shop.internal/api");
   await page.keyboard.press("Enter");
-  await details.getByRole("heading", { name: "api", exact: true }).waitFor();
+  await details.getByRole("heading", { name: "shop/api", exact: true }).waitFor();
+  expect(await details.getByText(/\.internal/).count()).toBe(1);
   expect(errors).toEqual([]);
   await page.close();
 });
 
 test("an open map follows changes of domains", async () => {
   const page = await mapOf(a);
-  await page.getByText("1 domain closed").waitFor();
+  await page.getByRole("main").getByRole("link", { name: /^web/ }).click();
+  await page.getByText(/^Closed: .*no address in DNS/).waitFor();
   await a.must("service", "update", "--domain-rm", "new.example.com", "--domain-add", "bücher.internal,port=5000", "web");
-  await page.getByRole("button", { name: "bücher.internal to web:5000", exact: true }).waitFor();
-  await page.getByText("1 domain closed").waitFor({ state: "detached" });
+  await page.getByText("bücher.internal → web:5000").waitFor();
+  await page.getByText(/^Closed: .*no address in DNS/).waitFor({ state: "detached" });
   await page.close();
 });

@@ -77,15 +77,20 @@ test("connections, rates, what a policy or a server refuses, and faults are on t
   const errors: string[] = [];
   const page = await openMap(browser, url, { width: 1100, height: 620 }, errors);
   const details = page.getByRole("complementary", { name: "Details" });
-  const busiest = details.locator(".busiest");
-  await busiest.getByRole("button", { name: /^api to db .*(9\d\d kbit|1\.[01] Mbit)\/s.*tcp 5432, postgres/ }).waitFor();
-  await busiest.getByRole("button", { name: /^web to api/ }).waitFor();
-  await details.getByText("Refused by policy api-to-db-5432").waitFor();
-  await details.getByRole("button", { name: /^stranger to db/ }).waitFor();
-  await page.getByRole("button", { name: /^port closed : api to cache$/ }).waitFor();
+  const row = (hasText: RegExp): Promise<void> => details.getByRole("listitem").filter({ hasText }).waitFor();
+  await row(/^shop\/api → shop\/db 5432.*(9\d\d kbit|1\.[01] Mbit)\/s/);
+  await row(/^shop\/web → shop\/api 80/);
+  await row(/^shop\/api → shop\/cache 6379.*Port closed/);
+  await page.getByRole("link", { name: "Refused 1" }).click();
+  await row(/^shop\/stranger → shop\/db 5432.*Refused by policy api-to-db-5432/);
+  const advice = await details.getByText(/^weft policy allow/).textContent();
+  await daemon.must(...advice!.split(" ").slice(1));
+  expect(await daemon.must("policy", "explain", "stranger", "db:5432")).toMatch(/^allowed/);
+  await page.keyboard.press("Escape");
 
   await daemon.must("fault", "add", "--from", "web", "--to", "api", "--cut", "--for", "1m");
-  await page.getByRole("button", { name: /^cut, \d+ s left : web to api$/ }).waitFor();
+  await row(/^web → api.*Cut, \d+ s left/);
+  await page.locator(".wires .fault").waitFor();
   expect(errors).toEqual([]);
   await page.close();
   stop.abort();

@@ -90,8 +90,7 @@ test("containers on a bridge are shown with their neighbours, servers' names, vi
   await call("shop-app-1", API, 443);
   await call("shop-app-1", "shop-db-1", 6380);
   await onMap(async (text) => {
-    for (const part of ["shop_default", API, "Port closed"]) await expect.poll(text, POLL).toContain(part);
-    expect(await text()).not.toContain("no problems");
+    for (const part of ["shop/app", "payments.example", "Port closed"]) await expect.poll(text, POLL).toContain(part);
   });
 });
 
@@ -173,6 +172,6 @@ test("switched off or under cgroup v1, the views say why they can't see, and the
   await onMap(async (text) => {
     await expect.poll(text, POLL).toContain("this host uses cgroup v1");
     expect(await text()).toContain("shop-app-1");
-    expect(await text()).not.toMatch(/no problems|Everything gets through/);
+    expect(await text()).toContain("some traffic isn't shown");
   });
 });

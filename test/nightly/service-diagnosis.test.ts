@@ -1,8 +1,8 @@
 // In each broken set-up, a real client tries to connect. What it experiences is compared with `weft connections`, the API, the map,
 // `policy explain`, `ps`, `status` and `domain ls`. Where a view names a remedy, the test applies it, and all views have to be content.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { GraphMaker } from "../../src/map/page/graph.ts";
-import { Traffic } from "../../src/map/page/traffic.ts";
+import { summarise } from "../../src/map/summary.ts";
+import { Traffic } from "../../src/map/traffic.ts";
 import type { Cause } from "../../src/net/diagnosis.ts";
 import { cli } from "../support/cli.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
@@ -281,8 +281,8 @@ test.each(Object.entries(SETUPS).map(([title, setup], at) => [title, setup, `cas
       sentences.add(one.Diagnosis);
     }
     const drops = await eventually("the map has it", () => {
-      const links = [...new GraphMaker(traffic).make().links.values()];
-      const found = links.filter(({ from, to }) => from.name === caller && to.name.startsWith(name)).flatMap((link) => link.drops);
+      const calls = summarise(traffic).calls.filter(({ from }) => from.ends.some((end) => end.name === caller));
+      const found = calls.filter(({ to }) => to.label.startsWith(name)).flatMap((call) => call.drops);
       return found.length > 0 ? found : null;
     });
     expect(new Set(drops.map(({ reason }) => reason))).toEqual(new Set([cause]));

@@ -28,6 +28,8 @@ const isSame = (a: EndView, b: EndView): boolean =>
   a.network?.name === b.network?.name &&
   a.network?.composeName === b.network?.composeName &&
   a.compose?.composeName === b.compose?.composeName &&
+  a.allowlists?.join() === b.allowlists?.join() &&
+  a.isAudited === b.isAudited &&
   a.services.join() === b.services.join();
 
 export class Ends {
@@ -175,13 +177,15 @@ const mapKeyOf = ({ network, address, id, name, host }: EndView): string =>
 
 export const endMessage = ({
   number,
-  view: { kind, id, name, network, home, address, host, services, compose },
+  view: { kind, id, name, network, home, address, host, services, compose, allowlists = [], isAudited = false },
 }: Pick<NumberedEnd, "number" | "view">): ConnectionEnd => ({
   ...{ number, kind, id, name, address, host },
   networkId: network?.id ?? "",
   networkName: network?.name ?? "",
   homeNetworkName: home?.name ?? "",
   services: [...services],
+  allowlists: [...allowlists],
+  audited: isAudited,
   ...(compose && { project: compose.project, composeService: composeReference(compose) }),
   ...(network?.composeName && { networkDisplayName: network.composeName }),
   ...(home?.composeName && { homeNetworkDisplayName: home.composeName }),

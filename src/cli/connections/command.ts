@@ -99,11 +99,12 @@ function draw(session: CliSession, text: string): void {
 }
 
 export function register(program: Command, host: CliRun): void {
-  addCommand<{ follow?: boolean; cluster?: boolean; since?: number; new?: boolean }>(program, host, {
+  addCommand<{ follow?: boolean; cluster?: boolean; since?: number; new?: boolean; byProject?: boolean }>(program, host, {
     usage: "connections [object...]",
     summary: "Show connections and dropped traffic",
     examples: [
       "weft connections                        # open connections, and any that start within two seconds",
+      "weft connections --by-project           # a summary of each service, with the last week",
       "weft connections -f web db              # for two sandboxes, until ctrl-c",
       "weft connections shop                   # for a Compose project, a network or a service",
       "weft connections --since 7d shop        # what a Compose project has talked to",
@@ -113,12 +114,15 @@ export function register(program: Command, host: CliRun): void {
       "weft connections --format json | jq '.[] | select(.Verdict != \"allowed\")'",
       "weft connections -f --format '{{.At}} {{.Client}} -> {{.Server}}:{{.Port}} {{.Verdict}}'",
     ],
-    run(session, names, { follow: goesOn = false, cluster = false, since, new: isNew = false }) {
+    async run(session, names, { follow: goesOn = false, cluster = false, since, new: isNew = false, byProject }) {
+      if (byProject && (goesOn || isNew))
+        throw new UsageError("--by-project prints one summary, which has what is new: leave out --follow and --new");
+      if (cluster && since !== undefined) throw new UsageError(ONE_HOST);
+      if (byProject) return (await import("./projects.ts")).listProjects(session, names, { cluster, sinceS: since });
       if (isNew && since === undefined) throw new UsageError("--new selects from the history, so it needs a period: add --since 1d");
       if (since === undefined) return (goesOn ? follow : list)(session, { names: [...names], cluster });
       if (goesOn)
         throw new UsageError("--since and --follow can't be combined: `weft events --filter type=connection` follows what is new");
-      if (cluster) throw new UsageError(ONE_HOST);
       return listPast(session, names, since, isNew);
     },
   })
@@ -127,6 +131,7 @@ export function register(program: Command, host: CliRun): void {
       "keep updating until ctrl-c. With --format, print each connection that starts, changes or ends, one object per line",
     )
     .option("--since <time>", "show the history of containers instead, since a duration (7d) or a date (2026-01-31)", sinceSeconds)
+    .option("--by-project", "sum up what each service of each project talks to, as the map does")
     .option("--new", "with --since, show only what has caused a notice in that time")
     .option("--cluster", "show connections of all hosts of the cluster; works only on managers");
 }

@@ -37,6 +37,9 @@ export interface EndView {
   readonly ports?: readonly PublishedPort[];
   /** Its endpoint, if lists or policies may apply to it. */
   readonly judged?: EndpointRecord;
+  /** "weft.egress" and "weft.ingress", if it or the network has them. */
+  readonly allowlists?: readonly string[];
+  readonly isAudited?: boolean;
 }
 
 export interface JudgedConnection {
@@ -105,7 +108,9 @@ function endsOf({ state, pending }: Records, sandbox: SandboxRecord): EndView[] 
     const network = state.networks.get(endpoint.networkId)!;
     const { linkLocal } = endpoint.requested;
     const isJudged = mayBeJudged(sandbox, isEgress(network) ? endpoints.map(({ networkId }) => state.networks.get(networkId)!) : [network]);
-    const view = { ...one, network, ...(isJudged ? { judged: endpoint } : {}) };
+    const listed = (["egress", "ingress"] as const).filter((key) => (sandbox.audit ?? sandbox)[key] || `weft.${key}` in network.options);
+    const judging = { judged: endpoint, allowlists: listed.map((key) => `weft.${key}`), isAudited: sandbox.audit !== undefined };
+    const view = { ...one, network, ...(isJudged && judging) };
     return each([endpoint.ipv4, ipv6Of(sandbox, endpoint), ...linkLocal]).map((address) => ({ ...view, address }));
   });
 }

@@ -1,7 +1,7 @@
 // Reads the lines of JSON from `weft map`, and asks again when they end, because the daemon may have been replaced.
 import type { MapLine } from "../line.ts";
 
-export type FeedState = "live" | "waiting" | "no secret";
+export type FeedState = "waiting" | "no secret";
 
 const AGAIN_MS = 1000;
 const KEY = "weft-map";
@@ -9,7 +9,8 @@ const KEY = "weft-map";
 /** Returns the secret from the address, and removes it from the address bar. It still works after a reload. */
 export function takeSecret(): string {
   const given = location.hash.slice(1);
-  if (given !== "") {
+  // Views begin with a slash (views.ts).
+  if (given !== "" && !given.startsWith("/")) {
     sessionStorage.setItem(KEY, given);
     history.replaceState(null, "", location.pathname);
   }
@@ -28,10 +29,9 @@ async function* linesOf(body: ReadableStream<Uint8Array>): AsyncGenerator<MapLin
   }
 }
 
-/** Runs until the page is closed, or has no valid secret. `onState` also gets the reason. `onStart`: a complete list follows. */
+/** Runs until the page is closed, or has no valid secret. `onState` also gets the reason. */
 export async function follow(
   secret: string,
-  onStart: () => void,
   onLine: (line: MapLine) => void,
   onState: (state: FeedState, reason: string) => void,
 ): Promise<void> {
@@ -40,7 +40,6 @@ export async function follow(
     try {
       const { status, body } = await fetch("connections", { headers: { Authorization: `Bearer ${secret}` }, cache: "no-store" });
       if (status === 401) return onState("no secret", "");
-      onStart();
       for await (const line of linesOf(body!)) {
         if (line.error !== undefined) reason = line.error;
         else onLine(line);

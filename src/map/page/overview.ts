@@ -1,128 +1,137 @@
-// The panel without a selection: what doesn't get through and why, what is broken on purpose, where domains lead, who is
-// busiest, and how to read the map.
-import { icon, make } from "./dom.ts";
-import { doorOverview } from "./domains.ts";
-import type { Drop } from "./drops.ts";
-import type { Link } from "./graph.ts";
-import { faultText } from "./marks.ts";
-import { keyOf, linkRow, pair, ROWS_MAX, rateOf, reasonText, type Shown, sentence, title } from "./parts.ts";
-import { ageText, countText, plural, shownTime } from "./text.ts";
-import type { Fault } from "./traffic.ts";
+// The whole server: a card for each project, with its services at the left, and at the right whom they call.
+//
+// Other projects appear within a card by name, so a shared proxy or DNS server causes no lines across the picture. A card's size only
+// depends on its services, and a box keeps its row for as long as it is shown. So traffic moves nothing.
+import { groupBy } from "../../base/group-by.ts";
+import type { Party } from "../parties.ts";
+import { groupOf, isNew } from "../questions.ts";
+import { byName, type Call, type Project, type Summary } from "../summary.ts";
+import { type Card, type Peer, peerBox, serviceBox, wiresOf } from "./boxes.ts";
+import { type Child, make } from "./dom.ts";
+import { linkOf } from "./parts.ts";
+import { linkTo } from "./views.ts";
+import { stateOf } from "./wires.ts";
 
-const BUSIEST = 8;
+const SERVICES_MAX = 12;
+/** A service that so many other projects call is shared, and is only named below their cards. */
+const SHARED_MIN = 3;
+const [MORE, PROJECTS] = ["more", "projects"];
 
-const rowOf = (shown: Shown, link: Link, kind: "drops" | "fault", note: string): HTMLElement =>
-  make(
-    "li",
-    {},
-    make(
-      "button",
-      { type: "button", "data-go": keyOf(shown, link, kind) },
-      pair(link.from.name, link.to.name),
-      make("span", { class: "number soft" }, note),
+/** By project: the key of the box in each row at the right. */
+export type Rows = Map<string, (string | undefined)[]>;
+
+const isNotable = ({ calls }: Peer): boolean => stateOf(calls) !== "ok" || calls.some(isNew);
+
+/** Servers by domain. A proxy's many sites share a box, unless one of them fails. */
+function peersOf({ name }: Project, calls: readonly Call[]): Peer[] {
+  const isSite = ({ to, state }: Call): boolean => to.project !== "" && state === "ok";
+  const sites = new Set(calls.filter(isSite).map(({ to }) => to)).size;
+  const groups = groupBy(calls, (call) => (sites > 2 && isSite(call) ? PROJECTS : `to ${groupOf(call.to)}`));
+  return Array.from(groups, ([key, own]) => {
+    const { to } = own[0]!;
+    if (key === PROJECTS) return { key, text: `${sites} other services`, kind: "service", href: linkTo("project", name), calls: own };
+    return { key, text: groupOf(to), kind: to.kind, href: linkTo("name", groupOf(to)), calls: own };
+  });
+}
+
+/** Gives each new peer a free row near its clients. If there are too many, the last row stands for the least notable ones. */
+function place({ name, services }: Project, peers: readonly Peer[], rows: (string | undefined)[]): Peer[] {
+  const room = peers.length > rows.length ? rows.length - 1 : rows.length;
+  const rank = (one: Peer): number =>
+    4 * Number(isNotable(one)) + 2 * Number(rows.slice(0, room).includes(one.key)) + Number(one.key === PROJECTS);
+  const ranked = peers.toSorted((a, b) => rank(b) - rank(a));
+  const [shown, rest] = [ranked.slice(0, room), ranked.slice(room)];
+  for (const [at, key] of rows.entries()) if (at >= room || !shown.some((one) => one.key === key)) rows[at] = undefined;
+  const level = ({ calls }: Peer): number => calls.reduce((sum, { from }) => sum + services.indexOf(from), 0) / calls.length;
+  const coming = shown.filter(({ key }) => !rows.includes(key)).sort((a, b) => level(a) - level(b) || byName(a.text, b.text));
+  const free = [...rows.keys()].filter((at) => at < room && rows[at] === undefined);
+  for (const [done, peer] of coming.entries()) {
+    while (free.length > coming.length - done && free[0]! < Math.floor(level(peer))) free.shift();
+    rows[free.shift()!] = peer.key;
+  }
+  if (rest.length === 0) return shown;
+  rows[room] = MORE;
+  return [
+    ...shown,
+    { key: MORE, text: `${rest.length} more`, kind: "service", href: linkTo("project", name), calls: rest.flatMap(({ calls }) => calls) },
+  ];
+}
+
+/** "from proxy/traefik +1" */
+function relation(word: string, parties: readonly Party[]): Child {
+  const [first, ...others] = new Set(parties);
+  return first && make("span", {}, `${word} `, linkOf(first.name), others.length > 0 && ` +${others.length}`);
+}
+
+function cardOf(
+  { traffic }: Summary,
+  project: Project,
+  shared: ReadonlySet<Party>,
+  rows: (string | undefined)[],
+  isMeant?: (call: Call) => boolean,
+): Card {
+  const { name, services, calls } = project;
+  const href = linkTo("project", name);
+  const shown = services.length > SERVICES_MAX ? services.slice(0, SERVICES_MAX - 1) : services;
+  const [inbound, own] = [calls.filter(({ from }) => from.project !== name), calls.filter(({ from }) => from.project === name)];
+  const outbound = own.filter(({ to }) => to.project !== name);
+  const isUsual = ({ to, state }: Call): boolean => shared.has(to) && state === "ok";
+  const peers = place(
+    project,
+    peersOf(
+      project,
+      outbound.filter((call) => !isUsual(call)),
+    ),
+    rows,
+  );
+  const boxOf = new Map(peers.flatMap(({ key, calls }) => calls.map((call) => [call, key] as const)));
+  const keyOf = (party: Party): string => (party.project !== name || shown.includes(party) ? party.name : "others");
+  const cell = (box: Child, related: readonly Call[]): HTMLElement =>
+    make("div", { class: isMeant && !related.some(isMeant) ? "quiet" : undefined }, box);
+  const left = shown.map((one) =>
+    cell(
+      serviceBox(traffic, one, one.label, inbound),
+      calls.filter(({ from, to }) => from === one || to === one),
     ),
   );
-
-/** What the reading left out. */
-function notes({ traffic }: Shown): HTMLElement[] {
-  const { unlistedDrops: drops, unlistedConnections: connections, missingHosts } = traffic;
-  const texts = [
-    ...missingHosts.map(({ name, reason }) => `Host ${name} is missing: ${reason}.`),
-    drops > 0 && `${plural(drops, "more packet")} dropped, too many to list.`,
-    connections > 0 && `${plural(connections, "connection")} missing because the engine's table was full, or the engine stalled.`,
-  ];
-  return texts.flatMap((text) => (text === false ? [] : [make("p", { class: "soft" }, text)]));
-}
-
-/** The pairs, by the reason why their packets are dropped, the most frequent first. */
-function brokenList(shown: Shown): HTMLElement {
-  const reasons = new Map<string, { readonly drop: Drop; readonly links: Map<Link, number> }>();
-  for (const link of shown.graph.links.values()) {
-    for (const drop of link.drops) {
-      const reason = reasons.get(reasonText(drop)) ?? { drop, links: new Map() };
-      reason.links.set(link, (reason.links.get(link) ?? 0) + drop.count);
-      reasons.set(reasonText(drop), reason);
-    }
-  }
-  const unseen = shown.traffic.unseen.map((text) => make("p", {}, sentence(text)));
-  if (reasons.size === 0 && unseen.length > 0)
-    return make("section", {}, make("h2", {}, "Some traffic isn't shown"), ...unseen, ...notes(shown));
-  if (reasons.size === 0) {
-    const isBroken = shown.traffic.faults.length > 0;
-    const live = `In the last minute, no ${isBroken ? "other " : ""}packets were dropped, and every connection attempt was answered.`;
-    const text = shownTime.period === "" ? live : "The latest attempt of each recorded pair has worked.";
-    const isClosed = shown.graph.domains.some(({ open }) => !open);
-    const heading = isBroken ? "Everything else gets through" : isClosed ? "All packets get through" : "Everything gets through";
-    return make("section", {}, make("h2", {}, heading), make("p", { class: "fine" }, icon("check"), text), ...notes(shown));
-  }
-  const sorted = [...reasons].sort(([, a], [, b]) => b.links.size - a.links.size || b.drop.lastMs - a.drop.lastMs);
-  const parts = sorted.flatMap(([text, { drop, links }]) => {
-    const pairs = [...links].sort(([, a], [, b]) => b - a);
-    return [
-      make("h3", { class: "bad" }, icon("cross"), title(text)),
-      make("p", { class: "soft" }, sentence(drop.text)),
-      make("ul", {}, ...pairs.slice(0, ROWS_MAX).map(([link, count]) => rowOf(shown, link, "drops", plural(count, drop.unit)))),
-    ];
-  });
-  return make("section", { class: "trouble" }, make("h2", {}, "What doesn't get through"), ...parts, ...unseen, ...notes(shown));
-}
-
-const leftText = (fault: Fault, atMs: number): string =>
-  fault.endsWithCall ? "until its command ends" : `${ageText(Date.parse(fault.endsAt) - atMs)} left`;
-
-/** What a fault does, how long it lasts, and how to end it. */
-export const faultView = ({ traffic }: Shown, fault: Fault): HTMLElement =>
-  make(
-    "div",
-    { class: "on-purpose" },
-    make("h3", {}, icon("wave"), title(faultText(fault))),
+  if (shown !== services)
+    left.push(cell(make("a", { class: "box service", href, "data-key": "others" }, `${services.length - shown.length} more`), calls));
+  const right = rows.map((key) => peers.find((one) => one.key === key)).map((peer) => cell(peer && peerBox(peer), peer?.calls ?? []));
+  const clients = inbound.flatMap(({ from, state }) => (from.project !== "" && state !== "refused" ? from : []));
+  const element = make(
+    "section",
+    { class: "card", "aria-label": name },
+    make("h2", {}, make("a", { href }, name)),
+    make("div", { class: "columns" }, make("div", {}, ...left), make("div", {}, ...right)),
     make(
       "p",
       { class: "soft" },
-      [leftText(fault, traffic.atMs), fault.by && `set by ${fault.by}`].filter((part) => part !== "").join(" · "),
+      relation("called by", clients),
+      relation(
+        "uses",
+        outbound.filter(isUsual).map(({ to }) => to),
+      ),
     ),
-    make("code", {}, `weft fault rm ${fault.id}`),
   );
+  return {
+    element,
+    wires: wiresOf(
+      own,
+      ({ from }) => keyOf(from),
+      (call) => boxOf.get(call) ?? keyOf(call.to),
+    ),
+  };
+}
 
-function faultList(shown: Shown): HTMLElement | undefined {
-  const { faults } = shown.traffic;
-  if (faults.length === 0) return undefined;
-  const parts = faults.flatMap((fault) => {
-    const links = [...shown.graph.links.values()].filter((link) => link.faults.includes(fault));
-    return [faultView(shown, fault), make("ul", {}, ...links.slice(0, ROWS_MAX).map((link) => rowOf(shown, link, "fault", "")))];
+/** `rowsMin`: of each card. `isMeant`: picks the calls that answer the user's question. */
+export function overview(summary: Summary, known: Rows, rowsMin: number, isMeant?: (call: Call) => boolean): Card[] {
+  const between = summary.calls.filter(({ from, to }) => from.project !== "" && to.project !== "" && from.project !== to.project);
+  const called = [...groupBy(between, ({ to }) => to)];
+  const shared = new Set(called.flatMap(([to, calls]) => (new Set(calls.map(({ from }) => from.project)).size >= SHARED_MIN ? to : [])));
+  return summary.projects.map((project) => {
+    const length = Math.max(rowsMin, Math.min(SERVICES_MAX, project.services.length));
+    const rows = Array.from({ length }, (_, at) => known.get(project.name)?.[at]);
+    known.set(project.name, rows);
+    return cardOf(summary, project, shared, rows, isMeant);
   });
-  return make("section", {}, make("h2", {}, "Injected faults"), ...parts);
 }
-
-function busiestList(shown: Shown): HTMLElement | undefined {
-  const links = [...shown.graph.links.values()].filter((link) => rateOf(link) >= 1).sort((a, b) => rateOf(b) - rateOf(a));
-  if (links.length === 0) return undefined;
-  const rows = links.slice(0, BUSIEST).map((link) => linkRow(shown, link, pair(link.from.name, link.to.name)));
-  const rest = links.length > BUSIEST && make("p", { class: "soft" }, `and ${countText(links.length - BUSIEST)} more`);
-  return make("section", { class: "busiest" }, make("h2", {}, "Busiest"), make("ul", {}, ...rows), rest);
-}
-
-const legend = (): HTMLElement =>
-  make(
-    "section",
-    { class: "legend" },
-    make("h2", {}, "How to read the map"),
-    make("p", {}, make("i", { class: "sample arrow" }), "points to the server"),
-    make("p", {}, make("i", { class: "sample wide" }), "wider means more traffic"),
-    make("p", {}, make("i", { class: "sample dashed" }), "doesn't get through"),
-    make("p", {}, make("i", { class: "sample swing" }, icon("wave"), icon("wave")), "injected fault"),
-    make("p", {}, make("i", { class: "sample mark" }, icon("outside")), "outside this host's networks"),
-    make(
-      "p",
-      { class: "keys" },
-      make("kbd", {}, "/"),
-      " to search, ",
-      make("kbd", {}, "←↑↓→"),
-      " to follow lines, ",
-      make("kbd", {}, "Esc"),
-      " to go back",
-    ),
-  );
-
-export const overview = (shown: Shown): HTMLElement =>
-  make("div", {}, faultList(shown), brokenList(shown), doorOverview(shown), busiestList(shown), legend());

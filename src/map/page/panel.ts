@@ -1,186 +1,137 @@
-// The text next to the map: everything about a box, a group or a line, or the overview if nothing is selected. Links have data-go with the
-// key of a box, a group or a line.
-import { make } from "./dom.ts";
-import { domainList, domainsAt } from "./domains.ts";
-import { type Box, type Group, iconOf, type Link, networkOf } from "./graph.ts";
-import { endNames, type Line } from "./lines.ts";
-import { faultView, overview } from "./overview.ts";
-import { dropText, fact, head, linkRow, pair, ROWS_MAX, rateOf, type Shown } from "./parts.ts";
-import { ageText, bytesText, countText, KINDS, plural, portText, rateText, shownTime } from "./text.ts";
-import type { Flow } from "./traffic.ts";
+// The text beside the cards: the start of each answer, one whole answer, or the details of what the user has opened.
+import { allowlistsOf, membersOf, networkOf, type Party } from "../parties.ts";
+import { isExposed, isFailing, isNew, isReached, isRefused } from "../questions.ts";
+import type { Call, Summary } from "../summary.ts";
+import { mark } from "./boxes.ts";
+import { type Child, icon, make } from "./dom.ts";
+import { section, sentence } from "./parts.ts";
+import { callRows, domainRow, faultRow } from "./rows.ts";
+import { domainsOf, type Focus, linkTo } from "./views.ts";
+import { rateOf } from "./wires.ts";
 
-const sum = <T>(all: Iterable<T>, of: (one: T) => number): number => [...all].reduce((total, one) => total + of(one), 0);
+const [BRIEF_MAX, ROWS_MAX] = [3, 200];
 
-function boxView(shown: Shown, box: Box): HTMLElement {
-  const links = [...shown.graph.links.values()].sort((a, b) => rateOf(b) - rateOf(a));
-  const list = (title: string, own: Link[], other: (link: Link) => Box): HTMLElement | false =>
-    own.length > 0 &&
-    make(
-      "section",
-      {},
-      make("h3", {}, title),
-      make("ul", {}, ...own.slice(0, ROWS_MAX).map((link) => linkRow(shown, link, make("b", {}, other(link).name)))),
-    );
-  const facts = [...new Set(box.ends.map((end) => [end.address, networkOf(end)].filter((one) => one !== "").join(" on ")))];
-  const services = [...new Set(box.ends.flatMap((end) => end.services))];
-  const drops = links.filter((link) => link.drops.length > 0 && (link.from === box || link.to === box));
-  const calls = links.filter((link) => link.from === box);
-  const callers = links.filter((link) => link.to === box);
+export interface Question {
+  readonly kind: string;
+  readonly title: string;
+  readonly icon: string;
+  readonly isMeant: (call: Call) => boolean;
+}
+
+export const QUESTIONS: readonly Question[] = [
+  { kind: "reached", title: "Reached from the internet", icon: "internet", isMeant: isReached },
+  { kind: "new", title: "New this week", icon: "star", isMeant: isNew },
+  { kind: "refused", title: "Refused", icon: "cross", isMeant: isRefused },
+  { kind: "failing", title: "Failing", icon: "warning", isMeant: isFailing },
+];
+
+const limited = (rows: readonly (() => HTMLElement)[], most: number): HTMLElement[] => [
+  ...rows.slice(0, most).map((row) => row()),
+  ...(rows.length > most ? [make("li", { class: "soft" }, `and ${rows.length - most} more`)] : []),
+];
+
+/** An open database comes first. */
+export const rowsFor = ({ traffic, calls }: Summary, { isMeant }: Question, isDetailed = false): ReturnType<typeof callRows> =>
+  callRows(
+    traffic,
+    calls.filter(isMeant).sort((a, b) => Number(isExposed(b)) - Number(isExposed(a))),
+    isDetailed,
+  );
+
+function answer(summary: Summary, question: Question, isWhole: boolean): HTMLElement {
+  const { kind, title } = question;
+  const rows = rowsFor(summary, question, isWhole);
+  const isUnknown = kind === "new" && summary.traffic.history?.isYoung !== false;
   return make(
-    "div",
-    {},
-    head(box.name, `${KINDS[box.kind] ?? box.kind}${box.host === "" ? "" : ` on host ${box.host}`}`, box.kind),
-    make(
-      "dl",
-      {},
-      ...fact("Address", facts),
-      ...fact("Service", services),
-      ...fact(shownTime.period === "" ? "Sends" : "Sent", [rateText(box.sends)]),
-      ...fact(shownTime.period === "" ? "Receives" : "Received", [rateText(box.receives)]),
-    ),
-    drops.length > 0 &&
-      make(
-        "section",
-        { class: "drops" },
-        make("h3", {}, "Doesn't get through"),
-        ...drops.flatMap((link) => [pair(link.from.name, link.to.name), ...link.drops.map((drop) => dropText(shown, link, drop))]),
-      ),
-    domainsAt(shown, [box]),
-    list("Connects to", calls, ({ to }) => to),
-    list("Connections from", callers, ({ from }) => from),
-    calls.length + callers.length === 0 && make("p", { class: "soft" }, "No connections since the map was opened."),
+    "section",
+    { class: kind },
+    make("h2", {}, make("a", { href: linkTo(kind) }, icon(question.icon), ` ${title}`)),
+    rows.length > 0
+      ? make("ul", {}, ...limited(rows, isWhole ? ROWS_MAX : BRIEF_MAX))
+      : sentence(isUnknown ? "this needs a day of history" : "nothing seen"),
   );
 }
 
-function groupView(shown: Shown, group: Group): HTMLElement {
-  const members = group.members.filter(({ kind }) => kind !== "service");
-  const rows = [...members].sort((a, b) => Number(b.broken) - Number(a.broken) || b.sends + b.receives - a.sends - a.receives);
-  const own = new Set(group.members);
-  const links = [...shown.graph.links.values()]
-    .filter(({ from, to }) => own.has(from) !== own.has(to))
-    .sort((a, b) => rateOf(b) - rateOf(a));
-  const what = {
-    service: `service with ${plural(members.length, "member")}`,
-    outside: `${countText(members.length)} outside addresses`,
-    replicas: `${countText(members.length)} with similar names`,
-    rest: `${countText(members.length)} others with less traffic`,
-  }[group.kind];
-  return make(
-    "div",
-    {},
-    head(group.name, what, iconOf(group)),
-    make(
-      "p",
-      { class: "unfold" },
-      make(
-        "button",
-        { type: "button", class: "plain", "data-fold": group.key },
-        group.open ? "Show as one box" : "Show each one on the map",
-      ),
-    ),
-    domainsAt(shown, group.members),
-    make(
-      "section",
-      {},
-      make("h3", {}, "Members"),
-      make(
-        "ul",
-        {},
-        ...rows
-          .slice(0, ROWS_MAX)
-          .map((box) =>
-            make(
-              "li",
-              {},
-              make(
-                "button",
-                { type: "button", "data-go": box.key, class: box.broken ? "bad" : undefined },
-                make("b", {}, box.name),
-                make("span", { class: "number" }, rateText(box.sends + box.receives)),
-              ),
-            ),
-          ),
-      ),
-    ),
-    links.length > 0 &&
-      make(
-        "section",
-        {},
-        make("h3", {}, "Connections"),
-        make("ul", {}, ...links.slice(0, ROWS_MAX).map((link) => linkRow(shown, link, pair(link.from.name, link.to.name)))),
-      ),
+const gaps = ({ traffic }: Summary): Child =>
+  section(
+    "Not shown",
+    traffic.gaps().map((text) => make("li", {}, sentence(text))),
   );
+
+const legend = (): HTMLElement =>
+  make(
+    "section",
+    { class: "legend soft", "aria-label": "Legend" },
+    make("p", {}, mark("listed", "shield", "green shield"), " allowlist"),
+    make("p", {}, mark("audited", "shield", "hollow shield"), " not enforced"),
+    make("p", {}, make("i", { class: "live" }), " active now"),
+    make("p", {}, make("i"), " seen earlier"),
+  );
+
+export function briefs(summary: Summary): Child[] {
+  const { traffic, calls } = summary;
+  const busiest = calls.filter((one) => one.bytesPerS >= 1 && one.state === "ok").sort((a, b) => rateOf([b]) - rateOf([a]));
+  return [
+    section(
+      "Injected faults",
+      traffic.faults.map((fault) => faultRow(traffic, fault)),
+    ),
+    section("Domains with problems", (traffic.door?.domains ?? []).filter(({ problem }) => problem !== "").map(domainRow)),
+    ...QUESTIONS.map((question) => answer(summary, question, false)),
+    legend(),
+    gaps(summary),
+    section(
+      "Busiest",
+      busiest.slice(0, BRIEF_MAX).map((call) => callRows(traffic, [call], true)[0]!()),
+    ),
+  ];
 }
 
-function flowRow({ traffic }: Shown, { connection, up, down, bytes }: Flow): HTMLElement {
-  const { beganAt, clientPort, ended, older, protocol, rule, serverPort, verdict, diagnosis, summed } = connection;
-  const time = ageText(traffic.atMs - Date.parse(beganAt));
-  const age = summed ? `${plural(Number(summed.connections), "connection")} in ${time}` : `${older ? "over " : ""}${time} old`;
-  const notes = [bytesText(bytes), age, ended && "ended", diagnosis?.cause ?? (rule !== "" && `${verdict} by ${rule}`)].filter(
-    (note) => note !== false,
+export function wholeAnswer(summary: Summary, question: Question): Child[] {
+  const { traffic, calls } = summary;
+  const entrances = new Set(
+    calls.flatMap((call) => (question.kind === "reached" && isReached(call) && [80, 443].includes(call.port) ? call.to : [])),
   );
-  return make(
-    "li",
-    { class: verdict === "allowed" ? undefined : "bad" },
-    make("b", {}, `${clientPort === 0 ? "" : `${clientPort} → `}${portText(protocol, serverPort)}`),
-    make("span", { class: "number" }, up + down < 1 ? "idle" : rateText(up + down)),
-    make("span", { class: "soft" }, notes.join(" · ")),
-  );
+  const behind = calls.filter(({ from, to, port, hasWorked }) => entrances.has(from) && to.project !== "" && port !== 53 && hasWorked);
+  return [
+    answer(summary, question, true),
+    section("Behind these web servers", limited(callRows(traffic, behind, false), ROWS_MAX)),
+    gaps(summary),
+  ];
 }
 
-function lineView(shown: Shown, line: Line): HTMLElement {
-  const name = (key: string): string => shown.graph.boxes.get(key)?.name ?? shown.graph.groups.get(key)?.name ?? "";
-  const flows = line.links.flatMap((link) => link.flows.map((flow) => ({ flow, link })));
-  flows.sort((a, b) => b.flow.up + b.flow.down - a.flow.up - a.flow.down || b.flow.bytes - a.flow.bytes);
-  const drops = line.links.flatMap((link) => link.drops.map((drop) => dropText(shown, link, drop)));
-  const faults = [...new Set(line.links.flatMap((link) => link.faults))];
-  const single = line.links.length === 1;
-  return make(
-    "div",
-    {},
-    head(
-      pair(...endNames(shown.graph, line)),
-      flows.length === 0 ? "no open connections" : plural(flows.length, "connection"),
-      { traffic: "arrow", drops: "cross", fault: "wave" }[line.kind],
-    ),
-    make(
-      "p",
-      { class: "ends" },
-      ...[line.from, line.to].map((key) => make("button", { type: "button", class: "plain", "data-go": key }, name(key))),
-    ),
-    faults.length > 0 && make("section", {}, ...faults.map((fault) => faultView(shown, fault))),
-    drops.length > 0 && make("section", { class: "drops" }, make("h3", {}, "Doesn't get through"), ...drops),
-    domainList(shown, line.domains),
-    flows.length > 0 &&
-      make(
-        "section",
-        {},
-        make("h3", {}, "Connections"),
-        make(
-          "dl",
-          {},
-          ...fact("To the server", [rateText(sum(line.links, ({ up }) => up))]),
-          ...fact("To the client", [rateText(sum(line.links, ({ down }) => down))]),
-        ),
-        make(
-          "ul",
-          { class: "flows" },
-          ...flows.slice(0, ROWS_MAX).map(({ flow, link }) => {
-            const row = flowRow(shown, flow);
-            if (!single) row.prepend(pair(link.from.name, link.to.name));
-            return row;
-          }),
-        ),
-        flows.length > ROWS_MAX && make("p", { class: "soft" }, `and ${countText(flows.length - ROWS_MAX)} more`),
-      ),
-  );
+function facts({ traffic }: Summary, party: Party): Child[] {
+  const { lists, isAudited } = allowlistsOf(party);
+  const members = membersOf(party).map(({ id, kind, name, host }) => {
+    const places = party.ends.filter((end) => end.id === id && end.address !== "").map((end) => `${end.address} on ${networkOf(end)}`);
+    return make("li", {}, make("b", {}, name), sentence([`${kind} on host ${host || traffic.host}`, ...new Set(places)].join(", ")));
+  });
+  const isKnown = traffic.isCluster || membersOf(party).some(({ host }) => host === "");
+  const has = `it has ${lists.join(" and ") || "no allowlist"}${isAudited ? ", which isn't enforced because of weft.audit" : ""}`;
+  return [
+    make("p", { class: "soft" }, "In ", make("a", { href: linkTo("project", party.project) }, party.project)),
+    members.length === 0 ? sentence("it doesn't run now") : isKnown && sentence(has),
+    make("ul", {}, ...members.slice(0, ROWS_MAX)),
+  ];
 }
 
-/** Returns what the panel shows about a selection. Undefined: the selected item is gone. */
-export function viewOf(shown: Shown, key: string | undefined): HTMLElement | undefined {
-  if (key === undefined) return overview(shown);
-  const [line, group, box] = [shown.lines.get(key), shown.graph.groups.get(key), shown.graph.boxes.get(key)];
-  if (line !== undefined) return lineView(shown, line);
-  if (group !== undefined) return groupView(shown, group);
-  return box && boxView(shown, box);
+export function details(summary: Summary, { title, parties, calls }: Focus): Child[] {
+  const list = (heading: string, some: readonly Call[]): Child =>
+    section(heading, limited(callRows(summary.traffic, some, true), ROWS_MAX));
+  const passing = calls.filter((call) => !isRefused(call) && !isFailing(call));
+  return [
+    make("section", {}, make("h2", {}, title), ...(parties.length === 1 && parties[0]!.project !== "" ? facts(summary, parties[0]!) : [])),
+    list("Refused", calls.filter(isRefused)),
+    list("Failing", calls.filter(isFailing)),
+    section("Domains", domainsOf(summary, parties).map(domainRow)),
+    list(
+      "Calls",
+      passing.filter(({ from }) => parties.includes(from)),
+    ),
+    list(
+      "Clients",
+      passing.filter(({ from }) => !parties.includes(from)),
+    ),
+    gaps(summary),
+  ];
 }

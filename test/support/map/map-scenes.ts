@@ -46,6 +46,8 @@ export class MapScene {
       networkDisplayName: "",
       homeNetworkDisplayName: "",
       observed: false,
+      allowlists: [],
+      audited: false,
       ...more,
     });
     return number;
@@ -229,36 +231,28 @@ export function sites(): MapScene {
   return scene;
 }
 
-const PARTS = ["web", "api", "auth", "cart", "search", "mail", "orders", "worker", "queue", "cache", "ledger", "db"];
+const PARTS = ["web", "api", "auth", "cart", "search", "mail", "orders", "worker", "cache", "db"];
 
-/** `boxes` sandboxes on some networks. Each network has parts, with replicas. Each part connects to up to three of the later ones. */
-export function crowd(boxes: number, connections: number, drops: number, seed = 7): MapScene {
+/** Compose projects with ten containers each. The first container is the proxy of all, and the second their DNS server. */
+export function crowd(containers: number, connections: number, seed = 7): MapScene {
   const { below, pick } = random(seed);
-  const share = (): number => below(1000) / 1000;
   const scene = new MapScene();
-  const networks = ["shop", "billing", "search", "tools"].slice(0, Math.min(boxes, Math.ceil(boxes / 60) + 1));
-  const replicas = networks.map((): number[][] => PARTS.map(() => []));
-  for (let n = 0; n < boxes; n++) {
-    const [network, part] = [n % networks.length, Math.floor(n / networks.length) % PARTS.length];
-    const own = replicas[network]![part]!;
-    const name = `${PARTS[part]}-${own.length + 1}`;
-    own.push(scene.end(pick(["container", "sandbox", "pod"]), name, networks[network]!, { id: `${networks[network]} ${name}` }));
+  const projects = Array.from({ length: containers / PARTS.length }, (_, at) => {
+    const project = `customer-${at + 1}`;
+    return PARTS.map((part) => scene.end("container", `${project}-${part}-1`, project, { project, composeService: `${project}/${part}` }));
+  });
+  const servers = Array.from({ length: 60 }, (_, at) => scene.end("outside", `api.supplier-${at}.example`));
+  const [proxy, dns] = projects[0] as [number, number];
+  for (const own of projects.slice(1)) {
+    scene.talk(proxy, own[0]!, 80, 2_000, 50_000);
+    for (const one of own) scene.talk(one, dns, 53, 50, 100, { protocol: "udp" });
   }
-  const outside = Array.from({ length: 4 }, (_, n) => scene.end("outside", "", "", { address: `203.0.113.${n + 1}` }));
-  const called = PARTS.map((_, part) => Array.from({ length: 3 }, () => part + 1 + below(PARTS.length - part - 1)));
   for (let n = 0; n < connections; n++) {
-    const own = pick(replicas).filter((part) => part.length > 0);
-    const from = below(Math.max(1, own.length - 1));
-    const to = pick(called[from]!);
-    const rate = n % 5 === 0 ? 0 : 10 ** (share() * 6);
-    if (n % 40 === 0) scene.talk(pick(outside), pick(own[0]!), 443, rate / 20, rate);
-    else if (to < own.length) scene.talk(pick(own[from]!), pick(own[to]!), pick([80, 5432, 6379, 8080, 9092]), rate, rate * share());
-    else scene.talk(pick(own[from]!), pick(own[0]!), 80, rate, rate * share());
+    const [own, at, rate] = [pick(projects), below(PARTS.length - 1), 10 ** below(6)];
+    if (n % 8 === 0) scene.talk(own[at]!, pick(servers), 443, rate, rate);
+    else scene.talk(own[at]!, pick([own[at + 1]!, own.at(-1)!]), 8080, rate, rate);
   }
-  for (let n = 0; n < drops; n++) {
-    const own = pick(replicas).filter((part) => part.length > 0);
-    scene.drop(pick(own[0]!), pick(own.at(-1)!), 5432);
-  }
+  scene.drop(proxy, projects.at(-1)!.at(-1)!, 5432);
   return scene;
 }
 

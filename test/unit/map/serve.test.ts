@@ -162,13 +162,14 @@ it("is what `weft map` starts, until it is interrupted", async () => {
       text += part;
       if (text.includes("web")) break;
     }
-    const [first, second, third] = text
+    const [first, second, third, fourth] = text
       .trim()
       .split("\n")
       .map((line) => JSON.parse(line));
     expect(first).toEqual({ host: "node-a" });
     expect(second).toEqual({ faults: [] });
-    expect(third.reading.ends).toMatchObject([{ name: "web", networkName: "lab", address: "10.1.0.2" }, { kind: "gateway" }]);
+    expect(third.history.rows).toEqual([]);
+    expect(fourth.reading.ends).toMatchObject([{ name: "web", networkName: "lab", address: "10.1.0.2" }, { kind: "gateway" }]);
     stop.abort();
     expect(await running).toMatchObject({ code: 0, stdout: `${address}\n` });
   } finally {
@@ -198,7 +199,7 @@ it("works with a daemon of an earlier version, which has no DomainService", asyn
     const { origin, hash } = new URL(address);
     const answer = await fetch(`${origin}/connections`, { headers: { authorization: `Bearer ${hash.slice(1)}` } });
     const lines = (await answer.text()).trim().split("\n");
-    expect(lines.flatMap((line) => Object.keys(JSON.parse(line)))).toEqual(["host", "faults", "reading"]);
+    expect(lines.flatMap((line) => Object.keys(JSON.parse(line)))).toEqual(["host", "faults", "history", "reading"]);
     stop.abort();
     expect(await running).toMatchObject({ code: 0 });
   } finally {

@@ -55,7 +55,7 @@ const READERS: Readonly<Record<string, string>> = {
   "src/doors/refusals.ts": "the CA's, and the prefix that weft-acme puts before a DNS provider's",
   "src/forward/host/trial.ts": "setpriv's",
   "src/forward/host/waiting.ts": "none: it joins lines",
-  "src/map/page/graph.ts": "none: the names of drop reasons",
+  "src/map/summary.ts": "none: the names of drop reasons",
   "src/nat/bridge-guard.ts": "nftables'",
   "src/nat/nft.ts": "nftables'",
   "src/netns/health-probe.ts": "the kernel's and OpenSSL's",

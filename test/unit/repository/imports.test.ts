@@ -125,7 +125,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   // Weft on another host, over the system's ssh. It passes bytes on, and knows no call of the API.
   remote: [],
   // The page of `weft map`, and the server that the command is for it. Readings come from the command.
-  map: ["api", "history"],
+  map: ["api"],
   api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors", "remote", "history", "observe"],
   // What Docker asks of a driver, over the same controller as the API.
   docker: ["controller", "projects", "records", "store", "netns", "nat", "policy"],

@@ -20,6 +20,8 @@ const end = (number: number, name: string, more: Partial<ConnectionEnd__Output> 
   networkDisplayName: "",
   homeNetworkDisplayName: "",
   observed: false,
+  allowlists: [],
+  audited: false,
   ...more,
 });
 const connection = (number: number, client: number, server: number, more: Partial<Connection__Output> = {}): Connection__Output => ({

@@ -1,11 +1,10 @@
 // Who currently talks to whom: reads the data, each time with what has changed, and adds rates.
 
-import type { Connection__Output } from "../../api/generated/weft/v1/Connection.ts";
-import type { ConnectionEnd__Output } from "../../api/generated/weft/v1/ConnectionEnd.ts";
-import type { Fault__Output } from "../../api/generated/weft/v1/Fault.ts";
-import type { MapDoor, Reading } from "../line.ts";
+import type { Connection__Output } from "../api/generated/weft/v1/Connection.ts";
+import type { ConnectionEnd__Output } from "../api/generated/weft/v1/ConnectionEnd.ts";
+import type { Fault__Output } from "../api/generated/weft/v1/Fault.ts";
 import { type Drop, Unanswered } from "./drops.ts";
-import { shownTime } from "./text.ts";
+import type { MapDoor, MapHistory, MapLine, Reading } from "./line.ts";
 
 /** How long a line remains after its last connection, and how long a drop counts as current. */
 export const RECENT_MS = 60_000;
@@ -32,8 +31,14 @@ export class Traffic {
   faults: readonly Fault[] = [];
   /** Undefined: there are no domains. */
   door: MapDoor | undefined;
-  /** The name of this host if the map shows other hosts as well. Empty: it shows only this host. */
-  here = "";
+  host = "";
+  isCluster = false;
+  /** "7d": there are no connections, but only the history of that period. Empty: it is live. */
+  period = "";
+  /** Undefined: the daemon keeps none. */
+  history: MapHistory | undefined;
+  /** The registered domain of each server's name. */
+  readonly domainOf = new Map<string, string>();
   /** Hosts of the cluster that currently report nothing. */
   missingHosts: Reading["missingHosts"] = [];
   /** Whose traffic Weft can't see, and why. */
@@ -52,14 +57,23 @@ export class Traffic {
   #ended: number[] = [];
   #endedBefore: number[] = [];
 
+  /** Applies one line, and reports whether it completes a reading. */
+  take({ host, cluster = false, period = "", faults, door, history, domainOf = [], reading }: MapLine): boolean {
+    if (host !== undefined) [this.host, this.isCluster, this.period] = [host, cluster, period];
+    if (door !== undefined) this.door = door.domains.length > 0 ? door : undefined;
+    this.faults = faults ?? this.faults;
+    this.history = history ?? this.history;
+    for (const [name, domain] of domainOf) this.domainOf.set(name, domain);
+    return reading !== undefined && this.apply(reading);
+  }
+
   /** Applies one message, and reports whether the reading is complete. */
   apply(reading: Reading): boolean {
-    const isPast = shownTime.period !== "";
-    const seconds = isPast ? 1 : this.atMs === 0 ? 0 : Math.max(0.2, (Date.parse(reading.at) - this.atMs) / 1000);
+    const seconds = this.atMs === 0 ? 0 : Math.max(0.2, (Date.parse(reading.at) - this.atMs) / 1000);
     for (const end of reading.ends) this.ends.set(end.number, end);
     const atMs = Date.parse(reading.at);
     for (const one of reading.connections) {
-      this.#take(one, seconds);
+      this.#count(one, seconds);
       this.unanswered.take(one, atMs);
     }
     for (const one of reading.drops)
@@ -68,7 +82,7 @@ export class Traffic {
         reason: one.diagnosis?.cause ?? one.reason,
         text: one.diagnosis?.text ?? one.text,
         count: Number(one.packets),
-        unit: isPast ? "attempt" : "packet",
+        unit: "packet",
         lastMs: Date.parse(one.lastAt),
       });
     if (reading.more) return false;
@@ -76,7 +90,18 @@ export class Traffic {
     return true;
   }
 
-  #take(connection: Connection__Output, readingSeconds: number): void {
+  /** Sentences on what isn't shown. */
+  gaps(): string[] {
+    return [
+      ...this.missingHosts.map(({ name, reason }) => `host ${name} is missing: ${reason}`),
+      ...(this.period === "" ? this.unseen : []),
+      ...(this.history?.limits ?? []),
+      ...(this.unlistedDrops > 0 ? [`${this.unlistedDrops} more packets were dropped, too many to list`] : []),
+      ...(this.unlistedConnections > 0 ? [`${this.unlistedConnections} connections are missing, because there were too many`] : []),
+    ];
+  }
+
+  #count(connection: Connection__Output, readingSeconds: number): void {
     // Each host has its own interval between two readings.
     const seconds = readingSeconds === 0 || connection.intervalMs === 0 ? readingSeconds : connection.intervalMs / 1000;
     const id = Number(connection.number);

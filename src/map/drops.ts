@@ -1,6 +1,6 @@
 // Collects what doesn't get through. Apart from the packets that Weft drops, these are the connections that the daemon reports as failed.
-import type { Connection__Output } from "../../api/generated/weft/v1/Connection.ts";
-import type { ConnectionDrop__Output } from "../../api/generated/weft/v1/ConnectionDrop.ts";
+import type { Connection__Output } from "../api/generated/weft/v1/Connection.ts";
+import type { ConnectionDrop__Output } from "../api/generated/weft/v1/ConnectionDrop.ts";
 
 /** Traffic that doesn't get through, and why. */
 export interface Drop extends Omit<ConnectionDrop__Output, "number" | "packets" | "lastAt"> {

@@ -1,0 +1,70 @@
+// One large card for a project, a service or a server: clients at the left, services in the middle, and servers at the right.
+import { groupBy } from "../../base/group-by.ts";
+import type { Party } from "../parties.ts";
+import { byServer, groupOf, portsText } from "../questions.ts";
+import type { Call, Summary } from "../summary.ts";
+import { type Card, type Peer, peerBox, serviceBox, wiresOf } from "./boxes.ts";
+import { icon, make } from "./dom.ts";
+import { sentence } from "./parts.ts";
+import { type Focus, linkTo } from "./views.ts";
+
+const PEERS_MAX = 200;
+
+/** `order` has the keys of the boxes that this view has shown. New ones come last, so the others stay where they are. */
+export function closeUp(summary: Summary, { title, parties, calls }: Focus, order: string[]): Card {
+  const isOutside = parties[0]?.project === "";
+  const services = isOutside ? [...new Set(calls.flatMap(({ from, to }) => [from, to]))].filter(({ project }) => project !== "") : parties;
+  const own = new Set(services);
+  const [inbound, outbound] = [calls.filter(({ from }) => !own.has(from)), calls.filter(({ to }) => !own.has(to))];
+  const peerOf = (side: "from" | "to", [text, same]: [string, Call[]]): Peer => {
+    const party = same[0]![side];
+    return {
+      key: `${side} ${text.replace(/ \(.*/, "")}`,
+      text,
+      kind: party.kind,
+      href: linkTo("name", text === party.name ? text : groupOf(party)),
+      calls: same,
+    };
+  };
+  const clients = Array.from(
+    groupBy(inbound, ({ from }) => from.name),
+    (one) => peerOf("from", one),
+  );
+  const servers = Array.from(isOutside ? groupBy(outbound, ({ to }) => to.name) : byServer(outbound), (one) => peerOf("to", one));
+  const column = (heading: string, peers: Peer[], inner: "from" | "to"): HTMLElement => {
+    const level = ({ calls }: Peer): number => calls.reduce((sum, call) => sum + services.indexOf(call[inner]), 0) / calls.length;
+    order.push(...peers.sort((a, b) => level(a) - level(b)).flatMap(({ key }) => (order.includes(key) ? [] : key)));
+    const shown = peers.sort((a, b) => order.indexOf(a.key) - order.indexOf(b.key)).slice(0, PEERS_MAX);
+    const boxes = shown.map((one) => make("div", {}, peerBox(one, make("small", {}, ` ${portsText(one.calls)}`))));
+    const rest = peers.length > PEERS_MAX && sentence(`and ${peers.length - PEERS_MAX} more`);
+    return make("div", {}, make("h3", {}, heading), ...boxes, rest, peers.length === 0 && !isOutside && sentence("none seen"));
+  };
+  const textOf = ({ project, label, name }: Party): string => (project === title ? label : name);
+  const middle = services.map((one) => make("div", {}, serviceBox(summary.traffic, one, textOf(one), isOutside ? summary.calls : calls)));
+  const element = make(
+    "section",
+    { class: "card large", "aria-label": title },
+    make("nav", { "aria-label": "Back" }, make("a", { href: linkTo() }, icon("back"), " All projects")),
+    make("h2", { tabindex: "-1" }, title),
+    parties.length === 0
+      ? sentence("nothing has this name now")
+      : make(
+          "div",
+          { class: "columns" },
+          column("Clients", clients, "to"),
+          make("div", {}, make("h3", {}, "Services"), ...middle),
+          column("Servers", servers, "from"),
+        ),
+  );
+  const keys = (peers: readonly Peer[]): Map<Call, string> =>
+    new Map(peers.flatMap(({ key, calls }) => calls.map((call) => [call, key] as const)));
+  const [starts, ends] = [keys(clients), keys(servers)];
+  return {
+    element,
+    wires: wiresOf(
+      calls,
+      (call) => starts.get(call) ?? call.from.name,
+      (call) => ends.get(call) ?? call.to.name,
+    ),
+  };
+}

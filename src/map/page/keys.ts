@@ -1,0 +1,20 @@
+// Arrow keys move from a box to the nearest one in that direction.
+const DIRECTIONS: Readonly<Record<string, readonly [number, number]>> = {
+  ArrowLeft: [-1, 0],
+  ArrowRight: [1, 0],
+  ArrowUp: [0, -1],
+  ArrowDown: [0, 1],
+};
+
+export function followArrow(event: KeyboardEvent): void {
+  const [direction, box] = [DIRECTIONS[event.key], (event.target as Element).closest(".box")];
+  if (direction === undefined || box === null || event.altKey || event.metaKey) return;
+  const [[dx, dy], from] = [direction, box.getBoundingClientRect()];
+  const others = [...document.querySelectorAll<HTMLElement>(".box")].flatMap((other) => {
+    const { x, y } = other.getBoundingClientRect();
+    const [ahead, aside] = [(x - from.x) * dx + (y - from.y) * dy, (x - from.x) * dy + (y - from.y) * dx];
+    return ahead > 1 ? { other, distance: ahead + 2 * Math.abs(aside) } : [];
+  });
+  event.preventDefault();
+  others.sort((a, b) => a.distance - b.distance)[0]?.other.focus();
+}

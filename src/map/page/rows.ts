@@ -1,0 +1,111 @@
+// The items of the panel's lists: calls, domains and faults.
+import { groupBy } from "../../base/group-by.ts";
+import type { MapDomain } from "../line.ts";
+import { byServer, groupOf, INNER_PORTS, isExposed, isNew, isRefused, portsText, remedyFor } from "../questions.ts";
+import type { Call } from "../summary.ts";
+import type { Fault, Traffic } from "../traffic.ts";
+import { type Child, make } from "./dom.ts";
+import { linkOf, sentence } from "./parts.ts";
+import { ageText, bytesText, plural, rateText } from "./text.ts";
+import { rateOf } from "./wires.ts";
+
+const FLOWS_MAX = 10;
+
+const sum = <T>(all: readonly T[], of: (one: T) => number | string): number => all.reduce((total, one) => total + Number(of(one)), 0);
+const ago = ({ atMs }: Traffic, time: string): string => `${ageText(atMs - Date.parse(time))} ago`;
+
+/** Why a call doesn't get through, and the command that shows more. */
+function causes({ ends }: Traffic, { drops, row, state }: Call, isDetailed: boolean): Child[] {
+  if (state === "audited") return [sentence("its allowlist would refuse this, but isn't enforced")];
+  const [drop] = drops;
+  if (drop === undefined) return state === "failed" ? [sentence(row?.result === "closed" ? "port closed" : "no answer", "bad")] : [];
+  if (!isDetailed) return state === "failed" ? [sentence(drop.reason, "bad")] : [];
+  const [from, to] = [ends.get(drop.from)!, ends.get(drop.to)!];
+  // With other causes, a trace shows nothing more, or can't be made.
+  const isTraceable =
+    from.id !== "" && !from.observed && drop.protocol !== "lookup" && (!drop.diagnosis || ["no answer", "isolated"].includes(drop.reason));
+  return [
+    sentence(
+      `${drop.rule === "" ? drop.reason : `refused by ${drop.rule}`}: ${drop.text} (${plural(
+        sum(drops, ({ count }) => count),
+        drop.unit,
+      )})`,
+      "bad",
+    ),
+    isTraceable && sentence(`to see where${from.host && `, on host ${from.host}`}: \`weft trace ${from.name} ${to.name || to.address}\``),
+  ];
+}
+
+function figures(traffic: Traffic, calls: readonly Call[]): string {
+  const [rows, flows] = [calls.flatMap(({ row }) => row ?? []), calls.flatMap((one) => one.flows)];
+  const count = sum(rows, ({ connections }) => connections) || sum(flows, ({ connection }) => connection.summed?.connections ?? 1);
+  const bytes = sum(rows, ({ sentBytes }) => sentBytes) + sum(rows, ({ receivedBytes }) => receivedBytes) || sum(flows, (one) => one.bytes);
+  const last = rows
+    .map(({ lastAt }) => lastAt)
+    .sort()
+    .at(-1);
+  const rule = calls[0]!.state === "ok" && flows[0]?.connection.rule;
+  const now = rateOf(calls) >= 1 ? rateText(rateOf(calls)) : flows.length > 0 ? "idle" : last && `last seen ${ago(traffic, last)}`;
+  return [now, count > 0 && plural(count, "connection"), bytes > 0 && bytesText(bytes), rule && `allowed by ${rule}`]
+    .filter(Boolean)
+    .join(" · ");
+}
+
+/** The figures open to the largest connections, which tell the replica or the visitor's address. */
+function connections(traffic: Traffic, calls: readonly Call[]): HTMLElement {
+  const flows = calls.flatMap((one) => one.flows).sort((a, b) => b.bytes - a.bytes);
+  if (flows.length === 0) return make("p", { class: "soft" }, figures(traffic, calls));
+  const lines = flows.slice(0, FLOWS_MAX).map(({ connection, up, down }) => {
+    const [client, server] = [traffic.ends.get(connection.client)!, traffic.ends.get(connection.server)!];
+    const pair = `${client.name || client.address} → ${(server.id && server.name) || server.address}`;
+    return make("p", {}, `${pair}: ${rateText(up)} up, ${rateText(down)} down, first seen ${ago(traffic, connection.beganAt)}`);
+  });
+  const rest = flows.length > FLOWS_MAX && sentence(`\`weft connections\` lists all ${flows.length}`);
+  return make("details", { class: "soft" }, make("summary", {}, figures(traffic, calls)), ...lines, rest);
+}
+
+/** Functions that make an item for each client and server, because long lists only show their start. */
+export function callRows(traffic: Traffic, calls: readonly Call[], isDetailed: boolean): (() => HTMLElement)[] {
+  // Each refusal and failure has its own remedy.
+  const groups = groupBy(calls, (call) => (call.state === "ok" && !isExposed(call) ? call.from : call));
+  return [...groups.values()].flatMap(byServer).map(([text, same]) => () => {
+    const [call, news] = [same[0]!, same.find(isNew)];
+    const { from, to, port } = call;
+    return make(
+      "li",
+      {},
+      make(
+        "p",
+        {},
+        linkOf(from.name),
+        " → ",
+        linkOf(text === to.name ? text : groupOf(to), text),
+        make("small", {}, ` ${portsText(same)}`),
+      ),
+      isExposed(call) && sentence(`that is the port of ${INNER_PORTS[port]}. If it shouldn't be public, remove it from \`ports:\``, "bad"),
+      ...causes(traffic, call, isDetailed),
+      isRefused(call) && sentence(`to allow it, ${remedyFor(call)}`),
+      isDetailed && news && sentence(`first seen ${ago(traffic, news.row!.firstAt)}`, "soft new"),
+      isDetailed && connections(traffic, same),
+    );
+  });
+}
+
+export const domainRow = ({ text, service, shownService = service, port, redirect, open, problem }: MapDomain): HTMLElement =>
+  make(
+    "li",
+    {},
+    make("p", {}, make("b", {}, text), redirect === "" ? ` → ${shownService}:${port}` : ` redirects to ${redirect}`),
+    problem !== "" && sentence(`${open ? "open, but" : "closed:"} ${problem}`, open ? "soft" : "bad"),
+  );
+
+export function faultRow({ atMs }: Traffic, { id, from, to, cut, delayMs, loss, endsAt, endsWithCall, by }: Fault): HTMLElement {
+  const effects = [cut && "cut", delayMs > 0 && `delayed by ${delayMs} ms`, loss > 0 && `${Math.round(loss * 1000) / 10}% lost`];
+  const facts = [...effects, endsWithCall ? "until its command ends" : `${ageText(Date.parse(endsAt) - atMs)} left`, by && `set by ${by}`];
+  return make(
+    "li",
+    {},
+    make("b", {}, `${from.join(", ")} → ${to.join(", ")}`),
+    sentence(`${facts.filter(Boolean).join(", ")}: \`weft fault rm ${id}\``),
+  );
+}

@@ -1,0 +1,76 @@
+// What users ask of the calls in a summary: what the internet has reached, what is new, and what was refused and would allow it.
+import { groupBy } from "../base/group-by.ts";
+import { allowlistsOf, FRONT_DOOR, membersOf, networkOf, type Party } from "./parties.ts";
+import { byName, type Call } from "./summary.ts";
+
+/** Servers that are hardly ever meant to be public. */
+export const INNER_PORTS: Readonly<Record<number, string>> = {
+  1433: "SQL Server",
+  2375: "Docker's API",
+  2379: "etcd",
+  3306: "MySQL",
+  5432: "PostgreSQL",
+  5672: "RabbitMQ",
+  6379: "Redis",
+  9092: "Kafka",
+  9200: "Elasticsearch",
+  11211: "memcached",
+  27017: "MongoDB",
+};
+
+export const isReached = ({ from, hasWorked }: Call): boolean => from.kind === "internet" && hasWorked;
+export const isExposed = (call: Call): boolean => isReached(call) && call.port in INNER_PORTS && call.state !== "refused";
+export const isRefused = ({ state }: Call): boolean => state === "refused" || state === "audited";
+export const isFailing = ({ state }: Call): boolean => state === "failed";
+/** A refusal has its own list. */
+export const isNew = ({ row, state }: Call): boolean => row?.isNew === true && state !== "refused";
+
+/** "443", "53/udp", "icmp" */
+export const portText = ({ protocol, port }: Call): string =>
+  port === 0 ? protocol : protocol === "tcp" ? String(port) : `${port}/${protocol}`;
+
+export function portsText(calls: readonly Call[]): string {
+  const ports = [...new Set(calls.map(portText))].sort(byName);
+  return ports.length > 3 ? `${ports.length} ports` : ports.join(", ");
+}
+
+/** A server's domain, or the name of any other party. */
+export const groupOf = ({ kind, label, name }: Party): string => (kind === "server" ? label : name);
+
+/** The calls by their servers' names. Many names of one domain, as at a CDN, share an entry. */
+export function byServer(calls: readonly Call[]): [text: string, calls: Call[]][] {
+  const domains = [...groupBy(calls, ({ to }) => groupOf(to))].sort(([a], [b]) => byName(a, b));
+  return domains.flatMap(([domain, own]) => {
+    const names = groupBy(own, ({ to }) => to.name);
+    return names.size > 3 ? [[`${domain} (${names.size} names)`, own] as [string, Call[]]] : [...names];
+  });
+}
+
+/** How an allowlist names the other end. Null: the map lacks its address. */
+function entryFor(party: Party): string | null {
+  const { name, kind, label, ends } = party;
+  if (name === FRONT_DOOR) return label;
+  if (ends[0]?.composeService === "") return ends[0].services[0] ?? ends[0].name;
+  // Containers choose the names that they look up, and users paste this into files.
+  if (kind === "host" || !/^[\w.:/-]+$/.test(name) || (kind === "server" && /^(internet|none)$/i.test(name))) return null;
+  return name.includes(":") ? `[${name}]` : name;
+}
+
+/** Says what would allow a refused call. The line itself stands in backticks. */
+export function remedyFor(call: Call): string {
+  const { from, to, port, drops, flows, row } = call;
+  const rule =
+    drops.find((one) => one.rule !== "")?.rule ??
+    flows.find(({ connection }) => connection.rule.includes("would refuse"))?.connection.rule ??
+    "";
+  const isInbound = rule === "" ? row?.direction === "in" : /^(weft\.|--)ingress( of|$)|ingress would/.test(rule);
+  const [owner, key] = isInbound ? [to, "weft.ingress"] : [from, "weft.egress"];
+  const [client, server, suffix] = [entryFor(from), entryFor(to), port === 0 ? "" : `:${portText(call)}`];
+  const entry = isInbound ? client : server;
+  const [end] = [...membersOf(to), ...membersOf(from)];
+  const isPolicy = rule === "" ? owner.ends.length > 0 && !allowlistsOf(owner).lists.includes(key) : rule.startsWith("policy ");
+  if (rule.startsWith("policy ") && from.project !== "" && to.project !== "" && end !== undefined)
+    return `run \`weft policy allow --network ${networkOf(end)} --from ${client} --to ${server}${suffix}\``;
+  if (isPolicy || entry === null) return `see \`weft drops ${entryFor(owner.project === "" ? to : owner)}\``;
+  return `add \`${entry}${suffix}\` to ${rule.includes(" of network ") ? rule : `${rule.startsWith("--") ? rule : key} of ${owner.name}`}`;
+}
