@@ -17,7 +17,9 @@ import { drawWires, type Wire } from "./wires.ts";
 
 /** The rows of a card with few services. The first number with which all cards fit on the screen is used, or else the last. */
 const ROW_COUNTS = [8, 7, 6, 5, 4, 3, 2, 4];
+const HOVER_MS = 100;
 
+let hoverTimer = 0;
 let traffic = new Traffic();
 let summary: Summary | undefined;
 let drawn: readonly Card[] = [];
@@ -135,9 +137,14 @@ addEventListener("hashchange", ({ oldURL }) => {
   (heading ?? [...cards.querySelectorAll<HTMLAnchorElement>(".service, h2 a")].find(({ href }) => href === oldURL))?.focus();
 });
 addEventListener("resize", show);
-// Removing the focused box causes an event while the cards are incomplete, so the lines wait for the next frame.
-for (const type of ["pointerover", "pointerleave", "focusin", "focusout"])
-  cards.addEventListener(type, () => requestAnimationFrame(showWires));
+// Lines wait until the pointer rests, or scrolling would redraw all of them in each frame. Also, removing the focused box causes an event
+// while the cards are incomplete.
+for (const type of ["pointerover", "pointerleave", "focusin", "focusout"]) {
+  cards.addEventListener(type, () => {
+    clearTimeout(hoverTimer);
+    hoverTimer = window.setTimeout(showWires, HOVER_MS);
+  });
+}
 search.addEventListener("focus", () =>
   fill(
     names,
