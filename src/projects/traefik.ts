@@ -1,12 +1,30 @@
 // Finds the labels with which Traefik protected a site. Weft doesn't apply them, so a converted project would be open to everyone.
 import { hasAccess } from "../net/access.ts";
-import type { Domain } from "../net/domain.ts";
+import { type Domain, domainsAround } from "../net/domain.ts";
 import type { Labels } from "./labels.ts";
 
-const DEFINITION = /^traefik\.http\.middlewares\.[\w-]+\.(?:basicauth|digestauth|forwardauth|ipallowlist|ipwhitelist)\b/i;
-const USE = /^traefik\.http\.routers\.[\w-]+\.middlewares$/i;
-/** Middlewares are often defined elsewhere, so only their names tell what they do. */
+const DEFINITION = /^traefik\.http\.middlewares\.[\w-]+\.(?:basicauth|digestauth|forwardauth|ipallowlist|ipwhitelist|plugin)\b/i;
+const ROUTER = /^traefik\.http\.routers\.[\w-]+\.(middlewares|rule|tls\.options)$/i;
+const NARROW_RULE = /\b(?:ClientIP|Header|Method|Query)\w*\(|!/i;
+/** These match a middleware's type. If it is defined elsewhere, only its name tells what it does. */
 const PROTECTING = /auth|login|oidc|sso\b|keycloak|allowlist|whitelist|\b(?:lan|local|internal|private|vpn)(?:\b|only)/i;
+const HARMLESS = /header|hsts|cors|redirect|https|compress|gzip|prefix|replacepath|rate-?limit|inflight|retry|buffer|errors/i;
+
+/** An unknown middleware may protect. */
+function isHarmless(labels: Labels, middleware: string): boolean {
+  const start = `traefik.http.middlewares.${middleware.replace(/@docker$/, "")}.`;
+  const definition = Object.keys(labels).find((key) => key.startsWith(start));
+  const what = definition?.split(".")[4] ?? middleware.replaceAll("_", "-");
+  return HARMLESS.test(what) && !PROTECTING.test(what);
+}
+
+function protects(labels: Labels, key: string): boolean {
+  const [field, value] = [ROUTER.exec(key)?.[1]?.toLowerCase(), labels[key]!];
+  if (field === "middlewares") return (value.match(/[^\s,]+/g) ?? []).some((one) => !isHarmless(labels, one));
+  if (field === "rule") return NARROW_RULE.test(value);
+  // TLS options may ask for a client certificate.
+  return field === "tls.options" ? value !== "default" : DEFINITION.test(key);
+}
 
 /** Traefik itself may be behind the front door while its sites move. Its own labels are about its dashboard. */
 const isTraefik = (labels: Labels): boolean =>
@@ -14,12 +32,10 @@ const isTraefik = (labels: Labels): boolean =>
 
 /** Returns such a label. Undefined: there is none. */
 export function protectingLabel(labels: Labels): string | undefined {
-  const protects = ([key, value]: [string, string]): boolean =>
-    DEFINITION.test(key) || (USE.test(key) && PROTECTING.test(value.replaceAll("_", "-")));
-  const key = Object.entries(labels).find(protects)?.[0];
+  const key = Object.keys(labels).find((one) => protects(labels, one));
   return key === undefined || isTraefik(labels) ? undefined : (DEFINITION.exec(key)?.[0] ?? key);
 }
 
-/** The domains for whose name no option says who may visit. */
+/** The domains for which no option says who may visit. */
 export const undecided = (domains: readonly Domain[]): Domain[] =>
-  domains.filter(({ name, redirect }) => redirect === null && !domains.some((one) => one.name === name && hasAccess(one)));
+  domains.filter((domain) => domain.redirect === null && !domainsAround(domains, domain).some(hasAccess));

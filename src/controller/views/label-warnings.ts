@@ -19,6 +19,7 @@ import {
   wantsService,
   words,
 } from "../../projects/labels.ts";
+import { protectingLabel, undecided } from "../../projects/traefik.ts";
 import { beforeValue, ifPlain, type MeantLabel, type MisspeltList, meantLabel, misspeltLists } from "../../records/label-spelling.ts";
 import { labelKeys } from "../../records/policies.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
@@ -40,7 +41,7 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnos
         ...ofMisspelt(sandbox),
         ...ofIngressPorts(asEnforced(sandbox)),
         ...ofUnknown(context, sandbox),
-        ...ofOtherProxies(sandbox),
+        ...ofOtherProxies(context, sandbox),
         ...ofOptions(context, sandbox),
         ...ofService(context, sandbox),
         ...enginesOf(context).plugins.flatMap((one) => one.containerWarnings?.(sandbox) ?? []),
@@ -125,9 +126,11 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
 const OTHER_PROXIES =
   /^(traefik\.http\.[\w.-]*(middlewares |auth\.|ip(allow|white)list\.)|caddy\w*\.[\w.@ -]*(basic_?auth|forward_auth|(remote|client)_ip))/i;
 
-function ofOtherProxies({ name, labels }: SandboxRecord): Diagnostic[] {
-  const key = Object.keys(labels).find((one) => OTHER_PROXIES.test(`${one} ${labels[one]}`) && /^[\w.@-]{1,120}$/.test(one));
-  if (key === undefined || !labels[DOMAIN_LABEL] || /,\s*(from=|password=|auth=|public)/.test(labels[DOMAIN_LABEL])) return [];
+function ofOtherProxies({ state }: Records, { name, labels, service }: SandboxRecord): Diagnostic[] {
+  const key =
+    protectingLabel(labels) ??
+    Object.keys(labels).find((one) => OTHER_PROXIES.test(`${one} ${labels[one]}`) && /^[\w.@-]{1,120}$/.test(one));
+  if (key === undefined || !labels[DOMAIN_LABEL] || undecided(state.services.get(service?.id ?? "")?.domains ?? []).length === 0) return [];
   return [
     diagnostic(
       "label-idle",

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../../base/errors.ts";
-import { type Domain, domainText, isSamePlace, placesIn } from "../../../net/domain.ts";
+import { type Domain, domainsAround, domainText, isSamePlace, placesIn } from "../../../net/domain.ts";
 import { labelledOrMistake, strayLabel } from "../../../projects/access.ts";
 import { claimsOf, type ListedContainer, type RunningContainer } from "../../../projects/claim.ts";
 import {
@@ -54,7 +54,7 @@ function untranslated(context: Context, { labels }: SandboxRecord, domains: read
   if (key === undefined) return null;
   const services = [...context.state.services.values(), ...keptServices(context).map(({ record }) => record)];
   const published = services.flatMap((one) => undecided(one.domains ?? []));
-  const open = undecided(domains).find((domain) => !published.some(({ name }) => name === domain.name));
+  const open = undecided(domains).find((domain) => domainsAround(published, domain).length === 0);
   return open === undefined ? null : `Weft doesn't apply its label ${key}, so ${domainText(open)} would be open to everyone: ${TRANSLATE}`;
 }
 

@@ -305,8 +305,14 @@ describe("a restricted path of another service", () => {
 describe("a site with Traefik's labels", () => {
   const BASIC = { "traefik.http.middlewares.gate.basicauth.users": "ann:$apr1$secret" };
 
-  it.each([BASIC, { "traefik.http.routers.web.middlewares": "gzip,authelia@docker" }])("isn't newly opened with %j", async (labels) => {
-    await up(SHOP, labels);
+  it.each([
+    BASIC,
+    { "traefik.http.routers.web.middlewares": "gzip,authelia@docker" },
+    { "traefik.http.routers.web.middlewares": "secured@file" },
+    { "traefik.http.routers.web.rule": "Host(`a`) && ClientIP(`192.168.0.0/16`)" },
+    { "traefik.http.routers.web.tls.options": "mtls@file" },
+  ])("isn't newly opened with %j", async (labels) => {
+    await up(`${SHOP} ${SHOP}/hooks,public`, labels);
     expect(await bench.controller.services.list()).toEqual([]);
     const said = sentences(bench.controller.warnings()).join();
     expect(said).toMatch(/Weft doesn't apply its label traefik\.http\..* would be open to everyone: give the domain from=/);
@@ -318,7 +324,7 @@ describe("a site with Traefik's labels", () => {
   });
 
   it.each([
-    { "traefik.http.routers.web.middlewares": "gzip,redirect-to-https,plan" },
+    { "traefik.http.routers.web.middlewares": "gzip,redirect-to-https,plan", "traefik.http.middlewares.plan.stripprefix.prefixes": "/a" },
     { ...BASIC, "traefik.http.routers.dashboard.service": "api@internal" },
   ])("opens with %j", async (labels) => {
     await up(SHOP, labels);
