@@ -154,8 +154,8 @@ export class CnmController {
   /** The records that the name service computes names from. It needs them before `restore`. */
   get nameRecords(): NameRecords {
     const context = this.#context;
-    const isLocalName = (name: string): boolean => context.door.host?.isLocalName?.(name) ?? false;
-    return nameRecords(context, (project) => declaredNames(context, project), isLocalName);
+    const localNames = (): ReadonlySet<string> => context.door.host?.localNames?.() ?? new Set();
+    return nameRecords(context, (project) => declaredNames(context, project), localNames);
   }
 
   /** Returns the result of `view`, which sees all endpoints of the network, or without one of all networks. */

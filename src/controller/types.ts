@@ -325,8 +325,8 @@ export interface DoorHost {
   domainPorts?(member: Id): DomainPorts | undefined;
   /** One entry for each of this host's doors that may connect to this address of a member without the VIP. */
   dialled?(address: string): readonly Dialled[];
-  /** Reports whether the door has a certificate for this name that containers can use. */
-  isLocalName?(name: string): boolean;
+  /** The names for which the door has a certificate that containers can use. */
+  localNames?(): ReadonlySet<string>;
   /** Tells the door at once which containers have an allowlist. Throws if that fails. */
   followAllowlists?(): void;
 }

@@ -27,8 +27,8 @@ export interface NameRecords {
   declared?(project: string): ReadonlySet<string>;
   /** The containers on this host that no name may lead to, with the names that Docker has for them. `members` leaves them out. */
   withheld?(): readonly { readonly container: string; readonly project: string; readonly names: readonly string[] }[];
-  /** The host's addresses for the sandbox, if the name is one of the host's own domains. */
-  siteAddresses?(sandboxId: Id, name: string): readonly string[];
+  /** The addresses that this host's domains have for the sandbox, by name. With `name`, only that one's. */
+  siteAddresses?(sandboxId: Id, name?: string): ReadonlyMap<string, readonly string[]>;
   /** The predefined network `bridge`, whose gateway is the address for `host-gateway`; undefined if this host has none. */
   defaultBridge?(): NetworkRecord | undefined;
   /** Lines for linked sandboxes in this sandbox's /etc/hosts. */

@@ -171,10 +171,13 @@ export class Resolvers {
   /** What the DNS helper needs to answer for the sandbox. `inFront`: its resolver is in front of Docker's, which has this view. */
   outlook(id: Id, inFront: { readonly engine: EngineView | undefined } | null): Outlook {
     const engine = inFront === null ? this.#options.engineView(id) : inFront.engine;
-    const { networks, sandbox, project } = this.view(id, engine);
+    // With an allowlist, only the daemon's answer opens a site.
+    const sites = this.isRestricted(id) ? undefined : this.#current().siteAddresses?.(id);
+    const { networks, sandbox, project } = this.view(id, engine, sites);
     return {
       ...{ zones: this.zones(id), networks, engine, isBeforeDocker: inFront !== null },
       ...(project && { project }),
+      siteNames: [...(sites?.keys() ?? [])],
       linkAliases: this.#named(id).flatMap(({ endpoint }) => endpoint.links.map(({ alias }) => alias)),
       isLimited: this.isRestricted(id),
       hasNdots: hasNdots(sandbox),
@@ -182,11 +185,15 @@ export class Resolvers {
     };
   }
 
-  view(id: Id, ofDocker = this.#options.engineView(id)): View & { readonly project?: ProjectNames } {
+  view(
+    id: Id,
+    ofDocker = this.#options.engineView(id),
+    sites?: ReadonlyMap<string, readonly string[]>,
+  ): View & { readonly project?: ProjectNames } {
     const [records, view] = [this.#current(), this.#viewOfNetworks(id, ofDocker)];
     // A neighbour's alias takes precedence.
     const get = (name: string): Host[] | undefined => {
-      const addresses = records.siteAddresses?.(id, name) ?? [];
+      const addresses = (sites ?? records.siteAddresses?.(id, name))?.get(name) ?? [];
       return addresses.length === 0 || findHosts(view.networks, name) !== null ? undefined : [hostAt(name, addresses)];
     };
     return { ...view, networks: [...view.networks, { network: "", hosts: { get }, addresses: NO_ADDRESSES }] };

@@ -115,8 +115,8 @@ export class Doors implements DoorHost {
     return this.reconciler.dialled(address);
   }
 
-  isLocalName(name: string): boolean {
-    return this.reconciler.localNames.has(name);
+  localNames(): ReadonlySet<string> {
+    return this.reconciler.localNames;
   }
 
   followAllowlists(): void {

@@ -1,5 +1,5 @@
 // Who may visit a site, by address. A visitor can ask any door for any name, whatever DNS says, so a name alone keeps nobody out.
-import type { LimitedCaller } from "../controller/plan/own-sites.ts";
+import type { LimitedCaller } from "../controller/plan/site-callers.ts";
 import { addressBits, addressRange, tryParseAddress } from "../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../net/prefix.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";

@@ -58,16 +58,20 @@ describe.each(["plain", "published"])("on the network %s", (network) => {
     [`${PRIVATE}:443`, [200, 403, 200]],
   ])("the allowlist %s opens no other private site, and no other port of the host", async (list, expected) => {
     const [name, own] = [await caller(network, "--egress", list), list.split(":")[0]!];
-    expect(await statuses(name)).toEqual(SITES.map((one) => (one === own ? 200 : 0)));
+    // All sites share the door's ports, which the first lookup of the listed name opens.
+    expect(await Promise.all(SITES.flatMap((one) => (one === own ? [] : status(name, one))))).toEqual([0, 0]);
+    expect(await status(name, own)).toBe(200);
     expect(await statuses(name, "--connect-to", `::${own}:`)).toEqual(expected);
     expect(await call(name, `http://${own}:9100/`)).toBe("");
-    const explained = async (port: number): Promise<number | null> =>
-      (await door.daemon.cli(["policy", "explain", name, own, String(port)])).code;
-    expect([await explained(443), await explained(9100)]).toEqual([0, 1]);
+    const explained = async (port: number): Promise<boolean> =>
+      (await door.daemon.cli(["policy", "explain", name, `${own}:${port}`])).stdout.startsWith("allowed");
+    expect([await explained(443), await explained(9100)]).toEqual([true, false]);
   });
 
   it("`internet` opens the public sites alone", async () => {
-    expect(await statuses(await caller(network, "--egress", "internet"))).toEqual([200, 403, 0]);
+    const name = await caller(network, "--egress", "internet");
+    expect([await status(name, PRIVATE), await status(name, PUBLIC)]).toEqual([0, 200]);
+    expect(await statuses(name)).toEqual([200, 403, 403]);
   });
 
   it("the host's address in a list opens all sites, as in 0.4.0", async () => {
@@ -77,6 +81,17 @@ describe.each(["plain", "published"])("on the network %s", (network) => {
 
 it("a member reaches its own domain", async () => {
   expect(await statuses("web-1")).toEqual([200, 200, 200]);
+});
+
+it("the names lead to the host while the daemon hangs", async () => {
+  const name = await caller("plain");
+  const { SandboxKey } = (await door.daemon.json("sandbox", "inspect", name))[0].NetworkSettings;
+  const script = `dns.setServers(["127.0.0.11"]); dns.resolve4("${PRIVATE}", (error, found) => console.log(error?.code ?? found[0]))`;
+  const resolve = (): Promise<string> => door.daemon.host.must(["nsenter", `--net=${SandboxKey}`, process.execPath, "-e", script]);
+  const address = await resolve();
+  expect(address).toMatch(/^\d+\./);
+  process.kill(door.daemon.pid, "SIGSTOP");
+  expect(await resolve().finally(() => process.kill(door.daemon.pid, "SIGCONT"))).toBe(address);
 });
 
 it("an internal network reaches none", async () => {

@@ -17,14 +17,14 @@ import { awayOn } from "./host-paths.ts";
 import { routeOrder } from "./interfaces.ts";
 import { leaseForNames } from "./lan-names.ts";
 import { linkedSandboxes, linkNames } from "./links.ts";
-import { siteAddresses } from "./own-sites.ts";
 import { isEncrypted } from "./peers.ts";
 import { hasEnded } from "./programs.ts";
+import { siteAddresses } from "./site-callers.ts";
 
 export function nameRecords(
   context: Pick<ViewContext, "state" | "pending" | "running" | "drivers" | "members" | "cluster" | "features" | "attached">,
   declared: (project: string) => ReadonlySet<string>,
-  isLocalName: (name: string) => boolean,
+  localNames: () => ReadonlySet<string>,
 ): NameRecords {
   const { state, pending, running, members, cluster } = context;
   const projects = projectsOf(context);
@@ -48,7 +48,8 @@ export function nameRecords(
         ipv6: ipv6Of(link.sandbox, link.endpoint),
       })),
     declared,
-    siteAddresses: (sandboxId, name) => (isLocalName(name) ? siteAddresses(context, sandboxId, name) : []),
+    siteAddresses: (sandboxId, name) =>
+      siteAddresses(context, sandboxId, name === undefined ? localNames() : new Set(localNames().has(name) ? [name] : [])),
     defaultBridge: () => state.networkByName(DEFAULT_BRIDGE),
     withheld: () =>
       secondCopies(context).map((sandbox) => {

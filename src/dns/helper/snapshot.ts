@@ -27,6 +27,8 @@ export interface Outlook {
   readonly zones: ReadonlyMap<Id, Zone>;
   /** The same as the sandbox sees them, with what `engine` adds. */
   readonly networks: readonly NetworkNames[];
+  /** This host's domains. */
+  readonly siteNames: readonly string[];
   readonly linkAliases: readonly string[];
   readonly engine: EngineView | undefined;
   readonly project?: ProjectNames;
@@ -87,7 +89,7 @@ const engineNames = memo((engine: EngineView): readonly string[] =>
     .map((name) => name.toLowerCase()),
 );
 
-export function ownNamesFrame(key: number, { zones, networks, linkAliases, engine, project, isBeforeDocker }: Outlook): Buffer {
+export function ownNamesFrame(key: number, { zones, networks, siteNames, linkAliases, engine, project, isBeforeDocker }: Outlook): Buffer {
   const all = [...zones.values()];
   // Docker's resolver answers the others itself.
   const isNeeded = (name: string): boolean => !isBeforeDocker || all.some((zone) => namesBeyondDocker(zone).has(name));
@@ -96,7 +98,7 @@ export function ownNamesFrame(key: number, { zones, networks, linkAliases, engin
   for (const name of project?.names().filter(project.isSpecial) ?? []) names.add(name);
   const suffixes = new Set(networks.map(({ network }) => (network === "" ? "" : `.${network}`))).add("");
   const frame = new Frame(TO_HELPER.OWN_NAMES).number(key);
-  for (const name of [...names].flatMap((one) => [...suffixes].map((suffix) => one + suffix))) {
+  for (const name of [...names].flatMap((one) => [...suffixes].map((suffix) => one + suffix)).concat(siteNames)) {
     const found = findHosts(networks, name);
     // A hidden name is passed on to Docker's resolver.
     if (found === null) addName(frame, name, project?.isContested(name) ? 0 : HIDDEN, []);

@@ -1,0 +1,80 @@
+import { isGlobalAddress, parseAddress } from "../../net/address.ts";
+import { covers } from "../../net/domain.ts";
+import { containsAddress, containsPrefix, parsePrefix, tryParsePrefix } from "../../net/prefix.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { type Allowed, allowedFor } from "../../policy/words.ts";
+import { HTTPS_PORT } from "../../records/domains.ts";
+import { isAtLoopback, isDoor } from "../../records/doors.ts";
+import type { Id, SandboxRecord } from "../../records/records.ts";
+import type { PlanContext } from "../state/plan-context.ts";
+import { isLimited, listsOf } from "./allowlists.ts";
+import { doorServices } from "./door-ports.ts";
+import { viewEndpoints } from "./endpoints.ts";
+import { gatewaysOf, isForLan, portsOfSite } from "./own-sites.ts";
+import { closingPolicies } from "./policies.ts";
+
+type Records = Pick<PlanContext, "state" | "drivers" | "attached">;
+
+/**
+ * The addresses that these names have for the sandbox. DNS decides about the rest, because another server may have a part of a name: other
+ * paths or ports, or the port 443 of this host. A host's public address comes first, because some programs refuse to call private ones.
+ */
+export function siteAddresses(context: Records, id: Id, names: ReadonlySet<string>): Map<string, readonly string[]> {
+  const { state, attached } = context;
+  const [sandbox, gateways] = [state.sandboxes.get(id)!, names.size === 0 ? [] : gatewaysOf(context, id)];
+  if (gateways.length === 0) return new Map();
+  if (viewEndpoints(context, sandbox).some((view) => closingPolicies(context, sandbox, view, "egress").length > 0)) return new Map();
+  const ports = doorServices(context)
+    .at(-1)
+    ?.ports.filter((one) => one.port === HTTPS_PORT && one.hostPort === HTTPS_PORT && !isAtLoopback(one));
+  const candidates = [...attached.addresses.filter(isGlobalAddress), ...gateways, ...attached.addresses];
+  const open = candidates.filter((address) => ports?.some(({ hostAddress }) => hostAddress === null || hostAddress === address));
+  const addresses = [...new Set(gateways.map(isIpv6))].flatMap((family) => open.find((address) => isIpv6(address) === family) ?? []);
+  const here = [...state.services.values()]
+    .filter((service) => addresses.length > 0 && (!service.cluster || state.membersOfService(service.id).length > 0))
+    .flatMap(({ domains = [] }) => domains.filter(({ name, path }) => path === "" && names.has(name)));
+  const reachable = isLimited(context, sandbox) ? here.filter(({ name }) => portsOfSite(context, name).length > 0) : here;
+  return new Map(reachable.map(({ name }) => [name, addresses]));
+}
+
+export interface LimitedCaller {
+  readonly address: string;
+  /** The names of the private sites that it may visit: those in its allowlist, and those of its own networks. */
+  readonly names: readonly string[];
+}
+
+/** The sandboxes with an allowlist, unless that allows the host itself, or `listed`, the setting `door.private`, singles them out. */
+export function limitedCallers(context: Records & Pick<PlanContext, "names">, listed: readonly string[]): LimitedCaller[] {
+  const { state, attached } = context;
+  const prefixes = listed.flatMap((word) => tryParsePrefix(word.includes("/") ? word : `${word}/${isIpv6(word) ? 128 : 32}`) ?? []);
+  const sites = [...state.services.values()].flatMap(({ id, domains = [] }) => {
+    const names = domains.flatMap((one) => (isForLan(domains, one) ? one.name : []));
+    return names.length === 0 ? [] : { names, networks: state.endpointsOfService(id).map(({ networkId }) => networkId) };
+  });
+  const callersOf = (sandbox: SandboxRecord): LimitedCaller[] => {
+    const views = viewEndpoints(context, sandbox);
+    const ofHost = (context.names.extraHosts?.(sandbox) ?? []).filter(({ address }) => attached.addresses.includes(address));
+    const allowsHost = (allowed: readonly Allowed[]): boolean =>
+      ofHost.some(({ name }) => allowedFor(allowed, name.toLowerCase(), false).length > 0) ||
+      allowed.some(
+        (one) => one.kind === "prefix" && attached.addresses.some((own) => containsAddress(parsePrefix(one.prefix), parseAddress(own))),
+      );
+    return views.flatMap((view) => {
+      const lists = listsOf(context, sandbox, view).map(({ allowed }) => allowed);
+      if (lists.every(allowsHost)) return [];
+      const isNamed = (name: string): boolean =>
+        lists.every(
+          (list) => allowedFor(list, name, false).length > 0 || list.some((one) => one.kind === "name" && covers(name, one.name)),
+        );
+      const names = sites.flatMap((site) =>
+        views.some(({ network }) => site.networks.includes(network.id)) ? site.names : site.names.filter(isNamed),
+      );
+      const exempt = prefixes.filter((prefix) => view.network.ipam.some(({ subnet }) => containsPrefix(parsePrefix(subnet), prefix)));
+      const addresses = [view.endpoint.ipv4, view.endpoint.ipv6].flatMap((text) => (text === null ? [] : bareAddress(text)));
+      return addresses.flatMap((address) => (exempt.some((one) => containsAddress(one, parseAddress(address))) ? [] : { address, names }));
+    });
+  };
+  return sites.length === 0
+    ? []
+    : [...state.sandboxes.values()].filter((one) => !isDoor(one) && isLimited(context, one)).flatMap(callersOf);
+}
