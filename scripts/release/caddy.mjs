@@ -58,6 +58,12 @@ $&\t\tbreak // Changed for Weft: all headers are kept.\n`,
 \t\t}\n`,
   },
   {
+    file: "modules/caddyhttp/reverseproxy/reverseproxy.go",
+    old: '\tdelete(rwHeader, "Server")\n',
+    // Go would guess the type of a response that has none, and may turn an uploaded file into a web page. The member's is added later.
+    text: '$&\trwHeader["Content-Type"] = nil // Changed for Weft.\n',
+  },
+  {
     file: "replacer.go",
     old: "func readFileIntoBuffer(filename string, size int) ([]byte, error) {\n",
     // Each request reads which member it goes to (src/doors/kept.ts, `hashedSignText`), which takes a tenth of a busy door's time. Signs

@@ -22,7 +22,8 @@ const SECRET_HEADERS = `
   .trim()
   .split(/\s+/);
 
-const WITHOUT_VALUES = { filter: "regexp", regexp: "([?&#][^=&]*)=[^&]*", value: "$1=REDACTED" };
+// biome-ignore lint/suspicious/noTemplateCurlyInString: it is Go's syntax for a group
+const WITHOUT_VALUES = { filter: "regexp", regexp: "([?&#](?:[^=&]*=)?)[^&]*", value: "${1}REDACTED" };
 
 /** The log for `logging`. It includes the loggers of logs.ts. */
 export const accessLog = (path: string): Route => ({

@@ -57,8 +57,15 @@ const LIMITS = {
 /** For an upload or a download that makes no progress. Earlier versions have no such limits, and refuse these fields. */
 const PAUSES = { since: "2.11.5", limits: { read_idle_timeout: "1h", write_idle_timeout: "1h" } };
 
+/** Caddy adds the encoding to an ETag, and only removes it from If-None-Match. A conditional PUT would fail. */
+const MEMBERS_ETAG = [{ search_regexp: '-(?:gzip|zstd)"', replace: '"' }];
 /** Caddy only compresses text, and only what the member hasn't compressed. */
-const COMPRESSING: Route = { handle: [{ handler: "encode", encodings: { zstd: {}, gzip: {} }, prefer: ["zstd", "gzip"] }] };
+const COMPRESSING: Route = {
+  handle: [
+    { handler: "headers", request: { replace: { "If-Match": MEMBERS_ETAG, If: MEMBERS_ETAG } } },
+    { handler: "encode", encodings: { zstd: {}, gzip: {} }, prefer: ["zstd", "gzip"] },
+  ],
+};
 
 /** What `POST /load` gets, and `GET /config/` answers. `version`: Caddy's, or empty if that isn't known. */
 export function doorConfig(settings: DoorSettings, version: string): Json {

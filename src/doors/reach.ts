@@ -60,8 +60,9 @@ const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
   !hosts.some((host) => addressesOfHost(host).some((one) => isIpv6(one) === isIpv6(address) && isGlobalAddress(one)));
 
 /**
- * Returns what would make the authority fail; null if nothing is known to. `replies`: by address. `triesRouter`: an address that may be this
- * host's router is worth an order whatever it answers, because from the LAN many routers show their own page there, or refuse.
+ * Returns what would make the authority fail; null if nothing is known to. `replies`: by address.
+ * `triesRouter`: an address that may be this host's router is worth an order whatever it answers, because from the LAN many
+ * routers show their own page there, or refuse.
  */
 export function whyUnreachableIn(
   asked: string,

@@ -38,7 +38,7 @@ describe.each([
 
   it("logs each request without its credentials", async () => {
     const secrets = ["Cookie: id=secret", "X-Api-Key: secret", `Referer: ${SITE}/?token=secret`].flatMap((line) => ["-H", line]);
-    expect(await door.status(`${SITE}/first?key=secret&page=secret`, ...ANNA, ...secrets)).toBe(200);
+    expect(await door.status(`${SITE}/first?key=secret&page=secret&secret`, ...ANNA, ...secrets)).toBe(200);
     expect(await door.status(`${SITE}/wrong`, "-u", "anna:secret")).toBe(401);
     await door.status("http://unknown.example.net/last");
     await expect.poll(() => readFileSync(path(), "utf8")).toContain("/last");
@@ -53,7 +53,7 @@ describe.each([
       status,
     });
     expect(lines.map((one) => JSON.parse(one))).toMatchObject([
-      line("/first?key=REDACTED&page=REDACTED", 200),
+      line("/first?key=REDACTED&page=REDACTED&REDACTED", 200),
       line("/wrong", 401),
       line("/last", 404),
     ]);
@@ -74,5 +74,9 @@ describe.each([
   ])("compresses long text for a client that accepts %s (%#)", async (accepted, path, encoding) => {
     const flags = ["-H", `Accept-Encoding: ${accepted}`, "--compressed", "-w", "\n%header{content-encoding}"];
     expect(await door.visit(SITE + path, ...ANNA, ...flags)).toMatch(new RegExp(`(?:"bytes":0}|</script>)\n${encoding}$`));
+  });
+
+  it("gives the member its own ETag in a conditional request", async () => {
+    expect(JSON.parse(await door.visit(SITE, ...ANNA, "-X", "PUT", "-H", 'If-Match: "v1-gzip"')).headers["if-match"]).toBe('"v1"');
   });
 });

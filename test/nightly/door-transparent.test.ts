@@ -1,6 +1,7 @@
 // A published port is the oracle: the same seeded requests go to it and to the domain, over HTTP/1.1, 2 and 3. What the application and
 // the client see may only differ in the headers that the table in docs/domains.md names.
 // @needs caddy-package partner:visitors:newest
+// @reads docs/domains.md
 import { createHash } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -127,7 +128,7 @@ async function send(way: Way, { method, path, headers, upload, answer }: Case): 
   const request = JSON.parse(readFileSync(seen, "utf8")) as { headers: Headers };
   const response = {
     status,
-    headers: without(headersIn(readFileSync(head!, "latin1")), listed("Response")),
+    headers: without(headersIn(readFileSync(head!, "latin1").replace(/^(HTTP\S+ 100\b.*?\r\n\r\n)+/s, "")), listed("Response")),
     body: method === "HEAD" ? "" : createHash("sha256").update(readFileSync(body!)).digest("hex"),
   };
   for (const file of [seen, sent!, head!, body!]) rmSync(file, { force: true });

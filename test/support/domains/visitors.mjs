@@ -40,9 +40,12 @@ async function talk(host) {
     "Sec-WebSocket-Version": "13",
     "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
   };
-  const [, socket] = await once(ask(host, { agent: false, headers }).end(), "upgrade");
-  socket.on("error", () => {});
+  const asking = ask(host, { agent: false, headers }).end();
+  asking.on("response", (answer) => asking.emit("error", new Error(String(answer.resume().statusCode))));
+  const [, socket] = await once(asking, "upgrade");
+  socket.on("error", () => {}).on("close", () => socket.emit("error", new Error("closed")));
   for (; !isOver; await pause(100)) {
+    if (socket.destroyed) throw new Error("closed");
     socket.write("ping");
     await once(socket, "data", { signal: AbortSignal.timeout(TIMEOUT_MS) });
   }

@@ -89,7 +89,6 @@ function composeFile(project: Readonly<Record<string, Service>>): string {
     image: "web",
     command: `/bin/busybox httpd -f -p ${port} -h /etc`,
     networks: isShared ? ["default", "proxy"] : ["default"],
-    dns_search: ".",
     ports: isPublished ? [`${port}:${port}`] : [],
     labels: { "weft.egress": egress, "weft.audit": isAudited && "true" },
     scale: replicas,

@@ -35,6 +35,7 @@ const IN_SHARED_CODE: readonly Allowed[] = [
   { settings: ["door.trust", "door.private"], files: ["door-guards", "door-proxies"], reason: "it is about these settings" },
   { settings: ["door.httpsPort"], files: ["door-proxies"], reason: "one of its proxies is a web server that keeps port 443" },
   { settings: ["door.trust"], files: ["door-balance"], reason: "affinity follows the visitors behind such a proxy" },
+  { settings: ["door.keepConnections"], files: ["door-balance"], reason: "its last test is about this setting" },
 ];
 
 /** Test files that set an underlay address although they add no static peer, and why. */
