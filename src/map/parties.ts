@@ -82,7 +82,7 @@ export class Parties {
     return this.#named(name, "server", "", this.#traffic.domainOf.get(name));
   }
 
-  #host(name = ""): Party {
+  host(name = ""): Party {
     const { host, isCluster } = this.#traffic;
     return this.#named(name !== "" || isCluster ? `host ${name || host}` : "this host", "host");
   }
@@ -98,7 +98,7 @@ export class Parties {
     const end = this.#traffic.ends.get(number);
     if (end === undefined || this.#byEnd.has(number)) return this.#byEnd.get(number);
     const { kind, name, address } = end;
-    if (kind !== "outside") return this.#host(kind === "host" ? name : end.host);
+    if (kind !== "outside") return this.host(kind === "host" ? name : end.host);
     if (name.includes("/")) return this.service(name);
     if (!isClient) return this.#server(name.split(", ")[0] || address);
     return address === "" || PRIVATE.test(address) ? this.#named(address || name, "client") : this.#named("internet", "internet");
@@ -107,7 +107,7 @@ export class Parties {
   /** The client and the server of a row. */
   ofRow({ service, direction, peerKind, peer }: HistoryRow__Output): [Party, Party] {
     const own = this.service(service);
-    const known = peerKind === "service" ? this.service(peer) : peerKind === "host" ? this.#host() : undefined;
+    const known = peerKind === "service" ? this.service(peer) : peerKind === "host" ? this.host() : undefined;
     if (direction === "out") return [own, known ?? this.#server(peer || "other servers")];
     return [known ?? (peerKind === "internet" ? this.#named(peerKind, peerKind) : this.#named(peer || "other clients", "client")), own];
   }

@@ -20,7 +20,9 @@ export const INNER_PORTS: Readonly<Record<number, string>> = {
 
 export const isReached = ({ from, hasWorked }: Call): boolean => from.kind === "internet" && hasWorked;
 export const isExposed = (call: Call): boolean => isReached(call) && call.port in INNER_PORTS && call.state !== "refused";
-export const isRefused = ({ state }: Call): boolean => state === "refused" || state === "audited";
+export const isRefused = ({ state }: Call): boolean => state === "refused";
+const isAudited = ({ state }: Call): boolean => state === "audited";
+export const isUnlisted = (call: Call): boolean => isRefused(call) || isAudited(call);
 export const isFailing = ({ state }: Call): boolean => state === "failed";
 /** A refusal has its own list. */
 export const isNew = ({ row, state }: Call): boolean => row?.isNew === true && state !== "refused";
@@ -65,7 +67,9 @@ export function remedyFor(call: Call): string {
     "";
   const isInbound = rule === "" ? row?.direction === "in" : /^(weft\.|--)ingress( of|$)|ingress would/.test(rule);
   const [owner, key] = isInbound ? [to, "weft.ingress"] : [from, "weft.egress"];
-  const [client, server, suffix] = [entryFor(from), entryFor(to), port === 0 ? "" : `:${portText(call)}`];
+  // In an audit, a lookup that led to a connection has been replaced by it.
+  const withoutPort = isAudited(call) && call.protocol === "lookup" ? ":53" : "";
+  const [client, server, suffix] = [entryFor(from), entryFor(to), port === 0 ? withoutPort : `:${portText(call)}`];
   const entry = isInbound ? client : server;
   const [end] = [...membersOf(to), ...membersOf(from)];
   const isPolicy = rule === "" ? owner.ends.length > 0 && !allowlistsOf(owner).lists.includes(key) : rule.startsWith("policy ");

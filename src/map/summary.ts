@@ -2,7 +2,7 @@
 import { groupBy } from "../base/group-by.ts";
 import type { Drop } from "./drops.ts";
 import type { MapHistory } from "./line.ts";
-import { Parties, type Party } from "./parties.ts";
+import { allowlistsOf, Parties, type Party } from "./parties.ts";
 import { type End, type Fault, type Flow, RECENT_MS, type Traffic } from "./traffic.ts";
 
 /** How long a line stays after its last connection if the history lacks it. Short connections would make the picture flicker. */
@@ -91,12 +91,16 @@ export function summarise(traffic: Traffic, before: readonly Call[] = []): Summa
   // On Weft's networks, readings lack the names that Docker's resolver has answered. The history has them, by client and address.
   const named = new Map<string, Party>();
   const namedCallOf: typeof callOf = (from, to, protocol, port) =>
-    callOf(from, named.get(`${from?.name} ${to?.name}`) ?? to, protocol, port);
+    callOf(from, named.get(`${from?.name} ${to?.kind === "host" ? `${to.name} ${port}` : to?.name}`) ?? to, protocol, port);
   const hasFault = (a: number, b: number): boolean => faults.some((fault) => isHit(fault, ends.get(a)!, ends.get(b)!));
 
   for (const row of traffic.history?.rows ?? []) {
     const call = callOf(...parties.ofRow(row), row.protocol || (row.peerKind === "name" ? "lookup" : "any"), row.port)!;
     Object.assign(call, { row, state: stateOfRow(row), hasWorked: row.workedAt !== "" });
+    // It has passed, and the list may have changed since the audit. A refusal would have changed the row.
+    const isEnforced = (party: Party): boolean => party.ends.length > 0 && !allowlistsOf(party).isAudited;
+    if (call.state === "audited" && isEnforced(call.from) && (call.to.project === "" || isEnforced(call.to))) call.state = "ok";
+    if (row.hostAddress !== "") named.set(`${call.from.name} ${parties.host().name} ${row.port}`, call.to);
     for (const address of row.calledAddresses) named.set(`${call.from.name} ${address}`, call.to);
   }
   for (const { from, to, protocol, port, seenMs, hasWorked } of before.filter((one) => atMs - one.seenMs < KEPT_MS))

@@ -2,7 +2,7 @@
 import { notFound, unavailable } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { allowlistsOf, type Party } from "../../map/parties.ts";
-import { byServer, isFailing, isNew, isRefused, portsText, remedyFor } from "../../map/questions.ts";
+import { byServer, isFailing, isNew, isUnlisted, portsText, remedyFor } from "../../map/questions.ts";
 import { type Call, type Summary, summarise } from "../../map/summary.ts";
 import { Traffic } from "../../map/traffic.ts";
 import type { CliSession } from "../session.ts";
@@ -47,7 +47,7 @@ function documentOf(service: Party, calls: readonly Call[]): ServiceDocument {
     Calls: texts(byServer(out.filter(passes))),
     New: texts(byServer(out.filter(isNew))),
     Failing: texts(byServer(out.filter(isFailing))),
-    Refused: [...out, ...inbound.filter(({ from }) => from.project === "")].filter(isRefused).map((call) => ({
+    Refused: [...out, ...inbound.filter(({ from }) => from.project === "")].filter(isUnlisted).map((call) => ({
       Client: call.from.name,
       Server: call.to.name,
       Protocol: call.protocol,

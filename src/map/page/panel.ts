@@ -1,6 +1,6 @@
 // The text beside the cards: the start of each answer, one whole answer, or the details of what the user has opened.
 import { allowlistsOf, membersOf, networkOf, type Party } from "../parties.ts";
-import { isExposed, isFailing, isNew, isReached, isRefused } from "../questions.ts";
+import { isExposed, isFailing, isNew, isReached, isRefused, isUnlisted } from "../questions.ts";
 import type { Call, Summary } from "../summary.ts";
 import { mark } from "./boxes.ts";
 import { type Child, icon, make } from "./dom.ts";
@@ -118,10 +118,14 @@ function facts({ traffic }: Summary, party: Party): Child[] {
 export function details(summary: Summary, { title, parties, calls }: Focus): Child[] {
   const list = (heading: string, some: readonly Call[]): Child =>
     section(heading, limited(callRows(summary.traffic, some, true), ROWS_MAX));
-  const passing = calls.filter((call) => !isRefused(call) && !isFailing(call));
+  const passing = calls.filter((call) => !isUnlisted(call) && !isFailing(call));
   return [
     make("section", {}, make("h2", {}, title), ...(parties.length === 1 && parties[0]!.project !== "" ? facts(summary, parties[0]!) : [])),
     list("Refused", calls.filter(isRefused)),
+    list(
+      "Would be refused",
+      calls.filter(({ state }) => state === "audited"),
+    ),
     list("Failing", calls.filter(isFailing)),
     section("Domains", domainsOf(summary, parties).map(domainRow)),
     list(

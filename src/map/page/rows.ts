@@ -1,7 +1,7 @@
 // The items of the panel's lists: calls, domains and faults.
 import { groupBy } from "../../base/group-by.ts";
 import type { MapDomain } from "../line.ts";
-import { byServer, groupOf, INNER_PORTS, isExposed, isNew, isRefused, portsText, remedyFor } from "../questions.ts";
+import { byServer, groupOf, INNER_PORTS, isExposed, isNew, isUnlisted, portsText, remedyFor } from "../questions.ts";
 import type { Call } from "../summary.ts";
 import type { Fault, Traffic } from "../traffic.ts";
 import { type Child, make } from "./dom.ts";
@@ -84,7 +84,7 @@ export function callRows(traffic: Traffic, calls: readonly Call[], isDetailed: b
       ),
       isExposed(call) && sentence(`that is the port of ${INNER_PORTS[port]}. If it shouldn't be public, remove it from \`ports:\``, "bad"),
       ...causes(traffic, call, isDetailed),
-      isRefused(call) && sentence(`to allow it, ${remedyFor(call)}`),
+      isUnlisted(call) && sentence(`to allow it, ${remedyFor(call)}`),
       isDetailed && news && sentence(`first seen ${ago(traffic, news.row!.firstAt)}`, "soft new"),
       isDetailed && connections(traffic, same),
     );

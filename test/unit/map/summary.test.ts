@@ -39,6 +39,15 @@ it("names the servers of current connections after the history", () => {
   expect(servers.map(({ to, isActive }) => [to.name, isActive])).toEqual([["api.stripe.com", true]]);
 });
 
+it("forgets what an audit has found once the list is enforced", () => {
+  const rows = recordedServer().findLast(({ history }) => history)!.history!.rows;
+  const lookup = { ...rows.find(({ peer }) => peer === "pypi.org")!, peer: "_dmarc.example.org", result: "audited" };
+  const history = { rows: [lookup, { ...lookup, service: "nextcloud/cron" }], limits: [], isYoung: false };
+  const audited = summaryOf([...recordedServer(), { history }]).calls.filter(({ state }) => state === "audited");
+  expect(audited.map(remedyFor)).toEqual(["add `_dmarc.example.org:53` to weft.egress of nextcloud/cron"]);
+  expect(audited.filter(isRefused)).toEqual([]);
+});
+
 it("sums the rates of replicas, and tells refusals, failures and faults apart", () => {
   const { calls } = ofScene(shop());
   expect(calls.find((one) => textOf(one) === "shop/web > shop/api:8080")?.bytesPerS).toBe(300_000);
