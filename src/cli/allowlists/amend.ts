@@ -1,11 +1,11 @@
 // `weft policy suggest --write`: adds a suggestion to a Compose file. Everything else in it stays, with its comments and variables.
-import { chmodSync, chownSync, existsSync, realpathSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, existsSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { type Document, isAlias, isCollection, isMap, isScalar, isSeq, parse, parseDocument, Scalar } from "yaml";
 import { cannotWrite, orNull } from "../../base/errors.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
-import { type Files, fieldsOf } from "./compose-files.ts";
+import { type Files, fieldsOf, variablesIn } from "./compose-files.ts";
 import type { Suggestion } from "./override.ts";
 import { shortName } from "./project.ts";
 
@@ -14,7 +14,13 @@ const MAIN_FILES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker
 const OVERRIDES = ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 
 /** The file to write, and those to read, the later overriding the earlier. `given` true: the override in the current folder. */
-export function pathsFor(given: string | true): { readonly target: string; readonly paths: string[] } {
+export function pathsFor(
+  given: string | true,
+  env: Readonly<Record<string, string | undefined>>,
+): { readonly target: string; readonly paths: string[] } {
+  const chosen = variablesIn(given === true ? "." : dirname(given), env).COMPOSE_FILE;
+  if (chosen && (given === true || !chosen.includes(basename(given))))
+    throw new UsageError(`COMPOSE_FILE is ${chosen}, so Compose reads no other file: name the last of these with --write FILE`);
   const first = (names: readonly string[]): string | undefined =>
     names.map((name) => join(given === true ? "." : dirname(given), name)).find(existsSync);
   const main = first(MAIN_FILES);
@@ -36,7 +42,9 @@ function setAt(document: Document, path: readonly string[], value: unknown): voi
     const start = path.slice(0, depth);
     const [node, fields] = [document.getIn(start, true), fieldsOf(valueAt(before, start))];
     if (isCollection(node) && node.anchor)
-      throw new UsageError(`${start.join(".")} has the anchor &${node.anchor}, which others share: write to another file`);
+      throw new UsageError(
+        `${start.join(".")} has the anchor &${node.anchor}, which others share: move it to a top-level key such as x-labels`,
+      );
     if (isSeq(node) && start.at(-1) === "labels") {
       const item = node.items.find((one) => isScalar(one) && String(one.value).startsWith(`${key}=`));
       if (isScalar(item)) item.value = `${key}=${value}`;
@@ -48,7 +56,9 @@ function setAt(document: Document, path: readonly string[], value: unknown): voi
   }
   const old = document.getIn(path, true);
   if (isScalar(old) && old.anchor)
-    throw new UsageError(`${path.join(".")} has the anchor &${old.anchor}, which others share: write to another file`);
+    throw new UsageError(
+      `${path.join(".")} has the anchor &${old.anchor}, which others share: move it to a top-level key such as x-labels`,
+    );
   const isNewList = key === "weft.egress" && !isScalar(old);
   document.setIn(path, isNewList ? Object.assign(new Scalar(value), { type: Scalar.QUOTE_DOUBLE }) : value);
 }
@@ -58,8 +68,9 @@ export function amended(target: string, files: Files, { suggested }: Suggestion,
   const roots = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)).map(([root]) => root));
   const present = (...path: string[]): unknown => roots.map((root) => valueAt(root, path)).findLast((value) => value !== undefined);
   const own = files.find(([name]) => name === target);
+  const old = own === undefined ? "" : textOf(...own);
   // With this schema, all values stay text, so 022 doesn't become 22.
-  const document: Document = parseDocument(own === undefined ? "" : textOf(...own), {
+  const document: Document = parseDocument(old, {
     merge: true,
     schema: "failsafe",
     customTags: ["null", "bool"],
@@ -84,7 +95,8 @@ export function amended(target: string, files: Files, { suggested }: Suggestion,
       changes.push([["networks", name, key], value]);
   if (!isMap(document.contents)) document.contents = document.createNode({});
   for (const [path, value] of changes) setAt(document, path, value);
-  return changes.length === 0 ? null : document.toString({ lineWidth: 0 });
+  const text = document.toString({ lineWidth: 0, indent: /^ +(?=\w)/m.exec(old)?.[0].length ?? 2 });
+  return changes.length === 0 ? null : text.replace(/\r?\n/g, own?.[1].includes("\r".charCodeAt(0)) ? "\r\n" : "\n");
 }
 
 /** A full disk or a crash leaves the old file. */
@@ -92,7 +104,9 @@ export function replaceFile(given: string, text: string): void {
   const [path, old] = existsSync(given) ? [realpathSync(given), statSync(given)] : [given, undefined];
   const next = join(dirname(path), `.${basename(path)}.new`);
   try {
-    writeFileSync(next, text, { mode: old?.mode, flush: true });
+    // With sudo, a link of that name could otherwise lead to any file.
+    rmSync(next, { force: true });
+    writeFileSync(next, text, { flag: "wx", mode: old?.mode, flush: true });
     if (old) chmodSync(next, old.mode);
     if (old) orNull(() => chownSync(next, old.uid, old.gid));
     renameSync(next, path);

@@ -35,7 +35,7 @@ function summary(file: string, isChanged: boolean, { suggested, steps }: Suggest
     ...notes.map((note) => `  ${note}`),
   ]);
   const last = isChanged
-    ? `Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.`
+    ? `Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.\nIf you start the project with -f, also pass -f ${file}, or the lists have no effect.`
     : `${file} needs no change.`;
   return `${[...lines, ...steps, last].join("\n")}\n`;
 }
@@ -53,7 +53,7 @@ function registerSuggest(parent: Command, host: CliRun): void {
       // These have large libraries.
       const [{ overrideText, suggest }, { amended, pathsFor, replaceFile }] = [await import("./override.ts"), await import("./amend.ts")];
       const [{ filesAt }, { changesIn }] = [await import("../policy-files.ts"), await import("./compose-files.ts")];
-      const { target = "", paths = [] } = write === undefined ? {} : pathsFor(write);
+      const { target = "", paths = [] } = write === undefined ? {} : pathsFor(write, session.host.env);
       const files = await filesAt(paths, session.host);
       const changes = target === "" ? noChanges() : changesIn(files, session.host.env).changes;
       const suggestion = suggest(await load(session, name!, since), changes, labels);

@@ -67,10 +67,14 @@ function listsAt(places: readonly unknown[], where: string, variables: Variables
 
 export type Files = readonly (readonly [name: string, bytes: Uint8Array])[];
 
+export function variablesIn(folder: string, env: Variables): Variables {
+  const dotEnv = join(folder, ".env");
+  return { ...(existsSync(dotEnv) ? parseEnv(decodeText(readFileSync(dotEnv))) : {}), ...env };
+}
+
 /** Throws UsageError for a mistake in a list. */
 export function changesIn(files: Files, env: Variables): { readonly changes: Changes; readonly warnings: string[] } {
-  const dotEnv = join(dirname(files[0]![0]), ".env");
-  const variables = { ...(existsSync(dotEnv) ? parseEnv(decodeText(readFileSync(dotEnv))) : {}), ...env };
+  const variables = variablesIn(dirname(files[0]![0]), env);
   const [changes, warnings] = [noChanges(), new Set<string>()];
   for (const [document, where] of files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)))) {
     const { services, networks, include } = fieldsOf(document);

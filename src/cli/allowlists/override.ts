@@ -98,7 +98,9 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
   }
   for (const name of recorded)
     if (name.startsWith(`${project.name}/`) && !project.services.some((one) => one.name === name))
-      skipped.push(`${shortName(name)} gets no list, because it has no container now`);
+      skipped.push(
+        `${shortName(name)} gets no list, because it has no container now: run \`docker compose create ${shortName(name)}\`, and ask again`,
+      );
   const isUsed = ({ name }: Network): boolean => project.services.some(({ networks }) => networks.includes(name));
   const shared = project.layout.networks.filter((one) => one.driver === "bridge" && !willBeWeft(one) && isUsed(one));
   const steps = shared.flatMap((one) => movingSteps(project, one));

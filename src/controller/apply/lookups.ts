@@ -30,8 +30,11 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
       const isListed = mayResolve(context, sandbox, name, isForKeys);
       // A grant's db.shop means the network's db, even while that doesn't run and other servers know the name.
       if (isListed && !isGrantSession(sandbox)) return true;
-      if (!isListed && isStepOfSearch(context, sandbox, name)) return false;
       const by = hiddenBy(context, sandbox, name);
+      if (!isListed && isStepOfSearch(context, sandbox, name)) {
+        if (mayBeMeant(context, sandbox, name)) refusals.add(id, { destination: name, by });
+        return false;
+      }
       note(name, by, false);
       if (!isListed) reportLookup(context, { sandbox: id, name, by });
       return false;
@@ -69,6 +72,15 @@ function isStepOfSearch(context: ApplyContext, sandbox: SandboxRecord, name: str
     const typed = name.slice(0, name.length - ending.length);
     const others = name.endsWith(ending) ? ["", ...endings].flatMap((one) => (one === ending ? [] : typed + one)) : [];
     // `*.lan` would otherwise hide every refusal, because it allows evil.example.lan.
-    return others.some((one) => isReported(one) || ((one === typed || !typed.includes(".")) && mayResolve(context, sandbox, one, false)));
+    const isMeant = (one: string): boolean => one === typed || !typed.includes(".") || !mayLookUp(context, sandbox, `other-${one}`);
+    return others.some((one) => isReported(one) || (isMeant(one) && mayResolve(context, sandbox, one, false)));
   });
+}
+
+/** The list has git.dev, but that has opened nothing, so the program may need git.dev.lan. Names with _ never have addresses. */
+function mayBeMeant(context: ApplyContext, sandbox: SandboxRecord, name: string): boolean {
+  const domain = context.names.searchOf?.(sandbox.id).find((one) => name.endsWith(`.${one}`));
+  const typed = domain === undefined ? "" : name.slice(0, -domain.length - 1);
+  const hasOpened = (): boolean => [...context.openNames.of(sandbox.id)].some((one) => one.name === typed);
+  return sandbox.engine === "docker" && /^[^_]+\.[^_]+$/.test(typed) && opensName(context, sandbox, typed, false) && !hasOpened();
 }

@@ -99,6 +99,12 @@ export function explainResolved(context: Records, request: ExplainRequest, addre
     const ofHost = isHost ? `, an address of this host: allow ${entryFor(address, request.port)} too` : "";
     return noting(all[0], `because the name leads to ${address}${ofHost}`, ({ by, isAllowed }) => !isAllowed && seemsOpen(by));
   }
+  const completed = context.names.searchOf?.(client.id).map((domain) => `${name}.${domain}`) ?? [];
+  const refused = allowlistsOf(context)
+    .refusals.of(client.id)
+    .find(({ destination }) => completed.includes(destination));
+  if (found.isAllowed && refused)
+    return { ...found, doubt: `${name} has no address, and the lookup of ${refused.destination} was refused` };
   const note = "if the name leads to a public address: Weft found no address for it";
   const isUnknown = ({ by, isAllowed }: ExplainedStep): boolean => isAllowed && withInternet.includes(by) && !listing.includes(by);
   return { ...noting(found, note, isUnknown), ...(found.steps.some(isUnknown) && { doubt: `${name} has no address` }) };

@@ -256,6 +256,16 @@ describe("suggest --write", () => {
     });
   });
 
+  it("keeps the indentation and the line ends", async () => {
+    const before = "services:\r\n    app:\r\n        image: nginx\r\n";
+    expect((await write(before)).text).toContain(`${before}        labels:\r\n`);
+  });
+
+  it("writes no override that Compose wouldn't read", async () => {
+    const { stderr } = await cli(["policy", "suggest", "shop", "--write"], { socketPath: api.socketPath, env: { COMPOSE_FILE: "a.yml" } });
+    expect(stderr).toContain("COMPOSE_FILE is a.yml");
+  });
+
   it("leaves other values as they are spelt", async () => {
     const before =
       "services:\n  app:\n    environment:\n      UMASK: 022\n      ID: 123456789012345678901\n      V: 1.10\n    ports: !reset []\n";

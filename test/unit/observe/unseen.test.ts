@@ -55,7 +55,9 @@ async function start(isRootless: boolean, startObserving: Observing["startObserv
     audited: false,
   }));
   const addressing = { ipv6: false, pools: [], ipamDriver: "default" };
-  const networks = [{ name: "shop_default", key: "default", driver: "bridge", internal: false, shared: false, options: {}, ...addressing }];
+  const networks = [
+    { name: "shop_default", key: "default", driver: "bridge", internal: false, shared: false, project: "shop", options: {}, ...addressing },
+  ];
   api.controller.engines.addPlugin({ hostWarnings: () => [], layoutOfProject: async () => ({ services, networks, hostAddresses: [] }) });
   for (const { name } of services) api.history.present(name, true);
   return { observer, weft: (argv) => cli(argv.split(" "), { socketPath: api.socketPath }) };

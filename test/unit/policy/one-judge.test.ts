@@ -144,3 +144,20 @@ it.each(CASES)("%#: by $way to $address", async (one) => {
     { works: true, isQuiet: true, isExplained: true },
   ]);
 });
+
+it.each([
+  ["git.dev", ["git.dev.lan"], "uncertain"],
+  ["git.dev.lan", [], "allowed"],
+])("with the entry %s, a search for git.dev reports %j", async (entry, refused, verdict) => {
+  const api = await serveApi();
+  onTestFinished(() => api.close());
+  api.names.searchOf = () => ["lan"];
+  const { allowlists, containers, networks } = api.controller;
+  await api.controller.restore();
+  await networks.create({ name: "lab" });
+  const { id } = await startContainer(api, "shop/app", "lab");
+  await containers.changeLists(id, () => ({ egress: [entry] }));
+  for (const name of ["git.dev", "git.dev.lan"]) allowlists.lookup(id)!.mayAsk(name, false);
+  expect(allowlists.refused(id).wanted.map(({ destination }) => destination)).toEqual(refused);
+  expect((await weft(api, `explain shop/app ${entry}:80`)).stdout).toMatch(new RegExp(`^${verdict}`));
+});
