@@ -8,7 +8,12 @@ const DIRECTIONS: Readonly<Record<string, readonly [number, number]>> = {
 
 export function followArrow(event: KeyboardEvent): void {
   const [direction, box] = [DIRECTIONS[event.key], (event.target as Element).closest(".box")];
-  if (direction === undefined || box === null || event.altKey || event.metaKey) return;
+  if (direction === undefined || event.target instanceof HTMLInputElement || event.altKey || event.metaKey) return;
+  if (box === null) {
+    // In the panel, up and down scroll.
+    if (event.target === document.body || direction[0] !== 0) document.querySelector<HTMLElement>(".box")?.focus();
+    return;
+  }
   const [[dx, dy], from] = [direction, box.getBoundingClientRect()];
   const others = [...document.querySelectorAll<HTMLElement>(".box")].flatMap((other) => {
     const { x, y } = other.getBoundingClientRect();

@@ -108,6 +108,8 @@ it("works by keyboard", async () => {
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("Enter");
   await opened(page, "git/forgejo");
+  await page.keyboard.press("ArrowLeft");
+  await page.locator(".box:focus").waitFor();
 });
 
 it("moves no box when connections end and a new server appears", async () => {
