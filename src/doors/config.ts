@@ -6,10 +6,10 @@ import { isPrivateName } from "../net/domain.ts";
 import type { Json } from "../store/store.ts";
 import { accessLog } from "./access-log.ts";
 import { dropsHeaders, INITIAL_CONFIG, isAtLeast } from "./caddy.ts";
-import { CHALLENGE_AUTOMATION, type Challenges, challengeRoutes } from "./challenges.ts";
-import { clientRoutes, type Proxies } from "./clients.ts";
+import { CHALLENGE_AUTOMATION, challengeRoutes } from "./challenges.ts";
+import { clientRoutes } from "./clients.ts";
 import { GUESS_LOG, WRONG_PASSWORD } from "./guesses.ts";
-import { connectionPolicies, type Handshakes, loadedCertificates } from "./handshakes.ts";
+import { connectionPolicies, loadedCertificates } from "./handshakes.ts";
 import { LOST_SIGNED_HEADER } from "./headers.ts";
 import { HIDDEN_LOG } from "./hidden-clients.ts";
 import { logging, UNLOGGED } from "./logs.ts";
@@ -17,31 +17,8 @@ import { nameRoutes } from "./name-routes.ts";
 import { KEPT_BODIES } from "./proxies.ts";
 import { INTERRUPTED, LEAVING, LINGER, markerOf } from "./reloads.ts";
 import { answer, type Route, SharedRoutes, UNAVAILABLE } from "./routes.ts";
-import type { Sites } from "./sites.ts";
+import type { DoorSettings } from "./settings.ts";
 import { VISIT_LOG } from "./visits.ts";
-
-export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
-  /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
-  readonly ready: ReadonlySet<string>;
-  /** For each issuer, its account's thumbprint, and the names that it asks for: these answer challenges. */
-  readonly challenges: readonly Challenges[];
-  /** Whether the hosts pass on its port. */
-  readonly hasHttp3: boolean;
-  /** The hosts' ports for HTTP and HTTPS. Absent: 80 and 443. */
-  readonly ports?: readonly [http: number, https: number];
-  readonly proxies: Proxies;
-  /** The addresses that count as local, or may visit private names: prefixes. */
-  readonly near: readonly string[];
-  /** Who may visit private names: prefixes. */
-  readonly insiders: readonly string[];
-  /** Services whose private names are open to fewer than those. */
-  readonly narrowed?: { readonly services: readonly string[]; readonly insiders: readonly string[] };
-  /** The settings `door.keepConnections` and `door.compression`. */
-  readonly keepsConnections: boolean;
-  readonly compresses: boolean;
-  /** The file that gets a line for each request. Null: none does. */
-  readonly accessLogPath: string | null;
-}
 
 export const NOTHING_HERE = "No site is configured for this name.";
 const NOTHING: Route = { handle: [answer(404, NOTHING_HERE)] };

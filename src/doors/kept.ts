@@ -14,7 +14,6 @@ import { bracketed } from "../net/text.ts";
 import type { Json } from "../store/store.ts";
 import { type Route, subroute } from "./routes.ts";
 import { signText } from "./signs.ts";
-import type { Backend } from "./upstreams.ts";
 
 /** One for each hexadecimal digit. */
 const SLOTS = 16;
@@ -26,6 +25,12 @@ const UUID_LENGTH = 36;
 export const KEEP_ALIVE: Json = { idle_timeout: "1s", max_idle_conns_per_host: 256 };
 
 export const keptSign = (dial: string): string => `kept-${dial}`;
+
+export interface Backend {
+  readonly address: string;
+  /** 0: it gets no new connections. */
+  readonly weight: number;
+}
 
 export interface KeptMembers {
   /** The VIP with the port. */

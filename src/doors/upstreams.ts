@@ -20,7 +20,7 @@ import { bracketed } from "../net/text.ts";
 import { domainPorts } from "../records/domains.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { isAtLeast } from "./caddy.ts";
-import { keptSign, keptTarget } from "./kept.ts";
+import { type Backend, keptSign, keptTarget } from "./kept.ts";
 import type { Signs } from "./signs.ts";
 import type { Site } from "./sites.ts";
 
@@ -50,12 +50,6 @@ export function bucketSigns(service: string): string[] {
 export function splitDial(dial: string): { readonly address: string; readonly port: number } {
   const colon = dial.lastIndexOf(":");
   return { address: dial.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(dial.slice(colon + 1)) };
-}
-
-export interface Backend {
-  readonly address: string;
-  /** 0: it gets no new connections. */
-  readonly weight: number;
 }
 
 /** The address for each bucket. As in the engine, a member's draw u counts as ln(u) / weight. */

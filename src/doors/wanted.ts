@@ -9,13 +9,13 @@ import type { Id, NetworkRecord } from "../records/records.ts";
 import type { Caddy } from "./caddy.ts";
 import { Certificates, type Pair } from "./certificates.ts";
 import { proxiesOf } from "./clients.ts";
-import type { DoorSettings } from "./config.ts";
 import type { WantedDoor } from "./door.ts";
 import { type DoorCertificate, placeholderOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
 import type { DoorHostView } from "./hosts.ts";
 import { needsChallenge } from "./issuer.ts";
 import type { DomainKinds } from "./kinds.ts";
+import type { DoorSettings } from "./settings.ts";
 import { sitesOf, tunnelNetworks } from "./sites.ts";
 import { privateVisitors, type Surroundings, trustsLoopback } from "./visitors.ts";
 

@@ -15,7 +15,6 @@ import type { Id, PublishedPort, ServiceRecord } from "../../records/records.ts"
 import type { PlanContext } from "../state/plan-context.ts";
 import { doorServices } from "./door-ports.ts";
 import { viewEndpoints } from "./endpoints.ts";
-import { translationOf } from "./publications.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers" | "attached">;
 
@@ -30,7 +29,7 @@ export function gatewaysOf(context: Records, id: Id): string[] {
   const sandbox = context.state.sandboxes.get(id);
   if (sandbox === undefined || IS_ROOTLESS || laptopOf(sandbox) !== null || isDoor(sandbox)) return [];
   return viewEndpoints(context, sandbox).flatMap(({ network, endpoint, driver }) => {
-    if (network.internal || translationOf(context, network) === undefined) return [];
+    if (network.internal || driver.translation?.(network) === undefined) return [];
     const { gatewayIpv4, gatewayIpv6 } = driver.join(network, endpoint);
     return [endpoint.ipv4 && gatewayIpv4, endpoint.ipv6 && gatewayIpv6].filter((one) => one !== null);
   });
@@ -67,6 +66,6 @@ export function allowedAtSite(context: Records, sandbox: Id, allowed: readonly A
 }
 
 export function isOwnSite(context: Records, sandbox: Id, name: string, address: string): boolean {
-  const gateways = name.includes(".") ? gatewaysOf(context, sandbox) : [];
-  return gateways.length > 0 && [...gateways, ...context.attached.addresses].includes(address) && servicesAt(context, name).length > 0;
+  const gateways = name.includes(".") && servicesAt(context, name).length > 0 ? gatewaysOf(context, sandbox) : [];
+  return gateways.length > 0 && [...gateways, ...context.attached.addresses].includes(address);
 }

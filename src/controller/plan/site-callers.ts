@@ -1,3 +1,4 @@
+// Where this host's domains lead each of its sandboxes, and which private sites the door opens to it (own-sites.ts).
 import { isGlobalAddress, parseAddress } from "../../net/address.ts";
 import { covers } from "../../net/domain.ts";
 import { containsAddress, containsPrefix, parsePrefix, tryParsePrefix } from "../../net/prefix.ts";

@@ -3,10 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
+import type { Backend } from "../../../src/doors/kept.ts";
 import { keptSign, keptTarget } from "../../../src/doors/kept.ts";
 import { writeSigns } from "../../../src/doors/signs.ts";
 import type { Site } from "../../../src/doors/sites.ts";
-import { type Backend, bucketSigns, HOLD_MS, shareBuckets, type UpstreamSource, Upstreams } from "../../../src/doors/upstreams.ts";
+import { bucketSigns, HOLD_MS, shareBuckets, type UpstreamSource, Upstreams } from "../../../src/doors/upstreams.ts";
 
 const DIAL = "10.0.0.9:80";
 const SITE = { name: "shop.internal", path: "", protocol: "http", redirect: null, service: "web", dial: DIAL } as Site;
