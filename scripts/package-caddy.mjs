@@ -56,7 +56,7 @@ export async function makeCaddyDeb(architecture, caddy, output) {
   writeFileSync(join(weft, "build/caddy.cdx.json"), billOfCaddy(caddy));
   symlinkSync("../../../lib/weft/build/caddy.cdx.json", join(documents, "caddy.cdx.json"));
   const introduction =
-    "Caddy is licensed under the Apache License, Version 2.0. Weft has changed how it handles headers, files and hashes.\n" +
+    "Caddy is licensed under the Apache License, Version 2.0. Weft has changed how it handles headers, files, hashes and QUIC.\n" +
     "Caddy and weft-acme contain the following modules.";
   writeFileSync(join(documents, "copyright"), `${introduction}\n\n${readFileSync(join(caddy, "LICENSES"), "utf8")}`);
   writeFileSync(join(root, "DEBIAN/control"), control(architecture, Math.ceil(bytes / 1024)));

@@ -64,6 +64,12 @@ $&\t\tbreak // Changed for Weft: all headers are kept.\n`,
     text: '$&\trwHeader["Content-Type"] = nil // Changed for Weft.\n',
   },
   {
+    file: "listeners.go",
+    old: "InitialPacketSize: 1200,\n",
+    // QUIC would drop a paused upload after 30 seconds. This is the door's idle_timeout.
+    text: "$&\t\t\t\tMaxIdleTimeout: 300e9, // Changed for Weft.\n",
+  },
+  {
     file: "replacer.go",
     old: "func readFileIntoBuffer(filename string, size int) ([]byte, error) {\n",
     // Each request reads which member it goes to (src/doors/kept.ts, `hashedSignText`), which takes a tenth of a busy door's time. Signs
