@@ -86,7 +86,11 @@ export function amended(target: string, files: Files, { suggested }: Suggestion,
       const path = ["services", name, ...(place === "" ? ["labels"] : ["networks", place, "driver_opts"]), "weft.egress"];
       const text = present(...path) as string | undefined;
       if (text !== undefined && added.length === 0) return [];
-      const all = text === undefined || added.length === entries.length ? entries : [text.replace(/[,\s]+$/, ""), ...added];
+      // `none` can't stand beside entries, not even as a variable's default.
+      const all =
+        text === undefined || added.length === entries.length
+          ? entries
+          : [text.replace(/[,\s]+$|(?<=\$\{\w+:?-)none(?=\})/g, ""), ...added];
       return [[path, all.join(text?.includes("\n") ? "\n" : ", ")]];
     });
   });

@@ -35,7 +35,7 @@ function summary(file: string, isChanged: boolean, { suggested, steps }: Suggest
     ...notes.map((note) => `  ${note}`),
   ]);
   const last = isChanged
-    ? `Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.\nIf you start the project with -f, also pass -f ${file}, or the lists have no effect.`
+    ? `Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.\nIf you start the project with -f, ${file} must be among those files, or the lists have no effect.`
     : `${file} needs no change.`;
   return `${[...lines, ...steps, last].join("\n")}\n`;
 }

@@ -36,8 +36,13 @@ function recordedOf(client: SandboxRecord, { recorded }: ExplainRequest): Return
 
 /** The name that the client gets an answer for, which may have a search domain, and any that has led it there. Empty: it gets none. */
 function askedAs(context: Records, client: SandboxRecord, name: string): string[] {
-  const completed = name.includes(".") ? [] : (context.names.searchOf?.(client.id) ?? []).map((domain) => `${name}.${domain}`);
-  const tried = [...completed, name].map((one) => [one, allowlistsOf(context).ledNames.from(client.id, one) ?? one]);
+  const completed = (context.names.searchOf?.(client.id) ?? []).map((domain) => `${name}.${domain}`);
+  // `*.lan` allows evil.example.lan, which says nothing about evil.example.
+  const named = completed.filter((one) => !mayLookUp(context, client, `other-${one}`));
+  const tried = (name.includes(".") ? [name, ...named] : [...completed, name]).map((one) => [
+    one,
+    allowlistsOf(context).ledNames.from(client.id, one) ?? one,
+  ]);
   return tried.find((names) => names.some((one) => mayLookUp(context, client, one))) ?? [];
 }
 

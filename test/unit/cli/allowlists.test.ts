@@ -256,6 +256,13 @@ describe("suggest --write", () => {
     });
   });
 
+  it("leaves a valid list when a variable that defaults to none is unset later", async () => {
+    writeFileSync(join(api.folder, ".env"), "OWN=a.own.example");
+    const { text } = await write(`services: { app: { labels: { weft.egress: "\${OWN:-none}" } } }`);
+    writeFileSync(join(api.folder, ".env"), "");
+    expect((await weft("check shop -q -f -", text)).stdout).toBe("a.own.example\n");
+  });
+
   it("keeps the indentation and the line ends", async () => {
     const before = "services:\r\n    app:\r\n        image: nginx\r\n";
     expect((await write(before)).text).toContain(`${before}        labels:\r\n`);

@@ -152,6 +152,7 @@ it.each([
   const api = await serveApi();
   onTestFinished(() => api.close());
   api.names.searchOf = () => ["lan"];
+  api.names.outside = ({ name, family }) => (name === "git.dev.lan" && family === 4 ? ["93.184.0.7"] : []);
   const { allowlists, containers, networks } = api.controller;
   await api.controller.restore();
   await networks.create({ name: "lab" });
@@ -159,5 +160,5 @@ it.each([
   await containers.changeLists(id, () => ({ egress: [entry] }));
   for (const name of ["git.dev", "git.dev.lan"]) allowlists.lookup(id)!.mayAsk(name, false);
   expect(allowlists.refused(id).wanted.map(({ destination }) => destination)).toEqual(refused);
-  expect((await weft(api, `explain shop/app ${entry}:80`)).stdout).toMatch(new RegExp(`^${verdict}`));
+  expect((await weft(api, "explain shop/app git.dev:80")).stdout).toMatch(new RegExp(`^${verdict}`));
 });
