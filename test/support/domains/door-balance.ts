@@ -79,6 +79,8 @@ export function testBalance(caddy: () => Promise<string>): void {
     await daemon.must("service", "create", "--network", "shop", "--domain", "web.internal,port=5000 h2c.internal,port=5001,h2c", "web");
     await start("web-1");
     await eventually("the site opens", async () => (await status(WEB)) === "200");
+    // Requests are only held for a site that the daemon has seen answer. From then on, the door also keeps connections.
+    await eventually("the door keeps connections", async () => new Set(await visit(`${WEB}/port[1-3]`)).size === 1);
     listeners = await listenersNow();
   });
   afterAll(() => lab.dispose());

@@ -267,10 +267,11 @@ export function testProxies(caddy: () => Promise<string>): void {
       expect(await login(STRANGER_6, "sesame")).toBe(200);
     });
 
-    it("a tunnel on a network with domains brings nobody to restricted sites of others, until it is listed", async () => {
+    it("a tunnel on a network with domains gets no further than any container, until it is listed", async () => {
       await restart(["127.0.0.1"]);
       const tunnel = inSandbox("blog-1", DOOR);
-      expect([await clientOf(tunnel, forwarding(STRANGER)), await statuses(tunnel, forwarding(AT.lan))]).toEqual([STRANGER, CLOSED]);
+      expect([await clientOf(tunnel, forwarding(STRANGER)), await statuses(tunnel, forwarding(STRANGER))]).toEqual([STRANGER, CLOSED]);
+      expect(await statuses(tunnel, forwarding(AT.lan))).toEqual([200, 200, 403]);
       expect((await ask(tunnel, "listed.example.org", forwarding(AT.office))).body).toContain("door.private");
       await expectRemedy("door-client-hidden", warnings, ({ remedy }) => restart(["127.0.0.1"], JSON.parse(/\[.*\]/.exec(remedy)![0])));
       expect(await statuses(from(AT.lan))).toEqual(OPEN);
