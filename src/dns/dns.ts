@@ -255,7 +255,7 @@ export class EmbeddedDns implements NameService {
   /** Clears the cache of answers, and returns how many there were. */
   flush(): number {
     const count = this.#resolvers.flush();
-    this.#helper.changed();
+    this.#helper.flush();
     this.#onFlush();
     return count;
   }

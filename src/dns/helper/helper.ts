@@ -206,6 +206,12 @@ export class DnsHelper {
     });
   }
 
+  /** Like `changed`, for rare changes: the snapshot doesn't wait. */
+  flush(): void {
+    this.changed();
+    this.#link?.sendNames();
+  }
+
   allowOutages(seconds: number): void {
     this.#outageS = seconds;
     this.#link?.allowOutages(seconds);

@@ -25,6 +25,8 @@ interface Known {
   view?: Buffer;
   ownNames?: Buffer;
   isLimited?: boolean;
+  /** The number of changes when they were sent. */
+  changes?: number;
 }
 
 export class HelperLink {
@@ -70,7 +72,10 @@ export class HelperLink {
   }
 
   #answer({ key, tag, overTcp, bytes }: RelayedQuery): void {
-    const [resolver, changes] = [this.#known.get(key)?.resolver, this.#changes];
+    const known = this.#known.get(key);
+    const [resolver, changes] = [known?.resolver, this.#changes];
+    // Snapshots wait for the end of a burst of changes. A name that has resolved must also resolve after a crash.
+    if (known !== undefined && known.changes !== changes) this.#describe(key, known);
     const send = (answer: Uint8Array | null, isPrompt: boolean): void => {
       const isRepeatable = answer !== null && changes === this.#changes && rcodeOf(answer) === RCODE.NOERROR && !isTruncated(answer);
       const query = isRepeatable && this.#known.has(key) ? parseQuery(bytes) : null;
@@ -130,23 +135,27 @@ export class HelperLink {
     return Buffer.from(new Uint8Array(frame).buffer);
   }
 
+  /** Sends one resolver's names, and returns the ids of its zones. */
+  #describe(key: number, known: Known): Id[] {
+    const outlook = known.resolver.outlook();
+    if (outlook === null) return [];
+    for (const [id, zone] of outlook.zones) {
+      const sent = this.#zones.get(id);
+      if (sent?.zone !== zone) this.#zones.set(id, { zone, frame: this.#update(sent?.frame, zoneFrame(id, zone)) });
+    }
+    known.ownNames = this.#update(known.ownNames, ownNamesFrame(key, outlook));
+    known.view = this.#update(known.view, viewFrame(key, outlook));
+    known.isLimited = outlook.isLimited;
+    known.changes = this.#changes;
+    return Array.from(outlook.zones, ([id]) => id);
+  }
+
   /** Sends what has changed since the last time. */
   sendNames(): void {
     const used = new Set<Id>();
     this.#process.stream.cork();
     try {
-      for (const [key, known] of this.#known) {
-        const outlook = known.resolver.outlook();
-        if (outlook === null) continue;
-        for (const [id, zone] of outlook.zones) {
-          const sent = this.#zones.get(id);
-          if (sent?.zone !== zone) this.#zones.set(id, { zone, frame: this.#update(sent?.frame, zoneFrame(id, zone)) });
-          used.add(id);
-        }
-        known.ownNames = this.#update(known.ownNames, ownNamesFrame(key, outlook));
-        known.view = this.#update(known.view, viewFrame(key, outlook));
-        known.isLimited = outlook.isLimited;
-      }
+      for (const [key, known] of this.#known) for (const id of this.#describe(key, known)) used.add(id);
       for (const id of this.#zones.keys()) {
         if (!used.has(id) && this.#zones.delete(id)) this.#send(new Frame(TO_HELPER.DROP_ZONE).text(id).finish());
       }
