@@ -32,7 +32,9 @@ async function logs(session: CliSession, reference: string, { follow = false, ta
   const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference });
   const { id, name, logPath, exitPath } = sandbox!;
   await requireDaemonsHost(session, "logs", logPath);
-  const file = await open(logPath).catch(() => null);
+  // While the log is rotated, there is only its older half.
+  const newer = await open(logPath).catch(() => null);
+  const file = newer ?? (await open(`${logPath}.1`).catch(() => null));
   if (file === null) throw notFound(`sandbox ${name} has no log: only programs started with \`weft run -d\` have one`);
   const hasEnded = async (turn: number): Promise<boolean> => {
     if (existsSync(exitPath)) return true;
@@ -42,7 +44,7 @@ async function logs(session: CliSession, reference: string, { follow = false, ta
   };
   let current = file;
   try {
-    const earlier = existsSync(`${logPath}.1`) ? readFileSync(`${logPath}.1`) : Buffer.alloc(0);
+    const earlier = newer !== null && existsSync(`${logPath}.1`) ? readFileSync(`${logPath}.1`) : Buffer.alloc(0);
     const written = Buffer.concat([earlier, await rest(current)]);
     session.host.stdout.write(tail === undefined ? written : lastLines(written, tail));
     const stopped = session.host.interrupted();
