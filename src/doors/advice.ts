@@ -6,7 +6,7 @@ import type { Logger } from "../base/log.ts";
 import type { Certificates, Held } from "./certificates.ts";
 
 const HOUR_MS = 3_600_000;
-/** After a failure, or if the answer names no time. */
+/** After a second failure, or if the answer names no time. */
 const ASK_AFTER_MS = 6 * HOUR_MS;
 const [ASK_SOONEST_MS, ASK_LATEST_MS] = [60_000, 24 * HOUR_MS];
 /** An authority that wants each new certificate replaced mustn't use up Let's Encrypt's five a week. */
@@ -68,13 +68,16 @@ export class Advice {
 
   async #ask({ id, serial }: Held, certificate: string | undefined): Promise<void> {
     const { askWindow, nowMs, log } = this.#options;
+    let afterMs = ASK_AFTER_MS;
     const failed = (error: Error): null => {
+      // The first question comes right after a boot, when the network may not be up.
+      if (!this.#known.has(id)) afterMs = ASK_SOONEST_MS;
       log.info({ name: id, reason: error.message }, "cannot ask the authority when to renew a certificate");
       return null;
     };
     const window = certificate === undefined ? null : await askWindow(certificate).catch(failed);
     const renewAtMs = window && window.startMs + (window.endMs - window.startMs) * shareOf(serial);
-    const waitMs = Math.min(Math.max(window?.askAfterMs ?? ASK_AFTER_MS, ASK_SOONEST_MS), ASK_LATEST_MS);
+    const waitMs = Math.min(Math.max(window?.askAfterMs ?? afterMs, ASK_SOONEST_MS), ASK_LATEST_MS);
     this.#known.set(id, { serial, renewAtMs: renewAtMs ?? this.#known.get(id)?.renewAtMs ?? Infinity, askAtMs: nowMs() + waitMs });
   }
 }

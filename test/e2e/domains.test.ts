@@ -193,7 +193,8 @@ it("renews when the authority asks for it, and moves to the port in the settings
   await doors.demandRenewal(A, SHOP);
   await a.sigterm();
   await a.start(["--set", "door.httpsPort=8443"]);
-  await expect.poll(async () => (await domainRow(a, "shop.example.com"))?.Serial).not.toBe(Serial);
+  // A challenge can fail while the ports move. The next order is a minute later.
+  await expect.poll(async () => (await domainRow(a, "shop.example.com"))?.Serial, { timeout: 150_000 }).not.toBe(Serial);
   for (const address of [A, B]) await doors.opened(address, `${SHOP}:8443/`);
 });
 

@@ -5,7 +5,7 @@
 // see the namespaces that a daemon mounts there, and they would disappear with it. Names begin with `weft-t<pid>-`, by which `npm test`
 // recognises what a run has left behind.
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { world } from "./worlds/choice.ts";
 
@@ -188,7 +188,8 @@ export function removeRemains(): void {
   for (const background of running) killGroup(background.child);
   for (const resort of lastResorts) resort();
   for (const name of namespaces) spawnSync("ip", ["netns", "del", name], { stdio: "ignore" });
-  for (const set of [running, lastResorts, namespaces]) set.clear();
+  for (const name of namespaces) if (!existsSync(`/run/netns/${name}`)) namespaces.delete(name);
+  for (const set of [running, lastResorts]) set.clear();
 }
 
 let hooked = false;
@@ -321,7 +322,8 @@ export class Host {
   }
 }
 
-let labs = 0;
+/** The files of one process each load this module, and mustn't use the same names. */
+const counted = globalThis as { weftLabs?: number };
 
 export class Lab {
   readonly prefix: string;
@@ -332,8 +334,8 @@ export class Lab {
 
   constructor() {
     hookExit();
-    labs += 1;
-    this.prefix = `weft-t${process.pid}-${labs}`;
+    counted.weftLabs = (counted.weftLabs ?? 0) + 1;
+    this.prefix = `weft-t${process.pid}-${counted.weftLabs}`;
   }
 
   /** A lab for the surroundings of this lab's hosts. It is removed after them. */
@@ -357,8 +359,8 @@ export class Lab {
     namespaces.add(full);
     await must(["ip", "netns", "add", full]);
     this.defer(async () => {
-      await must(["ip", "netns", "del", full]);
-      namespaces.delete(full);
+      // The file is busy while another test has a copy of its mount. `removeRemains` then removes it, and the run checks for leftovers.
+      if ((await execute(["ip", "netns", "del", full])).code === 0) namespaces.delete(full);
     });
     const host = new Host(`/run/netns/${full}`);
     const sysctls = ["all", "default"].map((scope) => `echo 0 > /proc/sys/net/ipv6/conf/${scope}/accept_dad`);
