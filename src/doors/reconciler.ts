@@ -10,11 +10,12 @@ import { existsSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { systemTimers } from "../base/clock.ts";
 import { orNull } from "../base/errors.ts";
-import { announceChange } from "../base/generation.ts";
+import { announceChange, onAnyChange } from "../base/generation.ts";
 import { type Job, job } from "../base/jobs.ts";
 import type { Logger } from "../base/log.ts";
 import { render } from "../base/phrase.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
+import { onAbort } from "../base/waiting.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { DoorRows } from "../cluster/door-rows.ts";
 import type { Config } from "../config/load.ts";
@@ -54,6 +55,8 @@ import { wantedDoor } from "./wanted.ts";
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
 const ROUND_MS = 5000;
 const RETRY_MS = 1000;
+/** While nothing changes, a round with more domains than this only looks at the members. Whole rounds then get rarer as they get longer. */
+const DOMAINS_PER_ROUND = 4;
 
 export interface ReconcilerOptions {
   readonly config: Pick<Config, "stateDir" | "socket" | "nodeName" | "door" | "acme">;
@@ -77,6 +80,14 @@ interface Side {
   readonly door: Door;
   readonly issuer: Issuer;
   readonly challenges: ChallengeFiles;
+}
+
+interface Settled {
+  /** What changes without an event: the host's addresses, and its Caddy. */
+  readonly around: unknown;
+  readonly wanted: Map<Side, WantedDoor | null>;
+  pairs: ReadonlyMap<string, Pair>;
+  rounds: number;
 }
 
 /** Each side has its own errors. */
@@ -124,6 +135,8 @@ export class Reconciler {
   #watchdog: Job | null = null;
   #cancelIssuer = (): void => {};
   #isInUse = true;
+  /** What the last whole round has found, and for how many more rounds it counts. Null: something has changed since it began. */
+  #settled: Settled | null = null;
   #logFolder: string | null = null;
 
   constructor(options: ReconcilerOptions) {
@@ -163,7 +176,11 @@ export class Reconciler {
 
   start(): void {
     const { cluster, own } = this.#options;
-    this.#ticks = job("door-ticks", () => this.follow(), { everyMs: ROUND_MS });
+    this.#ticks = job("door-ticks", this.#rounds.next, { everyMs: ROUND_MS });
+    const unsettle = (): void => {
+      this.#settled = null;
+    };
+    void onAbort(this.#ending.signal, onAnyChange(unsettle));
     // Not in the rounds, which may be waiting for that Caddy.
     this.#watchdog = job("door-watchdog", () => Promise.all(this.#sides.map(({ door }) => door.killIfHung())), { everyMs: 2 * ROUND_MS });
     cluster.doorRows.follow(() => void this.follow());
@@ -181,6 +198,7 @@ export class Reconciler {
 
   /** Resolves after a round that began after this call. Failures become `errors`. */
   follow(): Promise<void> {
+    this.#settled = null;
     return this.#rounds.next();
   }
 
@@ -317,6 +335,25 @@ export class Reconciler {
 
   async #round(): Promise<void> {
     await this.lookForCaddy();
+    const { doors } = this.#options.controller;
+    const around = this.#isInUse && [this.caddy, doors.attached(false), doors.attached(true)];
+    const last = this.#settled;
+    if (last !== null && --last.rounds > 0 && this.#errors.size === 0 && isDeepStrictEqual(last.around, around))
+      return this.#shortRound(last);
+    this.#settled = { around, wanted: new Map(), pairs: new Map(), rounds: 0 };
+    await this.#wholeRound(this.#settled);
+  }
+
+  async #shortRound({ wanted, pairs }: Settled): Promise<void> {
+    this.#askMembers();
+    for (const service of this.#readVisits()) this.#noteSleep(service, false);
+    for (const [{ door, isShared }, one] of wanted) await this.#attempt("door", () => door.keep(one), isShared);
+    this.#keepFiles(pairs);
+    this.#watchDoors();
+    void this.#reportRounds.next();
+  }
+
+  async #wholeRound(settled: Settled): Promise<void> {
     await this.#attempt("sharing", () => this.share(this.kinds()));
     const wasInUse = this.#isInUse;
     this.#isInUse = this.#options.controller.doors.isInUse();
@@ -328,8 +365,16 @@ export class Reconciler {
     for (const service of this.#readVisits()) this.#noteSleep(service, false);
     const pairs = await this.#clustersPairs();
     await this.#attempt("log", () => this.#prepareLog());
-    for (const side of this.#sides)
-      await this.#attempt("door", async () => await side.door.keep(await this.#wantedDoor(side, pairs)), side.isShared);
+    const keep = async (side: Side): Promise<void> => {
+      const wanted = await this.#wantedDoor(side, pairs);
+      settled.wanted.set(side, wanted);
+      await side.door.keep(wanted);
+    };
+    for (const side of this.#sides) await this.#attempt("door", () => keep(side), side.isShared);
+    settled.pairs = pairs;
+    // An order that has failed is due again after a time.
+    if (this.#sides.every(({ isShared }) => this.certificates(isShared).orderedNames.length === 0))
+      settled.rounds = Math.floor(this.names().size / DOMAINS_PER_ROUND);
     for (const side of this.#sides) await this.#attempt("challenges", async () => this.#keepChallenges(side), side.isShared);
     this.#keepFiles(pairs);
     this.#noteLocalNames();
