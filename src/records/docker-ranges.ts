@@ -17,3 +17,7 @@ export function unknownRange(subnet: string): string {
   const prefix = parsePrefix(subnet);
   return formatPrefix({ ...prefix, length: addressBits(prefix.family) });
 }
+
+/** Reports whether Docker may need more than the lower half of the subnet, which is smaller than a /24. */
+export const isTightForDocker = (network: NetworkRecord): boolean =>
+  isMadeForDocker(network) && network.ipam.some(({ subnet, ipRange }) => ipRange !== null && /\.\d+\/(2[5-9]|30)$/.test(subnet));

@@ -50,7 +50,8 @@ export class FailedStarts {
     const { host, docker, records } = this.#context;
     const [state, record, ofOwner] = [docker.known(id)?.State, records.failedStarts.get(id), records.failedStarts.get(owner)];
     if (record === undefined) {
-      const lacksOwner = ofOwner !== undefined && ofOwner.whyRefused === undefined && state?.Error?.includes("cannot join network");
+      const isOwnerLate = ofOwner === undefined ? docker.known(owner)?.State?.Status === "running" : ofOwner.whyRefused === undefined;
+      const lacksOwner = isOwnerLate && state?.Error?.includes("cannot join network");
       return { hasFailed: lacksOwner || this.#causeOf(state?.Error ?? "") !== null, failure: "none" };
     }
     if (state !== undefined && state.StartedAt !== record.startedAt) return { hasFailed: false, failure: "outdated" };

@@ -66,7 +66,8 @@ function ofFailure({ host, records }: DockerContext, { container, owner }: Compa
   if (isWanted && owner !== undefined) return warn`container ${name} can't start until container ${nameOf(owner)} does`;
   if (isPortKept)
     return warn`container ${name} didn't start because Weft was down, and Docker still holds the ports of its last run: ${remedy`run ${command("systemctl restart docker")}. With live-restore, other containers keep running`}`;
-  const failed = `container ${name} didn't start because ${lackedManager ? "no manager of the cluster answered" : "Weft was down"}`;
+  const cause = owner === undefined ? "Weft was down" : `container ${nameOf(owner)} wasn't running`;
+  const failed = `container ${name} didn't start because ${lackedManager ? "no manager of the cluster answered" : cause}`;
   if (refusal === null) return warn`${failed}: ${remedy`start it with ${start}`}`;
   return warn`${failed}, and its next start failed too (${refusal}): ${remedy`fix that, and run ${start}`}`;
 }

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { exhausted, unavailable, WeftError } from "../../../base/errors.ts";
 import type { AddressLease, AddressRequest } from "../../../ipam/ipam.ts";
-import { sharesDockersRange, unknownRange } from "../../../records/docker-ranges.ts";
+import { isTightForDocker, sharesDockersRange, unknownRange } from "../../../records/docker-ranges.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
 import { networkKey } from "../../../store/keys.ts";
 import { commit, put } from "../../state/commit.ts";
@@ -50,7 +50,7 @@ export async function besideDocker(
   request: AddressRequest,
   reserve: (request: AddressRequest) => Promise<AddressLease>,
 ): Promise<AddressLease> {
-  if (!sharesDockersRange(network)) return await reserve(request);
+  if (!sharesDockersRange(network)) return await reserve(isTightForDocker(network) ? { ...request, fromEndExcept: [] } : request);
   try {
     return await reserve({ ...request, fromEndExcept: fixedOf(context).get(network.id) ?? [] });
   } catch (error) {

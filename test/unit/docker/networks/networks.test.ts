@@ -328,6 +328,15 @@ describe("a network of Docker alone", () => {
     await expect(create("b", options, OWN)).rejects.toThrow(/network, use .*`external: true, name: docker-a{12}`\)$/);
   });
 
+  it("leaves Docker all but the last addresses of a small subnet", async () => {
+    await create("a", { "weft.driver": "bridge" }, { ...OWN, Pool: "10.2.0.0/28", Gateway: "10.2.0.1/28" });
+    const networks = [{ network: "docker-aaaaaaaaaaaa" }];
+    await bench.controller.services.create({ name: "web", networks });
+    await bench.controller.sandboxes.create({ name: "door-a", labels: DOOR_LABELS, networks });
+    for (let last = 2; last <= 12; last++) await join(`a${last.toString(16)}`, `/${last}`, { Address: `10.2.0.${last}/28` });
+    await expect(join("ad", "/13", { Address: "10.2.0.13/28" })).rejects.toThrow("larger subnet");
+  });
+
   it("names the static address if a service has it", async () => {
     await create("a", { "weft.driver": "bridge" }, OWN);
     await bench.controller.services.create({ name: "web", networks: [{ network: "docker-aaaaaaaaaaaa" }] });
