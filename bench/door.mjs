@@ -4,7 +4,7 @@
 //                                 ├─ :8443  Traefik ─┬─ containers on Docker's bridge
 //                                 └─ :9443  Caddy ───┘
 //
-// The three take turns in random order, and each figure is the median of the turns. Both Caddys are the same program. The later subjects
+// The three take turns in random order, and each figure is the median of the turns. The plain Caddy is Debian's newest. The later subjects
 // add 200 domains with `from=` and `password=` to the door. The other proxies keep their three sites.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -99,12 +99,13 @@ async function untilOpen(name, port) {
 }
 
 async function install() {
-  const [images] = await importSupport("apps/images.ts");
+  const [images, partners] = await importSupport("apps/images.ts", "packages/partners.ts");
+  const plain = await /** @type {typeof import("../test/support/packages/partners.ts")} */ (partners).unpackPartner("door", "newest");
   const traefik = await /** @type {typeof import("../test/support/apps/images.ts")} */ (images).imageFolder("traefik");
-  const script = `mkdir ${FOLDER} && cd ${FOLDER} && cp "$0/caddy" "$1/image/usr/bin/traefik" . && cp caddy ../bin
+  const script = `mkdir ${FOLDER} && cd ${FOLDER} && cp "$2/bin/caddy" "$1/image/usr/bin/traefik" . && cp "$0/caddy" ../bin
     head -c 1000000 /dev/urandom >big
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /O=bench -addext 'subjectAltName=DNS:*.example.com' -out cert -keyout key`;
-  await host.must(["sh", "-ec", script, await caddyFor(debianArchitecture()), traefik]);
+  await host.must(["sh", "-ec", script, await caddyFor(debianArchitecture()), traefik, plain]);
   for (const [name, text] of Object.entries(FILES)) await host.must(["sh", "-c", 'printf %s "$1" >"$0"', `${FOLDER}/${name}`, text]);
   writeFileSync(join(IN_IMAGE[1] ?? "", "etc/hosts"), sites.map(([name]) => `${HOST_ADDRESS} ${name}.example.com\n`).join(""));
 }

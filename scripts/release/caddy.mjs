@@ -92,6 +92,18 @@ $&\tif strings.HasPrefix(filename, "signs/kept-") || strings.HasPrefix(filename,
     // The same hash, without an allocation for each of a service's 128 buckets.
     text: "h := xxhash.Sum64(append(append(make([]byte, 0, 128), up.Dial...), s...))",
   },
+  {
+    file: "modules/caddyhttp/reverseproxy/reverseproxy.go",
+    old: "logger := h.logger.With(\n",
+    // Each request would be encoded for a line that is rarely logged.
+    text: "logger := h.logger.WithLazy(\n",
+  },
+  {
+    file: "replacer.go",
+    old: "func NewReplacer() *Replacer {\n\trep := &Replacer{\n\t\tstatic:   make(map[string]any",
+    // The proxy sets two dozen values for each request, so the map would grow twice.
+    text: "$&, 28",
+  },
 ];
 
 /** Downloads a module, and returns its folder. @param {string} module with its version @param {string} sum */

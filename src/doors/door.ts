@@ -104,6 +104,7 @@ export class Door {
   /** The signs in each door's folder. */
   readonly #signed = new Map<Id, Signs>();
   #cancelLook = (): void => {};
+  #dueMs = 0;
 
   constructor(options: DoorOptions) {
     this.#options = options;
@@ -127,10 +128,16 @@ export class Door {
     return this.sandboxes.map((sandbox) => this.#folderOf(sandbox));
   }
 
+  /** Whether `keep` has work before the next round, even if nothing has changed. */
+  get isDue(): boolean {
+    return systemClock.monotonicMs() >= this.#dueMs;
+  }
+
   /** Throws why the door isn't as wanted. Null: this host has no door. */
   async keep(wanted: WantedDoor | null): Promise<void> {
     const { signs, direct, againMs } = this.upstreams.look(wanted?.sites ?? [], wanted?.caddy?.version ?? "", systemClock.monotonicMs());
     this.#cancelLook();
+    this.#dueMs = systemClock.monotonicMs() + againMs - LOOK_MS_MAX;
     if (againMs < LOOK_MS_MAX) this.#cancelLook = systemTimers.after(againMs, this.#options.changed);
     this.#doubted.clear();
     this.#sites = wanted?.sites ?? [];

@@ -55,7 +55,7 @@ import { wantedDoor } from "./wanted.ts";
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
 const ROUND_MS = 5000;
 const RETRY_MS = 1000;
-/** While nothing changes, a round with more domains than this only looks at the members. Whole rounds then get rarer as they get longer. */
+/** While nothing changes, a round with more domains than this only does what is due. Whole rounds then get rarer as they get longer. */
 const DOMAINS_PER_ROUND = 4;
 
 export interface ReconcilerOptions {
@@ -347,7 +347,7 @@ export class Reconciler {
   async #shortRound({ wanted, pairs }: Settled): Promise<void> {
     this.#askMembers();
     for (const service of this.#readVisits()) this.#noteSleep(service, false);
-    for (const [{ door, isShared }, one] of wanted) await this.#attempt("door", () => door.keep(one), isShared);
+    for (const [{ door, isShared }, one] of wanted) if (door.isDue) await this.#attempt("door", () => door.keep(one), isShared);
     this.#keepFiles(pairs);
     this.#watchDoors();
     void this.#reportRounds.next();

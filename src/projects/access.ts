@@ -34,7 +34,11 @@ export function strayLabel(
   if (cut !== undefined)
     return `${shown(cut.split("=")[0]!)}= has become a label of its own, because YAML splits { ... } at commas: put the value of ${DOMAIN_LABEL} in quotes`;
   const isStray = ([key, value]: [string, string]): boolean =>
-    /^weft[._-]/i.test(key) && value !== "" && key !== DOMAIN_LABEL && nearest(key, HARMLESS, key === "weft.ingress" ? 0 : 2) === null;
+    /^weft[._-]/i.test(key) &&
+    value !== "" &&
+    key !== DOMAIN_LABEL &&
+    !HARMLESS.includes(key) &&
+    nearest(key, HARMLESS, key === "weft.ingress" ? 0 : 2) === null;
   const [key] = labels.find(isStray) ?? [];
   if (key === undefined) return null;
   const remove = Object.hasOwn(sandbox.labels, key) ? "remove it" : "set it to an empty value, because it comes from the image";

@@ -329,7 +329,7 @@ describe("a network of Docker alone", () => {
   });
 
   it("leaves Docker all but the last addresses of a small subnet", async () => {
-    await create("a", { "weft.driver": "bridge" }, { ...OWN, Pool: "10.2.0.0/28", Gateway: "10.2.0.1/28" });
+    await create("a", { "weft.driver": "bridge" }, [{ Pool: "10.2.0.0/28", Gateway: "10.2.0.1/28" }]);
     const networks = [{ network: "docker-aaaaaaaaaaaa" }];
     await bench.controller.services.create({ name: "web", networks });
     await bench.controller.sandboxes.create({ name: "door-a", labels: DOOR_LABELS, networks });
