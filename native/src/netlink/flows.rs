@@ -92,6 +92,19 @@ pub fn forget_flows(env: &Env, namespace: Option<String>, filters: Vec<FlowFilte
     })
 }
 
+/// Deletes the UDP flows to a port of an IPv4 address, in the namespace of the calling thread.
+pub fn forget_datagrams(address: std::net::Ipv4Addr, port: u16) -> SystemResult<u32> {
+    let filter = FlowFilter {
+        protocol: Some(libc::IPPROTO_UDP as u32),
+        destinations: Some(vec![format!("{address}/32")]),
+        first_port: Some(port.into()),
+        last_port: Some(port.into()),
+        ..FlowFilter::default()
+    };
+    let object = "conntrack";
+    if is_empty(object)? { Ok(0) } else { forget(libc::AF_INET as u8, &[Filter::read(&filter, object)?], object) }
+}
+
 /// Reports whether the namespace tracks no connections. Reading the table would take about 12 ms of CPU time, because the kernel
 /// searches the connections of all namespaces.
 fn is_empty(object: &str) -> SystemResult<bool> {

@@ -28,11 +28,15 @@
 //     chain front { type filter hook output priority -300; ip saddr != S ip daddr A udp dport P notrack udp dport set U;
 //                   ip saddr A udp sport U notrack udp sport set P; (the same of TCP) }
 //
+// Newer kernels forbid rules that change packets in a user namespace (commit 968cc2c96390), as in LXC. There the queries get DNAT instead,
+// ahead of Docker's, and nothing is untracked. A client that keeps its socket would keep its old translation, so those are deleted.
+//
 // The next daemon looks at the table first, and binds the ports U that it names. Replacing the table would make it wait for two of the kernel's
 // RCU grace periods in each sandbox.
 
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::errno::Errno;
 
@@ -88,6 +92,20 @@ const VERDICT_REGISTER: u32 = 0;
 /// NF_DROP
 const DROP: u32 = 0;
 
+/// NFT_NAT_DNAT, and NF_NAT_RANGE_PROTO_SPECIFIED.
+const DESTINATION_NAT: u32 = 1;
+const HAS_PORT: u32 = 2;
+
+/// How a query gets its other port.
+#[derive(Clone, Copy, PartialEq)]
+enum Method {
+    Rewriting,
+    Nat,
+}
+
+/// Whether only NAT has worked. A refused transaction takes several milliseconds.
+static NEEDS_NAT: AtomicBool = AtomicBool::new(false);
+
 pub struct Redirection<'a> {
     pub table: &'a str,
     pub address: Ipv4Addr,
@@ -128,14 +146,15 @@ pub fn present(wanted: &Redirection<'_>) -> SystemResult<Present> {
     let chains = list(GET_CHAIN)?;
     let rules: Vec<_> =
         list(GET_RULE)?.iter().map(|rule| (name(rule, 2), unflagged(value(rule, 4).unwrap_or_default()))).collect();
+    let method = if chains.iter().any(|chain| name(chain, 7) == "nat") { Method::Nat } else { Method::Rewriting };
     // A table can be disabled, and a chain can drop packets that no rule accepts.
     let works = value(&table, 2).and_then(|flags| u32_at(flags, 0)).unwrap_or(0) == 0
         && chains.len() == chains_of(wanted).len()
         && chains.iter().all(|chain| value(chain, 5) == Some(&ACCEPT.to_be_bytes()));
-    let port = |index: usize| rules.get(index).and_then(|(_, rule)| port_written_by(rule));
+    let port = |index: usize| rules.get(index).and_then(|(_, rule)| port_written_by(rule, method));
     let (true, Some(udp), Some(tcp)) = (works, port(0), port(1)) else { return Ok(Present::Other) };
     let ports = Ports { udp, tcp };
-    let expected = rules_of(&Redirection { ports, ..*wanted });
+    let expected = rules_of(&Redirection { ports, ..*wanted }, method);
     let is_same = rules.len() == expected.len()
         && rules.iter().zip(&expected).all(|(found, (chain, rule))| found.0 == *chain && found.1 == unflagged(rule));
     Ok(if is_same { Present::Redirection(ports) } else { Present::Other })
@@ -154,44 +173,69 @@ fn name(entry: &Entry, wanted: u16) -> String {
 }
 
 /// A rule ends with the port that it writes, two bytes of padding, and the expression that writes the port.
-fn port_written_by(rule: &[u8]) -> Option<u16> {
-    let at = rule.len().checked_sub(store_port(0, 0).len() + 4)?;
+fn port_written_by(rule: &[u8], method: Method) -> Option<u16> {
+    let at = rule.len().checked_sub(store_port(method, 0, 0).len() + 4)?;
     Some(u16::from_be_bytes(rule.get(at..at + 2)?.try_into().ok()?))
 }
 
 /// Creates or replaces the table in the namespace of the calling thread. `exists`: the table is believed to exist.
 pub fn redirect(wanted: &Redirection<'_>, exists: bool) -> SystemResult<()> {
-    // A transaction that deletes a table, or fails, waits several milliseconds for an RCU grace period.
-    let fresh = vec![change(IPV4, NEW_TABLE, libc::NLM_F_CREATE | libc::NLM_F_EXCL).text(1, wanted.table)];
-    match if exists { fill(emptied(IPV4, wanted.table), wanted) } else { fill(fresh, wanted) } {
-        Err(SystemError { errno: Errno::EEXIST, .. }) => fill(emptied(IPV4, wanted.table), wanted),
-        result => result,
-    }
+    with_either_method(wanted, |method| {
+        // A transaction that deletes a table, or fails, waits several milliseconds for an RCU grace period.
+        let fresh = vec![change(IPV4, NEW_TABLE, libc::NLM_F_CREATE | libc::NLM_F_EXCL).text(1, wanted.table)];
+        match fill(if exists { emptied(IPV4, wanted.table) } else { fresh }, wanted, method) {
+            Err(SystemError { errno: Errno::EEXIST, .. }) => fill(emptied(IPV4, wanted.table), wanted, method),
+            result => result,
+        }
+    })
 }
 
-fn fill(mut requests: Vec<Request>, wanted: &Redirection<'_>) -> SystemResult<()> {
-    for (chain, hook, priority) in chains_of(wanted) {
-        requests.push(base_chain(IPV4, wanted.table, chain, "filter", hook, priority));
+fn with_either_method<T>(wanted: &Redirection<'_>, create: impl Fn(Method) -> SystemResult<T>) -> SystemResult<T> {
+    if !NEEDS_NAT.load(Ordering::Relaxed) {
+        match create(Method::Rewriting) {
+            Err(SystemError { errno: Errno::EPERM, .. }) => {}
+            result => return result,
+        }
     }
-    requests.extend(rules_of(wanted).iter().map(|(chain, rule)| appended(IPV4, wanted.table, chain, rule)));
+    let created = create(Method::Nat)?;
+    NEEDS_NAT.store(true, Ordering::Relaxed);
+    // Without ctnetlink, they end when their clients pause.
+    let _ = super::flows::forget_datagrams(wanted.address, wanted.port);
+    Ok(created)
+}
+
+fn fill(mut requests: Vec<Request>, wanted: &Redirection<'_>, method: Method) -> SystemResult<()> {
+    for (chain, hook, priority) in chains_of(wanted) {
+        let kind = if method == Method::Nat && chain == "queries" { "nat" } else { "filter" };
+        requests.push(base_chain(IPV4, wanted.table, chain, kind, hook, priority));
+    }
+    requests.extend(rules_of(wanted, method).iter().map(|(chain, rule)| appended(IPV4, wanted.table, chain, rule)));
     commit(requests, wanted.table)
 }
 
 /// Creates a table in front of another service, in the namespace of the calling thread. It ends with the returned socket.
 pub fn put_in_front(wanted: &Redirection<'_>, passing: Ipv4Addr) -> SystemResult<OwnedFd> {
     let Redirection { table, address, port, ports, .. } = *wanted;
-    let mut requests = vec![base_chain(IPV4, table, "front", "filter", HOOK_OUTPUT, BEFORE_TRACKING)];
-    for (protocol, own, checksum) in protocols_of(ports) {
-        let untracked = |place, field, from, to| {
-            [at_port(address, protocol, place, field, from), no_tracking(), set_port(field, checksum, to)].concat()
+    with_either_method(wanted, |method| {
+        let (kind, priority, tracking) = match method {
+            Method::Rewriting => ("filter", BEFORE_TRACKING, no_tracking()),
+            Method::Nat => ("nat", AFTER_TRACKING, vec![]),
         };
-        let of_others = [load(NETWORK_HEADER, SOURCE, 4), is_unequal(&passing.octets())].concat();
-        let queries = [of_others, untracked(DESTINATION, DESTINATION_PORT, port, own)].concat();
-        for rule in [queries, untracked(SOURCE, SOURCE_PORT, own, port)] {
-            requests.push(appended(IPV4, table, "front", &rule));
+        let mut requests = vec![base_chain(IPV4, table, "front", kind, HOOK_OUTPUT, priority)];
+        for (protocol, own, checksum) in protocols_of(ports) {
+            let rule = |place, field, from, to| {
+                let matching = at_port(address, protocol, place, field, from);
+                [matching, tracking.clone(), set_port(method, field, checksum, to)].concat()
+            };
+            let of_others = [load(NETWORK_HEADER, SOURCE, 4), is_unequal(&passing.octets())].concat();
+            let queries = [of_others, rule(DESTINATION, DESTINATION_PORT, port, own)].concat();
+            requests.push(appended(IPV4, table, "front", &queries));
+            if method == Method::Rewriting {
+                requests.push(appended(IPV4, table, "front", &rule(SOURCE, SOURCE_PORT, own, port)));
+            }
         }
-    }
-    commit_owned(IPV4, table, requests)
+        commit_owned(IPV4, table, requests)
+    })
 }
 
 /// Creates a table with these chains and rules, which ends with the returned socket. Fails if the table exists.
@@ -222,8 +266,8 @@ fn at_port(address: Ipv4Addr, protocol: i32, place: u32, field: u32, port: u16) 
     .concat()
 }
 
-fn set_port(field: u32, checksum: u32, port: u16) -> Vec<u8> {
-    [expression("immediate", &[number(1, REGISTER), data(2, &port.to_be_bytes())]), store_port(field, checksum)]
+fn set_port(method: Method, field: u32, checksum: u32, port: u16) -> Vec<u8> {
+    [expression("immediate", &[number(1, REGISTER), data(2, &port.to_be_bytes())]), store_port(method, field, checksum)]
         .concat()
 }
 
@@ -234,11 +278,11 @@ fn chains_of(wanted: &Redirection<'_>) -> Vec<(&'static str, u32, i32)> {
 }
 
 /// The chains and expressions of all rules, in the order in which the kernel lists them.
-fn rules_of(wanted: &Redirection<'_>) -> Vec<(&'static str, Vec<u8>)> {
+fn rules_of(wanted: &Redirection<'_>, method: Method) -> Vec<(&'static str, Vec<u8>)> {
     let Redirection { address, port, ports, .. } = wanted;
     let protocols = protocols_of(*ports);
     let rule = |protocol, checksum, place, field, from, to| {
-        [at_port(*address, protocol, place, field, from), set_port(field, checksum, to)].concat()
+        [at_port(*address, protocol, place, field, from), set_port(method, field, checksum, to)].concat()
     };
     let queries = protocols
         .map(|(protocol, own, checksum)| rule(protocol, checksum, DESTINATION, DESTINATION_PORT, *port, own))
@@ -253,7 +297,7 @@ fn rules_of(wanted: &Redirection<'_>) -> Vec<(&'static str, Vec<u8>)> {
         expression("meta", &[number(2, META_L4PROTO), number(1, REGISTER)]),
         is_equal(&[libc::IPPROTO_TCP as u8]),
         load(TRANSPORT_HEADER, SOURCE_PORT, 2),
-        is_equal(&port.to_be_bytes()),
+        is_equal(&(if method == Method::Nat { ports.tcp } else { *port }).to_be_bytes()),
         load(TRANSPORT_HEADER, FLAGS, 1),
         is_equal(&[RST_ACK]),
         load(TRANSPORT_HEADER, SEQUENCE, 4),
@@ -276,7 +320,8 @@ fn rules_of(wanted: &Redirection<'_>) -> Vec<(&'static str, Vec<u8>)> {
         ("others", rule.concat())
     });
     let if_exclusive = |rules: [_; 2]| rules.into_iter().filter(|_| wanted.is_exclusive);
-    let rules = queries.into_iter().chain(if_exclusive(untracked)).chain(answers);
+    let without_nat = if_exclusive(untracked).chain(answers).filter(|_| method == Method::Rewriting);
+    let rules = queries.into_iter().chain(without_nat);
     rules.chain([("answers", refusal.concat())]).chain(if_exclusive(others)).collect()
 }
 
@@ -395,7 +440,11 @@ fn no_tracking() -> Vec<u8> {
     nested(LIST_ELEMENT, &[attribute(1, b"notrack\0")])
 }
 
-fn store_port(offset: u32, checksum: u32) -> Vec<u8> {
+fn store_port(method: Method, offset: u32, checksum: u32) -> Vec<u8> {
+    if method == Method::Nat {
+        let ports = [number(5, REGISTER), number(6, REGISTER), number(7, HAS_PORT)];
+        return expression("nat", &[number(1, DESTINATION_NAT), number(2, IPV4.into()), ports.concat()]);
+    }
     let place = [number(5, REGISTER), number(2, TRANSPORT_HEADER), number(3, offset), number(4, 2)];
     expression("payload", &[place.concat(), number(6, CHECKSUM_INET), number(7, checksum), number(8, 0)])
 }

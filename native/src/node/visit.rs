@@ -27,8 +27,6 @@ const IDLE: Duration = Duration::from_millis(500);
 const TRAVELLERS: usize = 3;
 /// The main thread's namespace. That thread never leaves it.
 const HOME: &str = "/proc/self/ns/net";
-/// Reports POLLPRI when a mount has changed since it was opened or last polled.
-const MOUNTS: &str = "/proc/self/mountinfo";
 
 /// Idle visitors, with the channel for their next call. The most recent one is used first, which lets the others end.
 static WAITING: Mutex<Vec<(ThreadId, SyncSender<Body>)>> = Mutex::new(Vec::new());
@@ -88,7 +86,10 @@ where
 {
     on_thread(env, move || {
         let end = Instant::now() + timeout;
-        let mounts = File::open(MOUNTS).map_err(|error| SystemError::io("open", MOUNTS, &error))?;
+        // The list reports POLLPRI when a mount has changed. Below /proc/PID/root, the mount is one of that process.
+        let owner = path.strip_prefix("/proc/").and_then(|rest| rest.split_once("/root/"));
+        let list = format!("/proc/{}/mountinfo", owner.map_or("self", |(pid, _)| pid));
+        let mounts = File::open(&list).map_err(|error| SystemError::io("open", &list, &error))?;
         while let Err(error) = enter(&path) {
             let left = end.saturating_duration_since(Instant::now());
             // EINVAL: the file exists, but nothing is mounted on it yet.
@@ -98,7 +99,7 @@ where
             let left = PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX);
             match poll(&mut [PollFd::new(mounts.as_fd(), PollFlags::POLLPRI)], left) {
                 Ok(_) | Err(Errno::EINTR) => {}
-                Err(errno) => return Err(SystemError::new("poll", MOUNTS, errno)),
+                Err(errno) => return Err(SystemError::new("poll", &list, errno)),
             }
         }
         work(&Netns(Some(path)))
