@@ -37,8 +37,8 @@ export interface NodeFacts {
   readonly history?: History | null;
   /** What is seen of containers on Docker's own networks. */
   readonly observation?: Observation;
-  /** Turns that on or off. */
-  observe(isOn: boolean): Promise<void>;
+  /** Turns that on or off. Returns what can't be observed all the same, or nothing. */
+  observe(isOn: boolean): Promise<string>;
   /** Reports whether the daemon has been told to stop. */
   stopping(): boolean;
   /** Returns all that is wrong at the moment. */
@@ -148,8 +148,7 @@ export function nodeHandlers(
       return {};
     },
     async SetObservation({ on }) {
-      await facts.observe(on);
-      return {};
+      return { warning: await facts.observe(on) };
     },
     async FlushDns() {
       return { answers: facts.flushDns() };

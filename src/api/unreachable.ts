@@ -1,9 +1,10 @@
 // Why the daemon's socket on this host doesn't answer, and what to do about it.
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { hostGroups } from "../base/groups.ts";
 import { command, remedy, say } from "../base/phrase.ts";
+import { TO_GET_TUN } from "../base/platform.ts";
 import { isService, startCommand } from "./start-command.ts";
 
 /** `details`: the message of gRPC or of Node. `hostOption`: for weft-cli, which can't start a daemon: how its user names another host. */
@@ -13,6 +14,9 @@ export function unreachable(socketPath: string, details: string, hostOption?: st
       `cannot reach the weft daemon at ${socketPath}: it only has a Unix socket; name its host with -H, which reaches it over ssh`,
     );
   const at = `unix://${socketPath}`;
+  // A daemon that can't start doesn't open its socket to the group docker either.
+  if (isService(socketPath) && !existsSync("/dev/net/tun"))
+    return unavailable(say`the weft daemon can't start, because /dev/net/tun is missing: ${remedy`${TO_GET_TUN}`}`);
   if (/EACCES|EPERM/.test(details)) {
     return new WeftError(
       "PERMISSION_DENIED",

@@ -1,5 +1,9 @@
 // weft daemon: passes its options on as settings, which have the same names as in the configuration file. src/config checks them.
+
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
 import { type Command, Option } from "commander";
+import { ROOT } from "../base/paths.ts";
 import { render } from "../base/phrase.ts";
 import { type DaemonFlags, DEFAULT_CONFIG, hostsConfig } from "../config/defaults.ts";
 import { addCommand, collect } from "./command.ts";
@@ -18,6 +22,8 @@ interface Flags {
   readonly set?: string[];
   readonly settings?: boolean;
   readonly replace?: boolean;
+  readonly install?: boolean;
+  readonly uninstall?: boolean;
   readonly purge?: boolean;
   readonly removal?: DaemonFlags["removal"];
   readonly yes?: boolean;
@@ -43,6 +49,7 @@ export function register(program: Command, host: CliRun): void {
       "weft daemon --underlay-address 192.0.2.1",
       "weft daemon --config /etc/weft/weft.json --log-level debug",
       "weft daemon --rootless                   # as an ordinary user, without root",
+      "weft daemon --install                    # as a systemd service, if you have no Debian package",
       "weft daemon --purge                      # removes all networks, sandboxes and state",
       "weft daemon --settings                   # lists all settings with their defaults",
       "weft daemon --settings --config F        # checks the file F, and lists the effective values",
@@ -50,6 +57,14 @@ export function register(program: Command, host: CliRun): void {
     isLocal: true,
     remote: "refused",
     async run(session, _, flags) {
+      if (flags.install || flags.uninstall) {
+        const { install, uninstall, ...others } = flags;
+        if ((install && uninstall) || Object.keys(others).length > 0)
+          throw new UsageError(`--install and --uninstall take no other options: put the service's settings into ${DEFAULT_CONFIG}`);
+        const words = install ? ["install", process.execPath] : ["uninstall"];
+        session.host.exitCode = spawnSync(join(ROOT, "bin/service"), words, { stdio: "inherit" }).status ?? 1;
+        return;
+      }
       if (flags.yes && !flags.purge) throw new UsageError("-y only works with --purge: use both, or neither");
       const {
         config = hostsConfig(flags, session.host.env),
@@ -97,6 +112,8 @@ export function register(program: Command, host: CliRun): void {
     .option("--set <key=value>", "any other setting, such as datapath.spinUs=0; repeatable", collect)
     .option("--rootless", "run as an ordinary user, in namespaces that this user's other weft commands enter automatically")
     .option("--replace", "replace the running daemon, for an upgrade: stop it as soon as this one is ready to forward packets")
+    .option("--install", "install or upgrade this version as a systemd service, with Docker's driver, then exit")
+    .option("--uninstall", "remove that service, but keep its state, then exit")
     .option("--purge", "remove all networks, sandboxes and state from this host, then exit; stop the daemon first")
     .addOption(new Option("--removal <step>", "for the scripts of packages").choices(["check", "finish"]).hideHelp())
     .option("-y, --yes", "with --purge: don't ask for confirmation")

@@ -6,7 +6,7 @@ import { join, resolve } from "node:path";
 import type { Command } from "commander";
 import { notFound, WeftError } from "../base/errors.ts";
 import { readUpTo } from "../base/limited-input.ts";
-import { IS_ROOTLESS } from "../base/rootless.ts";
+import { IS_ROOTLESS } from "../base/platform.ts";
 import { decodeText } from "../base/text-input.ts";
 import { DEFAULT_SOCKET } from "../config/socket.ts";
 import { type Grant, grantCommand, grantLine, isPlainName, isUserName, looksLikeKey, publicKey, userNameFor } from "../forward/grant.ts";

@@ -25,8 +25,9 @@ export function register(program: Command, host: CliRun): void {
       examples: [`weft observe ${word}`],
       async run(session) {
         const on = word === "on";
-        await session.client.call("node", "SetObservation", { on });
-        if (!session.quiet) session.printObject({ Observing: on }, () => done);
+        const { warning } = await session.client.call("node", "SetObservation", { on });
+        if (!session.quiet) session.printObject({ Observing: on }, () => (warning ? "Observation is on.\n" : done));
+        if (warning) session.reportWarnings([warning]);
       },
     });
 }

@@ -8,7 +8,7 @@ import type { Command } from "commander";
 import type { ApiClient } from "../api/client.ts";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { FORWARDER_PATH } from "../base/paths.ts";
-import { IS_ROOTLESS } from "../base/rootless.ts";
+import { IS_ROOTLESS } from "../base/platform.ts";
 import { grantedRequest, isUserName, type SessionRequest, TRIAL } from "../forward/grant.ts";
 import { answerForwarder } from "../forward/host/answers.ts";
 import { Diversions } from "../forward/host/diversions.ts";

@@ -6,6 +6,7 @@ import { dirname, join, resolve } from "node:path";
 import { WeftError } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import type { Phrase } from "../base/phrase.ts";
+import { IS_ROOTLESS, SERVES_HOST } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 
 const PACKAGE = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { name: string; version: string };
@@ -94,8 +95,8 @@ export function hostsConfig(
 
 /** The file with the connections to services. It is next to the socket, because that folder is on an in-memory file system. */
 export const flowsPath = (socket: string): string => `${socket}.flows`;
-/** The namespace of the veths that connect sandboxes (ports/veths.ts). */
-export const vethsPath = (stateDir: string): string => join(stateDir, "cables");
+/** The namespace of the veths that connect sandboxes (ports/veths.ts). A container only knows the host's path of /run. */
+export const vethsPath = (stateDir: string): string => join(SERVES_HOST ? "/run/weft" : stateDir, "cables");
 
 /** The file beside it with the connections of sandboxes that have an egress list. */
 export const connectionsPath = (flows: string): string => `${flows}.limits`;
@@ -149,7 +150,7 @@ export const WORKERS_DEFAULT = Math.min(8, Math.max(1, Math.floor(availableParal
 /**
  * Without root, traffic leaves through pasta, which is several times faster with large packets, and splits them for the external network.
  */
-export const BRIDGE_MTU_BYTES = process.env.WEFT_ROOTLESS === undefined ? 1500 : 65_520;
+export const BRIDGE_MTU_BYTES = IS_ROOTLESS ? 65_520 : 1500;
 
 const DESCRIPTORS_UNKNOWN = 1024;
 

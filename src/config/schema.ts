@@ -4,6 +4,7 @@ import { hostname } from "node:os";
 import { z } from "zod";
 import { FDB_SLOTS_DEFAULT, FDB_SLOTS_MAX, MTU_MAX, MTU_MIN } from "../../wasm/shared/limits.ts";
 import { VNI_MAX, VXLAN_PORT } from "../../wasm/shared/protocol.ts";
+import { hostPath, SERVES_HOST } from "../base/platform.ts";
 import { LATER_PRIVATE_ENDINGS } from "../net/domain.ts";
 import {
   ACME_UID,
@@ -77,7 +78,7 @@ export const schema = z.strictObject({
     .strictObject({
       plugin: location
         .nullable()
-        .default(null)
+        .default(SERVES_HOST ? DOCKER_PLUGIN : null)
         .describe(
           `Docker plugin socket, such as ${DOCKER_PLUGIN}; its file name is the driver name; null: only systemd's weft-docker.socket`,
         ),
@@ -110,7 +111,7 @@ export const schema = z.strictObject({
       cniPlugins: folder.default("/opt/cni/bin").describe("CNI plugin directory"),
     })
     .prefault({}),
-  resolvConf: location.default("/etc/resolv.conf").describe("file that lists the upstream DNS servers"),
+  resolvConf: location.default(hostPath("/etc/resolv.conf")).describe("file that lists the upstream DNS servers"),
   bridge: z
     .strictObject({
       enabled: z.boolean().default(true).describe("create the default network `bridge`, for sandboxes without --network"),

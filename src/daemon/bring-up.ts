@@ -106,10 +106,22 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));
   teardown.push("leases, discovery and bandwidths", startLan(store, host, controller));
   teardown.push("further MACs and addresses", startSecondaries(store, controller));
-  const history = await openHistory(startup, controller, (name) => observation?.containers.serviceOf(name));
+  const history = await openHistory(startup, controller, (name) => observation?.containers.named(name)?.service);
   const isOn = isTurnedOn(config.stateDir);
-  observation = new Observer({ isOn, mirror, docker: config.docker, native: native(), engine: controller, recorder: history, log });
-  const observe = (wanted: boolean): Promise<void> => turnObservation(observation, config.stateDir, wanted);
+  observation = new Observer({
+    isOn,
+    mirror,
+    docker: config.docker,
+    native: native(),
+    engine: controller,
+    carried: { datapath, names },
+    recorder: history,
+    log,
+  });
+  const observe = async (wanted: boolean): Promise<string> => {
+    await turnObservation(observation, config.stateDir, wanted);
+    return wanted ? await observation.shortfall() : "";
+  };
   teardown.push("observation of containers", () => observation?.end());
   await addition?.({ controller, names, datapath }, startup);
 

@@ -10,7 +10,7 @@ import { systemClock } from "../base/clock.ts";
 import { type Group, hostGroups } from "../base/groups.ts";
 import { type Job, job } from "../base/jobs.ts";
 import type { Logger } from "../base/log.ts";
-import { IS_ROOTLESS } from "../base/rootless.ts";
+import { IS_ROOTLESS } from "../base/platform.ts";
 import type { Config } from "../config/load.ts";
 import { DockerApi } from "../docker/mirror/api.ts";
 

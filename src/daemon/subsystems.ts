@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { systemClock } from "../base/clock.ts";
 import { job } from "../base/jobs.ts";
 import type { Machine } from "../base/machine.ts";
+import { IS_ROOTLESS } from "../base/platform.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { OUTAGE_S_IN_CLUSTER } from "../config/defaults.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
@@ -34,7 +35,7 @@ export function watchHost({ config, teardown }: Startup): HostWatch {
 
 export function openNames({ config, log, teardown }: Startup): EmbeddedDns {
   const path = outside();
-  const isRootless = path !== null && process.env.WEFT_ROOTLESS !== undefined;
+  const isRootless = path !== null && IS_ROOTLESS;
   const forwarder = isRootless ? ROOTLESS.resolver : null;
   const names = new EmbeddedDns({
     native: native(),

@@ -59,11 +59,14 @@ export interface EmbeddedDnsOptions {
   readonly warn?: (message: string, fields: Readonly<Record<string, unknown>>) => void;
 }
 
-const LEAK = "the kernel refuses the rules that block Docker's resolver, which can look up any name";
+const LEAK =
+  "the kernel refuses the rules that block Docker's resolver, so the container can look up any name, and can't reach the listed ones";
 const NO_FRONT =
   "the container can't resolve services and other hosts' containers, because redirecting its DNS needs Linux 5.12 and nf_tables";
 
 export class EmbeddedDns implements NameService {
+  /** Gets each answer to a sandbox, except those that the helper repeats. */
+  onAnswer: ((sandbox: Id, message: Uint8Array) => void) | null = null;
   readonly #options: EmbeddedDnsOptions;
   readonly #files: SandboxFiles;
   readonly #resolvers: Resolvers;
@@ -124,8 +127,19 @@ export class EmbeddedDns implements NameService {
   #serve({ id, namespacePath }: SandboxRecord, sockets: LoopbackService, answering: Answering, isBeforeDocker: boolean): Serving {
     const isLimited = (): boolean => this.#resolvers.isRestricted(id);
     const local = this.#resolvers.local(id);
+    const noted = (message: Uint8Array | null): Uint8Array | null => {
+      if (message !== null) this.onAnswer?.(id, message);
+      return message;
+    };
+    const answer: Answering["answer"] = (bytes, overTcp) => {
+      const message = answering.answer(bytes, overTcp);
+      return this.onAnswer === null ? message : message instanceof Promise ? message.then(noted) : noted(message);
+    };
     return this.#helper.serve({
-      ...{ namespacePath, sockets, answering, isLimited },
+      namespacePath,
+      sockets,
+      answering: { answer },
+      isLimited,
       lifetimeS: (query, isPrompt) => {
         if (this.#followed.sandbox(id) === undefined || this.#limits(id) !== null) return 0;
         // Docker's events may be late or missing.

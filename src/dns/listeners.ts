@@ -1,5 +1,6 @@
 import { WeftError } from "../base/errors.ts";
 import { OWN_NAMESPACE } from "../base/paths.ts";
+import { IN_USER_NAMESPACE, IS_ROOTLESS } from "../base/platform.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { CONTAINER_RESOLVER_ADDRESS, RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
 import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../net/service-addresses.ts";
@@ -78,7 +79,7 @@ export class Listeners {
       if (!isNetfilterError(error)) {
         throw new WeftError("UNAVAILABLE", `cannot serve DNS in sandbox ${sandbox.name}: ${(error as Error).message}`, { cause: error });
       }
-      return await this.#serveWithoutRules(sandbox, (error as NodeJS.ErrnoException).code === "EPERM");
+      return await this.#serveWithoutRules(sandbox);
     }
   }
 
@@ -86,17 +87,17 @@ export class Listeners {
    * For kernels without nf_tables: binds port 53 itself, which keeps programs from binding 0.0.0.0:53. If another program uses the port,
    * the sandbox has no resolver.
    */
-  async #serveWithoutRules(sandbox: SandboxRecord, isForbidden: boolean): Promise<Service> {
+  async #serveWithoutRules(sandbox: SandboxRecord): Promise<Service> {
     this.#stopServing(sandbox.id);
     const warn = diagnostic("dns-port-shared", sandbox.name);
-    const cause = isForbidden ? "this kernel forbids rewriting ports in a user namespace" : "this kernel has no nf_tables";
-    const advice = isForbidden
-      ? remedy`To avoid that, run the daemon as the machine's own root`
+    const cause = `this kernel has no nf_tables${IN_USER_NAMESPACE ? " with NAT" : ""}`;
+    const advice = IN_USER_NAMESPACE
+      ? remedy`Run ${command("modprobe nft_nat")} on the machine that this container runs on, and restart the daemon`
       : remedy`Load it with ${command("modprobe nf_tables")}, and restart the daemon`;
     try {
       const ipv6 = await this.#listen(sandbox, true);
       // If a kernel refuses these rules to users without root, there is no remedy, and few programs miss the port.
-      if (process.env.WEFT_ROOTLESS === undefined)
+      if (!IS_ROOTLESS)
         this.#warnings.set(sandbox.id, warn`${cause}: programs in the sandbox can't bind port 53 on all addresses. ${advice}`);
       return { answers: true, ipv6 };
     } catch (error) {

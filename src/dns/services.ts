@@ -1,6 +1,7 @@
+import { hostPath } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 
-const PATH = "/etc/services";
+const PATH = hostPath("/etc/services");
 
 const COMMON: readonly (readonly [name: string, port: number, protocols: readonly string[]])[] = [
   ["ssh", 22, ["tcp"]],

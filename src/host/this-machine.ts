@@ -1,6 +1,7 @@
 // Reads what distinguishes this machine from a clone of it.
 import { createHash } from "node:crypto";
 import type { Machine } from "../base/machine.ts";
+import { hostPath } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 import { isVirtualInterface } from "../net/own-addresses.ts";
 import { type LinkInfo, native } from "../ports/native.ts";
@@ -25,5 +26,5 @@ export const macsOf = (links: readonly Pick<LinkInfo, "name" | "kind" | "mac">[]
 
 export async function thisMachine(): Promise<Machine> {
   const macs = macsOf(await native().links(null));
-  return { id: hashOf("/etc/machine-id"), firmware: hashOf("/sys/class/dmi/id/product_uuid"), macs };
+  return { id: hashOf(hostPath("/etc/machine-id")), firmware: hashOf("/sys/class/dmi/id/product_uuid"), macs };
 }

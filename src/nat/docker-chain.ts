@@ -5,6 +5,7 @@
 // waits until such a table has stopped changing.
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../base/clock.ts";
+import { hostPath } from "../base/platform.ts";
 import { readIfPresent } from "../base/read-text.ts";
 import { INPUT_CHAIN } from "./input-mirror.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
@@ -18,7 +19,7 @@ export const SETTLED_MS = 2000;
 const NO_PLAN: NatPlan = { networks: [], publications: [], relays: [] };
 
 /** While ufw starts or reloads, its chains are empty for a moment, as they are after `ufw disable`. Only its settings tell which it is. */
-const isUfwEnabled = (): boolean => /^ENABLED=["']?yes/im.test(readIfPresent("/etc/ufw/ufw.conf") ?? "");
+const isUfwEnabled = (): boolean => /^ENABLED=["']?yes/im.test(readIfPresent(hostPath("/etc/ufw/ufw.conf")) ?? "");
 
 const forwardOf = (table: FilterTable): readonly string[] => table.get("FORWARD")?.rules ?? [];
 /** The bridges of Docker up to version 27. Later versions isolate theirs, except in gateway modes that are meant to be open. */

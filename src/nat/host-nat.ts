@@ -223,6 +223,7 @@ export class KernelNat implements HostNat {
       // Without rules there are no translated connections to end.
       this.#whyNoRules === null ? this.#flows.warning : null,
       this.#guard.warning,
+      this.#ports.warning,
       ...this.blocked.map(({ warning, isQuiet }) => (isQuiet ? null : warning)),
     ].filter((one) => one !== null);
   }
@@ -238,6 +239,7 @@ export class KernelNat implements HostNat {
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   async refreshWarnings(): Promise<void> {
     // The user may just have run the command of a warning. A dry run leaves its table in the library's cache unless it removes it.
+    this.#ports.retry();
     const refused = this.#refused;
     if (refused && (await this.#nft.accepts(refused.commands + NO_RULES)) && refused === this.#refused) this.#refused = null;
     if (this.#docker?.hasLegacy || this.blocked.some(({ port }) => port)) await this.#queue.run(() => this.#followDocker(true));

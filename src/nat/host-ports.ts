@@ -9,7 +9,9 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { addressInUse, exhausted, unavailable, WeftError } from "../base/errors.ts";
 import { readText } from "../base/read-text.ts";
+import { someOf } from "../base/text.ts";
 import { descriptorLimit } from "../config/defaults.ts";
+import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { addressBytes, parseAddress } from "../net/address.ts";
 import type { PortRange } from "../net/port-spec.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
@@ -52,8 +54,6 @@ const UDP_IDLE_MS = 90_000;
 const keyOf = ({ protocol, hostAddress, hostPort }: HostPort): string => `${protocol} ${hostAddress} ${hostPort}`;
 const shown = ({ protocol, hostAddress, hostPort }: HostPort): string => `${bracketed(hostAddress)}:${hostPort}/${protocol}`;
 
-/** Docker's wording, followed by the command that names the program. */
-
 export class HostPorts {
   readonly #native: PortHolder;
   readonly #held = new Map<string, Held>();
@@ -68,6 +68,8 @@ export class HostPorts {
   readonly #unsettled = new Set<string>();
   /** Keys of wanted ports that couldn't be held. Every change retries them. */
   readonly #lost = new Set<string>();
+  /** Those of them that another program has. */
+  readonly #taken = new Set<string>();
   #lastEphemeral = 0;
 
   /**
@@ -131,6 +133,7 @@ export class HostPorts {
     for (const key of changed) {
       if (this.#wanted.has(key)) continue;
       this.#lost.delete(key);
+      this.#taken.delete(key);
       const held = this.#held.get(key);
       if (held !== undefined) this.#release(key, held);
     }
@@ -142,10 +145,26 @@ export class HostPorts {
     return lost;
   }
 
+  /** Warns of the published ports that a program has taken while no daemon held them. */
+  get warning(): Diagnostic | null {
+    const ports = [...new Set([...this.#taken].flatMap((key) => this.#wanted.get(key)?.port.hostPort ?? []))].sort((a, b) => a - b);
+    if (ports.length === 0) return null;
+    const advice = remedy`${command(`ss -lntup sport = :${ports[0]}`)} shows it. Give one of them another port; the front door has the settings door.httpPort and door.httpsPort`;
+    return diagnostic(
+      "port-hides-program",
+    )`Weft publishes port ${someOf(ports.map(String))}, so the program that listens there gets no clients: ${advice}`;
+  }
+
+  /** Holds those that are free again. */
+  retry(): void {
+    for (const key of [...this.#taken]) if (this.#wanted.has(key)) this.#settle(key, this.#wanted.get(key)!);
+  }
+
   #settle(key: string, { port, place, addresses, admitted }: Wanted): Lost[] {
     const isKnown = this.#lost.has(key);
     // At the limit, each change would otherwise fail again for thousands of ports.
     if (isKnown && this.#held.size >= this.#mostHeld) return [];
+    this.#taken.delete(key);
     try {
       if (!this.#held.has(key)) this.#hold(port);
       const kept = addresses.map(({ address }) => address);
@@ -157,6 +176,7 @@ export class HostPorts {
       // A host without IPv6 has no such port, so no program can use it.
       if (port.hostAddress === "::" && code === "EAFNOSUPPORT") return [];
       this.#lost.add(key);
+      if (code === "EADDRINUSE" && place === null) this.#taken.add(key);
       return isKnown ? [] : [{ ...port, reason: message }];
     }
   }

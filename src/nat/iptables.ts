@@ -2,6 +2,7 @@
 // nftables, where rules that another program has written in nft's language would make it unreadable for iptables, and in the legacy
 // modules, which nft can't see.
 import { execFile } from "node:child_process";
+import { HOST_ROOT, SERVES_HOST } from "../base/platform.ts";
 import { readIfPresent } from "../base/read-text.ts";
 
 export interface Variant {
@@ -31,6 +32,8 @@ export interface Iptables {
   change(variant: Variant, lines: readonly string[]): Promise<void>;
 }
 
+/** The exit code of chroot for a missing program. */
+const NOT_FOUND = 127;
 const ANSWER_MS = 10_000;
 const OUTPUT_BYTES = 2 ** 27;
 
@@ -45,13 +48,16 @@ export function parseFilter(saved: string): FilterTable {
   return chains;
 }
 
-/** Runs a program, and returns its output. The error has the first line of its message. */
+/** Runs a program of the host, and returns its output. The error has the first line of its message. */
 export function run(program: string, argv: readonly string[], input = ""): Promise<string> {
   // Some hosts name iptables' extensions in XTABLES_LIBDIR.
-  const env = { ...process.env, PATH: `${process.env.PATH ?? ""}:/usr/sbin:/sbin` };
+  const env = { ...process.env, PATH: `${process.env.PATH ?? ""}:/usr/sbin:/sbin:/bin` };
   const options = { env, timeout: ANSWER_MS, maxBuffer: OUTPUT_BYTES };
+  // Another version of iptables might write rules that Docker's can't read, so the image has none.
+  const [first, ...rest] = SERVES_HOST ? ["chroot", HOST_ROOT, program, ...argv] : [program, ...argv];
   return new Promise((resolve, reject) => {
-    const child = execFile(program, argv, options, (error, stdout, stderr) => {
+    const child = execFile(first!, rest, options, (error, stdout, stderr) => {
+      if (SERVES_HOST && error?.code === NOT_FOUND) error.code = "ENOENT";
       if (error === null) resolve(stdout);
       else reject(Object.assign(error, { message: stderr.trim().split("\n")[0] || error.message }));
     });

@@ -2,20 +2,24 @@
 // accepts completely or not at all.
 import { unavailable } from "../base/errors.ts";
 import { command, type Phrase, remedy, say } from "../base/phrase.ts";
+import { IN_IMAGE, IN_USER_NAMESPACE } from "../base/platform.ts";
 import type { Native, NftablesOutcome } from "../ports/native.ts";
 import { TABLE } from "./table.ts";
 
 export type NftablesRunner = Pick<Native, "runNftables">;
 
-/** A small table with everything that rules.ts needs from the kernel, for a dry run. */
-const PROBE = `table ${TABLE}_probe {
-  chain weft_probe {
-    type nat hook output priority -100
-    fib daddr type local dnat ip to 192.0.2.1
-  }
-}
-delete table ${TABLE}_probe
-`;
+/** A small table, for a dry run. */
+const probe = (type: string, rule: string, table: string = TABLE): string =>
+  `table ${table}_probe {\n  chain weft_probe {\n    type ${type} hook output priority -100\n    ${rule}\n  }\n}\ndelete table ${table}_probe\n`;
+
+/** What rules.ts needs from the kernel: each part's name, its module, its option in the kernel's configuration, and its probe. */
+const PARTS = [
+  ["nftables", "nf_tables", "NF_TABLES_INET", probe("filter", "accept")],
+  ["conntrack in nftables", "nft_ct", "NFT_CT", probe("filter", "ct state new accept")],
+  ["NAT in nftables", "nft_nat", "NFT_NAT", probe("nat", "dnat ip to 192.0.2.1")],
+  ["`reject` in nftables", "nft_reject_inet", "NFT_REJECT_INET", probe("filter", "reject")],
+  ["`fib` in nftables", "nft_fib_inet", "NFT_FIB_INET", probe("filter", "fib daddr type local accept")],
+] as const;
 
 /** A line that no library parses. After it, the library still checks the other commands, but sends none to the kernel. */
 const STOP = "define stop = $weft_stop";
@@ -74,12 +78,22 @@ export class Nft {
 
   /** Returns why this host accepts no rules at all, with a remedy; null if it accepts some. */
   async whyUnusable(): Promise<Phrase | null> {
-    const outcome = await this.#run(PROBE, true).catch((error: Error) => error);
-    if (outcome instanceof Error) return say`${outcome}`;
-    if (outcome.code === 0) return null;
-    const reason = outcome.error.trim().split("\n")[0] ?? "";
-    if (/Operation not permitted/.test(reason)) return say`nftables refused: ${reason}: ${remedy`the daemon needs CAP_NET_ADMIN`}`;
-    return say`nftables refused: ${reason}: ${remedy`the kernel may lack nf_tables, nft_nat or nft_fib (${command("modprobe nft_nat")})`}`;
+    for (const [part, module, option, text] of PARTS) {
+      const outcome = await this.#run(text, true).catch((error: Error) => error);
+      if (outcome instanceof Error) return say`${outcome}`;
+      if (outcome.code === 0) continue;
+      const reason = outcome.error.trim().split("\n")[0] ?? "";
+      if (/Operation not permitted/.test(reason)) return say`nftables refused: ${reason}: ${remedy`the daemon needs CAP_NET_ADMIN`}`;
+      const where = IN_USER_NAMESPACE || IN_IMAGE ? " outside this container" : "";
+      return say`the kernel lacks ${part}: ${remedy`run ${command(`modprobe ${module}`)}${where}, or use a kernel with CONFIG_${option}`}`;
+    }
+    return null;
+  }
+
+  /** Returns what follows if the kernel has no rules for bridges (bridge-guard.ts); null if it has. */
+  async whyNoBridgeRules(): Promise<Phrase | null> {
+    if (await this.accepts(probe("filter", "accept", "bridge weft"))) return null;
+    return say`the kernel lacks the family bridge of nftables, so a container that is also on one of Docker's bridges can bypass its allowlist: ${remedy`use a kernel with CONFIG_NF_TABLES_BRIDGE, or only Weft's networks`}`;
   }
 
   /** A number that changes with every change of any rule in the namespace; null if it can't be read. */

@@ -9,7 +9,7 @@
 // The first two chains only accept hosts that have the `tunnels` rule. On other hosts, a container could guess the cookie by brute force.
 // No rule changes other traffic on the port.
 import { PIECE_ASKED_SECOND, PIECE_ASKS_SECOND, PIECE_FLAG } from "../../wasm/shared/abi.ts";
-import { isInUserNamespace } from "../base/user-namespace.ts";
+import { IN_USER_NAMESPACE } from "../base/platform.ts";
 import { type Collection, chain, collection } from "./table.ts";
 import type { NatPlan } from "./types.ts";
 
@@ -51,7 +51,7 @@ export const secondPortMatches = ({ secondPort }: Pick<NatPlan, "secondPort">): 
 
 /** In a user namespace, newer kernels refuse rules that rewrite these bytes. There is no fast path there, so nothing needs them. */
 export function secondPortChains({ secondPort }: Pick<NatPlan, "secondPort">): string[] {
-  if (secondPort === undefined || isInUserNamespace()) return [];
+  if (secondPort === undefined || IN_USER_NAMESPACE) return [];
   const { port, first, cookie } = secondPort;
   const match = (word: number): string => `udp dport ${port} ${FLAGS} ${word} ip saddr @askers4`;
   // Versions of nft differ in what they do to UDP's checksum, so it is removed last.

@@ -9,7 +9,11 @@ import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync, stat
 import { basename, dirname, join } from "node:path";
 import { systemClock } from "../base/clock.ts";
 import { orNull } from "../base/errors.ts";
+import { documentPath } from "../base/paths.ts";
+import { type Phrase, remedy, say } from "../base/phrase.ts";
+import { HOST_ROOT, IN_IMAGE, IS_ROOTLESS, SERVES_HOST } from "../base/platform.ts";
 
+const DESKTOP_SOCKET = ".docker/desktop/docker.sock";
 const PID_FILE = "/run/docker.pid";
 /** A search reads a file of each process, so one that finds nothing isn't repeated at once. */
 const SEARCH_PAUSE_MS = 10_000;
@@ -18,7 +22,7 @@ const LISTENING = "00010000";
 
 /** Resolves the links in the part of the path that exists. Below /proc/PID/root, a link such as /var/run would lead back to our root. */
 function withoutLinks(path: string): string {
-  return orNull(() => realpathSync(path)) ?? (dirname(path) === path ? path : join(withoutLinks(dirname(path)), basename(path)));
+  return orNull(() => realpathSync.native(path)) ?? (dirname(path) === path ? path : join(withoutLinks(dirname(path)), basename(path)));
 }
 
 const fileId = (path: string): string => {
@@ -125,6 +129,18 @@ export function noteDockerRuns(socketPath: string): void {
 /** Reports whether there is a dockerd. Without one, a request might start it. Cheap enough to call every few seconds. */
 export const isDockerRunning = (socketPath: string): boolean => (pidInFile() ?? listenerOn(socketPath, SEARCH_PAUSE_MS)) !== null;
 
+/** Explains why no dockerd was found at the socket, with a remedy. Null: this host seems to have no Docker, or it is only stopped. */
+export function whyDockerIsHidden(socketPath: string, root = "/"): Phrase | null {
+  if (IS_ROOTLESS || (IN_IMAGE && process.env.KUBERNETES_SERVICE_HOST !== undefined)) return null;
+  if (IN_IMAGE && !SERVES_HOST)
+    return say`this container can't see the host's Docker: ${remedy`start it with the Compose file of ${documentPath("install.md")}`}`;
+  const isBelow = (folder: string, file: string): boolean =>
+    orNull(() => readdirSync(join(root, folder)).some((user) => existsSync(join(root, folder, user, file)))) === true;
+  const other = isBelow("run/user", "docker.sock") ? "rootless Docker" : isBelow("home", DESKTOP_SOCKET) ? "Docker Desktop" : null;
+  if (other === null) return null;
+  return say`no Docker runs as root at ${socketPath}, and Weft doesn't support ${other}: ${remedy`move your projects to Docker Engine's system service`}`;
+}
+
 /** The tags of the mount that contains the path, such as "shared:1" (proc_pid_mountinfo(5)). */
 function propagationAt(mountinfo: string, path: string): readonly string[] {
   const mounts = mountinfo.split("\n").map((line) => line.split(" - ")[0]!.split(" "));
@@ -157,5 +173,8 @@ export function namespaceOfDocker(socketPath: string, path: string): string {
   const isHidden = (): boolean =>
     readlinkSync(`/proc/${pid}/ns/mnt`) !== readlinkSync("/proc/self/ns/mnt") &&
     !mountsPropagate(readFileSync(`/proc/${pid}/mountinfo`, "utf8"), readFileSync("/proc/self/mountinfo", "utf8"), folder);
-  return orNull(isHidden) ? join(`/proc/${pid}/root`, folder, basename(path)) : path;
+  if (!orNull(isHidden)) return path;
+  // With live restore, containers outlast dockerd's pid.
+  const isOnHost = SERVES_HOST && orNull(() => readlinkSync(`/proc/${pid}/ns/mnt`) === readlinkSync("/proc/1/ns/mnt"));
+  return join(isOnHost ? HOST_ROOT : `/proc/${pid}/root`, folder, basename(path));
 }

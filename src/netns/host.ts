@@ -4,6 +4,7 @@ import { accessSync, closeSync, constants, openSync, readdirSync, readFileSync, 
 import { join } from "node:path";
 import { invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { remedy, say } from "../base/phrase.ts";
+import { TO_GET_TUN } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 import { type Native, native } from "../ports/native.ts";
 
@@ -33,10 +34,7 @@ export function checkTun(): void {
     closeSync(openSync(TUN, "r+"));
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    if (code === "ENOENT") {
-      const make = `mkdir -p /dev/net && mknod ${TUN} c 10 200 && chmod 0600 ${TUN}`;
-      throw unavailable(say`${TUN} is missing: ${remedy`\`modprobe tun\` creates it, or \`${make}\``}`);
-    }
+    if (code === "ENOENT") throw unavailable(say`${TUN} is missing: ${remedy`${TO_GET_TUN}`}`);
     if (code === "ENODEV" || code === "ENXIO")
       throw unavailable(say`${TUN} has no driver: ${remedy`load it with \`modprobe tun\` (${message})`}`);
     throw new WeftError("PERMISSION_DENIED", say`cannot open ${TUN}: ${message}; ${remedy`run as root, or \`chmod 0666 ${TUN}\``}`);

@@ -5,9 +5,12 @@
 import { existsSync, type FSWatcher, readdirSync, statSync, watch } from "node:fs";
 import { join } from "node:path";
 import { orNull } from "../base/errors.ts";
+import { readText } from "../base/read-text.ts";
 import type { DockerSettings } from "../docker/mirror/settings.ts";
+import type { Observed, Observing } from "../ports/observed.ts";
 
 export const CGROUP_ROOT = "/sys/fs/cgroup";
+const OWN_CGROUPS = readText("/proc/self/cgroup") ?? "";
 const OF_CONTAINER = /^(?:docker-([0-9a-f]{64})\.scope|([0-9a-f]{64}))$/;
 
 export const hasCgroupV2 = (): boolean => existsSync(join(CGROUP_ROOT, "cgroup.controllers"));
@@ -31,7 +34,15 @@ export interface Cgroup {
   readonly id: number;
   /** Null: it isn't a container's. */
   readonly container: string | null;
+  /** It has run before it was observed, although it is only reported now. */
+  readonly isOlder?: boolean;
 }
+
+/** Where readings come from: the BPF programs on these cgroups, or the engine (without-bpf.ts). */
+export type Source = Pick<Cgroups, "exists" | "scan" | "news" | "read" | "close">;
+
+/** Reports whether the daemon itself runs in this container. Its calls to other hosts and to ACME are no application's. */
+export const isOwnContainer = (id: string): boolean => OWN_CGROUPS.includes(id);
 
 function inodeOf(path: string): number | undefined {
   // ENODEV, while it is being removed
@@ -41,14 +52,16 @@ function inodeOf(path: string): number | undefined {
 
 export class Cgroups {
   readonly folder: string;
+  readonly #native: Observing;
   readonly #inode: number | undefined;
   readonly #watcher: FSWatcher;
   readonly #byName = new Map<string, Cgroup>();
   #added: Cgroup[] = [];
   #gone: Cgroup[] = [];
 
-  constructor(folder: string) {
+  constructor(folder: string, native: Observing) {
     this.folder = folder;
+    this.#native = native;
     this.#inode = inodeOf(folder);
     this.#watcher = watch(folder, { persistent: false }, (_, name) => name !== null && this.#look(name)).on("error", () => {});
     this.scan();
@@ -72,8 +85,13 @@ export class Cgroups {
     return news;
   }
 
-  close(): void {
+  read(ignored: number[], gone: number[], idleMs: number): Promise<Observed> {
+    return this.#native.readObserved(ignored, gone, idleMs);
+  }
+
+  close(): Promise<void> {
     this.#watcher.close();
+    return this.#native.stopObserving();
   }
 
   #look(name: string): void {
@@ -82,8 +100,8 @@ export class Cgroups {
     if (known !== undefined) this.#gone.push(known);
     this.#byName.delete(name);
     if (id === undefined) return;
-    const [, inScope, bare] = OF_CONTAINER.exec(name) ?? [];
-    const cgroup = { id, container: inScope ?? bare ?? null };
+    const [, inScope, container = inScope] = OF_CONTAINER.exec(name) ?? [];
+    const cgroup = { id, container: container === undefined || isOwnContainer(container) ? null : container };
     this.#byName.set(name, cgroup);
     this.#added.push(cgroup);
   }

@@ -82,9 +82,8 @@ export class Containers {
     return this.#holders.get(address);
   }
 
-  /** The name under which the container with this name is recorded. */
-  serviceOf(name: string): string | undefined {
-    return this.#byName.get(name)?.service;
+  named(name: string): Container | undefined {
+    return this.#byName.get(name);
   }
 
   /** Notes the address of a container that ended before Docker could tell it. */

@@ -133,11 +133,11 @@ export class Edges {
     fromStart: boolean,
     nowMs: number,
   ): void {
-    for (const { id, container } of added) {
+    for (const { id, container, isOlder } of added) {
       if (container === null) this.#ignore(id);
       else {
         const names = { containerId: container, container: undefined, lookups: new Lookups(), served: new Set<number>() };
-        const group: Group = { id, ...names, fromStart, addedMs: nowMs, edges: new Map(), goneMs: undefined };
+        const group: Group = { id, ...names, fromStart: fromStart && !isOlder, addedMs: nowMs, edges: new Map(), goneMs: undefined };
         this.#groups.set(id, group);
         this.#byContainer.set(container, group);
         this.#changing.add(group);

@@ -11,16 +11,19 @@ import { basename } from "node:path";
 import { threadsMs } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
 import { type Job, job } from "../base/jobs.ts";
-import { IS_ROOTLESS } from "../base/rootless.ts";
+import { render } from "../base/phrase.ts";
+import { IS_ROOTLESS } from "../base/platform.ts";
 import { someOf } from "../base/text.ts";
 import type { DockerMirror } from "../docker/mirror/mirror.ts";
 import type { Recorder } from "../history/types.ts";
 import { allOwnAddresses } from "../net/own-addresses.ts";
+import { whyDockerIsHidden } from "../netns/dockerd.ts";
 import type { Observing } from "../ports/observed.ts";
-import { Cgroups, hasCgroupV2, parentOf } from "./cgroups.ts";
+import { Cgroups, hasCgroupV2, isOwnContainer, parentOf, type Source } from "./cgroups.ts";
 import { type Container, Containers } from "./containers.ts";
 import { Edges, IDLE_MS, type Line } from "./edges.ts";
 import { type Engine, Peers } from "./peers.ts";
+import { type Carried, EngineSource } from "./without-bpf.ts";
 
 const READING_MS = 1000;
 const EXPIRY_MS = 5000;
@@ -30,6 +33,7 @@ const LIST_MS = 3000;
 /** How long a running container may lack its cgroup, and how long the views tell of missed packets. */
 const SETTLED_MS = 2000;
 const MISSED_MS = 60_000;
+const WITHOUT_BPF = "BPF isn't available here, as in an unprivileged container: give the networks `driver: weft`";
 
 /** What the observer asks of the host. */
 export interface Machine {
@@ -47,6 +51,8 @@ export interface ObserverOptions {
   readonly docker: { readonly api: string; readonly plugin: string | null };
   readonly native: Observing;
   readonly engine: Engine;
+  /** For hosts that forbid BPF. */
+  readonly carried?: Carried;
   /** Null: the history is off. */
   readonly recorder: Recorder | null;
   readonly log: { info(fields: object, message: string): void };
@@ -68,7 +74,7 @@ export class Observer {
   readonly #machine: Machine;
   #obstacle: string | null;
   #readings: Job | null = null;
-  #attached: { readonly cgroups: Cgroups; readonly edges: Edges } | null = null;
+  #attached: { readonly folder: string; readonly cgroups: Source; readonly edges: Edges } | null = null;
   #failure: { readonly reason: string; readonly atMs: number } | null = null;
   /** The dockerd whose settings were last read. */
   #dockerd: { readonly pid: number | null; readonly parent: ReturnType<typeof parentOf> } | null = null;
@@ -96,6 +102,20 @@ export class Observer {
     await readings?.end();
     await this.#detach();
     if (isOn) throw unavailable(`cannot observe containers, because ${reason}`);
+  }
+
+  /** What `turn` hasn't achieved, as a sentence. Empty: all of Docker's containers are observed. */
+  async shortfall(): Promise<string> {
+    const { mirror, docker } = this.#options;
+    if (!mirror.isRunning || (await mirror.read().catch(() => null)) === null) {
+      const why = mirror.isRunning ? null : whyDockerIsHidden(docker.api);
+      return `Weft observes nothing yet, because ${why ? render(why) : `no Docker answers at ${docker.api}: start it, or set docker.api`}`;
+    }
+    return this.#isPartial ? `Weft doesn't observe Docker's own networks, because ${WITHOUT_BPF}` : "";
+  }
+
+  get #isPartial(): boolean {
+    return this.#attached?.cgroups instanceof EngineSource;
   }
 
   #startReading(): Job {
@@ -130,9 +150,10 @@ export class Observer {
 
   /** Sentences on what the live views lack, and why. None: they show every container. The engine reports what is on Weft's networks. */
   unseen(): string[] {
-    const isBeside = (one: Container): boolean =>
-      this.containers.placesOf(one).some(({ network }) => !network.isOfWeft && network.driver !== "null");
-    return this.#sentences(this.#unobserved().filter(isBeside), (names) => `can't see the traffic of ${names} on Docker's own networks`);
+    return this.#sentences(
+      this.#unobserved().filter(this.#isBeside),
+      (names) => `can't see the traffic of ${names} on Docker's own networks`,
+    );
   }
 
   /** The same for the history, which needs observation on Weft's networks too, and the services of those containers. */
@@ -147,22 +168,31 @@ export class Observer {
     await this.#detach();
   }
 
+  readonly #isBeside = (one: Container): boolean =>
+    this.containers.placesOf(one).some(({ network }) => !network.isOfWeft && network.driver !== "null");
+
   /** The running containers that have a network, and that the programs don't see. */
   #unobserved(): Container[] {
     const nowMs = threadsMs();
     const isMissed = (one: Container): boolean =>
-      this.blindness !== null || (nowMs - one.sinceMs > SETTLED_MS && !this.#attached?.edges.observes(one));
+      this.blindness !== null ||
+      (this.#isPartial ? this.#isBeside(one) : nowMs - one.sinceMs > SETTLED_MS && !this.#attached?.edges.observes(one));
     const hasNetwork = (one: Container): boolean => this.containers.placesOf(one).some(({ network }) => network.driver !== "null");
-    return [...this.containers.all.values()].filter((one) => one.isRunning && isMissed(one) && hasNetwork(one));
+    return [...this.containers.all.values()].filter((one) => one.isRunning && isMissed(one) && hasNetwork(one) && !isOwnContainer(one.id));
   }
 
   #sentences(missed: readonly Container[], lack: (names: string) => string): string[] {
-    const { mirror } = this.#options;
+    const { mirror, docker } = this.#options;
+    const hidden = mirror.isRunning ? null : whyDockerIsHidden(docker.api);
+    if (hidden !== null) return [`Weft sees none of Docker's containers, because ${render(hidden)}`];
     if ((this.#isDockerSilent && mirror.snapshot === null) || (mirror.failure !== null && mirror.isRunning))
       return ["Weft may not see all containers, because Docker's API doesn't answer"];
     const folder = this.#dockerd?.parent.folder ?? "Docker's cgroup";
     const reason =
-      this.blindness ?? `only containers directly below ${folder} are observed: remove \`cgroup_parent\` or \`--cgroup-parent\``;
+      this.blindness ??
+      (this.#isPartial
+        ? WITHOUT_BPF
+        : `only containers directly below ${folder} are observed: remove \`cgroup_parent\` or \`--cgroup-parent\``);
     const isFull = threadsMs() - this.#missedMs < MISSED_MS;
     return [
       ...(missed.length > 0 ? [`Weft ${lack(someOf(missed.map(({ name }) => name).sort()))}, because ${reason}`] : []),
@@ -177,7 +207,7 @@ export class Observer {
     this.#options.mirror.follow();
     const { cgroups, edges } = this.#attached;
     const { ignored, gone } = edges.orders();
-    const reading = await this.#options.native.readObserved(ignored, gone, IDLE_MS);
+    const reading = await cgroups.read(ignored, gone, IDLE_MS);
     const nowMs = threadsMs();
     edges.follow(cgroups.news(), true, nowMs);
     if (edges.lacksCgroups(reading)) {
@@ -196,7 +226,7 @@ export class Observer {
 
   /** Attaches the programs where the running dockerd puts its containers, unless they are there. */
   async #attach(): Promise<void> {
-    const { docker, mirror, native, engine, recorder, log } = this.#options;
+    const { docker, mirror, native, engine, carried, recorder, log } = this.#options;
     if (this.#failure !== null && threadsMs() - this.#failure.atMs < RETRY_MS) return;
     const pid = mirror.isRunning ? mirror.dockerd.pid() : null;
     const runsSystemd = existsSync("/run/systemd/system");
@@ -204,22 +234,30 @@ export class Observer {
     if (pid === null && (this.#dockerd !== null || !runsSystemd || !existsSync(docker.api))) return;
     if (pid !== this.#dockerd?.pid) this.#dockerd = { pid, parent: this.#machine.parentOf(mirror.dockerd.settings(), runsSystemd) };
     const { folder, isOfSystemd } = this.#dockerd.parent;
-    if (this.#attached?.cgroups.folder === folder || (isOfSystemd && !existsSync(folder))) return;
+    if (this.#attached?.folder === folder || (isOfSystemd && !existsSync(folder))) return;
     await this.#detach();
+    const newEdges = (): Edges => new Edges(this.containers, new Peers(this.containers, engine, allOwnAddresses), recorder);
     let cgroups: Cgroups | undefined;
     try {
       // Docker would create it for its first container, whose first packets would then be missed.
       mkdirSync(folder, { recursive: true });
-      cgroups = new Cgroups(folder);
-      const edges = new Edges(this.containers, new Peers(this.containers, engine, allOwnAddresses), recorder);
+      cgroups = new Cgroups(folder, native);
+      const edges = newEdges();
       edges.follow(cgroups.news(), false, threadsMs());
       await native.startObserving(folder, edges.orders().ignored);
       edges.follow(cgroups.news(), false, threadsMs());
-      [this.#attached, this.#failure] = [{ cgroups, edges }, null];
+      [this.#attached, this.#failure] = [{ folder, cgroups, edges }, null];
       log.info({ cgroup: folder }, "observing Docker's containers");
     } catch (error) {
-      cgroups?.close();
+      await cgroups?.close();
       const { syscall, code, message } = error as NodeJS.ErrnoException;
+      if (carried !== undefined && (code === "EPERM" || code === "ENOSYS")) {
+        [this.#attached, this.#failure] = [
+          { folder, cgroups: new EngineSource(carried, engine, this.containers), edges: newEdges() },
+          null,
+        ];
+        return log.info({ error: message }, "observing only Weft's networks, because BPF isn't available");
+      }
       const reason = `the kernel doesn't accept the BPF programs that observe containers (${syscall ? `${syscall}: ${code}` : message})`;
       if (this.#failure === null) log.info({ error: message }, `containers on Docker's own networks aren't shown, because ${reason}`);
       this.#failure = { reason, atMs: threadsMs() };
@@ -227,9 +265,8 @@ export class Observer {
   }
 
   async #detach(): Promise<void> {
-    if (this.#attached === null) return;
-    this.#attached.cgroups.close();
+    const source = this.#attached?.cgroups;
     this.#attached = null;
-    await this.#options.native.stopObserving();
+    await source?.close();
   }
 }

@@ -6,6 +6,7 @@
 // before it has its addresses would send packets without a source.
 import { existsSync } from "node:fs";
 import { unavailable } from "../base/errors.ts";
+import { TO_GET_TUN } from "../base/platform.ts";
 import { native } from "./native.ts";
 import { closeFds, errnoOf, portError } from "./port.ts";
 import { connectGateway, openVeth, openVeths, type VethRequest, type Veths } from "./veths.ts";
@@ -137,10 +138,7 @@ export async function openTapPort(tap: TapSettings, veths: Veths | null): Promis
     const { options, settings } = requestOf(tap);
     return await withVethBeside(await native().openTap(options, settings), tap, veths);
   } catch (error) {
-    if (errnoOf(error) === "ENOENT" && !existsSync(TUN)) {
-      const make = "mkdir -p /dev/net && mknod /dev/net/tun c 10 200";
-      throw unavailable(`cannot open ${where(tap)}: ${TUN} is missing: \`modprobe tun\` creates it, or \`${make}\``);
-    }
+    if (errnoOf(error) === "ENOENT" && !existsSync(TUN)) throw unavailable(`cannot open ${where(tap)}: ${TUN} is missing: ${TO_GET_TUN}`);
     throw portError(`cannot open ${where(tap)}`, error, remedies(tap));
   }
 }

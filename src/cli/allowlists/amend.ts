@@ -3,6 +3,7 @@ import { chmodSync, chownSync, existsSync, realpathSync, renameSync, rmSync, sta
 import { basename, dirname, join } from "node:path";
 import { type Document, isAlias, isCollection, isMap, isScalar, isSeq, parse, parseDocument, Scalar } from "yaml";
 import { cannotWrite, orNull } from "../../base/errors.ts";
+import { SERVES_HOST } from "../../base/platform.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import { type Files, fieldsOf, variablesIn } from "./compose-files.ts";
@@ -26,6 +27,10 @@ export function pathsFor(
   const main = first(MAIN_FILES);
   const target = given === true ? main && (first(OVERRIDES) ?? main.replace(".", ".override.")) : join(given);
   const paths = [...new Set([main, target])].filter((path): path is string => path !== undefined && existsSync(path));
+  if (SERVES_HOST && paths.length === 0)
+    throw new UsageError(
+      "the daemon's container doesn't see your files: in the project's folder, replace `weft` with `docker run --rm -v /run/weft:/run/weft -v \"$PWD:/w\" -w /w weft`",
+    );
   if (target === undefined || paths.length === 0 || statSync(paths.at(-1)!).isDirectory())
     throw new UsageError(
       `found no Compose file at ${target ?? process.cwd()}: run this in the project's folder, or name its file with --write FILE`,

@@ -5,7 +5,7 @@
 import type { InfoResponse__Output } from "../../api/generated/weft/v1/InfoResponse.ts";
 import type { KeyedPeer__Output } from "../../api/generated/weft/v1/KeyedPeer.ts";
 import type { WeftError } from "../../base/errors.ts";
-import { parted, phraseOf, type Said } from "../../base/phrase.ts";
+import { type Phrase, parted, phraseOf, type Said } from "../../base/phrase.ts";
 import { race } from "../../base/waiting.ts";
 import type { Config } from "../../config/load.ts";
 import type { Datagram, ShutPort } from "../../nat/shut-port.ts";
@@ -108,6 +108,8 @@ export interface HostAccess {
   underlayMtu(addresses: readonly string[]): Promise<number>;
   /** Why the host accepts no nftables rules; null: it does. */
   whyNoNftables(): Promise<Said | null>;
+  /** What follows if nftables lacks the family bridge; null: it has it. */
+  whyNoBridgeRules(): Promise<Phrase | null>;
   /** Why the installed libnftables rejects Weft's rules; null: it doesn't, or there is none. */
   whyRulesRejected(): Promise<Said | null>;
   /** The firewall on this host that drops such datagrams; null: none, as far as is known. */
@@ -125,6 +127,8 @@ export interface HostAccess {
   connect(address: string, port: number): Promise<string | null>;
   /** Reports whether a dockerd serves this socket, without starting one. */
   isDockerRunning(socket: string): boolean;
+  /** Null: there is no sign of a Docker that Weft can't serve. */
+  whyDockerIsHidden(socket: string): Phrase | null;
   /** Sends an HTTP request to a Unix socket, and returns the JSON of its answer. */
   askSocket(socket: string, method: "GET" | "POST", path: string): Promise<unknown>;
   /** Rejects if nothing can be sent there. */

@@ -1,6 +1,10 @@
 // Checks that Docker and Weft find each other, and says what a container gets.
+
+import { basename, dirname } from "node:path";
+import { isService } from "../../api/start-command.ts";
 import { WeftError } from "../../base/errors.ts";
 import { kernelVersion } from "../../base/kernel.ts";
+import { parted, say } from "../../base/phrase.ts";
 import { DOCKER_PLUGIN } from "../../config/defaults.ts";
 import { type Answers, type Examined, type Finding, note, problem } from "./check.ts";
 
@@ -20,7 +24,11 @@ interface Container {
 export async function docker({ daemon, settings, host }: Examined): Promise<Finding[] | null> {
   // If systemd holds the socket of either, a request would start it.
   const { api, plugin } = settings.docker;
-  if (daemon instanceof WeftError || !host.isRoot || !host.isDockerRunning(api)) return null;
+  if (!host.isDockerRunning(api)) {
+    const why = host.whyDockerIsHidden(api);
+    return why && [note(...parted(say`\`driver: weft\` and observation don't work, because ${why}`))];
+  }
+  if (daemon instanceof WeftError || !host.isRoot) return null;
   const ask = <T>(path: string): Promise<T> => host.askSocket(api, "GET", path) as Promise<T>;
   const answers = await Promise.all([
     ask<{ Version: string }>("/version"),
@@ -31,7 +39,9 @@ export async function docker({ daemon, settings, host }: Examined): Promise<Find
     () => true,
     () => false,
   );
-  const toFind = `run \`systemctl enable --now weft-docker.socket\` and restart Weft, or start it with --set docker.plugin=${DOCKER_PLUGIN}`;
+  const hasUnit = isService(settings.socket, (path) => host.names(dirname(path)).includes(basename(path)));
+  const asService = hasUnit ? "run `systemctl enable --now weft-docker.socket` and restart Weft" : "run `weft daemon --install`";
+  const toFind = `${asService}, or start it with --set docker.plugin=${DOCKER_PLUGIN}`;
   if (answers instanceof Error) {
     const text = `Docker's API doesn't answer at ${api} (${answers.message}), so Weft can't read container names and labels`;
     return isFound ? [problem(text, "check `docker ps`, and the setting docker.api")] : null;

@@ -155,9 +155,12 @@ async function nftables({ daemon: answers, host }: Examined): Promise<Finding[] 
   } catch {
     return null;
   }
-  const reason = (isRunning ? null : await host.whyNoNftables()) ?? (await host.whyRulesRejected());
-  const when = isRunning ? " after the daemon's next start" : "";
-  return reason === null ? [] : [problemOf(say`sandboxes will have no egress and no published ports${when}: ${reason}`)];
+  const unusable = await host.whyNoNftables();
+  const reason = unusable ?? (await host.whyRulesRejected());
+  const when = isRunning && unusable === null ? " after the daemon's next start" : "";
+  if (reason !== null) return [problemOf(say`sandboxes will have no egress and no published ports${when}: ${reason}`)];
+  const lack = await host.whyNoBridgeRules();
+  return lack === null ? [] : [note(...parted(lack))];
 }
 
 async function openFiles({ daemon: answers, host }: Examined): Promise<Finding[] | null> {

@@ -16,7 +16,7 @@ import { Nft } from "../../nat/nft.ts";
 import { sampleRulesets } from "../../nat/sample-rules.ts";
 import { shutPort } from "../../nat/shut-port.ts";
 import { isIpv6 } from "../../net/text.ts";
-import { isDockerRunning } from "../../netns/dockerd.ts";
+import { isDockerRunning, whyDockerIsHidden } from "../../netns/dockerd.ts";
 import { checkPrivileges, checkTun, probes, underlayMtu } from "../../netns/host.ts";
 import type { HostAccess, Space } from "./check.ts";
 
@@ -45,6 +45,7 @@ export const thisHost = (): HostAccess => ({
   checkTun,
   underlayMtu,
   whyNoNftables: () => new Nft(probes()).whyUnusable(),
+  whyNoBridgeRules: () => new Nft(probes()).whyNoBridgeRules(),
   whyRulesRejected: () => new Nft(probes()).whyRejected(sampleRulesets()),
   shutPort: portFinder(),
   clockIsSynchronised: () => probes().clockIsSynchronised(),
@@ -53,6 +54,7 @@ export const thisHost = (): HostAccess => ({
   refusedLengths,
   connect,
   isDockerRunning,
+  whyDockerIsHidden,
   askSocket,
   echo: (address, lengths, timeoutMs) => probes().echo(address, lengths, timeoutMs),
 });

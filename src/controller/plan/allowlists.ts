@@ -5,7 +5,7 @@
 // all the sandbox's networks apply.
 
 import { exhausted } from "../../base/errors.ts";
-import { IS_ROOTLESS } from "../../base/rootless.ts";
+import { IS_ROOTLESS } from "../../base/platform.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Declaration, RuleDeclaration } from "../../datapath/declarations.ts";
 import { bareAddress } from "../../net/text.ts";

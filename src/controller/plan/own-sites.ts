@@ -6,7 +6,7 @@
 // All sites share the door's ports, so the door keeps a sandbox with an allowlist from the other private sites (src/doors/visitors.ts). The
 // cluster's door can't, because it sees the host's address. There, a public site's name opens nothing while there are private sites.
 
-import { IS_ROOTLESS } from "../../base/rootless.ts";
+import { IS_ROOTLESS } from "../../base/platform.ts";
 import { covering, type Domain, isPrivateName, restrictedBy } from "../../net/domain.ts";
 import { type Allowed, allowedFor, type Ports } from "../../policy/words.ts";
 import { isDoor } from "../../records/doors.ts";

@@ -1,7 +1,7 @@
 // Reports whether a sandbox may reach another or an address, and by which list or policy. It follows the connection to the
 // network that carries it (paths.ts).
 import { ambiguous, invalidArgument, notFound } from "../../base/errors.ts";
-import { IS_ROOTLESS } from "../../base/rootless.ts";
+import { IS_ROOTLESS } from "../../base/platform.ts";
 import { tryParseAddress } from "../../net/address.ts";
 import type { Protocol } from "../../net/port-spec.ts";
 import { formatPrefix } from "../../net/prefix.ts";

@@ -1,7 +1,10 @@
 // Loads the fast path, or says why that is impossible.
 //
 // Sandboxes keep their veths when the setting is switched off. The kernel's programs then only connect them with the engine.
-import { isInUserNamespace } from "../../base/user-namespace.ts";
+
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import { IN_USER_NAMESPACE, IS_ROOTLESS, SERVES_HOST } from "../../base/platform.ts";
 import { vethsPath } from "../../config/defaults.ts";
 import { haveVeths, loadPrograms, type Programs, removeVeths } from "../../ports/fast-path.ts";
 import type { Veths } from "../../ports/veths.ts";
@@ -33,15 +36,19 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ENOSYS: "this kernel was built without BPF",
 };
 const REMEDY = "this needs Linux 5.10 or newer, with the modules veth, sch_ingress and cls_bpf";
-const IN_USER_NAMESPACE = "only the host's root can load BPF programs, and the daemon runs in an unprivileged container";
+const UNPRIVILEGED = "only the host's root can load BPF programs, and the daemon runs in an unprivileged container";
 
 const HOST: KernelAccess = {
   load: loadPrograms,
   haveVeths,
   removeVeths,
-  isRootless: process.env.WEFT_ROOTLESS !== undefined,
-  isInUserNamespace,
+  isRootless: IS_ROOTLESS,
+  isInUserNamespace: () => IN_USER_NAMESPACE,
 };
+
+/** The veths of all containers would otherwise end with the daemon's own container. The next one gets this mount with /run. */
+const mountOnHost = (path: string): Promise<unknown> =>
+  promisify(execFile)("nsenter", ["-t", "1", "-m", `-n${path}`, "mount", "--bind", "/proc/self/ns/net", path]);
 
 const byEngine = (reason: string): LoadedFastPath => ({
   flows: null,
@@ -70,13 +77,14 @@ export async function loadFastPath(
   };
   try {
     const flows = await access.load(namespacePath);
+    if (SERVES_HOST && !hadVeths) await mountOnHost(namespacePath);
     const veths = { namespacePath, areWanted: isWanted };
     return isWanted ? { flows, veths, info: { by: "kernel", reason: "" }, discard } : { ...off, veths };
   } catch (error) {
     await discard().catch(() => {}); // the reason may be that there are no namespaces
     const { code = "", message } = error as NodeJS.ErrnoException;
     const isHopeless = code === "EPERM" && access.isInUserNamespace();
-    const reason = isHopeless ? IN_USER_NAMESPACE : `the kernel rejected Weft's BPF programs: ${message}; ${REMEDIES[code] ?? REMEDY}`;
+    const reason = isHopeless ? UNPRIVILEGED : `the kernel rejected Weft's BPF programs: ${message}; ${REMEDIES[code] ?? REMEDY}`;
     if (isWanted) log("info", `the packet engine forwards all packets: ${reason}`);
     return refused(reason);
   }

@@ -30,6 +30,7 @@ export const HOST = {
   "net-admin-veth": ["error", "sandbox", "A container with NET_ADMIN can reach all networks of this host through a veth."],
   "notify-failed": ["warning", "host", "Notices can't be posted to `notify.url`."],
   "notify-url-readable": ["warning", "host", "All users of the host can read the file with the secret setting `notify.url`."],
+  "port-hides-program": ["error", "host", "A program has taken a published port while Weft was stopped, and gets no clients."],
   "port-not-listening": ["warning", "sandbox", "The program doesn't listen where its published port, domain or health check leads."],
   "dns-port-shared": ["warning", "sandbox", "Without nf_tables, the resolver and a sandbox's programs can't both use port 53."],
   "dns-not-redirected": ["warning", "sandbox", "The kernel refuses the rules that redirect a container's DNS queries to Weft."],

@@ -36,8 +36,8 @@ async function start(): Promise<void> {
   docker.start(1, "app", "172.18.0.2", "fd18::2");
   docker.start(2, "db", "172.18.0.3", "fd18::3");
   await docker.mirror.current();
-  cgroups?.close();
-  cgroups = new Cgroups(parent);
+  await cgroups?.close();
+  cgroups = new Cgroups(parent, native());
   docker.edges.follow(cgroups.news(), false, docker.nowMs);
   await native().startObserving(parent, docker.edges.orders().ignored);
 }
@@ -79,8 +79,8 @@ beforeAll(async () => {
 });
 beforeEach(start);
 afterEach(() => native().stopObserving());
-afterAll(() => {
-  cgroups?.close();
+afterAll(async () => {
+  await cgroups?.close();
   return lab.dispose();
 });
 

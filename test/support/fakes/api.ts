@@ -171,7 +171,7 @@ export async function serveApi(at?: string, observation?: Observation): Promise<
     startedAt: "2026-01-02T03:04:05.000Z",
     stopping: () => false,
     flushDns: () => 3,
-    observe: async () => {},
+    observe: async () => "",
     history,
     ...(observation && { observation }),
     diagnostics: () => monitor.current(),
