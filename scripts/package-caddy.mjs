@@ -48,7 +48,7 @@ esac
  * @param {"amd64" | "arm64"} architecture @param {string} caddy the folder of `caddyFor` @param {string} output
  */
 export async function makeCaddyDeb(architecture, caddy, output) {
-  const root = join(output, "root");
+  const root = join(output, "caddy-root");
   const [weft, documents] = [join(root, "usr/lib/weft"), join(root, "usr/share/doc/weft-caddy")];
   for (const folder of [join(weft, "bin"), join(weft, "build"), documents, join(root, "DEBIAN")]) mkdirSync(folder, { recursive: true });
   for (const name of PROGRAMS) copyFileSync(join(caddy, name), join(weft, "bin", name));

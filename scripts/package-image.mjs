@@ -1,20 +1,21 @@
-// Makes a container image without a network and without Docker: Weft, Node, and the libraries that they load, of this machine or of another
-// system. There is no shell in it. `docker load` and `podman load` take the archive, which is an OCI image layout with the manifest of
-// older Dockers beside it.
+// Makes a container image without a network and without Docker: Weft, Node, Caddy, BusyBox, and the libraries that they load, of this
+// machine or of another system. iptables and busctl are the host's (src/nat/iptables.ts). `docker load` and `podman load` take the archive,
+// which is an OCI image layout with the manifest of older Dockers beside it.
 import { createHash } from "node:crypto";
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { rootCertificates } from "node:tls";
 import { run, StepError } from "./steps.mjs";
 
 /** Programs load it by this name. */
 const NFTABLES = "libnftables.so.1";
-const WRAPPER = `#!/usr/bin/node --inspect-port=0.0.0.1
-require("/usr/lib/weft/bin/start.cjs");
-`;
+/** For Weft's own scripts and programs, for DNS hooks, and to look around. */
+const APPLETS = "cat chroot env grep id ip ls mount nsenter ping readlink sed sh sleep test wget".split(" ");
 
 /** Returns the paths of all libraries that a program or library loads, directly or indirectly, and of the loader. @param {string} path */
 async function librariesOf(path) {
-  const listing = await run(["ldd", path]);
+  // It fails for a static program.
+  const listing = await run(["sh", "-c", 'ldd "$0" || true', path]);
   return [...listing.matchAll(/(?:=> )?(\/\S+) \(0x/g)].map(([, library]) => /** @type {string} */ (library));
 }
 
@@ -28,48 +29,55 @@ async function nftables() {
 /**
  * The files that the image gets from a Debian. `libraries` returns the locations of libnftables and of all libraries that the programs
  * load, by their paths in the image.
- * @typedef {{ node: string, libraries: (programs: string[]) => Promise<Map<string, string>> }} System
+ * @typedef {{ node: string, busybox: string, libraries: (programs: string[]) => Promise<Map<string, string>> }} System
  */
 
-/** @type {System} */
-const HOST = {
-  node: process.execPath,
+/** @param {string} node the folder with Node @returns {System} */
+export const thisSystem = (node) => ({
+  node: join(node, "bin/node"),
+  busybox: "/bin/busybox",
   libraries: async (programs) => {
     const rules = await nftables();
     const paths = [rules, ...(await Promise.all([rules, ...programs].map(librariesOf))).flat()];
     return new Map(paths.map((path) => [path, path]));
   },
-};
+});
 
-/** @param {string} root @param {string} weft the folder with the files of the npm package @param {System} system */
-async function fillRoot(root, weft, system) {
+/** @param {string} root @param {string} weft the folder with the files of the npm package @param {string} caddy @param {System} system */
+async function fillRoot(root, weft, caddy, system) {
   const node = join(root, "usr/bin/node");
   mkdirSync(dirname(node), { recursive: true });
   copyFileSync(realpathSync(system.node), node);
-  writeFileSync(join(root, "usr/bin/weft"), WRAPPER, { mode: 0o755 });
+  copyFileSync(system.busybox, join(root, "usr/bin/busybox"));
+  for (const name of ["caddy", "weft-acme"]) copyFileSync(join(caddy, name), join(weft, "bin", name));
+  copyFileSync(join(caddy, "LICENSES"), join(weft, "build/LICENSES.caddy"));
   const build = join(weft, "build");
-  const files = [system.node, ...readdirSync(build).map((name) => join(build, name))];
+  const files = [system.node, system.busybox, ...readdirSync(build).map((name) => join(build, name))];
   const programs = files.filter((path) => statSync(path).isFile() && readFileSync(path).subarray(0, 4).equals(Buffer.from("\x7fELF")));
   for (const [path, source] of await system.libraries(programs)) {
     mkdirSync(join(root, dirname(path)), { recursive: true });
     copyFileSync(realpathSync(source), join(root, path));
   }
-  for (const folder of ["tmp", "run", "var/lib", "etc", "proc", "sys", "dev"]) mkdirSync(join(root, folder), { recursive: true });
-  writeFileSync(join(root, "etc/passwd"), "root:x:0:0:root:/:/usr/bin/weft\n");
+  for (const folder of ["tmp", "run", "var/lib", "etc/ssl/certs", "proc", "sys", "dev"]) mkdirSync(join(root, folder), { recursive: true });
+  writeFileSync(join(root, "etc/passwd"), "root:x:0:0:root:/:/bin/sh\n");
+  writeFileSync(join(root, "etc/ssl/certs/ca-certificates.crt"), `${rootCertificates.join("\n")}\n`);
+  for (const name of APPLETS) symlinkSync("busybox", join(root, "usr/bin", name));
+  const links = { bin: "usr/bin", "var/run": "../run", "usr/bin/weft": "../lib/weft/bin/weft" };
+  for (const [path, target] of Object.entries(links)) symlinkSync(target, join(root, path));
 }
 
 const sha256 = (/** @type {string | Buffer} */ text) => createHash("sha256").update(text).digest("hex");
 
 /**
- * @param {{ root: string, weft: string, output: string, version: string, architecture: string, system?: System | undefined }} image `root`: a
+ * @param {{ root: string, weft: string, caddy: string, output: string, version: string, architecture: string, system: System }} image `root`: a
  *   folder that has Weft's files in `weft`, and receives the rest
  */
-export async function makeImage({ root, weft, output, version, architecture, system = HOST }) {
+export async function makeImage({ root, weft, caddy, output, version, architecture, system }) {
   const layout = `${output}.layout`;
   const blobs = join(layout, "blobs/sha256");
   mkdirSync(blobs, { recursive: true });
   try {
-    await fillRoot(root, weft, system);
+    await fillRoot(root, weft, caddy, system);
     const layer = join(layout, "layer.tar");
     // Makes identical files produce identical bytes.
     const plain = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0", "--mode=u=rwX,go=rX"];
@@ -88,7 +96,7 @@ export async function makeImage({ root, weft, output, version, architecture, sys
       architecture,
       os: "linux",
       config: {
-        Env: ["PATH=/usr/bin"],
+        Env: ["PATH=/usr/bin", "WEFT_IMAGE=1"],
         Entrypoint: ["/usr/bin/weft"],
         Cmd: ["daemon"],
         Labels: { "org.opencontainers.image.version": version },
@@ -102,18 +110,28 @@ export async function makeImage({ root, weft, output, version, architecture, sys
       config,
       layers: [{ mediaType: "application/vnd.oci.image.layer.v1.tar", digest: `sha256:${layerHash}`, size: layerSize }],
     });
-    const name = `weft:${version}`;
-    const annotations = { "io.containerd.image.name": `docker.io/library/${name}`, "org.opencontainers.image.ref.name": version };
+    // packaging/compose.yaml names no version.
+    const tags = [version, "latest"];
+    const manifests = tags.map((tag) => ({
+      ...manifest,
+      annotations: { "io.containerd.image.name": `docker.io/library/weft:${tag}`, "org.opencontainers.image.ref.name": tag },
+    }));
     const files = {
       "oci-layout": { imageLayoutVersion: "1.0.0" },
-      "index.json": { schemaVersion: 2, manifests: [{ ...manifest, annotations }] },
-      "manifest.json": [{ Config: `blobs/sha256/${config.digest.slice(7)}`, RepoTags: [name], Layers: [`blobs/sha256/${layerHash}`] }],
+      "index.json": { schemaVersion: 2, manifests },
+      "manifest.json": [
+        {
+          Config: `blobs/sha256/${config.digest.slice(7)}`,
+          RepoTags: tags.map((tag) => `weft:${tag}`),
+          Layers: [`blobs/sha256/${layerHash}`],
+        },
+      ],
     };
     for (const [file, content] of Object.entries(files)) writeFileSync(join(layout, file), JSON.stringify(content));
     await run([
       "sh",
       "-c",
-      `layout=$1 output=$2; shift 2; tar "$@" -C "$layout" -cf - . | gzip -6 > "$output"`,
+      `layout=$1 output=$2; shift 2; tar "$@" -C "$layout" -cf - . | gzip -3 > "$output"`,
       "sh",
       layout,
       output,

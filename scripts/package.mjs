@@ -1,6 +1,5 @@
-// `npm run package`: builds Weft and packs it into build/packages: a tarball for npm, on Debian a .deb, and a container image. All contain
-// what `files` in package.json lists. `npm run package -- deb` makes only the .deb and the tarball. weft-cli, for
-// laptops and programs, is a second tarball (package-client.mjs).
+// `npm run package`: builds Weft, and packs the two Debian packages into build/packages. `npm run package -- KIND...` makes others: `npm`,
+// the tarball with what `files` in package.json lists; `cli`, the one for laptops and programs (package-client.mjs); `image`; or `all`.
 //
 // The .deb brings its own Node, since Debian 12 and Ubuntu have none that is new enough. The first run fetches it; the others need no
 // network. The Caddy for domains is a package of its own (package-caddy.mjs).
@@ -26,7 +25,7 @@ import { billWithNode } from "./bill-of-materials.mjs";
 import { build } from "./build.mjs";
 import { makeCaddyDeb } from "./package-caddy.mjs";
 import { makeClientTarball } from "./package-client.mjs";
-import { makeImage } from "./package-image.mjs";
+import { makeImage, thisSystem } from "./package-image.mjs";
 import { caddyFor } from "./release/caddy.mjs";
 import { nodeFor } from "./release/inputs.mjs";
 import { debianPackages, setup } from "./setup.mjs";
@@ -139,13 +138,18 @@ export function debianArchitecture() {
   return architecture;
 }
 
-/** @param {string} tarball @param {Architecture} architecture @param {import("./package-image.mjs").System} [system] */
-export async function packImage(tarball, architecture, system) {
-  const root = join(OUTPUT, "root");
-  const output = join(OUTPUT, `weft-image-${version}-${architecture}.tar.gz`);
+/**
+ * Returns the name of the image in `folder`, which has the tarball. `caddy` and `system`: by default, this machine's.
+ * @param {string} tarball @param {Architecture} architecture @param {string} [caddy] @param {import("./package-image.mjs").System} [system]
+ */
+export async function packImage(tarball, architecture, folder = OUTPUT, caddy, system) {
+  const root = join(folder, "root");
+  const output = join(folder, `weft-image-${version}-${architecture}.tar.gz`);
+  if (system === undefined && existsSync("/usr/bin/apt-get")) await debianPackages({ libnftables1: null, "busybox-static": "busybox" });
+  const parts = { caddy: caddy ?? (await caddyFor(architecture)), system: system ?? thisSystem(await nodeFor(architecture)) };
   try {
-    const weft = await unpack(join(OUTPUT, tarball), root, architecture);
-    return await makeImage({ root, weft, version, architecture, output, system });
+    const weft = await unpack(join(folder, tarball), root, architecture);
+    return await makeImage({ root, weft, version, architecture, output, ...parts });
   } finally {
     rmSync(root, { recursive: true, force: true });
   }
@@ -203,33 +207,34 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
 }
 
 const KINDS = ["npm", "cli", "deb", "image", "caddy"];
+const FOR_APT = ["deb", "caddy"];
+const HAS_DPKG = existsSync("/usr/bin/dpkg-deb");
 
 /** @param {string[]} wanted */
 async function main(wanted) {
   const unknown = wanted.find((kind) => !KINDS.includes(kind));
-  if (unknown !== undefined) throw new StepError(`there is no package ${unknown}: choose from ${KINDS.join(", ")}`);
+  if (unknown !== undefined) throw new StepError(`there is no package ${unknown}: choose from ${KINDS.join(", ")}, or all`);
+  if (!HAS_DPKG && wanted.some((kind) => FOR_APT.includes(kind)))
+    throw new StepError("Debian's packages need dpkg-deb: choose npm or image");
   const started = performance.now();
   console.log(`Makes packages of Weft ${version} in build/packages. The first build takes some minutes.\n`);
   await setup();
-  await build();
   rmSync(OUTPUT, { recursive: true, force: true });
   mkdirSync(OUTPUT, { recursive: true });
+  const architecture = debianArchitecture();
+  const has = (/** @type {string[]} */ ...kinds) => kinds.some((kind) => wanted.includes(kind));
+  // These download and compile while Weft is built. Their failures are reported by their steps.
+  const node = has("deb", "image") ? nodeFor(architecture) : null;
+  const caddy = has("caddy", "image") ? caddyFor(architecture) : null;
+  const caddyDeb = has("caddy") ? caddy?.then((folder) => makeCaddyDeb(architecture, folder, OUTPUT)) : null;
+  void Promise.allSettled([node, caddy, caddyDeb]);
+  await build();
   // The others are made from it.
   const tarball = await step("npm tarball", makeTarball);
-  if (wanted.includes("cli")) await step("npm tarball of weft-cli", () => makeClientTarball(OUTPUT));
-  if (wanted.includes("deb")) {
-    const pack = async () => await makeDeb(tarball, debianArchitecture(), await nodeFor(debianArchitecture()));
-    await step("Debian package, with Node", () => (existsSync("/usr/bin/dpkg-deb") ? pack() : "needs dpkg-deb"));
-  }
-  if (wanted.includes("image")) {
-    // The image takes the library from this machine.
-    if (existsSync("/usr/bin/apt-get")) await step("libnftables", () => debianPackages({ libnftables1: null }));
-    await step("container image", () => packImage(tarball, debianArchitecture()));
-  }
-  if (wanted.includes("caddy")) {
-    const pack = async () => await makeCaddyDeb(debianArchitecture(), await caddyFor(debianArchitecture()), OUTPUT);
-    await step("Debian package of Caddy (Go)", () => (existsSync("/usr/bin/dpkg-deb") ? pack() : "needs dpkg-deb"));
-  }
+  if (has("cli")) await step("npm tarball of weft-cli", () => makeClientTarball(OUTPUT));
+  if (has("deb")) await step("Debian package, with Node", async () => await makeDeb(tarball, architecture, (await node) ?? ""));
+  if (has("caddy")) await step("Debian package of Caddy (Go)", () => caddyDeb);
+  if (has("image")) await step("container image", () => Promise.all([node, caddy]).then(() => packImage(tarball, architecture)));
   console.log(`\nAfter ${elapsed(started)}, ${OUTPUT} has:`);
   for (const name of readdirSync(OUTPUT).sort()) {
     const megabytes = (statSync(join(OUTPUT, name)).size / 1e6).toFixed(1);
@@ -240,7 +245,8 @@ async function main(wanted) {
 
 if (process.argv[1] === import.meta.filename) {
   try {
-    await main(process.argv.length > 2 ? process.argv.slice(2) : KINDS);
+    const words = process.argv.slice(2);
+    await main(words.includes("all") ? KINDS : words.length > 0 ? words : HAS_DPKG ? FOR_APT : ["npm"]);
   } catch (error) {
     report(error);
     process.exit(1);

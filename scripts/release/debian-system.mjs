@@ -24,6 +24,7 @@ export function debianSystem(architecture) {
   }
   return {
     node: join(mountedNode(architecture), "bin/node"),
+    busybox: join(root, "bin/busybox"),
     libraries: async (programs) => {
       const found = new Map([[loader, join(root, loader)]]);
       const names = new Set([NFTABLES, ...(await Promise.all(programs.map(neededBy))).flat()]);

@@ -73,7 +73,9 @@ try {
   for (const architecture of ARCHITECTURES) {
     await step(`Debian package for ${architecture}`, () => makeDeb(tarball, architecture, mountedNode(architecture)));
     await step(`Caddy's package for ${architecture}`, () => makeCaddyDeb(architecture, mountedCaddy(architecture), OUTPUT));
-    await step(`container image for ${architecture}`, () => packImage(tarball, architecture, debianSystem(architecture)));
+    await step(`container image for ${architecture}`, () =>
+      packImage(tarball, architecture, OUTPUT, mountedCaddy(architecture), debianSystem(architecture)),
+    );
   }
   await step("lists and hashes", writeLists);
 } catch (error) {

@@ -6,7 +6,7 @@ import { ROOT } from "../../steps.mjs";
 import { compareTexts } from "../compare.mjs";
 
 const PACKAGES = join(ROOT, "build/packages");
-/** As in docs/install.md. */
+/** As in the manual of 0.4.0. test/nightly/installed-image.test.ts runs the Compose file. */
 const RUN = [
   ...["run", "-d", "--name", "weft", "--network", "host", "--pid", "host", "--device", "/dev/net/tun"],
   ...["--cap-add", "NET_ADMIN", "--cap-add", "SYS_ADMIN", "--cap-add", "SYS_PTRACE"],
@@ -25,7 +25,7 @@ export async function image(pair) {
 
   const loaded = await docker.cli(["load"], readFileSync(join(PACKAGES, archive)));
   const name = /Loaded image: (\S+)/.exec(loaded.stdout)?.[1] ?? "";
-  expect("docker load takes the image", `Loaded image: ${name}`, loaded);
+  expect("docker load takes the image", `Loaded image: ${name}\nLoaded image: weft:latest`, loaded);
   await docker.machine.do([
     "sh",
     "-c",

@@ -2,10 +2,10 @@
 // build/test-packages under the hash of everything that goes into them.
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { addToHash } from "../../../scripts/build.mjs";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { debianArchitecture, makeDeb, makeTarball } from "../../../scripts/package.mjs";
+import { debianArchitecture, makeDeb, makeTarball, packImage } from "../../../scripts/package.mjs";
 import { nodeFor } from "../../../scripts/release/inputs.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 
@@ -17,6 +17,7 @@ const OTHER_INPUTS = [
   "LICENSE",
   "packaging",
   "scripts/package.mjs",
+  "scripts/package-image.mjs",
   "scripts/bill-of-materials.mjs",
   "scripts/release/lock.json",
 ];
@@ -46,3 +47,12 @@ export const debianPackage = (): Promise<string> => packageEndingIn(".deb");
 
 /** Returns the path of the tarball for npm. */
 export const npmPackage = (): Promise<string> => packageEndingIn(".tgz");
+
+/** Returns the path of the container image. */
+export async function imagePackage(): Promise<string> {
+  const tarball = await npmPackage();
+  const folder = await makeOnce(join(dirname(tarball), "image"), (made) =>
+    packImage(`../${basename(tarball)}`, debianArchitecture(), made),
+  );
+  return join(folder, readdirSync(folder)[0]!);
+}

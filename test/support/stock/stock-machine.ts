@@ -15,7 +15,7 @@ import { debianPackage } from "../packages/debian-package.ts";
 import { ServiceHost } from "../weft-host.ts";
 import { importImages } from "./stock-images.ts";
 import { ACME_DIRECTORY, ROUTER, type StockLan } from "./stock-lan.ts";
-import { DOCKER, stockSystem } from "./stock-systems.ts";
+import { DOCKER, type Suite, stockSystem } from "./stock-systems.ts";
 import { type Outcome, SystemdHost } from "./systemd-host.ts";
 
 export const USER = "me";
@@ -68,11 +68,15 @@ export class StockMachine extends ServiceHost {
   }
 
   /** The machines of a LAN get 192.0.2.1, 192.0.2.2 and so on, in the order of the calls. `hasCgroupV2`: even if this machine has v1. */
-  static async boot(lan: StockLan, name: string, { hasCgroupV2 = false } = {}): Promise<StockMachine> {
+  static async boot(
+    lan: StockLan,
+    name: string,
+    { hasCgroupV2 = false, isLxc = false, suite = "trixie" as Suite } = {},
+  ): Promise<StockMachine> {
     const { address, plug } = lan.reserve();
     const layer = join(lan.folder, `machine-${name}`);
     configure(layer, lan, name, address);
-    const system = await SystemdHost.boot(lan.shared, `${layer}:${await stockSystem("trixie")}`, plug, hasCgroupV2);
+    const system = await SystemdHost.boot(lan.shared, `${layer}:${await stockSystem(suite)}`, plug, hasCgroupV2, isLxc);
     lan.lab.defer(() => system.end());
     await system.must("sh", "-ec", FIRST_BOOT);
     return new StockMachine(lan, address, system);

@@ -35,6 +35,7 @@ export const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/
 const STOCK = {
   bookworm: { ...DEBIAN, installed: BASE, cached: [FOR_WEFT] },
   trixie: { ...DEBIAN, installed: [...BASE, ...SERVER], cached: [FOR_WEFT, ...OPTIONAL] },
+  testing: { ...DEBIAN, installed: [...BASE, ...SERVER, "mount", "passwd"], cached: [FOR_WEFT, DOCKER, ["busybox-static"]] },
   // Ubuntu's smallest system has no apt.
   jammy: { ...UBUNTU, installed: [...BASE, "apt"], cached: [FOR_WEFT] },
 } as const satisfies Readonly<Record<string, Recipe>>;

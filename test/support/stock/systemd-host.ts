@@ -34,16 +34,18 @@ export class SystemdHost extends ServiceHost {
   readonly #folder = join("/tmp", this.#name);
   readonly #process: ChildProcess;
   readonly #plug: Plug | undefined;
+  readonly #isLxc: boolean;
   #ended = false;
 
-  private constructor(files: string | undefined, system: string, plug: Plug | undefined, hasCgroupV2: boolean) {
+  private constructor(files: string | undefined, system: string, plug: Plug | undefined, hasCgroupV2: boolean, isLxc: boolean) {
     super();
+    this.#isLxc = isLxc;
     this.#plug = plug;
     mkdirSync(this.#folder);
     if (files === undefined) mkdirSync(join(this.#folder, "files"));
     else symlinkSync(files, join(this.#folder, "files"));
     // The mounts get their own namespace, so they end with it.
-    const env = { ...process.env, ...(hasCgroupV2 && { WEFT_TEST_CGROUP_V2: "1" }) };
+    const env = { ...process.env, ...(hasCgroupV2 && { WEFT_TEST_CGROUP_V2: "1" }), ...(isLxc && { WEFT_TEST_LXC: "1" }) };
     this.#process = spawn("unshare", ["-m", "bash", SCRIPT, this.#name, system], { stdio: "inherit", env });
     this.#process.once("exit", () => {
       this.#ended = true;
@@ -51,8 +53,8 @@ export class SystemdHost extends ServiceHost {
   }
 
   /** `files`: a folder that becomes /share there; default: a new one. `system`: the root folder of another machine to copy. */
-  static async boot(files?: string, system = "/", plug?: Plug, hasCgroupV2 = false): Promise<SystemdHost> {
-    const host = new SystemdHost(files, system, plug, hasCgroupV2);
+  static async boot(files?: string, system = "/", plug?: Plug, hasCgroupV2 = false, isLxc = false): Promise<SystemdHost> {
+    const host = new SystemdHost(files, system, plug, hasCgroupV2, isLxc);
     try {
       await host.#booted(0);
       await host.must("sh", "-c", WITHOUT_WEFT);
@@ -107,7 +109,21 @@ export class SystemdHost extends ServiceHost {
 
   /** Returns the command line that runs a program on the host, without the test's environment. */
   argv(argv: readonly string[]): string[] {
-    const enter = ["nsenter", "-t", String(this.#init()), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w", "--"];
+    const enter = [
+      "nsenter",
+      "-t",
+      String(this.#init()),
+      "-m",
+      "-p",
+      "-n",
+      "-u",
+      "-i",
+      "-C",
+      "-r",
+      "-w",
+      ...(this.#isLxc ? ["-U"] : []),
+      "--",
+    ];
     return ["env", "-i", `PATH=${PATH}`, "DEBIAN_FRONTEND=noninteractive", ...enter, ...argv];
   }
 
