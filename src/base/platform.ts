@@ -32,6 +32,6 @@ export const hostPath = (path: string): string => (SERVES_HOST ? HOST_ROOT + pat
 /** The remedy if /dev/net/tun is missing. */
 export const TO_GET_TUN = IN_IMAGE
   ? "start this container with `--device /dev/net/tun`"
-  : IN_USER_NAMESPACE && !IS_ROOTLESS
+  : (IN_USER_NAMESPACE && !IS_ROOTLESS) || readText("/run/systemd/container") === "lxc\n"
     ? "the host of this container must pass it. On Proxmox, run `pct set ID --dev0 /dev/net/tun` there, and restart the container"
     : "`modprobe tun` creates it, or `mkdir -p /dev/net && mknod /dev/net/tun c 10 200`";
