@@ -11,7 +11,7 @@ import { systemClock } from "../base/clock.ts";
 import { orNull } from "../base/errors.ts";
 import { documentPath } from "../base/paths.ts";
 import { type Phrase, remedy, say } from "../base/phrase.ts";
-import { HOST_ROOT, IN_IMAGE, IS_ROOTLESS, SERVES_HOST } from "../base/platform.ts";
+import { HOST_ROOT, IN_IMAGE, SERVES_HOST } from "../base/platform.ts";
 
 const DESKTOP_SOCKET = ".docker/desktop/docker.sock";
 const PID_FILE = "/run/docker.pid";
@@ -131,7 +131,7 @@ export const isDockerRunning = (socketPath: string): boolean => (pidInFile() ?? 
 
 /** Explains why no dockerd was found at the socket, with a remedy. Null: this host seems to have no Docker, or it is only stopped. */
 export function whyDockerIsHidden(socketPath: string, root = "/"): Phrase | null {
-  if (IS_ROOTLESS || (IN_IMAGE && process.env.KUBERNETES_SERVICE_HOST !== undefined)) return null;
+  if (IN_IMAGE && process.env.KUBERNETES_SERVICE_HOST !== undefined) return null;
   if (IN_IMAGE && !SERVES_HOST)
     return say`this container can't see the host's Docker: ${remedy`start it with the Compose file of ${documentPath("install.md")}`}`;
   const isBelow = (folder: string, file: string): boolean =>

@@ -183,7 +183,7 @@ export class Observer {
 
   #sentences(missed: readonly Container[], lack: (names: string) => string): string[] {
     const { mirror, docker } = this.#options;
-    const hidden = mirror.isRunning ? null : whyDockerIsHidden(docker.api);
+    const hidden = mirror.isRunning || this.#machine.isRootless ? null : whyDockerIsHidden(docker.api);
     if (hidden !== null) return [`Weft sees none of Docker's containers, because ${render(hidden)}`];
     if ((this.#isDockerSilent && mirror.snapshot === null) || (mirror.failure !== null && mirror.isRunning))
       return ["Weft may not see all containers, because Docker's API doesn't answer"];

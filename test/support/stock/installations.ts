@@ -1,6 +1,6 @@
 // The kinds of installation in docs/install.md, with that page's own commands.
 // @reads docs/install.md
-import { cpSync, realpathSync } from "node:fs";
+import { cpSync, existsSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
 import { codeOf } from "../manual/pages.ts";
@@ -50,7 +50,8 @@ export const BY_COMPOSE: Installation = {
 export const BY_TARBALL: Installation = {
   async install(machine) {
     await prepare(machine, await npmPackage(), await caddyPackage(), process.execPath);
-    cpSync(join(realpathSync(join(dirname(process.execPath), "npm")), "../.."), join(machine.lan.shared, "npm"), { recursive: true });
+    const npm = join(machine.lan.shared, "npm");
+    if (!existsSync(npm)) cpSync(join(realpathSync(join(dirname(process.execPath), "npm")), "../.."), npm, { recursive: true });
     await machine.install("libnftables1", "libstdc++6", "busybox-static");
     await asRoot(
       machine,
