@@ -1,57 +1,67 @@
-// How much CPU time do the daemons take for a GB of TCP between two hosts, and how long do responses take, compared with another
-// build of Weft? The daemons of both builds run at the same time and have traffic in turn, each of them first in every other round.
-// WEFT_OTHER names the other build's checkout. With WEFT_CABLES=1, the sandboxes of this build have veths, so the figures say what those
-// cost packets that the kernel doesn't forward by itself.
-import { measure as calls } from "./calls.mjs";
+// How does this build compare with others, between two hosts? WEFT_OTHER names commits or built checkouts, with commas between them. All
+// daemons run at the same time, with default settings. In each round, all builds and the kernel's plain VXLAN take turns in random order.
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { importSupport } from "../scripts/tests/import-support.mjs";
+import { serveHttp } from "./balancers.mjs";
+import { soon } from "./mesh.mjs";
 import { measure as roundTrips } from "./rtt.mjs";
+import { newConnections } from "./service.mjs";
 import { throughput } from "./tcp.mjs";
-import { lab, vethPair, weftPair } from "./topology.mjs";
+import { kernelOverlay, lab, weftPair } from "./topology.mjs";
 
-const other = process.env.WEFT_OTHER;
-export const unable = other === undefined ? "is left out: it needs WEFT_OTHER=FOLDER, the checkout of another build" : null;
+/** @typedef {import("./topology.mjs").Subject} Subject */
 
-/** The third byte of the network's addresses, and the number in its sandboxes' names. */
-const NETWORKS = { overlay: [0, 1], "encrypted overlay": [1, 4] };
-export const subjects = unable === null ? Object.keys(NETWORKS) : [];
+const OTHERS = process.env.WEFT_OTHER?.split(",") ?? [];
+const [OWN, KERNEL] = ["this build", "kernel, unencrypted"];
+
+export const unable = OTHERS.length === 0 ? "is left out: it needs WEFT_OTHER=COMMIT, or the folder of another build" : null;
+export const subjects = unable === null ? [OWN, ...OTHERS, KERNEL] : [];
+export const isShuffled = true;
 
 export const metrics = {
-  ownSecondsPerGb: { title: "CPU time of both daemons for a GB", unit: "s", digits: 3 },
-  otherSecondsPerGb: { title: "the same, other build", unit: "s", digits: 3 },
-  ratio: { title: "this build / the other one", unit: "", digits: 3 },
-  ownGbps: { title: "TCP, 1 stream", unit: "Gbit/s", digits: 2 },
-  otherGbps: { title: "the same, other build", unit: "Gbit/s", digits: 2 },
-  ownRttUs: { title: "request and response, p50", unit: "us", digits: 1 },
-  otherRttUs: { title: "the same, other build", unit: "us", digits: 1 },
-  own100Us: { title: "response at 100 requests a second, p50", unit: "us", digits: 0 },
-  other100Us: { title: "the same, other build", unit: "us", digits: 0 },
+  requests: { title: "HTTP requests, each by a new connection", unit: "1/s", digits: 0 },
+  gbps1: { title: "TCP, 1 stream", unit: "Gbit/s", digits: 2 },
+  secretGbps: { title: "encrypted: TCP, 1 stream", unit: "Gbit/s", digits: 2 },
+  secondsPerGb: { title: "encrypted: CPU time of both daemons for a GB", unit: "s", digits: 3 },
+  p50Us: { title: "encrypted: request and response, p50", unit: "us", digits: 1 },
 };
 
-/** The daemons of both builds. @type {{ prefix: string, daemons: number[] }[]} */
-let pairs = [];
+/** @param {string} name */
+async function checkoutOf(name) {
+  if (existsSync(join(name, "bin/weft"))) return resolve(name);
+  const [earlier] = await importSupport("packages/earlier.ts");
+  return /** @type {typeof import("../test/support/packages/earlier.ts")} */ (earlier).optimisedCheckout(name);
+}
 
-/** @param {string} title @param {{ seconds: number }} options */
-export async function measure(title, options) {
-  if (pairs.length === 0) {
-    pairs = [
-      { prefix: "t", daemons: await (process.env.WEFT_CABLES === "1" ? vethPair : weftPair)("t", "10.225.0") },
-      { prefix: "o", daemons: await weftPair("o", "10.224.0", other) },
-    ];
+/** Returns the plain and the encrypted path of each subject. */
+async function prepare() {
+  /** @type {Map<string, Subject[]>} */
+  const paths = new Map([[KERNEL, [await kernelOverlay("ok", "10.225.99", true)]]]);
+  serveHttp(lab, "okb1");
+  for (const [at, name] of [OWN, ...OTHERS].entries()) {
+    paths.set(name, await weftPair(`o${at}`, `10.225.${at}`, name === OWN ? undefined : await checkoutOf(name)));
+    serveHttp(lab, `o${at}b1`);
   }
-  const [net, sandbox] = NETWORKS[/** @type {keyof typeof NETWORKS} */ (title)];
-  /** @type {Record<string, { seconds: number, gbps: number, rttUs: number, at100Us: number }>} */
-  const samples = {};
-  for (const { prefix, daemons } of pairs) {
-    const [client, server] = [lab.namespacePath(`${prefix}a${sandbox}`), lab.namespacePath(`${prefix}b${sandbox}`)];
-    const subject = { key: title, title, client, server, address: `10.213.${net}.12`, daemons };
-    const { daemonSecondsPerGb: seconds, gbps } = await throughput(subject, 1, options.seconds);
-    const [rttUs, at100Us] = [(await roundTrips(subject, options)).p50Us, (await calls(subject, options)).at100Us ?? Number.NaN];
-    samples[prefix] = { seconds, gbps, rttUs, at100Us };
-  }
-  if (title === subjects.at(-1)) pairs.reverse();
-  const { t: own, o: others } = /** @type {Record<"t" | "o", (typeof samples)[string]>} */ (samples);
+  // The servers take a moment to listen.
+  for (const [plain] of paths.values()) await soon(() => newConnections(/** @type {Subject} */ (plain), 1));
+  return paths;
+}
+
+/** @type {ReturnType<typeof prepare> | undefined} */
+let prepared;
+
+/** @param {string} subject @param {{ seconds: number }} options @returns {Promise<Record<string, number>>} */
+export async function measure(subject, { seconds }) {
+  prepared ??= prepare();
+  const [plain, encrypted] = /** @type {[Subject, Subject?]} */ ((await prepared).get(subject));
+  const figures = { requests: await newConnections(plain, seconds), gbps1: (await throughput(plain, 1, seconds)).gbps };
+  if (encrypted === undefined) return figures;
+  const { gbps, daemonSecondsPerGb } = await throughput(encrypted, 1, seconds);
   return {
-    ...{ ownSecondsPerGb: own.seconds, otherSecondsPerGb: others.seconds, ratio: own.seconds / others.seconds },
-    ...{ ownGbps: own.gbps, otherGbps: others.gbps },
-    ...{ ownRttUs: own.rttUs, otherRttUs: others.rttUs, own100Us: own.at100Us, other100Us: others.at100Us },
+    ...figures,
+    secretGbps: gbps,
+    secondsPerGb: daemonSecondsPerGb,
+    p50Us: (await roundTrips(encrypted, { seconds: seconds / 2 })).p50Us,
   };
 }

@@ -29,7 +29,7 @@ export const metrics = {
 
 /** The figures of each path, each with its target: the lowest ratio to the kernel, or the highest for times. */
 export const PATHS = /** @type {Record<string, Partial<Record<Metric, number | null>>>} */ ({
-  overlay: { gbps1: 0.9, pingUs: 1.5, requests: 0.6 },
+  overlay: { gbps1: 0.9, pingUs: 1.5, requests: 0.8 },
   "plain NIC": { gbps1: 0.9, gbps4: 0.8 },
   "routed in VXLAN": { gbps1: 0.75, p50Us: 1.6 },
   "mesh, other host": { gbps1: 0.75 },

@@ -16,6 +16,7 @@ import * as cni from "./cni.mjs";
 import * as command from "./command.mjs";
 import * as connections from "./connections.mjs";
 import * as create from "./create.mjs";
+import * as databases from "./databases.mjs";
 import * as dns from "./dns.mjs";
 import * as dnsDocker from "./dns-docker.mjs";
 import * as docker from "./docker.mjs";
@@ -67,6 +68,7 @@ const PATH_QUESTIONS = { tcp, publish, rate, rtt, calls, idle, encrypted, servic
 /** Questions that create what they measure. */
 const OWN_QUESTIONS = {
   builds,
+  databases,
   scale,
   fdb,
   command,

@@ -37,7 +37,7 @@ const OFFLOADS = ["tso", "gso", "gro", "tx", "rx", "sg", "tx-udp-segmentation"];
 export const lab = new Lab("weft-bench");
 
 /** Runs a program in a namespace until it ends. @param {string} short @param {string[]} argv */
-const at = (short, argv) => run(inNamespace(lab.namespacePath(short), argv));
+export const at = (short, argv) => run(inNamespace(lab.namespacePath(short), argv));
 
 /** Runs several `ip` commands in one process, in a namespace. @param {string} short @param {string[]} lines */
 export const ip = (short, lines) => run(inNamespace(lab.namespacePath(short), ["ip", "-batch", "-"]), { input: `${lines.join("\n")}\n` });
@@ -278,27 +278,17 @@ async function weftHosts(prefix, net, encrypted, more) {
   return daemons;
 }
 
-/** @param {string} checkout */
-const hasKnownFlows = (checkout) => readFileSync(join(checkout, "docs/configuration.md"), "utf8").includes("`datapath.kernel`");
-
 /**
- * Creates two hosts with a plain and an encrypted network, whose packets all pass the engine. Returns the daemons' pids.
- * @param {string} prefix @param {string} net @param {string} [checkout] of another build
+ * Creates two hosts with a plain and an encrypted network, and default settings. Returns the path on each network.
+ * @param {string} prefix @param {string} net @param {string} [checkout] of another build @returns {Promise<Subject[]>}
  */
 export async function weftPair(prefix, net, checkout) {
   if (checkout !== undefined) for (const side of ["a", "b"]) checkouts.set(`${prefix}${side}`, checkout);
-  return weftHosts(prefix, net, true, checkout === undefined || hasKnownFlows(checkout) ? ENGINE : []);
-}
-
-/** The same, with sandboxes on veths whose packets all pass the engine. @param {string} prefix @param {string} net */
-export async function vethPair(prefix, net) {
-  const daemons = [];
-  for (const [index, pid] of (await weftHosts(prefix, net, true, [])).entries()) {
-    await lab.end(pid);
-    // Sandboxes keep their veths when the kernel forwards nothing.
-    daemons.push(await startDaemon(`${prefix}${"ab"[index]}`, `${net}.${index + 1}`, ENGINE));
-  }
-  return daemons;
+  const daemons = await weftHosts(prefix, net, true, []);
+  return [1, 4].map((box, at) => {
+    const [client, server] = [lab.namespacePath(`${prefix}a${box}`), lab.namespacePath(`${prefix}b${box}`)];
+    return { key: `${prefix}b${box}`, title: "Weft", client, server, address: `10.213.${at}.12`, daemons };
+  });
 }
 
 /** The overlay between two daemons that only send VXLAN. @returns {Promise<Subject>} */

@@ -37,11 +37,11 @@ function isExecutable(path) {
 /** Returns the path of a program found by `find`. @param {string} program */
 export const pathOf = (program) => find(program) ?? program;
 
-/** Builds the missing programs. */
-export async function buildPrograms() {
+/** Builds the missing programs. @param {string} [only] */
+export async function buildPrograms(only) {
   if (!hasGo()) return;
   for (const { program, module, folder, binary } of BUILT) {
-    if (existsSync(join(FOLDER, program))) continue;
+    if (existsSync(join(FOLDER, program)) || program !== (only ?? program)) continue;
     for (const version of await versionsOf(module)) {
       const argv = ["nice", "-n", "10", "go", "install", `${module}${folder}@${version}`];
       const failure = await run(argv, { env: { GOBIN: FOLDER } }).then(() => null, String);

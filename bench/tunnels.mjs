@@ -189,19 +189,20 @@ async function answers({ client, address }) {
 
 /**
  * Returns the tunnels that are installed and work, and prints the others.
- * @param {Ground} ground
+ * @param {Ground} ground @param {string} [only] the key of one, which can exist beside all
  * @returns {Promise<Subject[]>}
  */
-export async function tunnelSubjects(ground) {
-  await buildPrograms();
+export async function tunnelSubjects(ground, only) {
+  await buildPrograms(only);
   const subjects = [];
   for (const [i, [key, { title, programs, build }]] of Object.entries(TUNNELS).entries()) {
+    if (only !== undefined && key !== only) continue;
     const missing = programs.filter((program) => find(program) === null);
     if (missing.length > 0) {
       process.stdout.write(`${title} is left out, ${missing.join(" and ")} not installed; `);
       continue;
     }
-    const [prefix, net, inner] = [`t${i}`, `10.219.${i}`, `10.220.${i}`];
+    const [prefix, net, inner] = [`t${only === undefined ? i : "x"}`, `10.219.${i}`, `10.220.${i}`];
     await ground.twoHosts(prefix, net);
     const daemons = await build(ground, prefix, net, inner);
     const [client, server] = [`${prefix}a`, `${prefix}b`].map((short) => ground.lab.namespacePath(short));

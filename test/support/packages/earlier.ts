@@ -36,7 +36,7 @@ function adoptPackages(folder: string): void {
   writeFileSync(list, JSON.stringify({ ...installed, packages }));
 }
 
-function checkOut(commit: Commit, folder: string): void {
+function checkOut(commit: Commit, folder: string, isOptimised = false): void {
   requireCommit(commit);
   const unfinished = `${folder}.${process.pid}`;
   mkdirSync(join(unfinished, "native"), { recursive: true });
@@ -46,7 +46,7 @@ function checkOut(commit: Commit, folder: string): void {
     run("sh", "-c", 'git archive "$0" | tar --extract --touch --directory "$1"', commit, unfinished);
     run("sed", "-i", FOR_NEW_KERNELS, join(unfinished, "src/nat/rules.ts"));
     run("sed", "-i", WITHOUT_TEST_ENGINES, join(unfinished, "scripts/build-wasm.mjs"));
-    run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
+    if (!isOptimised) run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
     // Bundles can't find their addons if the packages are behind a symbolic link.
     run("cp", "--archive", "--link", "node_modules", unfinished);
     adoptPackages(unfinished);
@@ -63,6 +63,15 @@ export function earlierWeft(commit: Commit): string {
   if (!existsSync(folder)) checkOut(commit, folder);
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
   return join(folder, "bin", "weft");
+}
+
+/** Returns a checkout of any commit, built as for a release, for benchmarks. It stays in build/optimised-COMMIT. */
+export function optimisedCheckout(name: string): string {
+  const commit = String(run("git", "rev-parse", "--short=8", "--verify", `${name}^{commit}`)).trim();
+  const folder = join(ROOT, "build", `optimised-${commit}`);
+  if (!existsSync(folder)) checkOut(commit as Commit, folder, true);
+  execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder });
+  return folder;
 }
 
 /** Returns the Debian package of a program from `earlierWeft`. */
