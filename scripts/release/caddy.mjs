@@ -32,7 +32,7 @@ const OWN_ARCHITECTURE = process.arch === "arm64" ? "arm64" : "amd64";
 
 const LOGGED_HEADERS = ["User-Agent", "Referer", "Content-Type", "Content-Length", "Content-Encoding", "Accept", "Range", "Origin"];
 
-/** What no configuration of Caddy can do. Each `text` replaces one that the file has exactly once, for which `$&` stands. */
+/** What no configuration of Caddy can do. Each `text` replaces one that the file has once, or `times`, for which `$&` stands. */
 const CHANGES = [
   {
     file: "modules/caddyhttp/server.go",
@@ -62,6 +62,13 @@ $&\t\tbreak // Changed for Weft: all headers are kept.\n`,
     old: '\tdelete(rwHeader, "Server")\n',
     // Go would guess the type of a response that has none, and may turn an uploaded file into a web page. The member's is added later.
     text: '$&\trwHeader["Content-Type"] = nil // Changed for Weft.\n',
+  },
+  {
+    file: "modules/caddyhttp/encode/encode.go",
+    old: 'hdr["Content-Type"] = []string{http.DetectContentType(p)}',
+    times: 2,
+    // The same with compression.
+    text: 'hdr["Content-Type"] = nil',
   },
   {
     file: "listeners.go",
@@ -126,10 +133,11 @@ async function unpackGo(folder) {
 /** Copies Caddy's source to `folder`, and changes it. @param {string} folder */
 async function unpackCaddy(folder) {
   await run(["cp", "-R", "--no-preserve=mode", await download(`${CADDY.module}@v${CADDY.version}`, CADDY.sum), folder]);
-  for (const { file, old, text } of CHANGES) {
+  for (const { file, old, text, times = 1 } of CHANGES) {
     const source = readFileSync(join(folder, file), "utf8");
-    if (source.split(old).length !== 2) throw new StepError(`Caddy's ${file} has changed: adapt CHANGES in scripts/release/caddy.mjs`);
-    writeFileSync(join(folder, file), source.replace(old, text));
+    if (source.split(old).length !== times + 1)
+      throw new StepError(`Caddy's ${file} has changed: adapt CHANGES in scripts/release/caddy.mjs`);
+    writeFileSync(join(folder, file), source.replaceAll(old, text));
   }
 }
 

@@ -91,7 +91,7 @@ export function doorConfig(settings: DoorSettings, version: string): Json {
   const listen = [":80", ":443", markerOf([door, tls, logs])];
   return {
     ...INITIAL_CONFIG,
-    ...(hasLogs && { logging: logging(logs) }),
+    logging: logging(logs),
     apps: { http: { shutdown_delay: LINGER, servers: { door: { listen, ...door } } }, tls },
   };
 }

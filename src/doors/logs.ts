@@ -9,20 +9,33 @@ import type { Route } from "./routes.ts";
 
 const FILE_MIB = 1;
 const ACCESS = "http.log.access";
-const HIDDEN = ["request>uri", "request>headers", "request>tls", "request>host", "request>method", "resp_headers", "user_id"];
+const PRIVATE = ["request>uri", "request>headers", "request>tls", "resp_headers", "user_id"];
+
+const without = (fields: readonly string[]): Route => ({
+  format: "filter",
+  wrap: { format: "json" },
+  fields: Object.fromEntries(fields.map((one) => [one, { filter: "delete" }])),
+});
 
 /** The log NAME.log, for `logging`. */
 export const fileLog = (name: string): Route => ({
   [name]: {
     include: [`${ACCESS}.${name}`],
     writer: { output: "file", filename: `${FOLDER}/${name}.log`, roll_size_mb: FILE_MIB, roll_keep: 1, roll_gzip: false },
-    encoder: { format: "filter", wrap: { format: "json" }, fields: Object.fromEntries(HIDDEN.map((one) => [one, { filter: "delete" }])) },
+    encoder: without([...PRIVATE, "request>host", "request>method"]),
   },
 });
 
+/** Why a request has failed. Caddy only logs that for debugging once an error route has answered. */
+const REASONS: Route = {
+  level: "DEBUG",
+  include: ["http.log.error"],
+  encoder: without([...PRIVATE, "request>remote_ip", "request>remote_port", "request>client_ip", "err_trace", "err_id"]),
+};
+
 /** Caddy's `logging`. */
 export const logging = (logs: Route): Json => ({
-  logs: { default: { ...INITIAL_CONFIG.logging.logs.default, exclude: [ACCESS] }, ...logs },
+  logs: { default: { ...INITIAL_CONFIG.logging.logs.default, exclude: [ACCESS] }, reasons: REASONS, ...logs },
 });
 
 /** The first route. */

@@ -6,7 +6,7 @@
 import { isWildcard } from "../net/domain.ts";
 import { FORWARDED } from "./headers.ts";
 import { KEEP_ALIVE, keptBucketRoute, keptRoutes, REPEATABLE, readingSign } from "./kept.ts";
-import { type Route, type SharedRoutes, subroute } from "./routes.ts";
+import { matches, type Route, type SharedRoutes, subroute } from "./routes.ts";
 import { hashedSignText, hasSign } from "./signs.ts";
 import type { Site } from "./sites.ts";
 import { bucketSigns, HOLD_MS, heldSign, OLD_CADDY_SIGN, splitDial } from "./upstreams.ts";
@@ -83,6 +83,15 @@ const bucketProxy = (site: Site, isKept: boolean): Route => ({
   load_balancing: { ...(!isKept && retries(site)), selection_policy: { policy: site.hasAffinity ? "client_ip_hash" : "random" } },
 });
 
+/**
+ * An error route. A server that stops, such as gunicorn, also resets the new connections in its listen queue. Their requests go on to the
+ * next route. Other errors stay.
+ */
+const UNLESS_CLOSED: Route = {
+  match: [{ expression: `!${matches("http.error.message", "(EOF|reset by peer|broken pipe|closed idle connection)$")}` }],
+  handle: [{ handler: "error", status_code: "{http.error.status_code}", error: "{http.error.message}" }],
+};
+
 /** The routes for a site that has a `dial`. `keeps`: the setting `door.keepConnections`. */
 export function proxyRoutes(site: Site, shared: SharedRoutes, keeps: boolean): Route[] {
   const { name, service, protocol, wakeTimeoutMs, hasAffinity } = site;
@@ -90,19 +99,23 @@ export function proxyRoutes(site: Site, shared: SharedRoutes, keeps: boolean): R
   // A TLS connection belongs to the name in its handshake. A server that `to` names has no sign, and can't be drained anyway.
   const pool = protocol === "https" ? `${protocol} ${name}` : protocol;
   const isKept = keeps && !(protocol === "https" && isWildcard(name));
-  const kept = (): Route[] => [
-    site.to === undefined ? readingSign(dial) : { handler: "vars", kept: dial },
-    ...(hasAffinity ? [shared.invoke(`kept buckets ${service} ${pool}`, () => [keptBucketRoute(bucketProxy(site, true))])] : []),
-    shared.invoke(`kept ${pool}`, () => keptRoutes(proxy(site, true))),
-  ];
   const hasBuckets = hasAffinity || (protocol === "h2c" && site.to === undefined);
   const buckets = (): Route[] => [
     { match: [{ ...IS_HELD, not: [{ not: [hasSign(bucketSigns(service).at(-1)!)] }] }], handle: [bucketProxy(site, false)] },
   ];
+  const anew: Route[] = [
+    ...(hasBuckets ? [{ handle: [shared.invoke(`buckets ${service} ${protocol}`, buckets)] }] : []),
+    { handle: [shared.invoke(`vip ${protocol} ${wakeTimeoutMs}`, () => vipRoutes(site))] },
+  ];
+  const kept = (): Route[] => [
+    site.to === undefined ? readingSign(dial) : { handler: "vars", kept: dial },
+    ...(hasAffinity ? [shared.invoke(`kept buckets ${service} ${pool}`, () => [keptBucketRoute(bucketProxy(site, true))])] : []),
+    shared.invoke(`kept ${pool}`, () => keptRoutes(proxy(site, true))),
+    { ...subroute(anew), errors: { routes: [{ handle: [shared.invoke("unless closed", () => [UNLESS_CLOSED])] }] } },
+  ];
   return [
     ...(hasBuckets ? [{ handle: [{ handler: "vars", member_port: String(splitDial(dial).port) }] }] : []),
     ...(isKept ? [{ match: [REPEATABLE], handle: kept() }] : []),
-    ...(hasBuckets ? [{ handle: [shared.invoke(`buckets ${service} ${protocol}`, buckets)] }] : []),
-    { handle: [shared.invoke(`vip ${protocol} ${wakeTimeoutMs}`, () => vipRoutes(site))] },
+    ...anew,
   ];
 }

@@ -1,4 +1,5 @@
-// Finds the labels with which Traefik protected a site. Weft doesn't apply them, so a converted project would be open to everyone.
+// Finds the labels with which Traefik or another proxy protected a site. Weft doesn't apply them, so a converted project would be open to
+// everyone.
 import { hasAccess } from "../net/access.ts";
 import { type Domain, domainsAround } from "../net/domain.ts";
 import type { Labels } from "./labels.ts";
@@ -9,6 +10,13 @@ const NARROW_RULE = /\b(?:ClientIP|Header|Method|Query)\w*\(|!/i;
 /** These match a middleware's type. If it is defined elsewhere, only its name tells what it does. */
 const PROTECTING = /auth|login|oidc|sso\b|keycloak|allowlist|whitelist|\b(?:lan|local|internal|private|vpn)(?:\b|only)/i;
 const HARMLESS = /header|hsts|cors|redirect|https|compress|gzip|prefix|replacepath|rate-?limit|inflight|retry|buffer|errors/i;
+
+/** Of Traefik 1, caddy-docker-proxy and nginx-proxy. They match the key, a space and the value. What Caddy imports is unknown. */
+const OTHERS = [
+  /^traefik\.(?:[\w-]+\.)?frontend\.(?:auth|whitelist)/i,
+  /^caddy\w*\.[^\n]*?(?<![a-z])(?:basic_?auth|forward_auth|client_auth|authorize|(?:remote|client)_ip|import)(?![a-z])/i,
+  /^com\.github\.nginx-proxy\.nginx-proxy\.ssl_verify_client (?!off)/i,
+];
 
 /** An unknown middleware may protect. */
 function isHarmless(labels: Labels, middleware: string): boolean {
@@ -22,6 +30,7 @@ function protects(labels: Labels, key: string): boolean {
   const [field, value] = [ROUTER.exec(key)?.[1]?.toLowerCase(), labels[key]!];
   if (field === "middlewares") return (value.match(/[^\s,]+/g) ?? []).some((one) => !isHarmless(labels, one));
   if (field === "rule") return NARROW_RULE.test(value);
+  if (OTHERS.some((pattern) => pattern.test(`${key} ${value}`))) return true;
   // TLS options may ask for a client certificate.
   return field === "tls.options" ? value !== "default" : DEFINITION.test(key);
 }
@@ -33,7 +42,7 @@ const isTraefik = (labels: Labels): boolean =>
 /** Returns such a label. Undefined: there is none. */
 export function protectingLabel(labels: Labels): string | undefined {
   const key = Object.keys(labels).find((one) => protects(labels, one));
-  return key === undefined || isTraefik(labels) ? undefined : (DEFINITION.exec(key)?.[0] ?? key);
+  return key === undefined || isTraefik(labels) ? undefined : (DEFINITION.exec(key)?.[0] ?? /^[\w.@-]{0,120}/.exec(key)![0]);
 }
 
 /** The domains for which no option says who may visit. */

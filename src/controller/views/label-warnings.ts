@@ -122,14 +122,8 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   return [...cut, ...unknown.map((one) => warn`container ${name} has the unknown label ${one.shown}: ${remedy`remove it${advice(one)}`}`)];
 }
 
-/** Labels with which Traefik and caddy-docker-proxy restrict a site: the key, a space and the value. */
-const OTHER_PROXIES =
-  /^(traefik\.http\.[\w.-]*(middlewares |auth\.|ip(allow|white)list\.)|caddy\w*\.[\w.@ -]*(basic_?auth|forward_auth|(remote|client)_ip))/i;
-
 function ofOtherProxies({ state }: Records, { name, labels, service }: SandboxRecord): Diagnostic[] {
-  const key =
-    protectingLabel(labels) ??
-    Object.keys(labels).find((one) => OTHER_PROXIES.test(`${one} ${labels[one]}`) && /^[\w.@-]{1,120}$/.test(one));
+  const key = protectingLabel(labels);
   if (key === undefined || !labels[DOMAIN_LABEL] || undecided(state.services.get(service?.id ?? "")?.domains ?? []).length === 0) return [];
   return [
     diagnostic(

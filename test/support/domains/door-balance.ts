@@ -111,6 +111,11 @@ export function testBalance(caddy: () => Promise<string>): void {
     expect([await connections(), await connections(...POST)]).toEqual([1, 20]);
     expect(await visit(`${WEB}/{warm,once}`)).toEqual(["web-1 0", "web-1 0"]);
     expect(count("/once")).toBe(2);
+    // On kept connections, and then twice on new ones.
+    expect(await status(`${WEB}/drop-always`)).toBe("502");
+    expect(count("/drop-always")).toBeOneOf([3, 4]);
+    await expect.poll(() => daemon.must("logs", "door-a"), SOON).toMatch(/"msg":"[^"]*(EOF|reset by peer)".*"status":502/);
+    expect(await daemon.must("logs", "door-a")).not.toMatch(new RegExp(`drop-always|"${VISITORS[0]}"`));
   });
 
   it("spreads the requests of one connection, by weight", async () => {

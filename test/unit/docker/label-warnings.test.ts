@@ -60,15 +60,6 @@ it("only advises to remove weft.port once the domain has a port", async () => {
   await expect.poll(() => having("label-unknown")).toEqual([expect.stringMatching(/weft\.port: remove it, as port= is set$/)]);
 });
 
-it.each(["traefik.http.routers.web.middlewares", "caddy.forward_auth", "caddy_1.basicauth", "caddy.@denied.not"])(
-  "says that %s doesn't protect a domain",
-  async (key) => {
-    await up({ "weft.domain": "a.example.com,port=80", [key]: key.endsWith("not") ? "remote_ip 192.168.0.5" : "headers" });
-    const restrict = (): Promise<void> => remove().then(() => up({ "weft.domain": "a.example.com,from=lan", [key]: "x" }));
-    expect((await expectRemedy("label-idle", warnings, restrict, COMPOSE)).text).toContain(`ignores the label ${key}`);
-  },
-);
-
 it("leaves the labels of other programs and of images alone", async () => {
   const ofImage = { "wetf.domain": "a.example.com" };
   const others = { domain: "a", service: "a", "web.domain": "a", "test.service": "a", pause: "", port: "80" };

@@ -48,12 +48,12 @@ export function readDomains(context: Context, sandbox: SandboxRecord): Domain[] 
 
 const TRANSLATE = "give the domain from=, password= or auth=, or the option public if it needs no protection";
 
-/** A site that is public already stays so, with a warning (views/label-warnings.ts). */
-function untranslated(context: Context, { labels }: SandboxRecord, domains: readonly Domain[]): string | null {
-  const key = protectingLabel(labels);
+/** A site of this service that is public already stays so, with a warning (views/label-warnings.ts). */
+function untranslated(context: Context, sandbox: SandboxRecord, domains: readonly Domain[]): string | null {
+  const key = protectingLabel(sandbox.labels);
   if (key === undefined) return null;
   const services = [...context.state.services.values(), ...keptServices(context).map(({ record }) => record)];
-  const published = services.flatMap((one) => undecided(one.domains ?? []));
+  const published = services.flatMap((one) => (one.name === serviceNameOf(sandbox) ? undecided(one.domains ?? []) : []));
   const open = undecided(domains).find((domain) => domainsAround(published, domain).length === 0);
   return open === undefined ? null : `Weft doesn't apply its label ${key}, so ${domainText(open)} would be open to everyone: ${TRANSLATE}`;
 }

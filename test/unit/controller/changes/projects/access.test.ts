@@ -311,11 +311,17 @@ describe("a site with Traefik's labels", () => {
     { "traefik.http.routers.web.middlewares": "secured@file" },
     { "traefik.http.routers.web.rule": "Host(`a`) && ClientIP(`192.168.0.0/16`)" },
     { "traefik.http.routers.web.tls.options": "mtls@file" },
+    { "traefik.frontend.auth.basic.users": "ann:secret" },
+    { "caddy_1.0_basic_auth.ann": "secret" },
+    { "caddy.forward_auth": "login:9091" },
+    { "caddy.@denied.not": "remote_ip 192.168.0.5" },
+    { "caddy.import": "secure" },
+    { "com.github.nginx-proxy.nginx-proxy.ssl_verify_client": "on" },
   ])("isn't newly opened with %j", async (labels) => {
     await up(`${SHOP} ${SHOP}/hooks,public`, labels);
     expect(await bench.controller.services.list()).toEqual([]);
     const said = sentences(bench.controller.warnings()).join();
-    expect(said).toMatch(/Weft doesn't apply its label traefik\.http\..* would be open to everyone: give the domain from=/);
+    expect(said).toMatch(/Weft doesn't apply its label \S+, so .* would be open to everyone: give the domain from=/);
     expect(said).not.toContain("secret");
     for (const option of ["from=lan", "public"]) {
       await up(`${SHOP},${option}`, labels);
@@ -326,9 +332,16 @@ describe("a site with Traefik's labels", () => {
   it.each([
     { "traefik.http.routers.web.middlewares": "gzip,redirect-to-https,plan", "traefik.http.middlewares.plan.stripprefix.prefixes": "/a" },
     { ...BASIC, "traefik.http.routers.dashboard.service": "api@internal" },
+    { caddy: "import.example.com", "caddy.reverse_proxy": "{{upstreams 80}}" },
   ])("opens with %j", async (labels) => {
     await up(SHOP, labels);
     expect(await site()).toMatchObject({ members: 1, closed: null });
+  });
+
+  it("isn't opened below another service's public domain", async () => {
+    await up(SHOP);
+    await compose.up("tools", { admin: { "weft.domain": `${SHOP}/admin`, ...BASIC } });
+    expect(sentences(bench.controller.warnings()).join()).toContain(`so ${SHOP}/admin would be open to everyone`);
   });
 
   it("stays open if it was, with a warning", async () => {
