@@ -1,9 +1,10 @@
 // Runs nftables commands with nftables' own library, in the daemon's network namespace. Each change is one transaction, which the kernel
 // accepts completely or not at all.
-import { unavailable } from "../base/errors.ts";
+import { unavailable, WeftError } from "../base/errors.ts";
 import { command, type Phrase, remedy, say } from "../base/phrase.ts";
-import { IN_IMAGE, IN_USER_NAMESPACE } from "../base/platform.ts";
+import { IN_IMAGE, IN_USER_NAMESPACE, SERVES_HOST } from "../base/platform.ts";
 import type { Native, NftablesOutcome } from "../ports/native.ts";
+import { runInImage } from "./nft-in-image.ts";
 import { TABLE } from "./table.ts";
 
 export type NftablesRunner = Pick<Native, "runNftables">;
@@ -37,8 +38,9 @@ export class Nft {
 
   async #run(commands: string, dryRun = false): Promise<NftablesOutcome> {
     try {
-      return await this.#native.runNftables(commands, dryRun);
+      return await (SERVES_HOST ? runInImage(this.#native, commands, dryRun) : this.#native.runNftables(commands, dryRun));
     } catch (error) {
+      if (error instanceof WeftError && SERVES_HOST) throw error;
       const { code, message } = error as { code?: string; message: string };
       const missing = say`libnftables is missing: ${remedy`install nftables (${command("apt-get install nftables")})`}`;
       throw unavailable(code === "ENOENT" ? missing : `cannot use nftables: ${message} (\`modprobe nf_tables\`)`);
