@@ -35,3 +35,5 @@ export const TO_GET_TUN = IN_IMAGE
   : (IN_USER_NAMESPACE && !IS_ROOTLESS) || readText("/run/systemd/container") === "lxc\n"
     ? "the host of this container must pass it. On Proxmox, run `pct set ID --dev0 /dev/net/tun` there, and restart the container"
     : "`modprobe tun` creates it, or `mkdir -p /dev/net && mknod /dev/net/tun c 10 200`";
+
+export const TO_RESTART = SERVES_HOST ? "docker restart weft" : "systemctl restart weft";

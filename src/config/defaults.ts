@@ -1,9 +1,9 @@
 // The part of the configuration that doesn't need the schema, because loading zod would delay the CLI: locations, limits, the version, and
 // what the CLI passes to the daemon.
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { dirname, join, resolve } from "node:path";
-import { WeftError } from "../base/errors.ts";
+import { orNull, WeftError } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import type { Phrase } from "../base/phrase.ts";
 import { IS_ROOTLESS, SERVES_HOST } from "../base/platform.ts";
@@ -95,8 +95,18 @@ export function hostsConfig(
 
 /** The file with the connections to services. It is next to the socket, because that folder is on an in-memory file system. */
 export const flowsPath = (socket: string): string => `${socket}.flows`;
-/** The namespace of the veths that connect sandboxes (ports/veths.ts). A container only knows the host's path of /run. */
-export const vethsPath = (stateDir: string): string => join(SERVES_HOST ? "/run/weft" : stateDir, "cables");
+
+const NSFS_MAGIC = 0x6e736673;
+
+/**
+ * The namespace of the veths that connect sandboxes (ports/veths.ts). A container only knows the host's path of /run. After a switch
+ * between the image and a service, the namespace stays where it is until the next boot.
+ */
+export function vethsPath(stateDir: string): string {
+  const [inState, inRun] = [join(stateDir, "cables"), "/run/weft/cables"];
+  const paths = SERVES_HOST || stateDir === DEFAULT_STATE_DIR ? [inState, inRun] : [];
+  return paths.find((path) => orNull(() => statfsSync(path).type) === NSFS_MAGIC) ?? (SERVES_HOST ? inRun : inState);
+}
 
 /** The file beside it with the connections of sandboxes that have an egress list. */
 export const connectionsPath = (flows: string): string => `${flows}.limits`;

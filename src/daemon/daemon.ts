@@ -7,7 +7,8 @@
 // signal exits immediately, without this cleanup. No state is lost, because it is in the store and interfaces are persistent.
 import { writeFileSync } from "node:fs";
 import { createLogger, isJournalStream, type Logger } from "../base/log.ts";
-import { ConfigError, type DaemonFlags, VERSION } from "../config/defaults.ts";
+import { SERVES_HOST } from "../base/platform.ts";
+import { ConfigError, type DaemonFlags, DEFAULT_STATE_DIR, VERSION } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
 import { loadConfig } from "../config/load.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
@@ -54,14 +55,16 @@ export async function runGvproxy(flags: GvproxyFlags, socket: string | undefined
 export async function runDaemon(flags: DaemonFlags, addition?: Addition): Promise<number> {
   const manager = serviceManager(process.env);
   const { handoverPath, lastSettingsPath } = manager;
-  const failures = handoverPath === null || lastSettingsPath === null ? null : new StartFailures(flags, handoverPath, lastSettingsPath);
+  let failures = handoverPath === null || lastSettingsPath === null ? null : new StartFailures(flags, handoverPath, lastSettingsPath);
+  // Docker restarts the container, as systemd does the service.
+  if (SERVES_HOST) failures ??= new StartFailures(flags, "/run/weft/container", `${DEFAULT_STATE_DIR}/last-settings.json`);
   const predecessor = waitingDaemon(handoverPath);
   try {
     return await run({ flags, manager, failures, predecessor }, addition);
   } catch (error) {
     manager.status((error as Error).message);
     const isRetried = failures?.failed(error as Error, predecessor !== null) === true;
-    if (failures?.config && predecessor === null) await postFailure(failures.config, handoverPath!, error as Error);
+    if (failures?.config && handoverPath !== null && predecessor === null) await postFailure(failures.config, handoverPath, error as Error);
     // Invalid settings have an exit code after which systemd gives up.
     throw isRetried && error instanceof ConfigError ? new Error(error.message) : error;
   }
@@ -70,7 +73,7 @@ export async function runDaemon(flags: DaemonFlags, addition?: Addition): Promis
 interface Start extends Pick<Startup, "predecessor"> {
   readonly flags: DaemonFlags;
   readonly manager: ServiceManager;
-  /** Null: it isn't started by Weft's unit. */
+  /** Null: it isn't started by Weft's unit or Compose file. */
   readonly failures: StartFailures | null;
 }
 
@@ -103,9 +106,9 @@ async function run({ flags, manager, failures, predecessor }: Start, addition?: 
       teardown.push("watch over pasta", await connectRootless(process.env.WEFT_HELPER, log));
     }
     const replace = (flags.replace ?? false) || predecessor !== null;
-    const unitWarnings = failures === null ? null : watchUnits(teardown);
+    const isService = failures !== null && handover !== null;
+    const unitWarnings = isService ? watchUnits(teardown) : null;
     const warnings = (): Diagnostic[] => [...config.warnings, ...(handover?.warnings ?? []), ...(unitWarnings?.() ?? [])];
-    const isService = failures !== null;
     const startup = { config, replace, predecessor, isService, inherited, log, teardown, warnings, stopping: signal.seen };
     const { api, datapath } = await bringUp(startup, addition);
     handover?.offer(manager, signal.seen);

@@ -1,4 +1,4 @@
-// What a daemon under systemd does if it can't start with its settings. It keeps a copy of the last ones that worked, options included,
+// What a daemon under systemd or Docker does if it can't start with its settings. It keeps a copy of the last ones that worked, options included,
 // and uses that:
 //
 //   at boot                   at once, if the settings are invalid
@@ -10,6 +10,7 @@ import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { orNull, unavailable } from "../base/errors.ts";
 import { makeFolders } from "../base/paths.ts";
+import { TO_RESTART } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 import { ConfigError, type DaemonFlags } from "../config/defaults.ts";
 import { type Config, loadConfig } from "../config/load.ts";
@@ -96,7 +97,7 @@ export class StartFailures {
 
   /** Does nothing unless there is another copy that this version accepts. */
   #fallBack(reason: string): void {
-    const advice = remedy`correct that, and run ${command("systemctl restart weft")}`;
+    const advice = remedy`correct that, and run ${command(TO_RESTART)}`;
     const warning = diagnostic("settings-refused")`the daemon runs with the last settings that worked (${reason}): ${advice}`;
     const config = this.#hasOtherCopy ? orNull(() => loadConfig(this.#flags.config, {}, {}, { path: this.#copyPath, warning })) : null;
     if (config !== null) [this.config, this.reason] = [config, reason];

@@ -20,6 +20,29 @@ installationJourney(BY_COMPOSE, (machine) => {
     await a.must("docker rm -f bare");
   });
 
+  it("runs with the last settings that worked after a typo", async () => {
+    const a = machine();
+    const status = async (): Promise<string> => (await a.type("weft status")).output.replace(/\s+/g, " ");
+    await a.must("sudo sed -i s/acme/amce/ /etc/weft/weft.json && docker restart weft");
+    await expect.poll(status, WAITING).toMatch(/last settings that worked.*amce.*docker restart weft/);
+    await a.must("sudo sed -i s/amce/acme/ /etc/weft/weft.json && docker restart weft && weft status --wait 90s");
+    expect(await status()).not.toContain("last settings");
+  });
+
+  it("keeps the Debian package from being installed beside it", async () => {
+    const [weft] = await machine().copyPackages();
+    expect((await machine().type(`sudo dpkg --unpack ${weft}`)).output).toContain("already runs in a container");
+  });
+
+  it("works beside a set of a newer nftables, like fail2ban's", async () => {
+    const a = machine();
+    await a.install("nftables");
+    await a.must("sudo nft 'add table inet f2b; add set inet f2b banned { type ipv4_addr; }; delete table inet weft'");
+    await a.must("docker restart weft && weft status --wait 90s");
+    expect(await a.must("sudo nft list tables")).toContain("inet weft");
+    await expect.poll(async () => (await a.type("weft doctor")).output, WAITING).toContain("no problems");
+  });
+
   it("names a web UI that has taken port 80 while it was stopped", async () => {
     const a = machine();
     await a.must("docker stop weft && docker run -d --name ui --network host nginx && docker restart weft && weft status --wait 90s");

@@ -36,9 +36,9 @@ export const BY_APT: Installation = {
 export const BY_COMPOSE: Installation = {
   async install(machine) {
     await prepare(machine, await imagePackage());
-    await asRoot(machine, block("docker load"));
     // The page's alias, without a terminal.
     await asRoot(machine, `printf '#!/bin/sh\\nexec docker exec weft weft "$@"' >/usr/local/bin/weft; chmod +x /usr/local/bin/weft`);
+    await asRoot(machine, block("docker load"));
   },
   async upgrade(machine) {
     await asRoot(machine, "docker create --name next weft; docker commit next weft; docker rm next");

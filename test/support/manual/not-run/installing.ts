@@ -29,6 +29,8 @@ export const INSTALLING: Omissions = {
           "docker run --rm --entrypoint cat weft /usr/lib/weft/packaging/compose.yaml > weft.yaml",
           "docker compose -f weft.yaml up -d",
           "alias weft='docker exec -it weft weft'",
+          "weft status --wait 1m",
+          "npm uninstall --global weft",
           "weft daemon --uninstall",
           "weft daemon --purge --yes",
           "docker compose -f weft.yaml down",
