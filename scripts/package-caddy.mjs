@@ -60,6 +60,8 @@ export async function makeCaddyDeb(architecture, caddy, output) {
     "Caddy and weft-acme contain the following modules.";
   writeFileSync(join(documents, "copyright"), `${introduction}\n\n${readFileSync(join(caddy, "LICENSES"), "utf8")}`);
   writeFileSync(join(root, "DEBIAN/control"), control(architecture, Math.ceil(bytes / 1024)));
+  // If only Weft's package refused, this one would stay half installed, and block apt.
+  copyFileSync(new URL("../packaging/debian/preinst", import.meta.url), join(root, "DEBIAN/preinst"));
   writeFileSync(join(root, "DEBIAN/prerm"), PRERM, { mode: 0o755 });
   await run(["chmod", "-R", "u=rwX,go=rX", root]);
   const name = `weft-caddy_${version}_${architecture}.deb`;
