@@ -17,7 +17,7 @@ export const AREAS = {
   machines: /^(machine|gvproxy|laptop)/,
   map: /^map|^observe|^grafana$/,
   packages:
-    /^(arm64|demo|first-examples|installed(-.*)?|journey-tutorial|laptop|pages|publish-files|release|site(-.*)?|stock-systems|stock-ubuntu)$/,
+    /^(arm64|demo|desktop-kernels|first-examples|installed(-.*)?|journey-tutorial|laptop|pages|publish-files|release|site(-.*)?|stock-systems|stock-ubuntu)$/,
   podman: /^podman|^lan-containers$/,
   policies: /polic|^(changed-lists|forbidden)$|egress|suggest/,
   relay: /relay/,

@@ -21,7 +21,7 @@ describe.each([
   ["the packaged Caddy", async () => join(await caddyFor(debianArchitecture()), "caddy")],
   ["Debian's Caddy", async () => join(await unpackPartner("door", "newest"), "bin/caddy")],
   ["the oldest Caddy", oldestCaddy],
-])("%s", (_, caddy) => {
+])("%s", (title, caddy) => {
   const lab = new Lab();
   let door: OneDoor;
   const path = (): string => join(door.folder, "log/door.log");
@@ -75,6 +75,12 @@ describe.each([
     const flags = ["-H", `Accept-Encoding: ${accepted}`, "--compressed", "-w", "\n%header{content-encoding}"];
     expect(await door.visit(SITE + path, ...ANNA, ...flags)).toMatch(new RegExp(`(?:"bytes":0}|</script>)\n${encoding}$`));
   });
+
+  if (title === "the packaged Caddy")
+    it("doesn't guess that an answer without a type is HTML", async () => {
+      const flags = ["--compressed", "-o", "/dev/null", "-w", "%{http_code} [%{content_type}]"];
+      expect(await door.visit(`${SITE}/untyped`, ...ANNA, ...flags)).toBe("200 []");
+    });
 
   it("gives the member its own ETag in a conditional request", async () => {
     expect(JSON.parse(await door.visit(SITE, ...ANNA, "-X", "PUT", "-H", 'If-Match: "v1-gzip"')).headers["if-match"]).toBe('"v1"');

@@ -24,6 +24,7 @@ async function serve(request, response) {
   const { pathname, searchParams } = new URL(request.url ?? "/", "http://site");
   let bytes = 0;
   for await (const part of request) bytes += part.length;
+  if (pathname === "/untyped") return void response.end(PAGE.repeat(50));
   if (pathname === "/page") return void response.setHeader("Content-Type", "text/html").end(PAGE);
   if (pathname === "/verify") {
     const back = `https://login.example.com/?back=${request.headers["x-forwarded-uri"]}`;

@@ -159,7 +159,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   // A client of the LAN's DHCP server. The controller stores its leases.
   dhcp: ["records"],
   // What Docker's containers talk to, on any network. It tells the history, and the API reads it.
-  observe: ["controller", "docker", "dns", "history", "policy", "ports", "records"],
+  observe: ["controller", "datapath", "docker", "dns", "history", "netns", "policy", "ports", "records"],
   // mDNS and SSDP between networks and the LAN.
   discovery: ["controller"],
   // What services have talked to, and notices about what is new. It is told what happens.

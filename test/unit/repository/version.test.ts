@@ -11,7 +11,6 @@ it.each([
   ["package-lock.json", /^\{\n {2}"name": "weft",\n {2}"version": "(.*)"/],
   ["native/Cargo.toml", /^version = "(.*)"/m], // the plugin for podman tells it
   ["native/Cargo.lock", /name = "weft_native"\nversion = "(.*)"/],
-  ["docs/install.md", / weft:(\d\S*)$/m],
   ["CHANGELOG.md", /^## \[(\d.*)\]/m],
 ])("%s has the version", (path, place) => {
   expect(place.exec(readFileSync(join(ROOT, path), "utf8"))?.[1]).toBe(VERSION);

@@ -1,6 +1,7 @@
 // Docker's texts for a start that failed. test/e2e/docker-outage.test.ts and test/nightly/docker-outages.test.ts have a real Docker.
 import { expect, it } from "vitest";
-import { isOfOutage } from "../../../../src/docker/containers/failed-starts.ts";
+import type { DockerContext } from "../../../../src/docker/host.ts";
+import { FailedStarts, isOfOutage } from "../../../../src/docker/containers/failed-starts.ts";
 
 const CREATE = "failed to create endpoint web on network shop";
 const SETUP = "failed to set up container networking";
@@ -38,4 +39,21 @@ it.each([
   `error while mounting volume: Post "${NEW_URL}/VolumeDriver.Mount": EOF`,
 ])("doesn't for: %s", (error) => {
   expect(isOfOutage(error, "weft", ["shop"])).toBe(false);
+});
+
+it.each([
+  ["runs by now", "running", undefined, true],
+  ["waits for Weft", "exited", {}, true],
+  ["was stopped by its user", "exited", undefined, false],
+  ["has a wrong label", "exited", { whyRefused: "a wrong label" }, false],
+])("takes over the failed start of a sidecar, or not, whose owner %s", (_, Status, record, hasFailed) => {
+  const sidecar = { Status: "exited", Error: "cannot join network of a non running container: vpn" };
+  const context = {
+    driver: "weft",
+    networkName: String,
+    docker: { known: (id: string) => ({ State: id === "vpn" ? { Status } : sidecar }) },
+    records: { networks: new Map(), failedStarts: new Map([["vpn", record]]) },
+  };
+  const starts = new FailedStarts(context as unknown as DockerContext, async () => {});
+  expect(starts.factsOf("app", "vpn").hasFailed).toBe(hasFailed);
 });
