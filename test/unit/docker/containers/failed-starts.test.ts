@@ -1,7 +1,7 @@
 // Docker's texts for a start that failed. test/e2e/docker-outage.test.ts and test/nightly/docker-outages.test.ts have a real Docker.
 import { expect, it } from "vitest";
-import type { DockerContext } from "../../../../src/docker/host.ts";
 import { FailedStarts, isOfOutage } from "../../../../src/docker/containers/failed-starts.ts";
+import type { DockerContext } from "../../../../src/docker/host.ts";
 
 const CREATE = "failed to create endpoint web on network shop";
 const SETUP = "failed to set up container networking";
