@@ -1,5 +1,5 @@
-// What a daemon under systemd or Docker does if it can't start with its settings. It keeps a copy of the last ones that worked, options included,
-// and uses that:
+// What a daemon under systemd or Docker does if it can't start with its settings. It keeps a copy of the last ones that worked,
+// options included, and uses that:
 //
 //   at boot                   at once, if the settings are invalid
 //   after a failed start      at systemd's next attempt. So `systemctl start` and `restart` still fail, and their user learns of it

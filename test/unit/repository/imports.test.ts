@@ -300,9 +300,9 @@ describe("src", () => {
     expect(wrong.map(show)).toEqual([]);
   });
 
-  it("loads the addon in one place", () => {
+  it("loads the addon in one place, and in one child process that may crash", () => {
     const loads = sources("src").filter((file) => /ADDON_PATH|\.node["'`]/.test(readFileSync(join(ROOT, file), "utf8")));
-    expect(loads.filter((file) => file !== "src/base/paths.ts")).toEqual(["src/ports/native.ts"]);
+    expect(loads.filter((file) => file !== "src/base/paths.ts")).toEqual(["src/nat/nft-in-image.ts", "src/ports/native.ts"]);
   });
 
   it("names its files: relative imports end in .ts", () => {
