@@ -26,6 +26,7 @@ const PARTS = [
 const STOP = "define stop = $weft_stop";
 /** In errors that the kernel reports. The others come from the library itself. */
 const OF_KERNEL = /Could not process rule|cache initialization failed/;
+const SHORTAGE = /Cannot allocate memory|No buffer space/;
 const FOR_LIBRARY = remedy`upgrade Weft, or install a version of libnftables from 1.0.2 to 1.1.7, and then restart the daemon`;
 const FOR_KERNEL = remedy`reboot if the kernel was upgraded since the last boot, or else install the kernel's modules for nftables`;
 
@@ -86,6 +87,7 @@ export class Nft {
       if (outcome.code === 0) continue;
       const reason = outcome.error.trim().split("\n")[0] ?? "";
       if (/Operation not permitted/.test(reason)) return say`nftables refused: ${reason}: ${remedy`the daemon needs CAP_NET_ADMIN`}`;
+      if (SHORTAGE.test(reason)) return say`nftables refused: ${reason}: ${remedy`free some memory, and Weft tries again`}`;
       const where = IN_USER_NAMESPACE || IN_IMAGE ? " outside this container" : "";
       return say`the kernel lacks ${part}: ${remedy`run ${command(`modprobe ${module}`)}${where}, or use a kernel with CONFIG_${option}`}`;
     }

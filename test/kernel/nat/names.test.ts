@@ -37,6 +37,7 @@ it("no other file writes rules", () => {
     "gvproxy/network.ts",
     "nat/bridge-guard.ts",
     "nat/host-nat.ts",
+    "nat/nft-in-image.ts",
     "nat/nft.ts",
     "purge/purge.ts",
   ]);
