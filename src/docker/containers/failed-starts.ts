@@ -33,6 +33,9 @@ export function isOfOutage(error: string, driver: string, networks: readonly str
   return /Post "?http:\/\/\S+\/(NetworkDriver|IpamDriver|Plugin)\.\w+"?: /.test(error) && sockets.every((name) => name === driver);
 }
 
+/** Reports whether the user stopped a container that Docker was restarting. If the stop itself killed it, the failed start came later. */
+export const isCalledOff = (endings: readonly string[]): boolean => endings.includes("stop") && endings[0] !== "kill";
+
 export class FailedStarts {
   readonly #context: DockerContext;
   readonly #prepare: () => Promise<void>;
@@ -76,7 +79,7 @@ export class FailedStarts {
     const { Name, State, HostConfig } = docker.known(id)!;
     const cause = this.#causeOf(State?.Error ?? "");
     const hasPolicy = State?.Status === "exited" && RESTARTING.includes(HostConfig?.RestartPolicy?.Name ?? "");
-    const isWanted = hasPolicy && cause?.whyRefused === undefined && (await docker.lastAction(id, ["start", "stop"])) !== "stop";
+    const isWanted = hasPolicy && cause?.whyRefused === undefined && !isCalledOff(await docker.endings(id));
     await this.#store(id, { name: Name.slice(1), startedAt: State?.StartedAt ?? "", refusal: null, isPortKept: false, ...cause, isWanted });
   }
 

@@ -138,12 +138,12 @@ export class DockerMirror {
     this.#details.delete(id);
   }
 
-  /** The container's last action among these. Docker remembers the last 256 events since its own start. */
-  async lastAction(container: string, actions: readonly string[]): Promise<string | undefined> {
-    const query = `since=1&until=${(Date.now() / 1000).toFixed(3)}&${filters({ container: [container], event: actions })}`;
-    const events: DockerEvent[] = [];
-    await this.api.events(query, (event) => events.push(event));
-    return events.at(-1)?.Action;
+  /** How the container has ended since its last start. Docker remembers the last 256 events since its own start. */
+  async endings(container: string): Promise<string[]> {
+    const wanted = filters({ container: [container], event: ["start", "kill", "die", "stop"] });
+    const actions: string[] = [];
+    await this.api.events(`since=1&until=${(Date.now() / 1000).toFixed(3)}&${wanted}`, ({ Action }) => actions.push(Action));
+    return actions.slice(actions.lastIndexOf("start") + 1);
   }
 
   /** The ids of the container's networks. Until its first start, Docker only knows their names. */

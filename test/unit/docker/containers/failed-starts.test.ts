@@ -1,6 +1,6 @@
 // Docker's texts for a start that failed. test/e2e/docker-outage.test.ts and test/nightly/docker-outages.test.ts have a real Docker.
 import { expect, it } from "vitest";
-import { FailedStarts, isOfOutage } from "../../../../src/docker/containers/failed-starts.ts";
+import { FailedStarts, isCalledOff, isOfOutage } from "../../../../src/docker/containers/failed-starts.ts";
 import type { DockerContext } from "../../../../src/docker/host.ts";
 
 const CREATE = "failed to create endpoint web on network shop";
@@ -56,4 +56,13 @@ it.each([
   };
   const starts = new FailedStarts(context as unknown as DockerContext, async () => {});
   expect(starts.factsOf("app", "vpn").hasFailed).toBe(hasFailed);
+});
+
+it.each([
+  ["a crash", ["die"], false],
+  ["a crash and `docker stop`", ["die", "stop"], true],
+  ["`docker stop` and `docker start`", ["kill", "stop", "die"], false],
+  ["a stop whose earlier events Docker has forgotten", ["stop"], true],
+])("knows whether the user has called off the start that failed after %s", (_, endings, expected) => {
+  expect(isCalledOff(endings)).toBe(expected);
 });
