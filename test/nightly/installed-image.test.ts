@@ -4,7 +4,7 @@ import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { installationJourney, WAITING } from "../support/stock/installation-journey.ts";
 import { BY_COMPOSE } from "../support/stock/installations.ts";
 
-installationJourney(BY_COMPOSE, (machine) => {
+installationJourney(BY_COMPOSE, (machine, expectShop) => {
   it("has the fast path, and says how to write a project's files", async () => {
     const a = machine();
     expect(await a.must("weft info")).toMatch(/known flows +in the kernel/);
@@ -29,6 +29,14 @@ installationJourney(BY_COMPOSE, (machine) => {
     expect(await status()).not.toContain("last settings");
   });
 
+  it("starts the containers that a backup script has tried to start before it", async () => {
+    const a = machine();
+    expect((await a.type("docker stop -t 1 shop-web-1; docker stop weft; docker start shop-web-1 weft")).output).toContain(
+      "failed to start",
+    );
+    await expect.poll(() => a.must("docker ps --format '{{.Names}}'"), WAITING).toContain("shop-web-1");
+  });
+
   it("keeps the Debian package from being installed beside it", async () => {
     const [weft] = await machine().copyPackages();
     expect((await machine().type(`sudo dpkg --unpack ${weft}`)).output).toContain("already runs in a container");
@@ -41,6 +49,20 @@ installationJourney(BY_COMPOSE, (machine) => {
     await a.must("docker restart weft && weft status --wait 90s");
     expect(await a.must("sudo nft list tables")).toContain("inet weft");
     await expect.poll(async () => (await a.type("weft doctor")).output, WAITING).toContain("no problems");
+  });
+
+  it("hands the running project over to the package and back, and keeps its state when the package is purged", async () => {
+    const a = machine();
+    const packages = (await a.copyPackages()).join(" ");
+    await a.must("docker compose -p weft down && sudo mv /usr/local/bin/weft /root/alias");
+    await a.must(`sudo apt install --yes -o Dpkg::Options::=--force-confold ${packages}`);
+    await expectShop();
+    await a.must("sudo systemctl disable --now weft weft.socket weft-docker.socket && sudo apt remove --yes weft weft-caddy");
+    await a.must("sudo mv /root/alias /usr/local/bin/weft && sudo docker compose -f /root/weft.yaml up -d && weft status --wait 90s");
+    await a.must("docker stop weft");
+    expect(await a.must("sudo apt purge --yes weft weft-caddy")).toContain("the state in /var/lib/weft stays");
+    await a.must("docker start weft");
+    await expectShop();
   });
 
   it("names a web UI that has taken port 80 while it was stopped", async () => {

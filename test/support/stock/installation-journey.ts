@@ -16,7 +16,10 @@ const [LISTED, OTHER] = ["api.github.com", "other.example.com"];
 const SHOP = codeOf("README.md").find(isComposeFile)!.text;
 
 /** `more` adds tests that run while the project is up on one host. */
-export function installationJourney(kind: Installation, more?: (machine: () => StockMachine) => void): void {
+export function installationJourney(
+  kind: Installation,
+  more?: (machine: () => StockMachine, expectShop: () => Promise<void>) => void,
+): void {
   vi.setConfig({ testTimeout: 420_000, hookTimeout: 420_000 });
   const lab = new Lab();
   let lan: StockLan;
@@ -85,7 +88,7 @@ export function installationJourney(kind: Installation, more?: (machine: () => S
     await expectShop();
   });
 
-  more?.(() => a);
+  more?.(() => a, expectShop);
 
   it("adds a second host, and survives a reboot", async () => {
     const b = await server("b");
