@@ -27,8 +27,9 @@
 // (wasm/tables/second-port.ts).
 //
 // The engine has judged each flow here. The table has what it did with a packet, and these programs repeat that for packets that differ in
-// nothing that the engine looks at. Everything else goes to the engine: SYNs, the ends of connections that it tracks, fragments, IP
-// options, extension headers, VLAN tags, and all protocols but TCP, UDP and ping.
+// nothing that the engine looks at. Everything else goes to the engine: the starts and ends of connections that it tracks, fragments, IP
+// options, extension headers, VLAN tags, and all protocols but TCP, UDP and ping. Where it ignores TCP's ports, one entry is reused for all
+// connections between two addresses (wasm/state/fast-path.ts).
 //
 // Packets to a service get the address and MAC of the member that the engine has chosen, and the answers those of the service. A flow has
 // both, so there is no table of services here. Between hosts, the client's host translates. Flows of the routing mesh also change from the
@@ -68,17 +69,40 @@ INLINE int has_generation(__u32 number, __u32 generation) {
   return network && network->generation == generation;
 }
 
+/** Returns the entry for any ports, unless that is out of date and the flow has its own. `key` becomes the entry's. */
+INLINE struct flow *choose_entry(struct key *key) {
+  if (key->protocol != IPPROTO_TCP) return lookup(&flows, key);
+  __u32 ports = key->ports;
+  key->ports = 0;
+  key->protocol = IPPROTO_TCP | ANY_PORTS;
+  struct flow *any = lookup(&flows, key);
+  if (any && has_generation(any->verdict.network, any->verdict.generation) && now_ns() <= any->until_ns) return any;
+  key->ports = ports;
+  key->protocol = IPPROTO_TCP;
+  struct flow *own = lookup(&flows, key);
+  if (own) return own;
+  key->ports = 0;
+  key->protocol = IPPROTO_TCP | ANY_PORTS;
+  return any;
+}
+
 /**
  * Returns a flow's entry, and copies its verdict. The kernel reuses the memory of a replaced entry at once, for any other flow, even while a
  * program has it. So only the copy decides where a packet goes, and its checksum shows that all of it belongs to this key.
  */
-INLINE struct flow *find(const struct key *key, struct verdict *verdict) {
-  struct flow *flow = lookup(&flows, key);
+INLINE struct flow *find(struct key *key, struct verdict *verdict) {
+  __u32 ports = key->ports, protocol = key->protocol;
+  struct flow *flow = choose_entry(key);
+  __u64 sum = add_words(0, key, sizeof(*key));
+  __u8 is_reused = key->protocol / ANY_PORTS;
+  key->ports = ports;
+  key->protocol = protocol;
   if (!flow) return 0;
   *verdict = flow->verdict;
   // The compiler must not read the entry again in place of the copy.
   asm volatile("" : : "r"(verdict) : "memory");
-  if (add_words(add_words(0, key, sizeof(*key)), verdict, sizeof(*verdict)) != flow->checksum) return 0;
+  if (add_words(sum, verdict, sizeof(*verdict)) != flow->checksum) return 0;
+  verdict->is_reused = is_reused;
   return !verdict->remote || (is_plain(verdict->network) && is_plain(verdict->vip_network)) ? flow : 0;
 }
 
@@ -91,16 +115,33 @@ INLINE int has_generations(const struct verdict *verdict) {
  * of TCP.
  */
 INLINE int is_current(struct flow *flow, const struct verdict *verdict, __u32 flags) {
-  if ((flags & SYN) || !has_generations(verdict)) return 0;
+  if (!has_generations(verdict)) return 0;
   __u64 now = now_ns(), seen_ns = 0;
   enum engine engine = engine_at(now, &seen_ns);
   if (engine == GIVEN_UP || ((flags & (FIN | RST)) && !verdict->may_end && engine != AWAY)) return 0;
-  // Leases stand still with the engine.
-  if (engine != PRESENT) return seen_ns <= flow->until_ns;
+  // Leases stand still with the engine. outage.h decides about new connections then.
+  if (engine != PRESENT) return !(flags & SYN) && seen_ns <= flow->until_ns;
   if (now > flow->until_ns) return 0;
-  if (now < flow->renew_ns || now < flow->asked_ns + ASK_AGAIN_NS) return 1;
+  // The engine records no flow for the end of a connection.
+  if (now < flow->renew_ns || (flags & (FIN | RST)) || now < flow->asked_ns + ASK_AGAIN_NS) return 1;
   flow->asked_ns = now;
   return 0;
+}
+
+/** Reports whether the frame that begins at byte `at` is a SYN that the engine has to judge, or whose MSS it may lower. */
+INLINE int is_engines_syn(struct __sk_buff *skb, __u32 at, const struct key *key, const struct verdict *verdict, __u32 flags) {
+  if (!(flags & SYN)) return 0;
+  const volatile struct presence *daemon = own_presence();
+  if (!verdict->is_reused || !daemon || has_ended(daemon)) return 1;
+  // After a change of the host's firewall, the next connection has to pass it.
+  struct peer_key path = {.remote = verdict->remote, .is_incoming = verdict->veth != 0};
+  if (verdict->remote && !lookup(&peers, &path)) return 1;
+  if (!verdict->mtu) return 0;
+  // Linux, Windows and macOS put the MSS first: kind 2, length 4.
+  __u32 headers = key->is_ipv6 ? IPV6_HEADERS : IPV4_HEADERS;
+  __u16 option[2];
+  if (copy(skb, at + headers, option, sizeof(option)) || option[0] != NETWORK16(0x0204)) return 1;
+  return NETWORK16(option[1]) + headers - ETH_HLEN > verdict->mtu;
 }
 
 /** How many packets the receiver has sent back. */
@@ -164,9 +205,11 @@ INLINE void count_ports(const struct verdict *verdict, __u32 bytes) {
 
 /** `payload`: the bytes behind all of the frame's headers. */
 INLINE void count(struct flow *flow, const struct verdict *verdict, __u32 bytes, __u32 payload) {
+  count_ports(verdict, bytes);
+  // No watch reads such an entry, and all CPUs would write to it.
+  if (verdict->is_reused) return;
   __sync_fetch_and_add(&flow->packets, 1);
   __sync_fetch_and_add(&flow->bytes, payload);
-  count_ports(verdict, bytes);
   if (!verdict->change) return;
   __u32 number = verdict->member;
   struct count *member = lookup(&members, &number);
@@ -181,7 +224,7 @@ INLINE int decide(struct __sk_buff *skb, struct key *key, struct verdict *verdic
   __u32 flags = 0, headers = read_flow(skb, 0, key, &flags);
   if (!headers) return 0;
   struct flow *flow = find(key, verdict);
-  if (flow && is_known(skb, flow, verdict, headers, flags) &&
+  if (flow && !is_engines_syn(skb, 0, key, verdict, flags) && is_known(skb, flow, verdict, headers, flags) &&
       !(key->protocol == IPPROTO_UDP && !skb->gso_size && is_busy(key, flow, verdict) && !may_overtake(key))) {
     count(flow, verdict, skb->len, skb->len - ETH_HLEN - headers);
     return 1;
@@ -293,7 +336,7 @@ INLINE int encapsulate(struct __sk_buff *skb, const struct key *key, const struc
   for (int i = 0; i < 10; i++) sum += words[i];
   sum = (sum & 0xffff) + (sum >> 16);
   outer->ip.check = ~((sum & 0xffff) + (sum >> 16));
-  outer->udp.source = verdict->source_port;
+  outer->udp.source = verdict->is_reused ? source_port_of(key) : verdict->source_port;
   outer->udp.dest = verdict->cookie ? second_port(verdict) : verdict->udp_port;
   outer->udp.len = NETWORK16((__u16)(length - sizeof(struct iphdr)));
   outer->vxlan[0] = HAS_VNI | NETWORK32(verdict->cookie);
@@ -427,7 +470,8 @@ INLINE int decide_remote(struct __sk_buff *skb, struct key *key, struct verdict 
   if (!headers) return 0;
   struct flow *flow = find(key, verdict);
   // On other interfaces, the host's firewall and rp_filter may refuse the other host's address.
-  if (flow && has_headers(skb, verdict) && verdict->uplink == skb->ifindex && is_current(flow, verdict, flags)) {
+  if (flow && has_headers(skb, verdict) && verdict->uplink == skb->ifindex &&
+      !is_engines_syn(skb, sizeof(struct outer), key, verdict, flags) && is_current(flow, verdict, flags)) {
     if (has_successor(skb, verdict)) return 0;
     count(flow, verdict, bytes, bytes - ETH_HLEN - headers);
     return 1;

@@ -13,6 +13,8 @@
 /** What the engine does with packets to a service and with the answers: another destination, or another source. */
 #define TO_MEMBER 1
 #define FROM_MEMBER 2
+/** In a key's protocol: the entry is for all TCP between its addresses, and its ports are 0. */
+#define ANY_PORTS 0x1000000
 
 struct key {
   __u32 veth;
@@ -39,7 +41,8 @@ struct verdict {
   __u32 vip_generation;
   __u32 member;  // the engine's number of the member
   __u16 ttl;  // of datagrams to another host
-  __u16 may_end;  // whether FIN and RST may pass
+  __u8 may_end;  // whether FIN and RST may pass
+  __u8 is_reused;  // 0 in the table. `find` sets it for an entry with ANY_PORTS
   __u32 cookie;  // of the receiving host, if its second port can be used; otherwise 0
 } __attribute__((aligned(8)));
 

@@ -33,6 +33,8 @@ import { type FastFlow, takeKnown } from "../support/fast-path/fast-path.ts";
 const [FIN, RST, PSH] = [1, 4, 8];
 const MACS = ["", "02:00:00:00:00:01", "02:00:00:00:00:02", "02:00:00:00:00:03"];
 
+/** The protocol in a record that is for all connections between two addresses. */
+const ANY_TCP = 6 | abi.FAST_ANY_PORTS;
 const SERVICE = "10.0.0.100";
 
 const v4 = (payload: L4, rest: object = {}): Layer3 => ipv4({ source: "10.0.0.1", destination: "10.0.0.2", ...rest }, payload);
@@ -203,7 +205,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
       change: abi.FAST_AS_IT_IS,
     };
     expect(takeKnown(engine)).toMatchObject([
-      { ...common, protocol: 6, ports: "9c400050", source: "0a000001".padEnd(32, "0"), destination: "0a000002".padEnd(32, "0") },
+      { ...common, protocol: ANY_TCP, ports: "00000000", source: "0a000001".padEnd(32, "0"), destination: "0a000002".padEnd(32, "0") },
       {
         ...common,
         protocol: 17,
@@ -263,7 +265,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     const engine = network(build);
     const frames = [v4(datagram), v4(segment(ACK)), v4(datagram), v4(segment(ACK)), v6(datagram)].map((payload) => from1(payload));
     engine.run(frames);
-    expect(takeKnown(engine).map(({ protocol }) => protocol)).toEqual([17, 6, 17]);
+    expect(takeKnown(engine).map(({ protocol }) => protocol)).toEqual([17, ANY_TCP, 17]);
     engine.run(frames);
     expect(takeKnown(engine)).toHaveLength(3);
   });
@@ -332,7 +334,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     };
     engine.vip(1, 0, SERVICE);
     engine.backend(1, 1, "10.0.0.3", MACS[3]!);
-    expect(leaving()).toEqual([17, 6]);
+    expect(leaving()).toEqual([17, ANY_TCP]);
     engine.backend(1, 1, "10.0.0.2", MACS[2]!);
     expect(leaving()).toEqual([6]);
     addNeighbor(engine, 1);
@@ -340,7 +342,7 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     engine.backend(1, 1, "10.0.0.1", MACS[1]!);
     expect(leaving()).toEqual([17, 6]);
     engine.exports.backendDelete(1);
-    expect(leaving()).toEqual([17, 6]);
+    expect(leaving()).toEqual([17, ANY_TCP]);
   });
 
   it.each([4, 6])("takes back a member's flow when a client begins one to the service over the same ports, by IPv%i", (family) => {

@@ -107,6 +107,8 @@ describe("another host", () => {
     await talker.pester("refused", hosts.far!, addressesOf("a")[0]!);
     await eventually("datagrams arrive", async () => (await talker.isUnheard("refused")) !== null);
     await nft(`table ip other { chain in { type filter hook input priority 0; ip saddr ${addressOf(1)} meta l4proto udp drop; }; }`);
+    // By its answer, the daemon has heard of the rule.
+    await here!.must("info");
     expect(await connects("far", "a", BRIEF_S)).toEqual([false, false]);
     await talker.isUnheard("refused");
     await whileKilled(async () =>

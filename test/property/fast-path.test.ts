@@ -9,6 +9,7 @@ import {
   datagram,
   expectFamiliesApart,
   expectNoDifference,
+  expectNoDifferenceOfReuse,
   expectNoDifferenceOfServices,
   RUNS,
   TIMEOUT_MS,
@@ -25,6 +26,10 @@ describe.each(BUILDS)("known flows (%s)", (build) => {
     },
     TIMEOUT_MS,
   );
+
+  it("with a reused verdict leave as if the engine had seen each frame", { timeout: 2 * TIMEOUT_MS }, () => {
+    expectNoDifferenceOfReuse(new Hosts(build, new KernelPrograms()));
+  });
 
   it(
     "to and from services leave as if the engine had seen each frame",
@@ -78,6 +83,26 @@ it.each([
   engine.run([segment(SYN)]);
   kernel.learn(engine);
   expect([ACK, ACK | FIN, RST].map((flags) => kernel.forward(segment(flags)) !== null)).toEqual([true, passes, passes]);
+});
+
+it.each<[string, number, (engine: Engine) => unknown, boolean]>([
+  ["between two sandboxes passes in the kernel", 3, () => {}, true],
+  ["to a service goes to the engine", 9, () => {}, false],
+  ["to a member goes to the engine", 2, () => {}, false],
+  ["to a sandbox with rules goes to the engine", 3, (engine) => engine.limit(3, [0]), false],
+  ["that is watched goes to the engine", 3, (engine) => engine.exports.watchSet(1), false],
+])("a second connection %s", (_, to, change, passes) => {
+  const [kernel, engine] = [new KernelPrograms(), new Engine("release")];
+  const flows = [{ ends: [1, to], family: 4, protocol: 6, isAnswer: false }] as const;
+  const second = inputOf(flows, { ...DATAGRAM, flags: SYN, odd: "client's port" });
+  prepare(engine, [2]);
+  engine.exports.fastPathSet(1);
+  change(engine);
+  engine.run([inputOf(flows, { ...DATAGRAM, flags: SYN })]);
+  kernel.learn(engine);
+  expect(kernel.forward(second) !== null).toBe(passes);
+  kernel.raise(0);
+  expect(kernel.forward(second)).toBeNull();
 });
 
 it("a frame to a service that the kernel can't encapsulate reaches the engine as it came", () => {

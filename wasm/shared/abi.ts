@@ -569,6 +569,8 @@ export const FAST_NEW_ADDRESS = 96; // 16 B
 export const FAST_NEW_MACS = 112; // 12 B
 export const FAST_VIP_DOMAIN = 124; // u16
 export const FAST_MAY_END = 126; // u16: 1 if the engine needn't see FIN and RST
+/** In FAST_PROTOCOL: the record is for all TCP between its two addresses, and its ports are 0. */
+export const FAST_ANY_PORTS = 0x1000000;
 export const FAST_VIP_GENERATION = 128; // u32 each
 export const FAST_COOKIE = 132; // 1 to FAST_COOKIE_MAX: the flow goes to the other host's second port (tables/second-port)
 export const FAST_COOKIE_MAX = 0xffffff;

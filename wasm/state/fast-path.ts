@@ -31,19 +31,23 @@
 // The echo requests of one ping are a flow, and so are the replies.
 //
 // A TCP flow leaves with its SYN, when no other segments are under way that later ones could overtake. The engine may have lowered the
-// SYN's MSS. That isn't repeated, because the engine gets all segments with SYN. It only gets FIN and RST if it keeps state for the
+// SYN's MSS. That isn't repeated, because the engine gets each SYN that may need it. It only gets FIN and RST if it keeps state for the
 // connection.
+//
+// If it keeps none, and no table has looked at the ports, one record is for all TCP from that address to the other, like a megaflow of Open
+// vSwitch. Further connections then never reach the engine. That rules out allowlists and services: after a change, the engine has to know
+// who opened each connection, and which member has it. It also rules out watches, so the map counts every connection.
 //
 // in   packets that gro is about to send, unless a fault is on their way
 // out  at most one record for each flow and batch; native ignores those whose ports it can't connect
 //
 // @ts-nocheck: AssemblyScript's decorators
 import {
-  DOMAIN_FLAG_ENCRYPTED, DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FDB_FLAG_STATIC, FAST_AS_IT_IS, FAST_BACKEND, FAST_CHANGE,
-  FAST_COOKIE, FAST_DESTINATION, FAST_DOMAIN, FAST_FROM_MEMBER, FAST_GENERATION, FAST_HEADER_LENGTH, FAST_IS_IPV6, FAST_LENGTH,
-  FAST_MACS, FAST_MAY_END, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS, FAST_PORT, FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE, FAST_TAKEN_BACK,
-  FAST_TO_PORT, FAST_TRANSPORT_PORTS, FAST_UDP_PORT, FAST_VIP_DOMAIN, FAST_VIP_GENERATION, FAST_VNI, PORT_FLAG_CAPTURE,
-  PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD, PORT_FLAG_NO_UDP_GSO, PORT_TAP, PORT_UNDERLAY,
+  DOMAIN_FLAG_CLAMP_MSS, DOMAIN_FLAG_ENCRYPTED, DOMAIN_FLAG_HAS_VNI, DOMAIN_FLAG_OWN_SOURCES, FAST_ANY_PORTS, FAST_AS_IT_IS, FAST_BACKEND,
+  FAST_CHANGE, FAST_COOKIE, FAST_DESTINATION, FAST_DOMAIN, FAST_FROM_MEMBER, FAST_GENERATION, FAST_HEADER_LENGTH, FAST_IS_IPV6,
+  FAST_LENGTH, FAST_MACS, FAST_MAY_END, FAST_MTU, FAST_NEW_ADDRESS, FAST_NEW_MACS, FAST_PORT, FAST_PROTOCOL, FAST_REMOTE, FAST_SOURCE,
+  FAST_TAKEN_BACK, FAST_TO_PORT, FAST_TRANSPORT_PORTS, FAST_UDP_PORT, FAST_VIP_DOMAIN, FAST_VIP_GENERATION, FAST_VNI, FDB_FLAG_STATIC,
+  PORT_FLAG_CAPTURE, PORT_FLAG_HOST, PORT_FLAG_ISOLATED, PORT_FLAG_NO_FLOOD, PORT_FLAG_NO_UDP_GSO, PORT_TAP, PORT_UNDERLAY,
 } from "../shared/abi";
 import { FAST_FLOWS, FAST_FLOWS_LENGTH, FAST_LOG, FAST_LOG_LENGTH } from "../shared/layout";
 import { FAST_LOG_MAX, FAST_MAX } from "../shared/limits";
@@ -57,9 +61,10 @@ import * as mapped from "../wire/mapped";
 import * as tcp from "../wire/tcp";
 import * as capture from "../core/capture";
 import { BALANCED, CHECKSUM_GOOD, CROSSED, FROM_UNDERLAY, NEEDS_CHECKSUM, Packet } from "../core/packet";
-import { highOf, lowOf, SOURCE } from "../core/rewrite";
+import { DESTINATION, highOf, lowOf, SOURCE } from "../core/rewrite";
 import * as trace from "../core/trace";
 import * as watch from "../core/watch";
+import * as backends from "../tables/backend";
 import * as domains from "../tables/bridge-domain";
 import * as fdb from "../tables/fdb";
 import * as neighbors from "../tables/neighbor";
@@ -230,7 +235,12 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cooki
   store<u16>(record, <u16>original.vipDomain, FAST_VIP_DOMAIN);
   store<u32>(record, vipDomain.generation, FAST_VIP_GENERATION);
   store<u16>(record, <u16>min(min(mtuOf(domain), mtuOf(vipDomain)), mtuTo(vtep)), FAST_MTU);
-  writeTransport(record, packet.protocol, frame + packet.l4);
+  if (isForAnyPorts(packet, toPort)) {
+    store<u32>(record, IP_PROTOCOL_TCP | FAST_ANY_PORTS, FAST_PROTOCOL);
+    store<u32>(record, 0, FAST_TRANSPORT_PORTS);
+  } else {
+    writeTransport(record, packet.protocol, frame + packet.l4);
+  }
   ethernet.setDestination(record + FAST_MACS, original.receiver);
   ethernet.setSource(record + FAST_MACS, original.sender);
   store<u64>(record, load<u64>(frame), FAST_NEW_MACS);
@@ -265,6 +275,19 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cooki
 /** Reports whether the engine keeps state for the connection, and so has to see its end: for a service, for rules, or for a watch. */
 @inline function needsEnd(port: u32, toPort: u32): bool {
   return original.change != FAST_AS_IT_IS || (ports.at(port).lists | ports.at(toPort).lists) != 0 || watch.armed();
+}
+
+/** Reports whether the engine would do the same with each TCP segment from this address to the other. */
+function isForAnyPorts(packet: Packet, toPort: u32): bool {
+  if (packet.protocol != IP_PROTOCOL_TCP || needsEnd(packet.port, toPort)) return false;
+  // Links between isolated ports go by ports.
+  if ((ports.at(packet.port).flags & ports.at(toPort).flags & PORT_FLAG_ISOLATED) != 0) return false;
+  const domain = domains.at(packet.domain);
+  // The kernel checks a SYN's MSS against the record's MTU, which only a domain with a VNI has.
+  if ((domain.flags & (DOMAIN_FLAG_CLAMP_MSS | DOMAIN_FLAG_HAS_VNI)) == DOMAIN_FLAG_CLAMP_MSS) return false;
+  if (domain.hadVips == 0) return true;
+  const ip = <usize>packet.offset + packet.l3;
+  return !backends.mayServe(lowOf(ip, SOURCE), highOf(ip, SOURCE)) && !backends.mayServe(lowOf(ip, DESTINATION), highOf(ip, DESTINATION));
 }
 
 @inline function writeTransport(record: usize, protocol: u32, header: usize): void {

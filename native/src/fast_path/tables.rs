@@ -391,7 +391,7 @@ impl Record<'_> {
         // Only TCP comes to this host's second port.
         let cookie = match receiver {
             0 => self.field::<u32>(FAST_COOKIE)? & FAST_COOKIE_MAX as u32,
-            _ if key.protocol == libc::IPPROTO_TCP as u32 => uplink.cookie,
+            _ if key.protocol as u8 == libc::IPPROTO_TCP as u8 => uplink.cookie,
             _ => 0,
         };
         let macs = |at: i32| Some([self.field(at)?, self.field(at + 4)?, self.field(at + 8)?]);

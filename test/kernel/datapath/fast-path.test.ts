@@ -6,7 +6,13 @@ import { PORT_MAX } from "../../../wasm/shared/limits.ts";
 import type { Engine, TapInput } from "../../support/engine/wasm.ts";
 import { type Forwarded, Hosts, type Kernel } from "../../support/fast-path/fast-path-hosts.ts";
 import { PORTS } from "../../support/fast-path/fast-path-stories.ts";
-import { expectFamiliesApart, expectNoDifference, expectNoDifferenceOfServices, TIMEOUT_MS } from "../../support/fast-path/properties.ts";
+import {
+  expectFamiliesApart,
+  expectNoDifference,
+  expectNoDifferenceOfReuse,
+  expectNoDifferenceOfServices,
+  TIMEOUT_MS,
+} from "../../support/fast-path/properties.ts";
 import { testNamespaces } from "../../support/namespaces.ts";
 
 const TC_ACT_REDIRECT = 7;
@@ -81,6 +87,11 @@ describe("known flows in the kernel", () => {
     },
     TIMEOUT_MS,
   );
+
+  it("with a reused verdict leave as if the engine had seen each frame", { timeout: 2 * TIMEOUT_MS }, async () => {
+    await prepareVeths(namespaces.path("cables"));
+    expectNoDifferenceOfReuse(new Hosts("release", new RealKernel()));
+  });
 
   it(
     "to and from services leave as if the engine had seen each frame",

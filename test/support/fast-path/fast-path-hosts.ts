@@ -60,6 +60,8 @@ export class Hosts {
   known = 0;
   /** Known ones that went to a service or came from there. */
   translated = 0;
+  /** Known ones of a flow that the engine hasn't seen. */
+  reused = 0;
 
   constructor(build: Build, kernel: Kernel) {
     this.kernel = kernel;
@@ -105,6 +107,7 @@ export class Hosts {
     if (this.#mayHaveForgotten(seen)) return;
     const expected = this.model.run([input]);
     const forwarded = this.kernel.forward(input);
+    if (forwarded !== null && !this.#seen.has(key)) this.reused++;
     this.#seen.set(key, { ...seen, [forwarded === null ? "byEngineMs" : "byKernelMs"]: this.#nowMs });
     this.frames++;
     if (forwarded === null) {

@@ -75,6 +75,7 @@ export const flows = fc
 export const ODDITIES = [
   ...["flags", "options", "extension", "first fragment", "later fragment", "tag", "padding", "cut", "long", "total length"],
   ...["transport length", "destination", "source", "source", "address", "bytes", "super-frame"],
+  ...["client's port", "server's port"],
 ] as const;
 type Oddity = (typeof ODDITIES)[number];
 
@@ -107,7 +108,8 @@ export const frames = (oddities: readonly Oddity[]): fc.Arbitrary<Frame> =>
   });
 
 function transport({ family, protocol, isAnswer }: Flow, { flags, odd, size, number, isFinished }: Frame): L4 {
-  const ports = isAnswer ? { source: 80, destination: 40000 } : { source: 40000, destination: 80 };
+  const [client, server] = [odd === "client's port" ? 40001 : 40000, odd === "server's port" ? 81 : 80];
+  const ports = isAnswer ? { source: server, destination: client } : { source: client, destination: server };
   const isSuper = odd === "super-frame";
   const checksum = isFinished && !isSuper ? ("full" as const) : ("partial" as const);
   const payload = pattern(isSuper ? 3000 + size : odd === "long" ? 1480 : size, number);
@@ -117,7 +119,7 @@ function transport({ family, protocol, isAnswer }: Flow, { flags, odd, size, num
     return (family === 4 ? icmp : icmpv6)(type, 0, Uint8Array.of(0, Number(flags === SYN), 0, number, ...payload.subarray(0, 1480)));
   }
   if (protocol === UDP) return udp({ ...ports, checksum, ...(odd === "transport length" ? { length: number } : {}) }, payload);
-  const options = (flags & SYN) !== 0 ? mssOption(1460) : new Uint8Array(0);
+  const options = (flags & SYN) !== 0 ? mssOption([1460, MTU - 60, MTU - 59, MTU - 40, MTU - 39][number % 5]!) : new Uint8Array(0);
   const dataOffset = odd === "transport length" ? { dataOffset: number & 15 } : {};
   return tcp({ ...ports, checksum, options, flags: odd === "flags" ? number : isSuper ? ACK : flags, ...dataOffset }, payload);
 }
@@ -425,6 +427,16 @@ export const stories: fc.Arbitrary<Story> = fc
   .tuple(fc.subarray([...CHANGES], { minLength: 1, maxLength: 2 }), fc.subarray([...ODDITIES], { minLength: 1, maxLength: 3 }))
   .chain(([themes, oddities]) => storiesOf(flows, themes.flat(), oddities));
 
+/** TCP over several ports between the same sandboxes, for which the kernel may reuse a verdict. */
+export const reuseStories: fc.Arbitrary<Story> = fc.subarray([...CHANGES], { minLength: 1, maxLength: 2 }).chain((themes) => {
+  const tcpFlows = fc.tuple(flows, fc.constantFrom<Flow["ends"]>([1, 2], [1, 3], [4, 5])).map(([[one], ends]) => [
+    { ...one!, protocol: TCP },
+    { ...one!, protocol: TCP, ends },
+  ]);
+  const story = storiesOf(tcpFlows, themes.flat(), ["client's port", "server's port", "address"]);
+  return fc.tuple(story, fc.boolean()).map(([one, hasService]) => (hasService ? one : { ...one, members: [] }));
+});
+
 /** Clients of the service, which also call its members directly over the same ports. */
 export const serviceStories: fc.Arbitrary<Story> = fc
   .record({ family: fc.constantFrom<4 | 6>(4, 6), protocol: fc.constantFrom(TCP, UDP) })
@@ -440,7 +452,7 @@ export const serviceStories: fc.Arbitrary<Story> = fc
       [2, 3],
     );
     const one = fc.tuple(ends, fc.constantFrom(false, false, false, true)).map(([ends, isAnswer]): Flow => ({ ...common, ends, isAnswer }));
-    return storiesOf(fc.array(one, { minLength: 2, maxLength: 4 }), MEMBER_CHANGES, ["flags", "super-frame", "address"]);
+    return storiesOf(fc.array(one, { minLength: 2, maxLength: 4 }), MEMBER_CHANGES, ["flags", "super-frame", "address", "client's port"]);
   });
 
 /** A client outside, which uses the same ports through two hosts of the mesh, for the other service, and for the members themselves. */

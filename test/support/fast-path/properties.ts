@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { ethernet, ipv6, pattern, udp } from "../engine/packet-builder.ts";
 import { Engine, type TapInput } from "../engine/wasm.ts";
 import type { Hosts, Kernel } from "./fast-path-hosts.ts";
-import { type Flow, type Frame, inputOf, prepare, serviceStories, stories } from "./fast-path-stories.ts";
+import { type Flow, type Frame, inputOf, prepare, reuseStories, serviceStories, stories } from "./fast-path-stories.ts";
 
 /** The nightly run has more than 100,000 frames. */
 export const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 40), 1300);
@@ -25,6 +25,11 @@ export function expectNoDifference(hosts: Hosts, about = stories, numRuns = RUNS
 export function expectNoDifferenceOfServices(hosts: Hosts, about = serviceStories, numRuns = RUNS): void {
   expectNoDifference(hosts, about, numRuns);
   expect(hosts.translated).toBeGreaterThan(RUNS / 4);
+}
+
+export function expectNoDifferenceOfReuse(hosts: Hosts): void {
+  expectNoDifference(hosts, reuseStories, Math.max(RUNS, 120));
+  expect(hosts.reused).toBeGreaterThan(20);
 }
 
 export const DATAGRAM: Frame = { flow: 0, backwards: false, flags: 0, odd: null, size: 20, number: 0, changed: [], isFinished: true };
