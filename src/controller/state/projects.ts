@@ -1,4 +1,5 @@
 // This host's records of projects and its claims (src/projects/records.ts) in memory, beside the cluster's rows of them.
+
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, type WeftError } from "../../base/errors.ts";
 import { nextGeneration } from "../../base/generation.ts";
@@ -21,6 +22,7 @@ import {
   readClaim,
   readProject,
 } from "../../projects/records.ts";
+import type { ComposeNames } from "../../records/projects.ts";
 import type { Id } from "../../records/records.ts";
 import type { Json, Store } from "../../store/store.ts";
 import type { ViewContext } from "./context.ts";
@@ -44,6 +46,8 @@ export class ProjectBook {
   generation = 0;
   /** Docker's Compose containers. Null: it hasn't listed them since a container last started. */
   listed: readonly ListedContainer[] | null = null;
+  /** The restricted domains in the labels of the last list. Compose creates all containers before it starts the first. */
+  announced: readonly (ComposeNames & { readonly domain: Domain })[] = [];
   /** The projects that Docker has listed without containers since the claims were last computed. The next `up` may come sooner. */
   readonly emptied = new Set<string>();
   /** Since when services have had something that no container asks for, in milliseconds. It begins again with each daemon. */

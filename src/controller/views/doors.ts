@@ -41,7 +41,14 @@ export function closedPlaces(context: ViewContext): RefusedDomain[] {
     const reason = `it was restricted on service ${service}, which has no container: start that again, give the domain to another service, or run \`weft project rm ${service}\`, after which the domain above it gets its visitors`;
     return leftRestricted(record, served).map((domain) => ({ domain, service, host: "", reason }));
   });
-  const all = [...projectsOf(context).refusedDomains.filter(({ isUntrusted }) => !isUntrusted), ...held];
+  const awaited = projectsOf(context).announced.flatMap(({ project, composeName, domain }): RefusedDomain[] => {
+    // An image's label mustn't close another project's site.
+    if (!services.some((one) => one.project === project && domainsOver(one.domains ?? [], domain).length > 0)) return [];
+    const service = `${project}/${composeName}`;
+    const reason = `it is restricted on service ${service}, which doesn't serve it yet: start its container, or remove that`;
+    return [{ domain, service, host: "", reason }];
+  });
+  const all = [...projectsOf(context).refusedDomains.filter(({ isUntrusted }) => !isUntrusted), ...held, ...awaited];
   return all.filter(({ domain }, at) => {
     const over = domainsOver(served, domain);
     return (

@@ -2,7 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../../base/errors.ts";
-import { type Domain, domainsAround, domainText, isSamePlace, placesIn } from "../../../net/domain.ts";
+import { RESTRICTIONS } from "../../../net/access.ts";
+import { type Domain, domainsAround, domainText, isSamePlace, placesIn, restrictedBy } from "../../../net/domain.ts";
 import { labelledOrMistake, strayLabel } from "../../../projects/access.ts";
 import { claimsOf, type ListedContainer, type RunningContainer } from "../../../projects/claim.ts";
 import {
@@ -160,5 +161,16 @@ export function noteListed(context: Context, listed: readonly ListedContainer[] 
   if (isDeepStrictEqual(book.listed, listed)) return;
   book.listed = listed;
   for (const [name, { isListed }] of book.claims) if (isListed && listed?.every(({ project }) => project !== name)) book.emptied.add(name);
-  if (listed !== null) book.changed();
+  if (listed === null) return;
+  book.announced = listed.flatMap(({ project, composeName, networks, domainLabel = "" }) =>
+    networks.length === 0 ? [] : restrictedIn(domainLabel).map((domain) => ({ project, composeName, domain })),
+  );
+  book.changed();
+}
+
+/** A label that can't be read may restrict any of its domains. */
+function restrictedIn(label: string): Domain[] {
+  const domains = labelledOrMistake(label);
+  if (typeof domains === "string") return placesIn(label);
+  return domains.filter((domain) => RESTRICTIONS.some((kind) => restrictedBy(domains, domain, kind) !== undefined));
 }

@@ -291,6 +291,21 @@ describe("a restricted path of another service", () => {
     },
   );
 
+  it.each([
+    ["shop", "from=lan", [`${SHOP}/admin`]],
+    ["shop", "form=lan", [`${SHOP}/admin`]],
+    ["shop", "port=81", []],
+    ["other", "from=lan", []],
+  ])("is closed or not before its container starts, in project %s with %s", async (project, option, expected) => {
+    await compose.up("shop", { web });
+    const { projects } = bench.controller;
+    projects.noteListed([{ project, composeName: "admin", networks: ["any"], domainLabel: `${SHOP}/admin,${option}` }]);
+    projects.noteListed(null);
+    expect(closed()).toEqual(expected);
+    await compose.up("shop", { web, admin });
+    expect(closed()).toEqual([]);
+  });
+
   it("isn't held if it was open", async () => {
     await withoutAdmin({ "weft.domain": `${SHOP}/admin` });
     expect(closed()).toEqual([]);
