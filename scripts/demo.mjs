@@ -1,5 +1,6 @@
 // `npm run demo`: makes three hosts of network namespaces, joins them to a cluster, and sends ping and HTTP by name across an encrypted
-// network. Then it kills the manager's daemon under traffic, and starts it again. It prints each command and result, and cleans up.
+// network. It shows the encryption, a service and an allowlist. Then it kills the manager's daemon under traffic, and starts it again.
+// It prints each command and result, and cleans up.
 //
 //   npm run demo -- --keep     keeps everything and says how to enter it
 //   npm run demo -- --clean    removes what --keep or a killed run left
@@ -7,6 +8,7 @@ import { readFileSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { build } from "./build.mjs";
+import { showAllowlist, showBalancing, showEncryption } from "./demo/features.mjs";
 import {
   ask,
   begin,
@@ -107,6 +109,12 @@ async function showTraffic() {
   const asANewSandbox = ["run", "--rm", "--network", NETWORK];
   results.push({ what: "HTTP a -> db on b, IPv6", result: await http(A, 6, ...asANewSandbox) });
   results.push({ what: "HTTP c -> db on b, IPv4", result: await http(C, 4, ...asANewSandbox) });
+  heading("The wire only carries ESP");
+  results.push(await showEncryption(NETWORK));
+  heading("A service balances over two hosts");
+  results.push(await showBalancing(NETWORK));
+  heading("An allowlist refuses what it doesn't name");
+  results.push(await showAllowlist(NETWORK));
 }
 
 async function killManager() {
