@@ -38,35 +38,35 @@ const node = (): Promise<CommandModule> => import("./node.ts");
 const keys = (): Promise<CommandModule> => import("./keys.ts");
 const diagnostics = (): Promise<CommandModule> => import("./diagnostics.ts");
 
+const START = `To use Weft in a Compose file, add the driver, and labels for HTTPS or an allowlist:
+
+  networks: { default: { driver: weft } }
+  services:
+    web:
+      labels: { weft.domain: shop.example.com, weft.egress: "db:5432, api.github.com:443" }
+`;
+
 const OWN_GROUP = "Daemon and command line:";
 
 /** The commands, by their heading in `weft --help`. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> = {
-  "Sandboxes:": {
-    run: { summary: "Create a sandbox and run a program in it", load: () => import("./run.ts") },
-    sandbox: { summary: "Manage sandboxes: create, ls, inspect, update, rm, stop, rename, exec", load: () => import("./sandbox.ts") },
-    vm: { summary: "Connect virtual machines to networks: create, ls, show, update, rm", load: () => import("./vm.ts") },
-    logs: { summary: "Show the output of a program started with `run -d`", load: () => import("./logs.ts") },
-    port: { summary: "List the port mappings of a sandbox", load: () => import("./ports.ts") },
-    inspect: { summary: "Show details of sandboxes, networks and services as JSON", load: () => import("./inspect.ts") },
-  },
-  "Networks:": {
-    network: {
-      summary: "Manage networks: create, ls, inspect, rm, prune, expose, hide, connect, disconnect",
-      load: () => import("./network.ts"),
-    },
-    project: { summary: "Show Compose projects, and delete their settings: ls, rm", load: () => import("./project.ts") },
-    service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
-    domain: { summary: "Manage domains and certificates: ls, password, cert, renew, dns, ca", load: () => import("./domain.ts") },
-    route: {
-      summary: "Manage routes to sandboxes from outside: ls, rm, config",
-      load: () => import("./route.ts"),
+  "With Docker Compose:": {
+    status: { summary: "Show the daemon's state and warnings", load: node },
+    doctor: { summary: "Check this host and the paths to its peers, and suggest fixes", load: () => import("./doctor/doctor.ts") },
+    observe: { summary: "Observe all of Docker's containers, on any network: on, off", load: () => import("./observe.ts") },
+    map: { summary: "Show a live map of connections and dropped traffic in the browser", load: () => import("./map.ts") },
+    connections: {
+      summary: "Show connections and dropped traffic",
+      load: () => import("./connections/command.ts"),
     },
     policy: {
       summary: "Manage allowlists and policies: suggest, check, allow, apply, ls, inspect, rm, explain",
       load: () => import("./policy.ts"),
     },
-    dns: { summary: "Manage the DNS cache: flush", load: node },
+    drops: { summary: "Show why packets were dropped", load: diagnostics },
+    domain: { summary: "Manage domains and certificates: ls, password, cert, renew, dns, ca", load: () => import("./domain.ts") },
+    service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
+    project: { summary: "Show Compose projects, and delete their settings: ls, stop, rm", load: () => import("./project.ts") },
   },
   "Clusters and other hosts:": {
     cluster: {
@@ -89,17 +89,28 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     grant: { summary: "Let a teammate use `weft forward`, and nothing else", load: () => import("./grant.ts") },
     tunnel: { summary: "Offer another host's API at a local socket, for gRPC clients", load: () => import("./tunnel.ts") },
   },
-  "Traffic and troubleshooting:": {
-    doctor: { summary: "Check this host and the paths to its peers, and suggest fixes", load: () => import("./doctor/doctor.ts") },
-    map: { summary: "Show a live map of connections and dropped traffic in the browser", load: () => import("./map.ts") },
-    connections: {
-      summary: "Show connections and dropped traffic",
-      load: () => import("./connections/command.ts"),
+  "Sandboxes:": {
+    run: { summary: "Create a sandbox and run a program in it", load: () => import("./run.ts") },
+    sandbox: { summary: "Manage sandboxes: create, ls, inspect, update, rm, stop, rename, exec", load: () => import("./sandbox.ts") },
+    vm: { summary: "Connect virtual machines to networks: create, ls, show, update, rm", load: () => import("./vm.ts") },
+    logs: { summary: "Show the output of a program started with `run -d`", load: () => import("./logs.ts") },
+    port: { summary: "List the port mappings of a sandbox", load: () => import("./ports.ts") },
+    inspect: { summary: "Show details of sandboxes, networks and services as JSON", load: () => import("./inspect.ts") },
+  },
+  "Networks:": {
+    network: {
+      summary: "Manage networks: create, ls, inspect, rm, prune, expose, hide, connect, disconnect",
+      load: () => import("./network.ts"),
     },
-    observe: { summary: "Observe all of Docker's containers, on any network: on, off", load: () => import("./observe.ts") },
+    route: {
+      summary: "Manage routes to sandboxes from outside: ls, rm, config",
+      load: () => import("./route.ts"),
+    },
+    dns: { summary: "Manage the DNS cache: flush", load: node },
+  },
+  "Traffic and troubleshooting:": {
     events: { summary: "Show events as they happen", load: () => import("./events.ts") },
     stats: { summary: "Show traffic per port of Weft's networks, and the engine's counters", load: () => import("./stats.ts") },
-    drops: { summary: "Show why packets were dropped", load: diagnostics },
     trace: { summary: "Show the path of packets through the engine", load: diagnostics },
     fault: {
       summary: "Inject network faults between sandboxes, for tests: add, partition, ls, rm",
@@ -114,7 +125,6 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
   [OWN_GROUP]: {
     daemon: { summary: "Run the daemon in the foreground", load: () => import("./daemon.ts") },
     gvproxy: { summary: "Replace gvproxy for podman machine and similar programs", load: () => import("./gvproxy.ts") },
-    status: { summary: "Show the daemon's state and warnings", load: node },
     info: { summary: "Show the daemon's settings and the size of the data path", load: node },
     version: { summary: "Show the versions of this program and the daemon", load: node },
     completion: { summary: "Print a completion script for bash, zsh or fish", load: () => import("./completion/command.ts") },
@@ -144,6 +154,7 @@ export async function programFor(argv: readonly string[], host: CliRun): Promise
       outputError: (text, write) => write(withRemedy(text, argv)),
       getOutHelpWidth: () => host.columns ?? 120,
     })
+    .addHelpText("before", START)
     .showHelpAfterError("(see --help)")
     .addHelpText(
       "after",

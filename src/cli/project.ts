@@ -1,6 +1,9 @@
 // weft project: Compose projects, and the settings that they keep while they are down.
+
 import type { Command } from "commander";
 import type { Project__Output } from "../api/generated/weft/v1/Project.ts";
+import { forbidden, notFound } from "../base/errors.ts";
+import { someOf } from "../base/text.ts";
 import { addCommand, addGroup } from "./command.ts";
 import type { CliRun } from "./session.ts";
 
@@ -39,6 +42,29 @@ export function register(program: Command, host: CliRun): void {
       for (const { Problem } of rows) if (Problem !== "") session.report(`warning: ${Problem}`);
     },
   }).alias("list");
+  addCommand(project, host, {
+    usage: "stop <project>",
+    summary: "Keep clients from waking a project's sleeping containers on this host, until Docker starts them",
+    examples: ["docker compose stop && weft project stop shop     # before a backup; `docker compose start` undoes both"],
+    async run(session, [name]) {
+      const { client } = session;
+      const { projects } = await client.call("project", "List", {});
+      if (!projects.some((one) => one.name === name))
+        throw notFound(`project ${name} not found; list all projects with \`weft project ls\``);
+      const here = new Set((await client.call("sandbox", "List", {})).sandboxes.map(({ id }) => id));
+      const { services } = await client.call("service", "List", {});
+      const members = services
+        .flatMap((one) => (one.project === name && one.sleep ? one.members : []))
+        .filter((one) => here.has(one.sandboxId));
+      for (const { sandboxId, sandboxName } of members.filter(({ state }) => state === "asleep")) {
+        await client.call("sandbox", "Stop", { sandbox: sandboxId });
+        session.print(`${sandboxName}\n`);
+      }
+      const awake = members.flatMap(({ state, sandboxName }) => (["asleep", "ended"].includes(state) ? [] : sandboxName));
+      if (awake.length > 0)
+        throw forbidden(`project ${name} still runs ${someOf(awake)}: run \`docker compose stop\`, and this command again`);
+    },
+  });
   addCommand<{ force?: boolean }>(project, host, {
     usage: "rm <project...>",
     summary: "Delete the settings that a project keeps, and free its domains",

@@ -56,6 +56,7 @@ import { isContainerStarting } from "./views/containers.ts";
 import { declaredNames } from "./views/declared-names.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { withAllEndpoints } from "./views/networks.ts";
+import { projectNotes } from "./views/project-notes.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { countObjects } from "./views/sandboxes.ts";
 
@@ -286,6 +287,6 @@ export class CnmController {
 
   /** What may look like a fault to the administrator, but needs no action. */
   notes(): readonly Diagnostic[] {
-    return routeNotes(this.#context);
+    return [...routeNotes(this.#context), ...projectNotes(this.#context)];
   }
 }

@@ -8,7 +8,7 @@ import { addressRange, parseAddress } from "../net/address.ts";
 import { formatRange } from "../net/port-spec.ts";
 import type { FilterTable, Variant } from "./iptables.ts";
 import { hasUfw, LAST_CHAIN } from "./iptables-rules.ts";
-import { hasUfwDocker, type Judgement, judge, USER_CHAIN, type Verdict } from "./port-verdict.ts";
+import { admitsAll, type Client, hasUfwDocker, type Judgement, judge, USER_CHAIN, type Verdict } from "./port-verdict.ts";
 import { translates } from "./rules.ts";
 import type { Blocked, NatNetwork, Publication } from "./types.ts";
 
@@ -41,6 +41,8 @@ export function closedPorts(
   let reported = 0;
   for (const { variant, table, isKnown, port, judgement } of judged) {
     const { verdict, userRule } = judgement;
+    const opened = verdict === "open" ? openedByChance({ table, port, gateways, uplinks }) : null;
+    if (opened !== null) found.set(render(opened.phrase), { interfaceNames: [], warning: opened });
     if (userRule === undefined && (verdict === "open" || (!isKnown && verdict !== "denied"))) continue;
     if (verdict === "closed" && limited.has(keyOf(port, port.family !== 4))) continue;
     const warning = warningOf(port, variant, table, judgement);
@@ -50,6 +52,19 @@ export function closedPorts(
     found.set(text, { interfaceNames: [port.interfaceName], port, warning, ...(isQuiet && { isQuiet }) });
   }
   return [...found.values()];
+}
+
+/** `ufw route allow` sees the container's port. Without an address, it opens every published port that leads to a port with that number. */
+function openedByChance(client: Client): Diagnostic | null {
+  const { table, port } = client;
+  const name = `ufw${port.family === 4 ? "" : "6"}-user-forward`;
+  const chain = table.get(name);
+  if (chain === undefined || port.isOfDocker || !translates(port) || port.hostPort === port.targetPort) return null;
+  const rules = chain.rules.filter((rule) => !/--dports? .*-j ACCEPT$/.test(rule) || /(^| )-[sdo] /.test(rule));
+  if (rules.length === chain.rules.length) return null;
+  if (admitsAll({ ...client, table: new Map(table).set(name, { ...chain, rules }) }, true) || !admitsAll(client)) return null;
+  const [warn, allow] = [diagnostic("firewall-opens-port"), command(`ufw allow ${portsOf(port, port.hostPort)}/${port.protocol}`)];
+  return warn`a rule of \`ufw route\` for port ${port.targetPort} also opens the published port ${rangeOf(port, port.hostPort)}/${port.protocol} to everyone: ${remedy`give that rule the address of its container. If you want the port open, run ${allow}`}`;
 }
 
 const rangeOf = ({ count }: Publication, first: number): string => formatRange({ first, last: first + count - 1 });

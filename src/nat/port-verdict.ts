@@ -70,6 +70,12 @@ export function judge(client: Client): Judgement {
   return { verdict: ofAll, userRule: step.at + 1 };
 }
 
+/** Reports whether a client gets in that no rule names. `isExempt`: from DOCKER-USER. */
+export function admitsAll(client: Client, isExempt?: true): boolean {
+  const walk = { ...client, outside: [client.port.family === 4 ? "0.0.0.0/0" : "::/0"], ...(isExempt && { isExempt }) };
+  return verdictOf(client, follow(walk, "FORWARD", false)) === "open";
+}
+
 const isOfUfwRoute = (chain: string): boolean => /^ufw6?-user-forward$/.test(chain);
 const isCopy = (chain: string): boolean => chain === INPUT_CHAIN || /^WEFT-\d/.test(chain);
 const isPortOption = ({ option, isNegated }: Condition): boolean => /dports?$|dstport$/.test(option) && !isNegated;

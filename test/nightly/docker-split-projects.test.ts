@@ -102,6 +102,34 @@ it("warns when the former database returns", async () => {
   expect(remedy).toContain("docker compose rm -sf db");
 });
 
+it("says that two hosts' projects with the same name are one", async () => {
+  const file = "services: { app: { image: server } }\nnetworks: { default: { driver: weft, ipam: { driver: weft } } }";
+  const both = [await projectOn(a, "twin", file), await projectOn(b, "twin", file)];
+  for (const on of both) await on("docker compose up -d");
+  await expectRemedy(
+    "project-merged",
+    () => statusOf(b),
+    () => both[1]!("docker compose down -t 0; docker compose -p staging up -d"),
+  );
+  await both[0]!("docker compose down -t 0");
+});
+
+it("keeps a sleeping database down for its backup", async () => {
+  const file = `services: { db: { image: server, hostname: db, stop_signal: SIGKILL, volumes: [/data], labels: { weft.sleep: 2s } } }
+networks: { default: { driver: weft } }`;
+  const on = await projectOn(b, "books", file);
+  await on("docker compose up -d; docker run -d --name reader --network books_default server");
+  await expectRemedy(
+    "sleep-outlasts-stop",
+    () => statusOf(b),
+    () => on("docker compose stop").then(() => b.weft("project", "stop", "books")),
+  );
+  expect(await visit(b, "reader", "db")).toBe("");
+  await on("docker compose start");
+  await expect.poll(() => visit(b, "reader", "db"), SOON).toBe("db");
+  expect((await b.cli(["project", "stop", "boks"])).stderr).toContain("project boks not found");
+});
+
 it("names the containers that `cluster leave --force` has disconnected", async () => {
   await a.weft("cluster", "leave", "--force");
   await a.weft("cluster", "init", "--advertise-address", a.address);

@@ -26,6 +26,7 @@ export const HOST = {
   "conntrack-failed": ["error", "host", "Weft can't end the connections to ports that are no longer published."],
   "egress-unenforced": ["error", "host", "The kernel refuses the rules that apply outbound rules on Docker's own bridges."],
   "firewall-blocks-network": ["error", "host", "Another firewall on this host drops the traffic that it forwards for a network."],
+  "firewall-opens-port": ["warning", "host", "A rule of `ufw route` opens a published port that ufw's other rules don't."],
   "firewall-blocks-port": ["error", "host", "ufw, firewalld or iptables closes a published port to other machines."],
   "net-admin-veth": ["error", "sandbox", "A container with NET_ADMIN can reach all networks of this host through a veth."],
   "notify-failed": ["warning", "host", "Notices can't be posted to `notify.url`."],

@@ -15,6 +15,7 @@ export const SERVICES = {
   "deploy-withheld": ["warning", "sandbox", "Other hosts don't use a member, because its host may not deploy."],
   "deploy-project-withheld": ["warning", "service", "Containers don't count as part of a project, because their host may not deploy."],
 
+  "sleep-outlasts-stop": ["note", "host", "Clients can wake a project's containers with volumes, also after `docker compose stop`."],
   "sleep-host-port": ["warning", "service", "A port with mode=host is closed while the members sleep."],
   "sleep-prevented": ["warning", "sandbox", "A member can't sleep in the way that its service asks for, and stays awake."],
   "sleep-failed": ["error", "sandbox", "Weft couldn't stop or pause an idle member, or can't tell whether it is idle."],

@@ -4,7 +4,7 @@ import { closedPorts } from "../../../src/nat/closed-ports.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
 import { layoutOf } from "../../../src/nat/iptables-rules.ts";
 import type { Blocked, Publication } from "../../../src/nat/types.ts";
-import { sentence } from "../../support/diagnostics.ts";
+import { expectRemedy, sentence } from "../../support/diagnostics.ts";
 import { UFW_DOCKER } from "../../support/firewalls/ufw-docker.ts";
 
 const PORT: Publication = {
@@ -49,7 +49,7 @@ describe.each(["flags", "state"] as const)("with ufw-docker's rules by %s", (kin
 
   it("doesn't warn of a port for the LAN, one with a rule for routed traffic, or Docker's `ports:`", () => {
     expect(advice([...rules, allow("-s 192.168.1.0/24 ")])).toEqual([]);
-    expect(advice([...rules, "ufw-user-forward -p tcp -m tcp --dport 80 -j ACCEPT"])).toEqual([]);
+    expect(advice([...rules, "ufw-user-forward -d 10.1.0.2/32 -p tcp -m tcp --dport 80 -j ACCEPT"])).toEqual([]);
     expect(advice(rules, [{ ...PORT, isOfDocker: true }])).toEqual(["quiet"]);
   });
 });
@@ -86,4 +86,15 @@ it("keeps for domains the ports that are denied on purpose, or too many to warn 
   expect(advice(["DOCKER-USER -p tcp -m tcp --dport 80 -j DROP"])).toEqual(["quiet"]);
   const many = Array.from({ length: 9 }, (_, at) => ({ ...PORT, hostPort: 9000 + at }));
   expect(advice(UFW, many).slice(-2)).toEqual(["ufw allow 9007/tcp", "quiet"]);
+});
+
+it.each([[[]], [[allow("-s 198.51.100.7/32 ")]]])("warns if `ufw route allow` for port 80 opens port 9000 past %j", async (own) => {
+  const rules = [...UFW, ...own, "ufw-user-forward -p tcp -m tcp --dport 80 -j ACCEPT"];
+  expect(blocked(rules, [{ ...PORT, hostPort: 80 }])).toEqual([]);
+  const { steps } = await expectRemedy(
+    "firewall-opens-port",
+    () => blocked(rules).map(({ warning }) => warning),
+    () => rules.push(allow()),
+  );
+  expect(steps.map(({ text }) => text)).toEqual(["ufw allow 9000/tcp"]);
 });

@@ -1,0 +1,36 @@
+// What users of Compose may not expect of their projects, although it is often what they want.
+import { someOf } from "../../base/text.ts";
+import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import type { Claim } from "../../projects/records.ts";
+import type { ViewContext } from "../state/context.ts";
+import { otherClaims, projectsOf } from "../state/projects.ts";
+
+/** Docker reports nothing when a user stops a container that sleeps. */
+function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
+  const sleeping = new Set(Array.from(context.state.sandboxes.values(), ({ asleep }) => asleep?.container?.name));
+  const withVolumes = projectsOf(context).listed?.filter((one) => one.project === project && one.hasVolume) ?? [];
+  const names = claim.services.flatMap(({ container, composeName }) =>
+    sleeping.has(container) && withVolumes.some((one) => one.composeName === composeName) ? container : [],
+  );
+  if (names.length === 0) return [];
+  const [tell, hold] = [diagnostic("sleep-outlasts-stop"), command(`weft project stop ${project}`)];
+  return [tell`clients can wake ${someOf(names)}, even after Docker's own stop command: ${remedy`before a backup, also run ${hold}`}`];
+}
+
+/** Compose names a project after its folder. If both hosts' labels ask for a service, their user means replicas. */
+function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
+  const hosts = otherClaims(context).flatMap((other) => {
+    const { names, networks, services } = other.claim;
+    if (other.project !== project || !networks.some((id) => claim.networks.includes(id))) return [];
+    const isMeant = services.some(({ name }) => claim.services.some((one) => one.name === name));
+    return !isMeant && names.some((name) => claim.names.includes(name)) ? other.hostName : [];
+  });
+  if (hosts.length === 0) return [];
+  const tell = diagnostic("project-merged");
+  return [
+    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, take one down, and give it another \`name:\``}`,
+  ];
+}
+
+export const projectNotes = (context: ViewContext): Diagnostic[] =>
+  [...projectsOf(context).claims].flatMap((entry) => [...ofSleepers(context, ...entry), ...ofNamesakes(context, ...entry)]);
