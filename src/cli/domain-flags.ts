@@ -74,6 +74,18 @@ export async function passwords(session: CliSession, flag: string, texts: readon
   return Object.fromEntries(hashes);
 }
 
+/** A domain that is added again with restrictions loses its other ones. */
+export const lostRestrictions = (before: Service__Output["domains"], after: Service__Output["domains"]): string[] =>
+  after.flatMap((domain) => {
+    const kindsOf = ({ from, passwords, auth }: typeof domain): string[] =>
+      [from.length > 0 && "from=", Object.keys(passwords).length > 0 && "password=", auth !== "" && "auth="].filter((one) => one !== false);
+    const former = before.filter((one) => domainText(one) === domainText(domain));
+    const lost = former.flatMap(kindsOf).filter((kind) => !kindsOf(domain).includes(kind));
+    return lost.length === 0
+      ? []
+      : `${domainText(domain)} no longer has ${lost.join(" or ")}: to keep that, add it again with all its options`;
+  });
+
 export function announceDomains(session: CliSession, added: readonly Domain[]): void {
   if (added.length === 0 || session.quiet) return;
   const places = added.map(({ name = "", path = "" }) => `https://${domainText({ name, path })}`);

@@ -1,4 +1,5 @@
 // weft sandbox.
+import { statSync } from "node:fs";
 import { type Command, Option } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { WeftError } from "../base/errors.ts";
@@ -233,6 +234,11 @@ function registerExec(parent: Command, host: CliRun): void {
       const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference! });
       if (sandbox!.machine !== null) throw new UsageError(`${sandbox!.name} is a virtual machine: log in there, for example over ssh`);
       await requireDaemonsHost(session, "exec", sandbox!.hostsPath || sandbox!.namespacePath);
+      // In Docker, `exec` has the user of `run`.
+      const { pid = 0 } = sandbox!.program ?? {};
+      const owner = pid > 0 ? statSync(`/proc/${pid}`, { throwIfNoEntry: false })?.uid : undefined;
+      if (user === undefined && owner && process.getuid?.() === 0)
+        session.report(`this runs as root, unlike the program of ${sandbox!.name}: for its user, add --user ${owner}`);
       const { hidden, ...given } = privilegesOf(sandbox!, session.socketPath, user);
       const options = {
         ...{ terminal: flags.tty ?? false, interactive: flags.interactive ?? false, ...given },

@@ -7,7 +7,7 @@ import { shortId } from "../base/text.ts";
 import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { composeFields, displayName } from "./documents.ts";
-import { addedDomains, announceDomains, DOMAIN_FORM, domainFields, passwords, removedDomains } from "./domain-flags.ts";
+import { addedDomains, announceDomains, DOMAIN_FORM, domainFields, lostRestrictions, passwords, removedDomains } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
 import { createServiceIfMissing } from "./if-missing.ts";
 import { groupOptions, SERVICE_GROUPS } from "./option-groups.ts";
@@ -422,6 +422,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
           : health({ ...rest, ...(given && { health: given }) }, before ? (await inspect(session, reference!)).health : null);
       if (flags.auth === "") throw new UsageError("--auth is empty: write http://SERVICE[:PORT][/PATH], or use --no-auth");
       const added = await addedDomains(session, flags.domainAdd);
+      const former = added.length === 0 ? [] : (await inspect(session, reference!)).domains;
       const settings = Object.entries(settingLabels(flags));
       const { service } = await session.client.call("service", "Update", {
         service: reference!,
@@ -447,6 +448,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
         noSleep: flags.sleep === false,
       });
       session.reportWarnings([...service!.warnings, ...sleepWarnings(service!, flags, flags.publishAdd !== undefined)]);
+      session.reportWarnings(lostRestrictions(former, service!.domains));
       session.print(`${service!.name}\n`);
       announceDomains(session, added);
     },

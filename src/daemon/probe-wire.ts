@@ -17,7 +17,7 @@ async function bound(address: string, port: number): Promise<Socket> {
     const at = `${bracketed(address)}:${port}`;
     if (code === "EADDRINUSE") {
       throw addressInUse(
-        `the cluster's UDP port ${at} is in use by another program: stop that program, or set another port with cluster.port`,
+        `the cluster's UDP port ${at} is in use by another program: stop that program, or set another port with cluster.port. Beside Docker's swarm mode, set "cluster.port": 7956 and "vxlanPort": 4790 on all hosts`,
       );
     }
     throw unavailable(`cannot receive the cluster's datagrams at ${at}: ${message}; check the daemon's underlay addresses`);

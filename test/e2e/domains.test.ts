@@ -126,6 +126,15 @@ it("lets only those pass who have a password, or whom another service knows", as
   await a.must("service", "update", "--no-auth", "web");
 });
 
+it("says which restriction a domain loses when it is added again", async () => {
+  const add = async (options: string): Promise<string> =>
+    (await a.cli(["service", "update", "--domain-add", `shop.example.org/staff,port=5000,${options}`, "web"])).stderr;
+  expect(await add("from=lan")).not.toContain("no longer");
+  expect(await add("from=192.0.2.0/24")).not.toContain("no longer");
+  expect(await add("public")).toContain("shop.example.org/staff no longer has from=");
+  await a.must("service", "update", "--domain-rm", "shop.example.org/staff", "web");
+});
+
 it("says where a member listens if the domain leads elsewhere", async () => {
   const { stderr } = await a.cli(["service", "update", "--domain-add", "old.example.org", "api"]);
   expect(stderr).toContain("api-1 listens on port 5000, not on 80: run `weft service update --domain-add old.example.org,port=5000 api`");

@@ -60,6 +60,8 @@ test("after a sleep", async () => {
   await weft("run", "-d", "--name", "member", "--network", "lab", "--service", "wiki", ...NOBODY, "--", "sleep", "1000");
   const pidOf = async (): Promise<number> => (await daemon.sandbox("member")).program!.pid;
   const first = await pidOf();
+  expect((await daemon.cli(["exec", "member", "--", "true"])).stderr).toContain("add --user 65534");
+  expect(await daemon.cli(["exec", "--user", "65534", "member", "--", "id", "-un"])).toMatchObject({ stdout: "nobody\n", stderr: "" });
   expectFew(readFileSync(`/proc/${first}/environ`, "utf8"));
   await daemon.must("service", "update", "--sleep", "1s", "wiki");
   await fallenAsleep(daemon, "member");

@@ -52,7 +52,9 @@ async function listen(host: string, port: number): Promise<Listener> {
     const { code, message } = cause as NodeJS.ErrnoException;
     const at = `${bracketed(host)}:${port}`;
     if (code === "EADDRINUSE") {
-      throw addressInUse(`the cluster's port ${at} is in use by another program: stop that program, or set another port with cluster.port`);
+      throw addressInUse(
+        `the cluster's port ${at} is in use by another program: stop that program, or set another port with cluster.port. Beside Docker's swarm mode, set "cluster.port": 7956 and "vxlanPort": 4790 on all hosts`,
+      );
     }
     if (code === "EADDRNOTAVAIL") {
       throw unavailable(

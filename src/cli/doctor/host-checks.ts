@@ -33,6 +33,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { name: "network namespaces", run: namespaces },
   { name: "the daemon's network", run: daemonsNetwork },
   { name: "nftables", run: nftables },
+  { name: "firewall reloads", run: firewallReloads },
   { name: "open files", run: openFiles },
   { name: "state directory", run: stateDirectory },
   { name: "underlay", run: underlay, isOfNetwork: true },
@@ -161,6 +162,14 @@ async function nftables({ daemon: answers, host }: Examined): Promise<Finding[] 
   if (reason !== null) return [problemOf(say`sandboxes will have no egress and no published ports${when}: ${reason}`)];
   const lack = await host.whyNoBridgeRules();
   return lack === null ? [] : [note(...parted(lack))];
+}
+
+/** Weft turns forwarding on, and only its rules limit that. A running daemon restores them at once. */
+async function firewallReloads({ host }: Examined): Promise<Finding[] | null> {
+  if (!host.names("/run/systemd/units").includes("invocation:nftables.service")) return null;
+  if (!/^\s*flush ruleset/m.test(host.read("/etc/nftables.conf") ?? "")) return [];
+  const text = "reloading nftables removes Weft's rules, and if the daemon is stopped then, this host routes for everyone";
+  return [note(text, "in /etc/nftables.conf, replace `flush ruleset` with `table inet filter; delete table inet filter`")];
 }
 
 async function openFiles({ daemon: answers, host }: Examined): Promise<Finding[] | null> {

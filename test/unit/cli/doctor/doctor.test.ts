@@ -137,6 +137,15 @@ it.each([
   expect(notes?.map((text) => text.replace(/, so .*/, ""))).toEqual(expected);
 });
 
+it.each([
+  ["flush ruleset\n", ["invocation:nftables.service"], [expect.stringContaining("routes for everyone")]],
+  ["table inet filter; delete table inet filter\n", ["invocation:nftables.service"], []],
+  ["flush ruleset\n", [], null],
+])("says whether a reload of nftables removes Weft's rules: %j with the units %j", async (text, units, expected) => {
+  const on = examined({ files: { "/etc/nftables.conf": text }, folders: { "/run/systemd/units": units } });
+  expect(await found("firewall reloads", on)).toEqual(expected);
+});
+
 describe("a healthy host", () => {
   const daemons: [string, Examined, string[]][] = [
     ["with a daemon and peers", examined({}, { daemon: served() }), []],
