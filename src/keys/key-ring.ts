@@ -13,8 +13,8 @@
 //              index - 2) up to index + 1. There are four at most, because an SPI contains the index modulo 4. So both hosts have the
 //              next key before either of them uses it
 //
-// A session of the peer is accepted if it is newer: its epoch is later, or the epoch is the same (the peer's worker died, or its state was
-// copied) and its index is higher than any before. Datagrams from older sessions are replays.
+// A session of the peer is accepted if it is newer: its epoch is later, or its index is higher than any before (the peer's worker died, or
+// its state was copied or restored). Datagrams from older sessions are replays.
 import type { EspAlgorithm } from "../datapath/declarations.ts";
 import { decodeSpi, deriveKey, EPOCH_MODULUS, encodeSpi, INDEX_MODULUS, isSealedBy, type SpiParts } from "./derived-keys.ts";
 
@@ -138,6 +138,9 @@ function* candidates({ index: center, peer }: RingState, parts: SpiParts): Gener
     const [index] = nearest(center, parts.index, FAR.back, FAR.ahead);
     for (const epoch of epochs) yield { epoch, index: index! };
   }
+  // A state directory from a backup has an earlier epoch, and isn't ahead in the ring.
+  if (first - least > EPOCH_MODULUS / 2 && first > EPOCH_MODULUS)
+    for (const index of nearest(center, parts.index, NEAR.back, INDEX_MODULUS)) yield { epoch: first - EPOCH_MODULUS, index };
   for (const [turn, epoch] of epochs.entries()) {
     const { back, ahead } = turn === 0 ? NEAR : FAR;
     for (const index of nearest(center, parts.index, back, ahead)) yield { epoch, index };
@@ -171,11 +174,10 @@ export function judge(state: RingState, from: KeyId): Verdict {
   const isKnown = peer !== null && peer.epoch === session.epoch && peer.tag === session.tag;
   if (from.index < floor || from.index < index - 1) return { kind: "answer", isLate: isKnown && state.peerIndex > from.index };
   if (isKnown) return { kind: "accept", state: heard(state, from.index) };
-  // Another session of the same epoch may have been recorded, but only at indexes up to the last one received.
+  // Another session without a later epoch may have been recorded, but only at indexes up to the last one received.
   const isNewer = peer === null || session.epoch > peer.epoch || from.index > Math.max(state.peerIndex, state.floor - 1);
   if (!isNewer) return { kind: "contend" };
-  // A session of the same epoch may have been accepted earlier, and its replay windows are lost, so nothing below this index is accepted.
-  const least = session.epoch === peer?.epoch ? from.index : floor;
-  const next = { ...state, peer: session, peerIndex: from.index, index: Math.max(index, from.index), floor: Math.max(floor, least) };
-  return { kind: "accept", state: next };
+  // Such a session may have been accepted earlier, and its replay windows are lost, so nothing below this index is accepted.
+  const least = peer !== null && session.epoch <= peer.epoch ? from.index : floor;
+  return { kind: "accept", state: { ...heard(state, from.index), peer: session, floor: Math.max(floor, least) } };
 }

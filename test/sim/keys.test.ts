@@ -28,7 +28,7 @@ function jump(host: SimHost, dice: World["random"]): void {
 
 /**
  * A start after a crash, sometimes after a restart of the machine with its clock, and sometimes with a copy of the state directory from
- * before the last start.
+ * before an earlier start.
  */
 async function restart(host: SimHost): Promise<void> {
   const { world } = host;
@@ -37,7 +37,7 @@ async function restart(host: SimHost): Promise<void> {
   await world.settle();
   if (dice.chance(0.3)) host.ahead.monotonicMs = -world.nowMs + dice.below(100_000);
   if (host.copy !== null && dice.chance(0.5)) await host.restore(host.copy);
-  else host.copy = dice.chance(0.5) ? await host.store.list("") : null;
+  else if (dice.chance(0.5)) host.copy = await host.store.list("");
   await host.start().catch(() => host.crash());
 }
 
@@ -160,14 +160,17 @@ describe("key services", () => {
     for (const { store } of world.hosts.values()) expect((await store.get(ESP_EPOCH_KEY))?.value).toBe(1);
   });
 
-  it("talk again when a state directory was copied back, and take nothing of the life that it has replaced", async () => {
+  it.each([1, 2, 3, 4, 9])("talk again with a state directory from %i starts ago, and take nothing of those starts", async (starts) => {
     const world = await meshed(77);
     await expectTalk(world, 30);
     const host = world.hosts.get(ADDRESSES[0]!)!;
     host.crash();
     const copy = await host.store.list("");
-    await host.start();
-    await expectTalk(world, 30);
+    for (let n = 0; n < starts; n++) {
+      host.crash();
+      await host.start();
+      await expectTalk(world, 30);
+    }
     const old = world.recorded.filter((sent) => sent.from === host.address);
     await host.restore(copy);
     await host.start();

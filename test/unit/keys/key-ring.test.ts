@@ -75,6 +75,7 @@ describe("the key of a datagram", () => {
 
   it.each([
     ["of the session that is known", from(5, 7, 10)],
+    ["of an earlier start", from(4, 9, 12)],
     ["of the next start", from(6, 9, 12)],
     ["of a thousand positions on", from(6, 9, 1010)],
     ["of 255 starts on", from(260, 9, 12)],
@@ -96,11 +97,15 @@ describe("the key of a datagram", () => {
   });
 
   it.each([
-    ["of an earlier start", STATE, own, from(4, 9, 12)],
     ["of 256 starts ago", later, own, from(44, 7, 12)],
     ["of another pair's seed", STATE, { ...own, seed: new Uint8Array(32).fill(8) }, from(6, 9, 12)],
     ["that we sent ourselves", STATE, peers, from(6, 9, 12)],
   ])("is not found: %s", (_, state, identity, slot) => {
     expect(recognize(state, identity, slot.spi, sealed(slot))).toBeNull();
   });
+});
+
+it("refuses a replay of an earlier start, also after a later one that was behind in the ring", () => {
+  const verdict = judge({ ...STATE, floor: 2, index: 10, peerIndex: 10 }, from(6, 9, 9));
+  expect(verdict.kind === "accept" && judge(verdict.state, from(5, 7, 10))).toEqual({ kind: "contend" });
 });
