@@ -46,11 +46,14 @@ async function make(folder: string, suite: Suite): Promise<void> {
   await debianPackages({ mmdebstrap: "mmdebstrap", gpgv: "gpgv", "debian-archive-keyring": null });
   const { mirror, keys, installed, cached } = STOCK[suite];
   const download = "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -q -y install --download-only --no-install-recommends";
+  // A machine whose mirror is a snapshot has these settings. mmdebstrap doesn't read them.
+  const ofMirror = (await run(["apt-config", "dump"])).match(/^Acquire::Check-(Valid-Until|Date) ".*"/gm) ?? [];
   await run([
     // mmdebstrap mounts file systems of this machine there, which must be gone before anything removes the folder.
     ...["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"],
     ...["mmdebstrap", "--mode=root", "--variant=minbase", `--include=${installed.join(",")}`, "--skip=cleanup/apt,check/qemu"],
     ...["--dpkgopt=force-unsafe-io", '--aptopt=Acquire::Languages "none"', '--aptopt=APT::Sandbox::User "root"'],
+    ...ofMirror.map((setting) => `--aptopt=${setting}`),
     ...cached.map((group) => `--customize-hook=${download} ${group.join(" ")}`),
     ...[suite, folder, `deb [signed-by=${resolve(ROOT, keys)}] ${mirror} ${suite} main`],
   ]);
