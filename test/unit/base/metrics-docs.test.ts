@@ -1,10 +1,12 @@
 // The table in docs/metrics.md has exactly Weft's own metrics, with their types and labels. The page names prom-client's only by their prefixes.
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { collectDefaultMetrics, Registry } from "prom-client";
 import { expect, it } from "vitest";
 import { metricsRegistry } from "../../../src/base/metrics.ts";
 import { ROOT } from "../../../src/base/paths.ts";
+import { code, expectSections, table } from "../../support/manual/made-sections.ts";
 
 const registry = metricsRegistry({
   stats: () => Promise.reject(new Error("nothing is scraped here")),
@@ -13,28 +15,21 @@ const registry = metricsRegistry({
 });
 
 /** prom-client's types leave the labels out. */
-const served = registry.getMetricsAsArray() as unknown as { name: string; type: string; labelNames: string[] }[];
+const served = registry.getMetricsAsArray() as unknown as { name: string; type: string; help: string; labelNames: string[] }[];
 
 const defaults = new Registry();
 collectDefaultMetrics({ register: defaults, prefix: "weft_" });
 const defaultNames = defaults.getMetricsAsArray().map(({ name }) => name);
 const own = served.filter(({ name }) => !defaultNames.includes(name));
 
-const words = (cell: string | undefined): string[] => [...(cell ?? "").matchAll(/`([^`]+)`/g)].map(([, word]) => word!);
-
 const page = readFileSync(join(ROOT, "docs/metrics.md"), "utf8");
-
-const described = page
-  .split("\n")
-  .filter((line) => line.startsWith("| `weft_"))
-  .flatMap((line) => {
-    const [, names, type, labels] = line.split("|");
-    return words(names).map((name) => [name, type!.trim(), ...words(labels)].join(" "));
-  });
 
 it("docs/metrics.md lists each of Weft's metrics with its type and labels", () => {
   expect(own.length).toBeGreaterThan(20);
-  expect(described.sort()).toEqual(own.map(({ name, type, labelNames }) => [name, type, ...labelNames].join(" ")).sort());
+  const rows = own.map(({ name, type, labelNames, help }) => [code(name), type, labelNames.map(code).join(", "), help]);
+  return expectSections("docs/metrics.md", "src/base/metrics.ts", "test/unit/base/metrics-docs.test.ts", {
+    metrics: table(["metric", "type", "labels", "meaning"], rows),
+  });
 });
 
 it("docs/metrics.md names the prefixes of prom-client's metrics", () => {

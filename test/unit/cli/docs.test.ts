@@ -1,10 +1,8 @@
 // The commands that docs/cli.md and `weft --help` list, compared with those that exist.
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import type { Command } from "commander";
 import { beforeAll, describe, expect, it } from "vitest";
-import { ROOT } from "../../../src/base/paths.ts";
 import { type CliRun, programFor } from "../../../src/cli/index.ts";
+import { code, expectSections, table } from "../../support/manual/made-sections.ts";
 
 const definitions = (line: readonly string[]): Promise<Command> => programFor(line, {} as CliRun);
 
@@ -20,33 +18,9 @@ beforeAll(async () => {
   commands = await Promise.all(listed.map((one) => complete(one.name())));
 });
 
-/** Returns the full names of the commands that do something, without the groups that they are in. */
-const fullNames = (among: readonly Command[], group = "weft"): string[] =>
-  among.flatMap((one) => {
-    const name = `${group} ${one.name()}`;
-    return one.commands.length === 0 ? [name] : fullNames(one.commands, name);
-  });
-
-/** Returns the full names that a text such as "weft cluster store move|backup FILE" stands for, arguments left out. */
-function namesIn(text: string): string[] {
-  const read = (words: readonly string[], among: readonly Command[], group: string): string[] => {
-    const [word, ...rest] = words;
-    if (among.length === 0 || word === undefined) return [group];
-    return word.split("|").flatMap((name) => {
-      const command = among.find((one) => one.name() === name);
-      return command === undefined ? [`${group} ${name}`] : read(rest, command.commands, `${group} ${name}`);
-    });
-  };
-  return read(text.split(" ").slice(1), commands, "weft");
-}
-
-describe("docs/cli.md", () => {
-  it("has all commands, and no others", () => {
-    const [, section = ""] = readFileSync(join(ROOT, "docs/cli.md"), "utf8").split("\n## Commands\n");
-    const cells = [...section.split("\n## ")[0]!.matchAll(/^\| (`(?:\\\||[^|])+) \|/gm)].map(([, cell]) => cell!.replaceAll("\\|", "|"));
-    const named = cells.flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].flatMap(([, text]) => namesIn(text!)));
-    expect([...new Set(named)].sort()).toEqual(fullNames(commands).sort());
-  });
+it("docs/cli.md has all commands; -u writes the table", () => {
+  const rows = listed.map((one) => [code(`weft ${one.name()}`), one.description()]);
+  return expectSections("docs/cli.md", "src/cli/index.ts", "test/unit/cli/docs.test.ts", { commands: table(["command", "purpose"], rows) });
 });
 
 describe("weft --help", () => {

@@ -83,16 +83,16 @@ describe("the length of documents", () => {
     expect(wordsOf(read("README.md"))).toBeLessThanOrEqual(600);
   });
 
-  it("is at most 40,000 words for README.md and docs/, without generated reference", () => {
+  it("is at most 37,000 words for README.md and docs/, without generated reference", () => {
     const manual = documents.filter((path) => path === "README.md" || path.startsWith("docs/"));
     const written = manual.map((path) => read(path).replaceAll(/<!-- made from .*? -->.*?<!-- end of .*? -->/gs, ""));
-    expect(wordsOf(written.join("\n"))).toBeLessThanOrEqual(40_000);
+    expect(wordsOf(written.join("\n"))).toBeLessThanOrEqual(37_000);
   });
 
-  it("is at most 800 words for the newest entry of CHANGELOG.md", () => {
+  it("is at most 600 words for the newest entry of CHANGELOG.md", () => {
     const [, newest] = read("CHANGELOG.md").split(/^(?=## )/m);
     expect(newest).toBeDefined();
-    expect(wordsOf(newest!)).toBeLessThanOrEqual(800);
+    expect(wordsOf(newest!)).toBeLessThanOrEqual(600);
   });
 });
 

@@ -1,7 +1,10 @@
 // What tests prepare for the pages on containers and their networks.
+
 import { expect } from "vitest";
+import { pull } from "../../apps/images.ts";
 import { importImages } from "../../stock/stock-images.ts";
-import { INTERNET } from "../../stock/stock-lan.ts";
+import { INTERNET, ROUTER } from "../../stock/stock-lan.ts";
+import type { StockMachine } from "../../stock/stock-machine.ts";
 import { exampleOf } from "../pages.ts";
 import { CLUSTER, composeUp, pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
@@ -15,6 +18,16 @@ $ docker swarm init --advertise-addr 192.0.2.1
 
 const withDocker: Action = ([a]) => a.installDocker();
 
+/** BusyBox stands in for gluetun. */
+async function expectVpnSidecar(a: StockMachine): Promise<void> {
+  await a.lan.point("app.example.com", a.address);
+  await a.write("vpn/compose.yaml", exampleOf("docker.md", "A VPN sidecar")[0]!.text.replace("from=lan", `from=${ROUTER}`));
+  await a.must("cd vpn && touch vpn.env && docker tag adminer qmcgaw/gluetun && docker compose up -d");
+  await expect.poll(() => a.lan.visit("https://app.example.com/"), WAITING).toBe("hello 200");
+  await a.type(`docker exec vpn-app-1 wget -qO- http://${INTERNET}/`);
+  await expect.poll(() => a.must("weft drops vpn/vpn"), WAITING).toContain("egress-denied");
+}
+
 export const CONTAINERS: Setups = {
   "docs/docker.md": {
     firstExample: {
@@ -26,9 +39,26 @@ export const CONTAINERS: Setups = {
         for (const page of ["second 200", "hello 200"])
           await expect.poll(() => a.lan.visit("https://shop.example.com/"), WAITING).toBe(page);
         expect(await a.must("docker exec shop-db-1 wget -qO- http://shop-web/")).toMatch(/^(hello|second)$/);
+        await expectVpnSidecar(a);
       },
     },
     assumed: { Docker: composeUp("docker.md"), "Several hosts": CLUSTER, "Swarm services": SWARM },
+    hasDocker: true,
+  },
+  "docs/own-proxy.md": {
+    firstExample: {
+      asUser: true,
+      before: {
+        "Docker's bridge": withDocker,
+        "image: traefik": ([a]) => pull(a, "traefik"),
+        "wiki.example.com": pointed("wiki.example.com"),
+      },
+      async after([a]) {
+        await expect.poll(() => a.lan.visit("http://wiki.example.com/"), WAITING).toBe("hello 200");
+        expect((await a.type("docker compose exec -T wiki wget -qO- http://traefik/")).output).toMatch(/can't connect|bad address/);
+        expect((await a.type("docker run --rm --network proxy busybox wget -qO- http://wiki/")).output).toContain("can't connect");
+      },
+    },
     hasDocker: true,
   },
   // test/nightly/docker-converting.test.ts checks what this page promises.
