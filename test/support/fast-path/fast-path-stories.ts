@@ -108,7 +108,7 @@ export const frames = (oddities: readonly Oddity[]): fc.Arbitrary<Frame> =>
   });
 
 function transport({ family, protocol, isAnswer }: Flow, { flags, odd, size, number, isFinished }: Frame): L4 {
-  const [client, server] = [odd === "client's port" ? 40001 : 40000, odd === "server's port" ? 81 : 80];
+  const [client, server] = [odd === "client's port" ? 40001 + (number % 16) : 40000, odd === "server's port" ? 81 : 80];
   const ports = isAnswer ? { source: server, destination: client } : { source: client, destination: server };
   const isSuper = odd === "super-frame";
   const checksum = isFinished && !isSuper ? ("full" as const) : ("partial" as const);
@@ -433,7 +433,7 @@ export const reuseStories: fc.Arbitrary<Story> = fc.subarray([...CHANGES], { min
     { ...one!, protocol: TCP },
     { ...one!, protocol: TCP, ends },
   ]);
-  const story = storiesOf(tcpFlows, themes.flat(), ["client's port", "server's port", "address"]);
+  const story = storiesOf(tcpFlows, themes.flat(), ["client's port", "client's port", "client's port", "server's port", "address"]);
   return fc.tuple(story, fc.boolean()).map(([one, hasService]) => (hasService ? one : { ...one, members: [] }));
 });
 

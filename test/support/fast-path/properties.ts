@@ -29,7 +29,7 @@ export function expectNoDifferenceOfServices(hosts: Hosts, about = serviceStorie
 
 export function expectNoDifferenceOfReuse(hosts: Hosts): void {
   expectNoDifference(hosts, reuseStories, Math.max(RUNS, 120));
-  expect(hosts.reused).toBeGreaterThan(20);
+  expect(hosts.reused).toBeGreaterThan(100);
 }
 
 export const DATAGRAM: Frame = { flow: 0, backwards: false, flags: 0, odd: null, size: 20, number: 0, changed: [], isFinished: true };
