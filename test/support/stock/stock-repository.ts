@@ -1,4 +1,4 @@
-// What a tag publishes, served with HTTPS by the router of a StockLan. It has 0.3.0 or this checkout, and scripts/publish-files.mjs makes it.
+// What a tag publishes, served with HTTPS by the router of a StockLan. scripts/publish-files.mjs makes it from a release or this checkout.
 // @needs debian-package caddy-package release:16d71a77
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
@@ -19,11 +19,13 @@ export const DOWNLOAD = `curl -fsSL ${SITE}/install.sh`;
 /** The command of the installation page. */
 export const INSTALL = `${DOWNLOAD} | sudo sh`;
 export const EARLIER = "0.3.0";
+const COMMITS = { [EARLIER]: "16d71a77", "0.4.0": "6a45e6b1" } as const;
+export type Earlier = keyof typeof COMMITS;
 
-/** Building 0.3.0's own package would take minutes. It had the same Caddy, and no weft-acme. */
+/** Building a release's own package would take minutes, so this relabels the current one. 0.3.0 had no weft-acme. */
 const EARLIER_CADDY = `dpkg-deb --raw-extract "$0" "$1.root"
-rm "$1.root/usr/lib/weft/bin/weft-acme" "$1.root/DEBIAN/prerm"
-sed -i 's/^Version: .*/Version: ${EARLIER}/' "$1.root/DEBIAN/control"
+[ $2 != 0.3.0 ] || rm "$1.root/usr/lib/weft/bin/weft-acme" "$1.root/DEBIAN/prerm"
+sed -i "s/^Version: .*/Version: $2/" "$1.root/DEBIAN/control"
 dpkg-deb -Znone --build "$1.root" "$1"
 rm -r "$1.root"`;
 
@@ -57,10 +59,10 @@ export class StockRepository {
     );
   }
 
-  async publishEarlier(): Promise<void> {
-    const caddy = join(this.#lan.folder, `weft-caddy_${EARLIER}_${debianArchitecture()}.deb`);
-    execFileSync("sh", ["-ec", EARLIER_CADDY, await caddyPackage(), caddy]);
-    await this.#publish(EARLIER, [earlierPackage(earlierWeft("16d71a77")), caddy]);
+  async publishEarlier(version: Earlier = EARLIER): Promise<void> {
+    const caddy = join(this.#lan.folder, `weft-caddy_${version}_${debianArchitecture()}.deb`);
+    execFileSync("sh", ["-ec", EARLIER_CADDY, await caddyPackage(), caddy, version]);
+    await this.#publish(version, [earlierPackage(earlierWeft(COMMITS[version])), caddy]);
   }
 
   async publishCurrent(): Promise<void> {
