@@ -195,11 +195,12 @@ export class KernelNat implements HostNat {
     });
   }
 
-  async reserve(ports: HostPort): Promise<void> {
+  async reserve(ports: HostPort, isProbe = false): Promise<void> {
     if (this.#whyNoRules !== null) this.#whyNoRules = this.#otherOwner() ?? (await this.#nft.whyUnusable());
     if (this.#whyNoRules !== null) throw unavailable(say`ports can't be published on this host: ${this.#whyNoRules}`);
     if (this.#portsAreOutside) checkOuterPort(ports);
-    this.#ports.reserve(ports);
+    if (isProbe && this.#outside === undefined) this.#ports.probe(ports);
+    else this.#ports.reserve(ports);
     if (this.#outside !== undefined) await awaitOuterPort(ports, this.#outside);
   }
 

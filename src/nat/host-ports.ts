@@ -89,6 +89,15 @@ export class HostPorts {
     else this.#take(wish);
   }
 
+  /** The same without holding a new port, for one whose owner may be starting. */
+  probe(wish: HostPort): void {
+    const key = keyOf(wish);
+    const wasHeld = this.#held.has(key);
+    this.reserve(wish);
+    const held = this.#held.get(key);
+    if (held !== undefined && !wasHeld) this.#release(key, held);
+  }
+
   #take(wish: HostPort): void {
     this.#giveUp(wish);
     const isHeld = wish.count === 1 && !wish.isShared;

@@ -246,9 +246,9 @@ export interface HostNat {
   interfaceMade(interfaceName: string): Promise<void>;
   /**
    * Throws ADDRESS_IN_USE if another program uses one of the ports. Otherwise keeps other programs from binding them, as far as possible,
-   * until a plan without them is applied.
+   * until a plan without them is applied. `isProbe`: it only checks them.
    */
-  reserve(ports: HostPort): Promise<void>;
+  reserve(ports: HostPort, isProbe?: boolean): Promise<void>;
   /** Ends the connections of addresses that sandboxes release. */
   forget(addresses: readonly string[]): Promise<void>;
   /** Candidates for ports that the user didn't choose, in the order in which to try them. */

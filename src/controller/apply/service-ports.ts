@@ -25,7 +25,7 @@ type Refusal = { readonly port: PublishedPort; readonly reason: string | Error }
 
 export const isElsewhere = ({ hostAddress }: PublishedPort): boolean => hostAddress !== null && !isOwnAddress(hostAddress);
 
-/** Returns the ports that this host can't open, with the reasons. The others are reserved until the host's rules are next applied. */
+/** Returns the ports that this host can't open, with the reasons. The others, except a door's, are reserved until rules are applied. */
 async function refusals({ state, nat }: ApplyContext, ports: readonly PublishedPort[], service: Id): Promise<Refusal[]> {
   const refused: Refusal[] = [];
   // Front doors share their ports (plan/door-ports.ts).
@@ -42,7 +42,7 @@ async function refusals({ state, nat }: ApplyContext, ports: readonly PublishedP
     }
     try {
       for (const address of hostAddress === null ? ["0.0.0.0", "::"] : [hostAddress])
-        await nat?.reserve({ protocol, hostAddress: address, hostPort, count });
+        await nat?.reserve({ protocol, hostAddress: address, hostPort, count }, doors.includes(service));
     } catch (error) {
       if (!(error instanceof WeftError)) throw error;
       refused.push({ port, reason: error });

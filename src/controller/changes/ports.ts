@@ -9,11 +9,13 @@ import type { Driver } from "../../drivers/driver.ts";
 import type { GatewayMode, HostNat } from "../../nat/types.ts";
 import { formatRange, type PortRange, type PortSpec, RELAYED_PORTS_MAX, rangeSize } from "../../net/port-spec.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
+import { isDoor } from "../../records/doors.ts";
 import { NO_PORT } from "../../records/published-ports.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort } from "../../records/records.ts";
 import { releasePorts } from "../apply/host-rules.ts";
 import type { PublishRequest } from "../checks/sandbox-request.ts";
 import { gatewayOrder } from "../plan/interfaces.ts";
+import { yielding } from "../plan/open-ports.ts";
 import { mayRelay, relays } from "../plan/publications.ts";
 import type { Context } from "../state/context.ts";
 import { PortBook } from "../state/port-book.ts";
@@ -44,6 +46,7 @@ export type PortNat = Pick<HostNat, "reserve" | "ephemeralPorts">;
 export interface PortContext {
   readonly state: Pick<Context["state"], "sandboxes" | "services"> & { readonly ports: Pick<Context["state"]["ports"], "findConflict"> };
   readonly nat?: PortNat | undefined;
+  readonly openPorts?: Context["openPorts"];
 }
 
 /** Reserving a port costs a few system calls, and the same thread serves API and DNS. */
@@ -67,7 +70,8 @@ export async function choosePorts(
   const ownPorts = new PortBook();
   for (const port of own?.kept ?? []) ownPorts.add(THIS_SANDBOX, port);
   const findConflict = (wanted: PublishedPort): Conflict | null => {
-    const other = state.ports.findConflict(wanted, own?.id ?? null);
+    const doors = yielding(context.openPorts, wanted).filter((id) => state.services.has(id) && isDoor(state.services.get(id)!));
+    const other = state.ports.findConflict(wanted, own?.id ?? null, ...doors);
     if (other !== undefined) return { port: other.port, owner: ownerName(state, other.owner) };
     const repeated = ownPorts.findConflict(wanted);
     return repeated === undefined ? null : { port: repeated.port, owner: `this ${noun}` };

@@ -3,7 +3,8 @@
 // Ports with mode=host are open only where a member runs, and lead to the first one that serves.
 
 import { isDoor } from "../../records/doors.ts";
-import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { portsOverlap } from "../../records/published-ports.ts";
+import type { Id, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { withoutOtherDoors } from "./door-ports.ts";
 
@@ -14,6 +15,11 @@ export function openPortsOf(context: Pick<PlanContext, "state" | "openPorts">, s
   const ports = context.openPorts.get(service.id) ?? service.ports;
   if (isDoor(service)) return withoutOtherDoors(context, service, ports);
   return ports.some(({ hostMode }) => hostMode) ? listOf(ports, false) : ports;
+}
+
+/** The services that don't have this port on this host, although they may publish it. Its owner here keeps it when it restarts. */
+export function yielding(openPorts: PlanContext["openPorts"] | undefined, port: PublishedPort): Id[] {
+  return [...(openPorts?.keys() ?? [])].filter((id) => !openPorts!.get(id)!.some((open) => portsOverlap(open, port)));
 }
 
 /** The member that ports with mode=host lead to on this host, and these ports. Null: there is none. */

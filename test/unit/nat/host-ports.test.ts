@@ -44,6 +44,14 @@ it("holds no more than half of the files that may be open, and says what to do",
   ports.reserve(at(1));
 });
 
+it("leaves a probed port free, unless it holds that one", () => {
+  const [ports, other] = [holding(100), holding(100)];
+  ports.probe(at(20));
+  other.reserve(at(20));
+  other.probe(at(20));
+  expect(() => ports.probe(at(20))).toThrow("address already in use");
+});
+
 it("names a port that a program has", () => {
   holding(100).reserve(at(5));
   const other = holding(100);

@@ -6,6 +6,7 @@ import { endpointKey, sandboxKey } from "../../../store/keys.ts";
 import { applyBandwidth } from "../../apply/bandwidth.ts";
 import { notePorts } from "../../apply/host-rules.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
+import { yielding } from "../../plan/open-ports.ts";
 import { attempt, commit, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, PORTS_LOCK, sandboxLock } from "../../state/locks.ts";
@@ -31,7 +32,7 @@ export async function routeContainer(context: Context, id: Id, routes: Container
     if (sandbox === undefined) return null;
     const wanted = routes.ports.length > 0 || sandbox.ports.some(({ isShared }) => isShared) ? routes.ports : sandbox.ports;
     // Weft holds no sockets for ranges of ports, so Docker can't see that they are in use.
-    const ports = wanted.filter((port) => state.ports.findConflict(port, id) === undefined);
+    const ports = wanted.filter((port) => state.ports.findConflict(port, id, ...yielding(context.openPorts, port)) === undefined);
     const refused = wanted.filter((port) => !ports.includes(port));
     const { foreign: _, stubAddress: __, leavesLikeDocker: ___, ...rest } = sandbox;
     const changed: SandboxRecord = {
