@@ -76,3 +76,15 @@ export const isRival = (own: Claim, other: Claim, service: string): boolean =>
   [own, other].every((claim) => roleIn(claim, service) === "replica" && copyIn(claim, service)!.since !== undefined) &&
   other.names.every((name) => roleIn(other, name) !== undefined) &&
   own.names.some((name) => roleIn(own, name) === undefined);
+
+/**
+ * Reports whether the other host's copy mustn't stand in for this one's. Hosts that serve different domains from copies of their own
+ * probably run different projects, whose folders have the same name.
+ */
+export function isOfOtherSite(own: Claim | undefined, other: Claim, service: string): boolean {
+  const role = roleIn(own, service) ?? (own?.names.includes(service) ? "replica" : "");
+  if (roleIn(other, service) !== "replica" || !["replica", "removed"].includes(role)) return false;
+  const namesOf = ({ services }: Claim): string[] => services.flatMap(({ domains }) => domains?.map(({ name }) => name) ?? []);
+  const [here, there] = [namesOf(own!), namesOf(other)];
+  return here.length > 0 && there.length > 0 && !here.some((name) => there.includes(name));
+}

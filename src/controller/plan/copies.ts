@@ -2,7 +2,7 @@
 // on, before the claim is stored.
 import type { EndpointRow } from "../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { copiesOf, isHeld, isRival, roleIn } from "../../projects/copies.ts";
+import { copiesOf, isHeld, isOfOtherSite, isRival, roleIn } from "../../projects/copies.ts";
 import { DOMAIN_LABEL, SERVICE_LABEL } from "../../projects/labels.ts";
 import { CLAIM_LIMITS, type Copy } from "../../projects/records.ts";
 import { replicaNamesOf } from "../../records/compose-references.ts";
@@ -51,11 +51,14 @@ export function secondCopies(context: Records): SandboxRecord[] {
   });
 }
 
-/** Returns the same test for the containers of other hosts. */
+/** Returns the same test for the containers of other hosts. It includes the copies that hold another site's data. */
 export function isSecondElsewhere(context: Records): (row: EndpointRow) => boolean {
-  const claims = otherClaims(context).filter(({ claim }) => claim.copies?.some(({ role }) => role === "second"));
-  return ({ node, project, composeName = "" }) =>
-    claims.some((one) => one.claim.node === node && one.project === project && roleIn(one.claim, composeName) === "second");
+  const claims = otherClaims(context).filter(({ claim }) => claim.copies !== undefined);
+  return ({ node, project = "", composeName = "" }) => {
+    const claim = claims.find((one) => one.claim.node === node && one.project === project)?.claim;
+    if (claim === undefined) return false;
+    return roleIn(claim, composeName) === "second" || isOfOtherSite(projectsOf(context).claims.get(project), claim, composeName);
+  };
 }
 
 export const copyWarnings = (context: Records): Diagnostic[] => [...ofSeconds(context), ...ofRivals(context)];
