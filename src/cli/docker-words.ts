@@ -139,6 +139,7 @@ const REMEDIES: readonly Remedy[] = [
   { at: /^$/, word: /^(re)?start$/, remedy: "`weft exec SANDBOX -- PROGRAM` starts a program in an existing sandbox" },
   { at: /^$/, word: /^kill$/, remedy: "`weft stop -s SIGKILL SANDBOX` kills a program immediately" },
   { at: /^$/, word: /^(config|secret|volume)$/, remedy: NO_FILES },
+  { at: /^$/, word: /^(allowlists?|egress|firewall)$/, remedy: "use the label weft.egress, and `weft policy`" },
   { at: /^$/, word: /^(image|images|pull|push|build)$/, remedy: NO_IMAGES },
 ];
 

@@ -29,7 +29,7 @@ export function registerExpose(parent: Command, host: CliRun): void {
         ({ destination, gateway }) => `    ip ${isIpv6(gateway) ? "-6 " : ""}route add ${destination} via ${gateway}\n`,
       );
       session.print(`${who} can reach all ports of the sandboxes${where}${rest}.\n`);
-      if (network!.project !== "" && network!.scope !== "global")
+      if (session.host.stdoutIsTerminal && network!.project !== "" && network!.scope !== "global")
         session.report("`docker compose down` ends this: repeat the command after the next `up`");
       if (lines.length === 0)
         return session.report(

@@ -25,7 +25,7 @@ async function expectVpnSidecar(a: StockMachine): Promise<void> {
   await a.must("cd vpn && touch vpn.env && docker tag adminer qmcgaw/gluetun && docker compose up -d");
   await expect.poll(() => a.lan.visit("https://app.example.com/"), WAITING).toBe("hello 200");
   await a.type(`docker exec vpn-app-1 wget -qO- http://${INTERNET}/`);
-  await expect.poll(() => a.must("weft drops vpn/vpn"), WAITING).toContain("egress-denied");
+  await expect.poll(() => a.must("weft drops vpn/vpn"), WAITING).toContain(`${INTERNET}:80`);
 }
 
 export const CONTAINERS: Setups = {
