@@ -259,6 +259,8 @@ export interface Sleeper {
   whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): Said | null;
   /** Finds out what `whyNoSleep` and `ports` need, just before the member falls asleep. */
   prepare?(sandbox: SandboxRecord): Promise<void>;
+  /** Names a user's command that runs in the member, such as a dump. Null: there is none. */
+  runningCommand?(sandbox: SandboxRecord): Promise<string | null>;
   /** The ports at which the member listens: "80/tcp". */
   ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]>;
   sleep(sandbox: SandboxRecord, mode: SleepMode): Promise<void>;

@@ -159,13 +159,14 @@ export class IdleMembers {
     else this.#used(sandbox, null);
   }
 
-  /** A member that works on a request is silent, but not idle. The kernel is only asked while the member is about to sleep. */
+  /** A member that works on a request or a command is silent, but not idle. That is only checked while the member is about to sleep. */
   async #noteUnanswered(member: SleepyMember): Promise<void> {
     const { controller } = this.#options;
     const times = this.#times.get(member.sandbox.id);
     if (times === undefined || !this.#isDue(member, times)) return;
     const client = await controller.unansweredClient(member.sandbox);
-    if (client !== null) this.#used(member.sandbox, controller.clientName(client));
+    const by = client === null ? await controller.runningCommand(member.sandbox) : controller.clientName(client);
+    if (by !== null) this.#used(member.sandbox, by);
   }
 
   /** Reports whether the member has been idle for long enough, and may sleep. */

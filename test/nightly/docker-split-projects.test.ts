@@ -1,5 +1,5 @@
 // A project with its app on host a and its database on host b, and the slips of its user. Each test continues where the last one ended.
-// @needs partner:docker26:newest
+// @needs partner:docker26:newest partner:door:newest
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
@@ -9,6 +9,7 @@ import { projectOn, statusOf, visit } from "../support/docker/docker-user.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 const DOCKER = await unpackPartner("docker26", "newest");
+const CADDY = await unpackPartner("door", "newest");
 /** Weft answers all names for a container with an allowlist, and otherwise only those that Docker mustn't. */
 const newsOn = (host: string): string => `services:
   app: { image: server, depends_on: [db] }
@@ -36,6 +37,7 @@ async function databases(): Promise<string[]> {
 beforeAll(async () => {
   world = await dockerHosts(2, [], DOCKER);
   [a, b] = world.hosts as [DockerHost, DockerHost];
+  a.machine.environment = { ...a.machine.environment, PATH: `${CADDY}/bin:${a.machine.environment.PATH}` };
   await Promise.all([a, b].flatMap((host) => [host.startWeft(), host.startDocker()]));
   await Promise.all([a, b].map((host) => serverImage(host, "server", 80)));
   [onA, onB] = [await projectOn(a, "news", newsOn("a")), await projectOn(b, "news", newsOn("b"))];
@@ -114,11 +116,35 @@ it("says that two hosts' projects with the same name are one", async () => {
   await both[0]!("docker compose down -t 0");
 });
 
+it("keeps two sites with one project name away from each other's database, and leaves port 80 to a worker's own proxy", async () => {
+  const siteOf = (name: string): string => `services:
+  ${name}: { image: server, labels: { weft.domain: ${name}.internal } }
+  db: { image: server, hostname: db-of-${name}, volumes: [/data] }
+networks: { default: { driver: weft, ipam: { driver: weft } } }`;
+  const proxyWith = (options: string): string => `services: { web: { image: server, hostname: proxy, ports: ["80:80"] } }
+networks: { default: { driver: weft, driver_opts: { ${options} } } }`;
+  await (await projectOn(b, "proxy", proxyWith("")))("docker compose up -d");
+  const both = [await projectOn(a, "docker", siteOf("wiki")), await projectOn(b, "docker", siteOf("blog"))];
+  for (const on of both) await on("docker compose up -d");
+  await expect.poll(() => a.weft("domain", "ls"), SOON).toMatch(/blog.internal.*wiki.internal/s);
+  await expect.poll(() => visit(a, "docker-wiki-1", "blog"), SOON).not.toBe("");
+  await both[0]!("docker compose stop -t 0 db");
+  expect([await visit(a, "docker-wiki-1", "db"), await visit(b, "docker-blog-1", "db")]).toEqual(["", "db-of-blog"]);
+
+  for (const options of ["", 'weft.gateway: "true"']) {
+    await (await projectOn(b, "proxy", proxyWith(options)))("docker compose down -t 0; docker compose up -d");
+    await expect.poll(() => visit(a, "docker-wiki-1", b.address), SOON).toBe("proxy");
+  }
+  for (const on of both) await on("docker compose down -t 0");
+});
+
 it("keeps a sleeping database down for its backup", async () => {
-  const file = `services: { db: { image: server, hostname: db, stop_signal: SIGKILL, volumes: [/data], labels: { weft.sleep: 2s } } }
+  const file = `services: { db: { image: server, hostname: db, stop_signal: SIGKILL, volumes: [/data], labels: { weft.sleep: 4s },
+  healthcheck: { test: [CMD, /bin/busybox, sleep, "2"], interval: 10ms } } }
 networks: { default: { driver: weft } }`;
   const on = await projectOn(b, "books", file);
-  await on("docker compose up -d; docker run -d --name reader --network books_default server");
+  expect(await on("docker compose up -d; docker exec books-db-1 /bin/busybox sleep 12 && echo dumped")).toContain("dumped");
+  await on("docker run -d --name reader --network books_default server");
   await expectRemedy(
     "sleep-outlasts-stop",
     () => statusOf(b),

@@ -7,7 +7,16 @@ import { whileHeld } from "../changes/sandboxes/transient.ts";
 import { checkDoorService, closeDoorService, openDoorService } from "../changes/services/door.ts";
 import { refuseLeftPorts } from "../changes/services/door-wait.ts";
 import { reviewLentPorts } from "../changes/sleep/lent-ports.ts";
-import { beginSleep, countClients, fallAsleep, finishSleep, unansweredClient, wakeMember, wakeTargeted } from "../changes/sleep/members.ts";
+import {
+  beginSleep,
+  countClients,
+  fallAsleep,
+  finishSleep,
+  runningCommand,
+  unansweredClient,
+  wakeMember,
+  wakeTargeted,
+} from "../changes/sleep/members.ts";
 import { removePlaceholder } from "../changes/sleep/placeholders.ts";
 import { noteRefusedClient, refusedClient } from "../changes/sleep/refused.ts";
 import { backendsBehind } from "../plan/backends.ts";
@@ -108,6 +117,7 @@ export const SLEEP = {
   reviewLentPorts,
   countClients,
   unansweredClient,
+  runningCommand,
   keptAwake: ({ members }: Context, id: Id, by: string): void => members.keptAwake(id, by),
   serviceAt: sleepyServiceAt,
   mayWake,

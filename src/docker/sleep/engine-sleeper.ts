@@ -14,6 +14,7 @@ import { PROTOCOLS } from "../../net/port-spec.ts";
 import type { Id, PublishedPort, SandboxRecord, SleepMode } from "../../records/records.ts";
 import type { Bindings, Inspected } from "../mirror/answers.ts";
 import { type DockerApi, DockerRefusal } from "../mirror/api.ts";
+import { type HealthConfig, healthCommand } from "./early-health.ts";
 
 /** A container may have a stop timeout of its own. */
 const ACTION_MS = 120_000;
@@ -174,6 +175,21 @@ export abstract class EngineSleeper implements Sleeper {
     if (known.isRemovedAtEnd) return say`${name} would remove it when it stops: run it without --rm, or ${ADD_PAUSE}`;
     if (!known.hasLoosePorts || known.published.length === 0) return null;
     return say`${name} would assign different host ports when it restarts: specify the host port, as in 8080:80, or ${ADD_PAUSE}`;
+  }
+
+  async runningCommand(sandbox: SandboxRecord): Promise<string | null> {
+    const { api, engine } = this.#options;
+    const path = `/containers/${this.idOf(sandbox)}/json`;
+    const { ExecIDs, Config = {} } = await this.asked(() => api.get<{ ExecIDs?: string[] | null; Config?: HealthConfig }>(path));
+    for (const id of ExecIDs ?? []) {
+      const exec = await api.find<{ Running: boolean; ProcessConfig: { entrypoint: string; arguments: string[] | null } }>(
+        `/exec/${id}/json`,
+      );
+      if (!exec?.Running) continue;
+      const words = [exec.ProcessConfig.entrypoint, ...(exec.ProcessConfig.arguments ?? [])];
+      if (words.join() !== healthCommand(Config)?.join()) return `${engine} exec`;
+    }
+    return null;
   }
 
   async ports(sandbox: SandboxRecord, protocol: "tcp" | "udp"): Promise<readonly string[]> {

@@ -23,6 +23,7 @@ dpkg-deb --fsys-tarfile /var/cache/apt/archives/busybox-static_*.deb | tar -xO .
 chmod +x bin/busybox
 for name in $(bin/busybox --list | grep -vx busybox); do ln -s busybox "bin/$name"; done
 echo hello > www/index.html
+printf "#!/bin/sh\\nwget -qO /dev/null 127.0.0.1:5432" > bin/pg_isready; chmod +x bin/pg_isready
 # After SIGTERM, it stops listening and finishes its open requests, as real servers do. httpd has a process for each.
 cat > bin/serve <<'END'
 #!/bin/sh

@@ -181,6 +181,12 @@ export async function unansweredClient({ namespaces, log }: Context, sandbox: Sa
   }
 }
 
+/** As in `Sleeper`. An engine that doesn't answer can't stop the member either, and `fallAsleep` reports that. */
+export async function runningCommand(context: Context, sandbox: SandboxRecord): Promise<string | null> {
+  const asked = sleeperOf(context, sandbox).runningCommand?.(sandbox);
+  return (await asked?.catch(() => null)) ?? null;
+}
+
 /** If the name is that of a container that is stopped while it sleeps, or its placeholder's: no call starts it again. Null: it isn't. */
 export function stopSleeper(context: Context, reference: string): Promise<SandboxRecord> | null {
   const named = [...context.state.sandboxes.values()].find(({ asleep }) => asleep?.container?.name === reference);
