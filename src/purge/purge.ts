@@ -11,7 +11,7 @@
 import { existsSync, lstatSync, readdirSync, readFileSync, rmdirSync, rmSync, unlinkSync } from "node:fs";
 import { connect } from "node:net";
 import { dirname, join, resolve } from "node:path";
-import { forbidden } from "../base/errors.ts";
+import { forbidden, orNull } from "../base/errors.ts";
 import {
   cniPaths,
   connectionsPath,
@@ -181,7 +181,8 @@ function removeSocket(path: string): boolean {
   for (const beside of Object.values(cniPaths(path))) rmSync(beside, { recursive: true, force: true });
   // This folder is also ours, whatever the socket: the lock for the host's rules is there (nat/claim.ts).
   const folder = dirname(DEFAULT_SOCKET);
-  if (existsSync(folder) && readdirSync(folder).length === 0) rmdirSync(folder);
+  // It stays if it isn't empty, or is root's while this daemon was rootless.
+  orNull(() => rmdirSync(folder));
   return there;
 }
 
