@@ -2,11 +2,12 @@
 //
 // A Caddy that has ended starts again in the same sandbox, which needs no manager. A new version of Caddy gets a second sandbox. When that
 // serves, the first one drains and stops, while its answers tell clients to open new connections.
+
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
-import { unavailable } from "../base/errors.ts";
+import { orNull, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { command, remedy, say } from "../base/phrase.ts";
 import { withReserve } from "../base/reserve.ts";
@@ -30,7 +31,7 @@ import type { HostRows } from "./host-rows.ts";
 import { keptSign } from "./kept.ts";
 import { admitsFewer } from "./reloads.ts";
 import type { DoorSettings } from "./settings.ts";
-import { type Signs, writeSigns } from "./signs.ts";
+import { replaceSign, type Signs, writeSigns } from "./signs.ts";
 import type { Sites } from "./sites.ts";
 import { Starts } from "./starts.ts";
 import { type UpstreamState, Upstreams } from "./upstreams.ts";
@@ -147,11 +148,24 @@ export class Door {
   /** Call this when a member of the service has changed. Its requests go to the VIP until the next round, which may wait for a reload. */
   doubt(service: string): void {
     this.#doubted.add(service);
-    if (this.#sites.some((site) => site.service === service)) this.signAgain();
+    if (this.#sites.some((site) => site.service === service)) this.#signAgain();
+  }
+
+  /** Throws if the list of limited callers has changed, and can't be written. */
+  followAllowlists(): void {
+    const { controller, listed, isShared } = this.#options;
+    if (controller.doors.service(isShared) === null) return;
+    const text = limitedText(controller.doors.limitedCallers(listed));
+    for (const sandbox of this.sandboxes) {
+      const signed = this.#signed.get(sandbox.id);
+      // The last daemon's door serves before this one's first round, which reports failures.
+      if (signed === undefined) orNull(() => replaceSign(this.#folderOf(sandbox), LIMITED_SIGN, text));
+      else if (signed.get(LIMITED_SIGN) !== text) this.#sign(sandbox, signed);
+    }
   }
 
   /** Brings the signs up to date that can't wait for a round. Throws if they can't be written. */
-  signAgain(): void {
+  #signAgain(): void {
     for (const sandbox of this.sandboxes) if (this.#signed.has(sandbox.id)) this.#sign(sandbox, this.#signed.get(sandbox.id)!);
   }
 

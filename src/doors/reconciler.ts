@@ -395,7 +395,7 @@ export class Reconciler {
 
   /** Tells this host's doors which containers have an allowlist. Throws if that fails. */
   followAllowlists(): void {
-    for (const { door } of this.#sides) door.signAgain();
+    for (const { door } of this.#sides) door.followAllowlists();
   }
 
   #keepChallenges({ isShared, door, challenges }: Side): void {

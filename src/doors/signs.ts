@@ -24,17 +24,25 @@ export const hashedSignText = (name: string): string => `{file.${FOLDER}/${SIGNS
 
 /** Gives the door's folder exactly these signs. `written`: those of the last call, which needn't be written again. */
 export function writeSigns(folder: string, signs: Signs, written: Signs = new Map()): void {
+  mkdirSync(join(folder, SIGNS), { recursive: true });
+  inSigns(folder, (at) => {
+    const present = new Set(readdirSync(at("")));
+    for (const name of present) if (!signs.has(name)) rmSync(at(name));
+    for (const [name, text] of signs) if (!present.has(name) || written.get(name) !== text) replace(at(name), at(NEW), text);
+  });
+}
+
+/** Writes one sign of a door that has some. */
+export const replaceSign = (folder: string, name: string, text: string): void => inSigns(folder, (at) => replace(at(name), at(NEW), text));
+
+function inSigns(folder: string, work: (at: (name: string) => string) => void): void {
   const path = join(folder, SIGNS);
-  mkdirSync(path, { recursive: true });
   // The door's user owns the folder above, and could make the path lead elsewhere.
   const descriptor = openSync(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
   try {
     if (fstatSync(descriptor).uid !== process.geteuid!()) throw unavailable(say`${path} belongs to another user: ${remedy`remove it`}`);
     fchmodSync(descriptor, 0o755);
-    const at = (name: string): string => `/proc/self/fd/${descriptor}/${name}`;
-    const present = new Set(readdirSync(at("")));
-    for (const name of present) if (!signs.has(name)) rmSync(at(name));
-    for (const [name, text] of signs) if (!present.has(name) || written.get(name) !== text) replace(at(name), at(NEW), text);
+    work((name) => `/proc/self/fd/${descriptor}/${name}`);
   } finally {
     closeSync(descriptor);
   }

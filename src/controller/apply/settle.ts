@@ -204,7 +204,16 @@ async function declare(context: ApplyContext, found: Changes, options: SettleOpt
   const changes = ordered(context, found);
   const before = new Map(Array.from(changes.keys(), (owner) => [owner, declared.get(owner)?.declaration]));
   const all = remote.size === 0 ? changes : new Map([...changes, ...remote]);
-  const done = datapath.declareAll(all, options).catch((error: Error) => new Map(Array.from(all.keys(), (owner) => [owner, error])));
+  const apply = async (): ReturnType<typeof datapath.declareAll> => {
+    try {
+      if (changes.size > 0) context.door.host?.followAllowlists?.();
+    } catch (error) {
+      // A rule for its own subnet lets a sandbox reach the door at the gateway, so the door must know of it first.
+      if ([...changes.values()].some((one) => one?.rules?.length)) throw error;
+    }
+    return await datapath.declareAll(all, options);
+  };
+  const done = apply().catch((error: Error) => new Map(Array.from(all.keys(), (owner) => [owner, error])));
   for (const [owner, declaration] of changes) declared.set(owner, { declaration: declaration ?? NOTHING, done });
   const failures: ReadonlyMap<string, Error> = await done;
   if (refused !== undefined) for (const [owner, error] of failures) if (remote.has(owner)) refused(owner, error);

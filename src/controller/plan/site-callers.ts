@@ -4,7 +4,7 @@ import { covers } from "../../net/domain.ts";
 import { containsAddress, containsPrefix, parsePrefix, tryParsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { type Allowed, allowedFor } from "../../policy/words.ts";
-import { HTTPS_PORT } from "../../records/domains.ts";
+import { HTTPS_PORT, hasDomains } from "../../records/domains.ts";
 import { isAtLoopback, isDoor } from "../../records/doors.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -44,7 +44,10 @@ export interface LimitedCaller {
   readonly names: readonly string[];
 }
 
-/** The sandboxes with an allowlist, unless that allows the host itself, or `listed`, the setting `door.private`, singles them out. */
+/**
+ * The sandboxes with an allowlist that doesn't allow the host itself, and those with an egress policy on a network of the door. `listed`,
+ * the setting `door.private`, may exempt them.
+ */
 export function limitedCallers(context: Records & Pick<PlanContext, "names">, listed: readonly string[]): LimitedCaller[] {
   const { state, attached } = context;
   const prefixes = listed.flatMap((word) => tryParsePrefix(word.includes("/") ? word : `${word}/${isIpv6(word) ? 128 : 32}`) ?? []);
@@ -52,6 +55,10 @@ export function limitedCallers(context: Records & Pick<PlanContext, "names">, li
     const names = domains.flatMap((one) => (isForLan(domains, one) ? one.name : []));
     return names.length === 0 ? [] : { names, networks: state.endpointsOfService(id).map(({ networkId }) => networkId) };
   });
+  const beside = new Set(
+    [...state.services.values()].filter(hasDomains).flatMap(({ id }) => state.endpointsOfService(id).map(({ networkId }) => networkId)),
+  );
+  const hasPolicies = [...beside].some((id) => state.networks.get(id)?.policies?.length);
   const callersOf = (sandbox: SandboxRecord): LimitedCaller[] => {
     const views = viewEndpoints(context, sandbox);
     const ofHost = (context.names.extraHosts?.(sandbox) ?? []).filter(({ address }) => attached.addresses.includes(address));
@@ -62,8 +69,10 @@ export function limitedCallers(context: Records & Pick<PlanContext, "names">, li
       );
     return views.flatMap((view) => {
       const lists = listsOf(context, sandbox, view).map(({ allowed }) => allowed);
-      if (lists.every(allowsHost)) return [];
+      const isConfined = beside.has(view.network.id) && closingPolicies(context, sandbox, view, "egress").length > 0;
+      if (!isConfined && lists.every(allowsHost)) return [];
       const isNamed = (name: string): boolean =>
+        lists.length > 0 &&
         lists.every(
           (list) => allowedFor(list, name, false).length > 0 || list.some((one) => one.kind === "name" && covers(name, one.name)),
         );
@@ -77,5 +86,5 @@ export function limitedCallers(context: Records & Pick<PlanContext, "names">, li
   };
   return sites.length === 0
     ? []
-    : [...state.sandboxes.values()].filter((one) => !isDoor(one) && isLimited(context, one)).flatMap(callersOf);
+    : [...state.sandboxes.values()].filter((one) => !isDoor(one) && (hasPolicies || isLimited(context, one))).flatMap(callersOf);
 }

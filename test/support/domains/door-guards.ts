@@ -230,6 +230,16 @@ export function testGuards(caddy: () => Promise<string>): void {
     expect(answerIn(await daemon.host.must([...CURL, ...byGateway, "https://inside.internal/"])).status).toBe(200);
   });
 
+  it("knows of an allowlist or an egress policy before the sandbox's first request", async () => {
+    const request = [...CURL, "--connect-to", "::10.78.0.1:", "https://inside.internal/"];
+    const first = async (...flags: string[]): Promise<number> =>
+      answerIn(await daemon.must("run", "--rm", "--network", "shop", ...flags, "--", ...request)).status;
+    expect([await first("--egress", SHOP), await first("--egress", SHOP)]).toEqual([403, 403]);
+    await daemon.must("policy", "allow", "-y", "--network", "shop", "--name", "near", "--from", "kind=near", "--to", SHOP);
+    expect([await first("--label", "kind=near"), await first("--ip", "10.78.0.99")]).toEqual([403, 200]);
+    await daemon.must("policy", "rm", "near");
+  });
+
   it("shows them to a sandbox whose address door.private lists", async () => {
     await daemon.must("sandbox", "create", "--network", "shop", "--ip", LISTED_SANDBOX, "monitor");
     expect(await from("monitor", "inside.internal", "-4")).toBe(200);
