@@ -45,7 +45,7 @@ async function candidates(line: string): Promise<string[]> {
 describe("completion", () => {
   it.each([
     ["ne", ["network", "neigh"]],
-    ["p", ["port", "project", "policy", "peer", "ps"]],
+    ["p", ["policy", "project", "peer", "port", "ps"]],
     ["help ne", ["network", "neigh"]],
     ["network r", ["rm"]],
     ["network rm ", ["lab", "prod"]],
