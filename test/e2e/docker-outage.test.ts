@@ -43,21 +43,24 @@ afterAll(() => world?.end());
 const named = async (): Promise<string[]> => Object.keys(await failedStarts(host)).sort();
 
 it("starts what Docker would have kept running, and names the others", async () => {
-  await expect.poll(named, SOON).toEqual(["broken", "new", "plain", "stopped"]);
+  await expect.poll(named, SOON).toEqual(["broken", "new", "plain"]);
   await expect.poll(() => host.log, SOON).toMatch(/started a container that Docker couldn't start while Weft was down container=wanted/);
-  expect(await running(host)).toEqual(["wanted"]);
-  expect((await failedStarts(host)).broken).toMatch(/its next start failed too \(.*volume.*\): fix that, and run `docker start broken`/);
+  // The user's last word on "stopped" was to start it.
+  await expect.poll(() => running(host), SOON).toEqual(["stopped", "wanted"]);
+  await expect
+    .poll(async () => (await failedStarts(host)).broken, SOON)
+    .toMatch(/its next start failed too \(.*volume.*\): fix that, and run `docker start broken`/);
   expect(await host.weft("status")).toContain("container plain didn't start because Weft was down: start it with `docker start plain`");
 });
 
 it("names them until they run or are removed, and starts none twice", async () => {
   mkdirSync(volume());
+  await host.command("stop", "-t", "0", "stopped");
   await host.killWeft();
-  await host.command("rm", "stopped");
-  await host.startWeft();
-  await expect.poll(named, SOON).toEqual(["broken", "new", "plain"]);
-  await host.command("rename", "plain", "renamed");
   await host.command("rm", "new");
+  await host.startWeft();
+  await expect.poll(named, SOON).toEqual(["broken", "plain"]);
+  await host.command("rename", "plain", "renamed");
   await expect.poll(named, SOON).toEqual(["broken", "renamed"]);
   expect(await running(host)).toEqual(["wanted"]);
   for (const name of ["broken", "renamed"]) await followAdvice(host, name);
