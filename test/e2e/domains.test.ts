@@ -197,13 +197,23 @@ it("renews with a new key on request, and starts a Caddy again that has died", a
   expect(await b.must("logs", "door-b")).not.toContain('"error"');
 });
 
-it("renews when the authority asks for it, and moves to the port in the settings", async () => {
+it("renews when the authority asks for it", async () => {
   const { Serial } = (await domainRow(a, "shop.example.com"))!;
-  await doors.demandRenewal(A, SHOP);
+  const chain = await eventually("the door shows the last test's certificate", async () => {
+    const { stdout } = await doors.curl(A, SHOP, "-o", "/dev/null", "-w", "%{certs}");
+    return stdout.toUpperCase().includes(Serial) ? stdout : undefined;
+  });
+  // The old daemon mustn't begin an order that its end interrupts.
+  await a.sigterm();
+  await doors.demandRenewal(chain);
+  await a.start();
+  // After a failed question or order, the next one is a minute later.
+  await expect.poll(() => domainRow(a, "shop.example.com"), { timeout: 150_000 }).not.toMatchObject({ Serial });
+});
+
+it("moves to the port in the settings", async () => {
   await a.sigterm();
   await a.start(["--set", "door.httpsPort=8443"]);
-  // A challenge can fail while the ports move. The next order is a minute later.
-  await expect.poll(async () => (await domainRow(a, "shop.example.com"))?.Serial, { timeout: 150_000 }).not.toBe(Serial);
   for (const address of [A, B]) await doors.opened(address, `${SHOP}:8443/`);
 });
 

@@ -172,10 +172,9 @@ export class DoorHosts {
     }
   }
 
-  /** Makes pebble answer that the certificate, which the URL shows at `address`, should have been renewed by now. */
-  async demandRenewal(address: string, url: string): Promise<void> {
-    const { stdout } = await this.curl(address, url, "-o", "/dev/null", "-w", "%{certs}");
-    const [Certificate] = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/.exec(stdout)!;
+  /** Has pebble ask for the renewal of the first certificate in this text. */
+  async demandRenewal(chain: string): Promise<void> {
+    const [Certificate] = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/.exec(chain)!;
     const ARIResponse = JSON.stringify({ suggestedWindow: { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" } });
     const curl = [
       "curl",
