@@ -127,11 +127,11 @@ export function upgradeJourney(earlier: Earlier, more?: More): void {
     await a.write("shop/compose.yaml", project("shop", "172.30.1.0/24", `weft.domain: "${SHOP} ${LIVE},port=8000"`));
     await b.write("blog/compose.yaml", project("blog", "172.30.2.0/24"));
     await Promise.all([a.must("cd shop && docker compose up -d"), b.must("cd blog && docker compose up -d")]);
-    expectMore = await more?.(a, b);
   });
   afterAll(() => lab.dispose());
 
   it(`has connections of every kind under ${earlier}`, async () => {
+    expectMore = await more?.(a, b);
     const visitor = await holder(lan.router);
     const programs = new Map<string, Background>();
     const sides = [[a, "shop", b, "blog"] as const, [b, "blog", a, "shop"] as const];
