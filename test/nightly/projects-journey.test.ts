@@ -38,7 +38,7 @@ async function expectShopAcrossDownAndUp(): Promise<void> {
   await expectShop();
   for (const [machine] of placed) await compose(machine, "down");
   await expect.poll(() => a.must("weft network ls; weft service ls"), WAITING).not.toContain("shop");
-  expect(await a.must("weft project ls")).toMatch(/^shop +dormant .* 1 password, 1 policy$/m);
+  await expect.poll(() => a.must("weft project ls"), WAITING).toMatch(/^shop +dormant .* 1 password, 1 policy$/m);
   for (const [machine, services] of placed.toReversed()) await compose(machine, `up -d ${services}`);
   await expectShop();
 }
