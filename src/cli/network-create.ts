@@ -137,7 +137,7 @@ async function create(session: CliSession, name: string, flags: CreateFlags): Pr
   session.print(`${network!.id}\n`);
   // Scripts that have always got a plain network needn't hear of it.
   if (session.host.stdoutIsTerminal && network!.driver === "overlay" && !("encrypted" in network!.options) && warnings.length === 0)
-    session.report(`network ${name} isn't encrypted between hosts: for that, create it with --opt encrypted`);
+    session.report(`network ${name} isn't encrypted between hosts: to encrypt it, create it with --opt encrypted`);
 }
 
 export function registerCreate(parent: Command, host: CliRun): void {

@@ -30,7 +30,7 @@ export function registerExpose(parent: Command, host: CliRun): void {
       );
       session.print(`${who} can reach all ports of the sandboxes${where}${rest}.\n`);
       if (session.host.stdoutIsTerminal && network!.project !== "" && network!.scope !== "global")
-        session.report("`docker compose down` ends this: repeat the command after the next `up`");
+        session.report("`docker compose down` removes the network: expose it again after the next `up`");
       if (lines.length === 0)
         return session.report(
           "warning: this host has no address that clients can reach, so they can't route through it: repeat this command when it has one",

@@ -56,10 +56,10 @@ export function register(program: Command, host: CliRun): void {
       const members = services
         .flatMap((one) => (one.project === name && one.sleep ? one.members : []))
         .filter((one) => here.has(one.sandboxId));
-      for (const { sandboxId, sandboxName } of members.filter(({ state }) => state === "asleep")) {
-        await client.call("sandbox", "Stop", { sandbox: sandboxId });
-        session.print(`${sandboxName}\n`);
-      }
+      const asleep = members.filter(({ state }) => state === "asleep");
+      for (const { sandboxId } of asleep) await client.call("sandbox", "Stop", { sandbox: sandboxId });
+      const Stopped = asleep.map(({ sandboxName }) => sandboxName);
+      session.printObject({ Project: name, Stopped }, () => Stopped.map((one) => `${one}\n`).join(""));
       const awake = members.flatMap(({ state, sandboxName }) => (["asleep", "ended"].includes(state) ? [] : sandboxName));
       if (awake.length > 0)
         throw forbidden(`project ${name} still runs ${someOf(awake)}: run \`docker compose stop\`, and this command again`);

@@ -238,7 +238,7 @@ function registerExec(parent: Command, host: CliRun): void {
       const { pid = 0 } = sandbox!.program ?? {};
       const owner = pid > 0 ? statSync(`/proc/${pid}`, { throwIfNoEntry: false })?.uid : undefined;
       if (user === undefined && owner && process.getuid?.() === 0)
-        session.report(`this runs as root, unlike the program of ${sandbox!.name}: for its user, add --user ${owner}`);
+        session.report(`this command runs as root: to run it as the user of ${sandbox!.name}, add --user ${owner}`);
       const { hidden, ...given } = privilegesOf(sandbox!, session.socketPath, user);
       const options = {
         ...{ terminal: flags.tty ?? false, interactive: flags.interactive ?? false, ...given },

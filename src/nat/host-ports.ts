@@ -89,7 +89,7 @@ export class HostPorts {
     else this.#take(wish);
   }
 
-  /** The same without holding a new port, for one whose owner may be starting. */
+  /** Checks a port like `reserve`, but releases it at once, because its owner may be about to bind it. */
   probe(wish: HostPort): void {
     const key = keyOf(wish);
     const wasHeld = this.#held.has(key);

@@ -70,7 +70,7 @@ export function judge(client: Client): Judgement {
   return { verdict: ofAll, userRule: step.at + 1 };
 }
 
-/** Reports whether a client gets in that no rule names. `isExempt`: from DOCKER-USER. */
+/** Reports whether the port is open to any source address. `isExempt` skips the chain DOCKER-USER. */
 export function admitsAll(client: Client, isExempt?: true): boolean {
   const walk = { ...client, outside: [client.port.family === 4 ? "0.0.0.0/0" : "::/0"], ...(isExempt && { isExempt }) };
   return verdictOf(client, follow(walk, "FORWARD", false)) === "open";

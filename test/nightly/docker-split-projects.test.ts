@@ -151,6 +151,7 @@ networks: { default: { driver: weft } }`;
     () => on("docker compose stop").then(() => b.weft("project", "stop", "books")),
   );
   expect(await visit(b, "reader", "db")).toBe("");
+  expect(JSON.parse(await b.weft("project", "stop", "--format", "json", "books"))).toEqual({ Project: "books", Stopped: [] });
   await on("docker compose start");
   await expect.poll(() => visit(b, "reader", "db"), SOON).toBe("db");
   expect((await b.cli(["project", "stop", "boks"])).stderr).toContain("project boks not found");

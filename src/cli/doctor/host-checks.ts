@@ -169,7 +169,12 @@ async function firewallReloads({ host }: Examined): Promise<Finding[] | null> {
   if (!host.names("/run/systemd/units").includes("invocation:nftables.service")) return null;
   if (!/^\s*flush ruleset/m.test(host.read("/etc/nftables.conf") ?? "")) return [];
   const text = "reloading nftables removes Weft's rules, and if the daemon is stopped then, this host routes for everyone";
-  return [note(text, "in /etc/nftables.conf, replace `flush ruleset` with `table inet filter; delete table inet filter`")];
+  return [
+    note(
+      text,
+      "in /etc/nftables.conf, replace `flush ruleset` with `table inet filter; delete table inet filter`, and likewise for its other tables",
+    ),
+  ];
 }
 
 async function openFiles({ daemon: answers, host }: Examined): Promise<Finding[] | null> {

@@ -208,7 +208,7 @@ async function declare(context: ApplyContext, found: Changes, options: SettleOpt
     try {
       if (changes.size > 0) context.door.host?.followAllowlists?.();
     } catch (error) {
-      // A rule for its own subnet lets a sandbox reach the door at the gateway, so the door must know of it first.
+      // An allowlist may open the gateway, and so the door. Its rules only apply once the door knows that the sandbox is limited.
       if ([...changes.values()].some((one) => one?.rules?.length)) throw error;
     }
     return await datapath.declareAll(all, options);

@@ -17,7 +17,7 @@ export function openPortsOf(context: Pick<PlanContext, "state" | "openPorts">, s
   return ports.some(({ hostMode }) => hostMode) ? listOf(ports, false) : ports;
 }
 
-/** The services that don't have this port on this host, although they may publish it. Its owner here keeps it when it restarts. */
+/** The services that haven't opened this port on this host. A restarting container doesn't conflict with them. */
 export function yielding(openPorts: PlanContext["openPorts"] | undefined, port: PublishedPort): Id[] {
   return [...(openPorts?.keys() ?? [])].filter((id) => !openPorts!.get(id)!.some((open) => portsOverlap(open, port)));
 }

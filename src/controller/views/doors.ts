@@ -45,7 +45,7 @@ export function closedPlaces(context: ViewContext): RefusedDomain[] {
     // An image's label mustn't close another project's site.
     if (!services.some((one) => one.project === project && domainsOver(one.domains ?? [], domain).length > 0)) return [];
     const service = `${project}/${composeName}`;
-    const reason = `it is restricted on service ${service}, which doesn't serve it yet: start its container, or remove that`;
+    const reason = `it is restricted on service ${service}, which doesn't serve it yet: start or remove its container`;
     return [{ domain, service, host: "", reason }];
   });
   const all = [...projectsOf(context).refusedDomains.filter(({ isUntrusted }) => !isUntrusted), ...held, ...awaited];
