@@ -1,4 +1,5 @@
 // The same as forbidden.test.ts between two hosts. Whichever of them forbids a connection, it has ended when the call returns.
+// The sender's host can't recall the datagrams that already wait for the receiver's engine, so only later ones count there.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
@@ -26,25 +27,29 @@ const closed = [{ name: "closed", subject: { name: "b1" }, ingress: { rules: [] 
 test.each([
   [
     "a policy of the receiver",
+    "late",
     ({ b }: TwoHosts) => b.api.call("policy", "Apply", { network: NETWORK, policies: closed }),
     ({ b }: TwoHosts) => b.api.call("policy", "Remove", { network: NETWORK, names: ["closed"] }),
   ],
   [
     "a list of the sender",
+    "leaked",
     ({ a }: TwoHosts) => update(a, "a1", { egress: ["192.0.2.1:9"] }),
     ({ a }: TwoHosts) => update(a, "a1", { noEgress: true }),
   ],
   [
     "a removed peer",
+    "leaked",
     ({ a }: TwoHosts) => a.api.call("staticPeer", "Remove", { address: UNDERLAY.b }),
     ({ a }: TwoHosts) => a.api.call("staticPeer", "Add", { address: UNDERLAY.b }),
   ],
   [
     "a disconnected network",
+    "late",
     ({ b }: TwoHosts) => b.api.call("endpoint", "Disconnect", { sandbox: "b1", network: NETWORK }),
     ({ b }: TwoHosts) => b.api.call("endpoint", "Connect", { sandbox: "b1", attachment: { network: NETWORK, ipv4: ADDRESS } }),
   ],
-] as const)("nothing arrives after %s", async (_change, forbid, allow) => {
+] as const)("nothing arrives after %s", async (_change, counted, forbid, allow) => {
   const { a, sandboxes } = hosts;
   const flow = await NumberedFlow.start(a, sandboxes.a1!, sandboxes.b1!, ADDRESS, 10_000);
   const forbidden: [bigint, bigint][] = [];
@@ -57,7 +62,8 @@ test.each([
     await allow(hosts);
   }
   const arrivals = await flow.end(forbidden);
-  expect(arrivals).toMatchObject({ late: 0, doubled: 0 });
+  expect(arrivals, arrivals.text).toMatchObject({ [counted]: 0, doubled: 0 });
+  expect(arrivals.received).toBeGreaterThan(0);
 });
 
 test.each(["ip link delete wftrunk", "ip link set wftrunk down"])(

@@ -3,9 +3,10 @@
   arrivals.py send ADDRESS PORT RATE   prints `sending`, and sends RATE datagrams a second until SIGTERM; then `sent N`
   arrivals.py receive PORT             until its standard input ends. Each line of that is an interval in which nothing may arrive: two
                                        times of CLOCK_MONOTONIC in ns. Then prints one line:
-                                       `received N lost N late N doubled N overtaken N longest-pause N ms`, and the first late ones
+                                       `received N lost N late N leaked N doubled N overtaken N longest-pause N ms`, and the first late ones
 
-A datagram is late if the kernel received it within such an interval, and lost if only others before and after it arrived.
+A datagram is late if the kernel received it within such an interval, and has leaked if it was also sent within it. It is lost if only
+others before and after it arrived.
 """
 
 import array
@@ -19,7 +20,7 @@ import time
 
 SO_RCVBUFFORCE, SO_TIMESTAMPNS = 33, 35
 STAMP = struct.Struct("qq")
-NUMBER = struct.Struct("!Q")
+HEADER = struct.Struct("!Qq")  # the number, and when it was sent
 SHOWN = 5
 
 
@@ -28,7 +29,7 @@ def send(address, port, rate):
     sock.connect((address, int(port)))
     ended = []
     signal.signal(signal.SIGTERM, lambda *_: ended.append(True))
-    body = bytes(56)
+    body = bytes(64 - HEADER.size)
     began = time.monotonic()
     number = slot = 0
     # A sender that has waited for a CPU mustn't catch up so fast that the fast path sees a burst (BURST_MAX in native/bpf/forward.c).
@@ -40,7 +41,7 @@ def send(address, port, rate):
         burst, slot = min(due - slot, longest), due
         for _ in range(burst):
             try:
-                sock.send(NUMBER.pack(number) + body)
+                sock.send(HEADER.pack(number, time.monotonic_ns()) + body)
             except OSError:
                 pass  # there is no route or no interface for a moment
             number += 1
@@ -54,7 +55,7 @@ def receive(port):
     sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
     sock.bind(("::", int(port)))
     sock.setblocking(False)
-    times, numbers = array.array("q"), array.array("Q")
+    times, numbers, departures = array.array("q"), array.array("Q"), array.array("q")
     text = b""
     is_over = False
     print("listening", flush=True)
@@ -64,7 +65,8 @@ def receive(port):
             more = sys.stdin.buffer.read1(1 << 20)
             text += more
             is_over = not more
-        realtime = time.time_ns() - time.monotonic_ns()
+        # Being preempted between the two clocks makes the difference too small, and all arrivals would seem later by that time.
+        realtime = max(time.time_ns() - time.monotonic_ns() for _ in range(3))
         # At the end, everything that the socket can hold.
         for _ in range(100_000 if is_over else 1000):
             try:
@@ -73,20 +75,24 @@ def receive(port):
                 break
             seconds, ns = STAMP.unpack(control[0][2][:16])
             times.append(seconds * 1_000_000_000 + ns - realtime)
-            numbers.append(NUMBER.unpack(data[:8])[0])
-    report(times, numbers, [tuple(map(int, line.split())) for line in text.decode().splitlines()])
+            number, sent = HEADER.unpack_from(data)
+            numbers.append(number)
+            departures.append(sent)
+    report(times, numbers, departures, [tuple(map(int, line.split())) for line in text.decode().splitlines()])
 
 
-def report(times, numbers, forbidden):
+def report(times, numbers, departures, forbidden):
     starts = [start for start, _ in forbidden]
     late = []
-    doubled = overtaken = pause = 0
+    leaked = doubled = overtaken = pause = 0
     seen = set()
     highest = -1
     for i, (at, number) in enumerate(zip(times, numbers)):
         interval = bisect.bisect_right(starts, at) - 1
         if interval >= 0 and at < forbidden[interval][1]:
-            late.append(f"{number} in interval {interval} after {(at - starts[interval]) / 1000:.0f} us")
+            sent_us, arrived_us = (departures[i] - starts[interval]) // 1000, (at - starts[interval]) // 1000
+            late.append(f"{number} in interval {interval}: sent at {sent_us} us, arrived at {arrived_us} us")
+            leaked += sent_us >= 0
         doubled += number in seen
         seen.add(number)
         overtaken += number < highest
@@ -94,7 +100,8 @@ def report(times, numbers, forbidden):
         pause = max(pause, at - times[i - 1] if i > 0 else 0)
     lost = highest + 1 - min(seen) - len(seen) if seen else 0
     print(
-        f"received {len(times)} lost {lost} late {len(late)} doubled {doubled} overtaken {overtaken} longest-pause {pause // 1_000_000} ms",
+        f"received {len(times)} lost {lost} late {len(late)} leaked {leaked} doubled {doubled} overtaken {overtaken}"
+        f" longest-pause {pause // 1_000_000} ms",
         *late[:SHOWN],
         sep="\n  ",
         flush=True,

@@ -11,6 +11,8 @@ export interface Arrivals {
   readonly lost: number;
   /** Arrived at a forbidden time. */
   readonly late: number;
+  /** The late ones that weren't already in flight when that time began. */
+  readonly leaked: number;
   readonly doubled: number;
   readonly overtaken: number;
   /** By the kernel, without the engine. Others' packets count, too. */
@@ -54,6 +56,6 @@ export class NumberedFlow {
     const text = this.#receiver.stdout.replace("listening\n", "");
     const count = (what: string): number => Number(new RegExp(`${what} (\\d+)`).exec(text)?.[1]);
     const [received, lost, late] = [count("received"), count("lost"), count("late")];
-    return { received, lost, late, doubled: count("doubled"), overtaken: count("overtaken"), forwarded, text };
+    return { received, lost, late, leaked: count("leaked"), doubled: count("doubled"), overtaken: count("overtaken"), forwarded, text };
   }
 }
