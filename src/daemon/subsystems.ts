@@ -10,6 +10,7 @@ import type { WeftDatapath } from "../datapath/datapath.ts";
 import { EmbeddedDns } from "../dns/dns.ts";
 import { resolverFiles } from "../dns/resolv-conf.ts";
 import { HostWatch } from "../host/host-watch.ts";
+import { readRtc } from "../host/rtc.ts";
 import { Keys } from "../keys/service.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { KernelNat } from "../nat/host-nat.ts";
@@ -85,6 +86,7 @@ export async function startKeys(
     store,
     datapath,
     clock: systemClock,
+    readRtc,
     randomBytes: (count: number) => randomBytes(count),
     underlayAddresses: underlay.addresses,
     limits: config.keys,

@@ -3,9 +3,8 @@
 //
 //   setPeer   stores the secret and the first state, then declares it. On failure the secret is removed again
 //   lost      the worker has ended with all keys: every pair starts a new session
-//   tick      once a second: retries what failed, sends probes, renews keys. If the clock was set, this may be a virtual machine that was
-//   set back
-//             to a snapshot with its memory, and would count packets again from there: every pair with a seed starts a new session
+//   tick      once a second: retries what failed, sends probes, renews keys. If a clock has jumped (time-jumps.ts), every pair with a seed
+//             starts a new session
 //
 // It fails closed: a peer whose first state can't be stored has no association, and so no traffic. Nor has a peer while this host may be a
 // clone.
@@ -42,13 +41,12 @@ import { SeedUses } from "./seed-uses.ts";
 import { SeededPeer } from "./seeded-peer.ts";
 import { EpochCounter, readSecret, readStoredEpoch, readStoredRing, secretJson } from "./stored.ts";
 import { TestBudget } from "./test-budget.ts";
+import { type ReadRtc, TimeJumps } from "./time-jumps.ts";
 
 /** Between two readings, for each association. */
 const READING_MS = 10;
 const RETRY_FIRST_MS = 1000;
 const RETRY_LAST_MS = 60_000;
-/** How far the clock can jump without a new session. NTP corrects less than 128 ms of a running host in one step. */
-const CLOCK_SET_MS = 1000;
 /** Datagrams with unknown keys that may wait in the queue, in addition to one for each peer. */
 const UNKNOWN_WAITING_MAX = 16;
 
@@ -59,6 +57,7 @@ export interface KeysOptions {
     "declare" | "awaitPeer" | "withdraw" | "probe" | "tell" | "dumpAssociations" | "dumpRelays" | "onEspEvent"
   >;
   readonly clock: Clock;
+  readonly readRtc?: ReadRtc;
   readonly randomBytes: (count: number) => Uint8Array;
   readonly underlayAddresses: readonly string[];
   readonly limits: KeyLimits;
@@ -97,15 +96,14 @@ export class Keys implements KeyService {
   readonly #relaying: Relaying;
   readonly #directory: RelayDirectory;
   #nextReadingMs = 0;
-  /** What the wall clock showed when the monotonic clock was 0. */
-  #originMs: number;
+  readonly #jumps: TimeJumps;
 
   constructor(options: KeysOptions) {
     this.#options = options;
     const { store, datapath, clock, log, underlayAddresses, limits } = options;
     this.#epochs = new EpochCounter(store);
     this.#copied = new CopiedPeers(options.machine, underlayAddresses);
-    this.#originMs = originOf(clock);
+    this.#jumps = new TimeJumps(clock, options.readRtc);
     this.#failures = new FailureLog(log);
     const tell: RelayingHost["tell"] = async (address, note, place) => void (await datapath.tell(address, encodeNote(note), place));
     this.#relaying = new Relaying({
@@ -360,9 +358,10 @@ export class Keys implements KeyService {
 
   /** Call this once a second. */
   async tick(): Promise<void> {
+    const hasRtcJumped = this.#held.size > 0 && (await this.#jumps.inRtc());
     await this.#queue.run(async () => {
       if (this.#isStopped) return;
-      if (this.#wasClockSet()) await this.#beginSessions();
+      if (this.#jumps.inWallClock() || hasRtcJumped) await this.#beginSessions();
       await this.#renewStale();
       const now = this.#options.clock.monotonicMs();
       // Without a worker there are no counters. The next reading includes what this one would have returned.
@@ -370,13 +369,6 @@ export class Keys implements KeyService {
       for (const { peer } of this.#held.values()) if (!peer.isStale) await this.#failures.repeat(peer, "tick");
       await this.#relaying.tick(now, this.#options.relay.mbit > 0).catch(() => {});
     });
-  }
-
-  #wasClockSet(): boolean {
-    const before = this.#originMs;
-    this.#originMs = originOf(this.#options.clock);
-    if (Math.abs(this.#originMs - before) < CLOCK_SET_MS) return false;
-    return true;
   }
 
   /** Keys that were configured by hand stay the same in any case. */
@@ -453,8 +445,6 @@ export class Keys implements KeyService {
 
 /** Reports whether this is a static peer whose keys don't depend on this host's address. */
 const isFooledByClone = (peer: Peer): boolean => peer.seeker === null && (peer.view.kind === "hand" || peer.roams);
-
-const originOf = (clock: Clock): number => Date.parse(clock.nowIso()) - clock.monotonicMs();
 
 function viewOf(entry: AssociationEntry, ageS: number): AssociationView {
   const { spi, peer, direction, algorithm, icvBytes, esn, udpPort, current, sequence, packets, bytes } = entry;

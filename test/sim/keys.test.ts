@@ -228,15 +228,19 @@ describe("key services", () => {
     expect(world.violations).toEqual([]);
   });
 
-  it("send by new keys when a clock was set, as after a snapshot with memory, and go on talking", async () => {
+  it.each(["wall clock", "RTC"])("send by new keys when the %s jumps, as after a memory snapshot, and go on talking", async (clock) => {
     const world = await meshed(81);
     await expectTalk(world, 30);
     const host = world.hosts.get(ADDRESSES[0]!)!;
     const sending = (): string[] => host.entries().flatMap(({ id, direction }) => (direction === "out" ? [id] : []));
     const before = sending();
-    await expectTalk(world, 5);
+    for (const aheadMs of [1000, null, 0, null]) {
+      host.rtcAheadMs = aheadMs;
+      await expectTalk(world, 5);
+    }
     expect(sending()).toEqual(before);
-    host.ahead.wallMs += 60_000;
+    if (clock === "RTC") host.rtcAheadMs = 60_000;
+    else host.ahead.wallMs += 60_000;
     await expectTalk(world, 5);
     expect(sending()).toHaveLength(before.length);
     for (const id of sending()) expect(before).not.toContain(id);

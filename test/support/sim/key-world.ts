@@ -142,6 +142,8 @@ export class SimHost {
   diesDeclaring: () => boolean = () => false;
   /** How far the host's clocks are ahead of the world's time: the wall clock as somebody sets it, the other since the machine's start. */
   ahead = { wallMs: 0, monotonicMs: 0 };
+  /** The same for its RTC. Null: that can't be read. */
+  rtcAheadMs: number | null = 0;
   /** The state directory before the last start; null: there is no copy. */
   copy: readonly Entry[] | null = null;
   /** Peers to which dummies and keepalives were sent. */
@@ -197,6 +199,7 @@ export class SimHost {
         nowIso: () => new Date(this.world.nowMs + this.ahead.wallMs).toISOString(),
         monotonicMs: () => this.world.nowMs + this.ahead.monotonicMs,
       },
+      readRtc: async () => (this.rtcAheadMs === null ? null : this.world.nowMs + this.rtcAheadMs),
       randomBytes: (count) => this.world.random.bytes(count),
       underlayAddresses: [this.address],
       relay: this.relay,
