@@ -71,6 +71,11 @@ const claim = row({
   isListed: z.literal(true).exactOptional(),
   services: z.array(serviceClaim).max(CLAIM_LIMITS.services),
   copies: z.array(copy).max(CLAIM_LIMITS.services).exactOptional(),
+  /** Only in rows: the restricted domains of containers that have yet to start. Other hosts' doors keep them closed. */
+  awaited: z
+    .array(row({ composeName: text, domain: z.object(domainFields) }))
+    .max(CLAIM_LIMITS.services)
+    .exactOptional(),
 });
 export type Claim = Readonly<z.infer<typeof claim>>;
 

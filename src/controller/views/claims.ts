@@ -1,8 +1,9 @@
 // Collects what src/projects/wanted.ts decides from: the claims of all hosts, and the services that exist or are kept.
 import { mayDeploy } from "../../cluster/deploy.ts";
+import { domainText, placesIn } from "../../net/domain.ts";
 import { OPTION_LABELS, SERVICE_LABEL } from "../../projects/labels.ts";
 import { type Ask, isMeant, type LiveService, serviceFor } from "../../projects/matching.ts";
-import type { Claim, ServiceClaim } from "../../projects/records.ts";
+import { CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../projects/records.ts";
 import type { Facts } from "../../projects/wanted.ts";
 import { sharesDockersRange } from "../../records/docker-ranges.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
@@ -98,6 +99,7 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
     return { ...one, networks: [...ask.networks], ...(own && { kept: own.record }) };
   });
   const networks = claim.networks.filter((id) => isOfCluster(context, id));
+  const awaited = awaitedPlaces(context, project, claim);
   return networks.length + shared.length === 0
     ? null
     : {
@@ -106,5 +108,15 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
         services: shared,
         ...(claim.isRunning && { isRunning: true }),
         ...(claim.copies && { copies: claim.copies }),
+        ...(awaited.length > 0 && { awaited }),
       };
+}
+
+/** Other hosts only need the names and paths, so they get no passwords. */
+function awaitedPlaces(context: Records, project: string, { services }: Claim): NonNullable<Claim["awaited"]> {
+  const isClaimed = (composeName: string): boolean => services.some((one) => one.composeName === composeName);
+  return projectsOf(context)
+    .announced.filter((one) => one.project === project && !isClaimed(one.composeName))
+    .flatMap(({ composeName, domain }) => placesIn(domainText(domain)).map((place) => ({ composeName, domain: place })))
+    .slice(0, CLAIM_LIMITS.services);
 }

@@ -16,7 +16,7 @@ import { membersElsewhere, statusHere } from "../plan/member-states.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { Context, ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
-import { keptServices, projectsOf, type RefusedDomain } from "../state/projects.ts";
+import { keptServices, otherClaims, projectsOf, type RefusedDomain } from "../state/projects.ts";
 import type { ServiceAddress } from "../types.ts";
 import { addressOn, closedPort } from "./closed-ports.ts";
 import { diagnoseService } from "./diagnosis.ts";
@@ -41,7 +41,10 @@ export function closedPlaces(context: ViewContext): RefusedDomain[] {
     const reason = `it was restricted on service ${service}, which has no container: start that again, give the domain to another service, or run \`weft project rm ${service}\`, after which the domain above it gets its visitors`;
     return leftRestricted(record, served).map((domain) => ({ domain, service, host: "", reason }));
   });
-  const awaited = projectsOf(context).announced.flatMap(({ project, composeName, domain }): RefusedDomain[] => {
+  const elsewhere = otherClaims(context).flatMap(({ project, claim: { awaited = [] }, mayDeploy }) =>
+    mayDeploy ? awaited.map((one) => ({ ...one, project })) : [],
+  );
+  const awaited = [...projectsOf(context).announced, ...elsewhere].flatMap(({ project, composeName, domain }): RefusedDomain[] => {
     // An image's label mustn't close another project's site.
     if (!services.some((one) => one.project === project && domainsOver(one.domains ?? [], domain).length > 0)) return [];
     const service = `${project}/${composeName}`;

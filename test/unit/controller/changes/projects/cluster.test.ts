@@ -205,3 +205,17 @@ it("doesn't call a project running whose host is down", async () => {
   await cluster.compare();
   expect(manager.controller.projects.list()).toMatchObject([{ state: "unknown", problem: expect.stringContaining(b.host.name) }]);
 });
+
+it("closes a restricted path at the manager's door before its container starts on a worker", async () => {
+  const closed = (): string[] => manager!.controller.doors.closedPlaces().map(({ domain }) => domainSpec(domain));
+  const domainLabel = `${SHOP}/admin,password=ann:${PASSWORD.ann}`;
+  await up(manager, site(SHOP));
+  await up(b, { db: {} });
+  b!.controller.projects.noteListed([{ project: "shop", composeName: "admin", networks: ["any"], domainLabel }]);
+  await pass(0);
+  expect(closed()).toEqual([]);
+  await permit(b);
+  expect(closed()).toEqual([`${SHOP}/admin`]);
+  await up(b, { db: {}, admin: { "weft.domain": domainLabel } });
+  expect(closed()).toEqual([]);
+});
