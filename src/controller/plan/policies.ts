@@ -6,7 +6,7 @@ import { bareAddress } from "../../net/text.ts";
 import { type Direction, policiesOn, policyGroups } from "../../policy/policies.ts";
 import { type Need, needsOf, overShare, policiesWithout } from "../../policy/shares.ts";
 import { hasName, NAME_LABEL, SERVICE_LABEL, type Station, type StationNetwork } from "../../policy/stations.ts";
-import { composeLabel, composeNamesIn, composeReference, isSameService } from "../../records/compose-references.ts";
+import { composeLabel, composeNamesIn, composeReference, isSameService, replicaNamesOf } from "../../records/compose-references.ts";
 import type { Doubtful } from "../../records/doubtful.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
 import { type ComposeNames, composeNamesOf } from "../../records/projects.ts";
@@ -147,10 +147,19 @@ export function ownStation({ state }: Pick<Records, "state">, sandbox: SandboxRe
 export const claimedServices = ({ state }: Pick<Records, "state">, { doubtful }: Pick<SandboxRecord, "doubtful">): ServiceRecord[] =>
   (doubtful?.names ?? []).flatMap((name) => state.serviceByName(name) ?? []);
 
-/** The last doubtful name of a provisional container is that of its future service, which policies can also select by a label. */
-function doubtsOf({ doubtful, isProvisional }: SandboxRecord): Doubtful | undefined {
-  const service = isProvisional && doubtful?.names.at(-1);
-  return service ? { names: doubtful!.names, labels: { [SERVICE_LABEL]: service, ...doubtful!.labels } } : doubtful;
+/**
+ * The last doubtful name of a provisional container is that of its future service, which policies can also select by a label. A container
+ * of `docker compose run` lacks its service's alias, but the policies for that name must restrict it too.
+ */
+function doubtsOf(sandbox: SandboxRecord): Doubtful | undefined {
+  const { names = [], labels = {} } = sandbox.doubtful ?? {};
+  const service = sandbox.isProvisional && names.at(-1);
+  const oneOff = replicaNamesOf(sandbox) === null ? composeNamesOf(sandbox) : null;
+  if (!service && oneOff === null) return sandbox.doubtful;
+  return {
+    names: oneOff === null ? names : [...names, oneOff.composeName],
+    labels: service ? { [SERVICE_LABEL]: service, ...labels } : labels,
+  };
 }
 
 function withDoubts(station: Station, doubtful: Doubtful | undefined, claimed: readonly ServiceRecord[] = []): Station {
