@@ -157,6 +157,19 @@ networks: { default: { driver: weft } }`;
   expect((await b.cli(["project", "stop", "boks"])).stderr).toContain("project boks not found");
 });
 
+it("keeps a paused database down for its backup", async () => {
+  const file = `services: { db: { image: server, hostname: db, stop_signal: SIGKILL, volumes: [/data], labels: { weft.sleep: "4s,pause" } } }
+networks: { default: { driver: weft } }`;
+  const on = await projectOn(b, "films", file);
+  await on("docker compose up -d; docker run -d --name viewer --network films_default server");
+  await expect.poll(() => b.weft("service", "ps", "films/db"), SOON).toContain("asleep");
+  await on("docker compose stop");
+  await b.weft("project", "stop", "films");
+  expect(await visit(b, "viewer", "db")).toBe("");
+  await on("docker compose start");
+  await expect.poll(() => visit(b, "viewer", "db"), SOON).toBe("db");
+});
+
 it("names the containers that `cluster leave --force` has disconnected", async () => {
   await a.weft("cluster", "leave", "--force");
   await a.weft("cluster", "init", "--advertise-address", a.address);

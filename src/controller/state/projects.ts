@@ -60,6 +60,8 @@ export class ProjectBook {
   closed: ReadonlyMap<Id, string> = new Map();
   /** The networks that are being removed. No service returns to them. */
   readonly retiring = new Set<Id>();
+  /** The sandboxes that `down` has disconnected since the daemon's start, by Docker's name of the network. */
+  readonly evicted = new Map<string, Set<Id>>();
   /** Makes the controller compare claims and services soon. */
   changed: () => void = () => {};
   readonly writes = new SerialQueue();

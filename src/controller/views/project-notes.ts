@@ -2,6 +2,7 @@
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { Claim } from "../../projects/records.ts";
+import type { NetworkRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { otherClaims, projectsOf } from "../state/projects.ts";
 
@@ -32,5 +33,22 @@ function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagn
   ];
 }
 
-export const projectNotes = (context: ViewContext): Diagnostic[] =>
-  [...projectsOf(context).claims].flatMap((entry) => [...ofSleepers(context, ...entry), ...ofNamesakes(context, ...entry)]);
+/** Weft doesn't connect them itself, because the new network may be another project's with the same name. */
+function ofEvicted(context: ViewContext, network: NetworkRecord): Diagnostic[] {
+  const { state } = context;
+  const evicted = projectsOf(context).evicted.get(network.composeName ?? "") ?? new Set();
+  return [...evicted].flatMap((id) => {
+    const sandbox = state.sandboxes.get(id);
+    if (sandbox === undefined || state.endpointsOfSandbox(id).some(({ networkId }) => networkId === network.id)) {
+      evicted.delete(id);
+      return [];
+    }
+    const [tell, connect] = [diagnostic("sandbox-left-out"), command(`weft network connect ${network.composeName} ${sandbox.name}`)];
+    return tell`sandbox ${sandbox.name} lost network ${network.composeName!} when its project went down: ${remedy`run ${connect}`}`;
+  });
+}
+
+export const projectNotes = (context: ViewContext): Diagnostic[] => [
+  ...[...projectsOf(context).claims].flatMap((entry) => [...ofSleepers(context, ...entry), ...ofNamesakes(context, ...entry)]),
+  ...[...context.state.networks.values()].flatMap((network) => ofEvicted(context, network)),
+];

@@ -88,6 +88,8 @@ export function vacateNetwork(context: Context, network: NetworkRecord, isRetire
     for (const id of guests) {
       context.log("info", "disconnecting a sandbox, because its network's project is down", { sandbox: state.sandboxes.get(id)?.name });
       await evict(context, id, network.id);
+      const { evicted } = projectsOf(context);
+      evicted.set(network.composeName!, new Set(evicted.get(network.composeName!)).add(id));
     }
     for (const service of services) {
       const isOwn = isMadeByLabels(service);

@@ -244,3 +244,28 @@ it("adopts a service that an earlier version made from labels, with its password
   await compose.up("shop", SITE);
   expect(await service("shop-web")).toMatchObject({ project: "shop", composeName: "web", passwords: PASSWORD });
 });
+
+it("restricts `docker compose run` by the policies for its service's name", async () => {
+  const { policies } = bench.controller;
+  const oneOff = { "com.docker.compose.service": "web", "com.docker.compose.oneoff": "True" };
+  await compose.up("shop", { web: {}, db: {}, cache: {}, run: oneOff });
+  const { id } = network("shop");
+  await policies.apply(id, [{ name: "web", subject: { name: "web" }, egress: [] }], false);
+  const isAllowed = (from: string): boolean => policies.explain({ from, to: "shop-db-1", port: null, network: id }).isAllowed;
+  expect(["shop-web-1", "shop-run-1", "shop-cache-1"].map(isAllowed)).toEqual([false, false, true]);
+});
+
+it("names a sandbox that `down` has disconnected, once the project is up again", async () => {
+  const { controller } = bench;
+  await compose.up("shop", { db: {} });
+  await controller.sandboxes.create({ name: "tool", networks: [{ network: "shop_default" }] });
+  await compose.down("shop");
+  expect(controller.notes()).toEqual([]);
+  await compose.up("shop", { db: {} });
+  const { remedy } = await expectRemedy(
+    "sandbox-left-out",
+    () => controller.notes(),
+    () => controller.sandboxes.connect("tool", { network: "shop_default" }),
+  );
+  expect(remedy).toBe("run `weft network connect shop_default tool`");
+});
