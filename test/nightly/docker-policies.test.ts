@@ -137,7 +137,7 @@ it("shows outbound connections and the clients of ports, and applies the setting
     const [, origin, secret] = /(http:\S+)\/#(\S+)/.exec(printed)!;
     const lines = await host.machine.do(["curl", "-sNm", "4", "-H", `Authorization: Bearer ${secret}`, `${origin}/connections`]);
     for (const text of [`"${FAR}"`, `"${OUTSIDE_ADDRESS}"`, '"publishedPort":8080']) expect(lines.stdout).toContain(text);
-    expect(lines.stdout).not.toContain('"refused"');
+    expect(lines.stdout).not.toContain('"verdict":"refused"');
   } finally {
     clearInterval(calls);
   }

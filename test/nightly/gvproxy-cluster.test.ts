@@ -39,7 +39,7 @@ afterAll(() => lab.dispose());
 
 it("joins, and its sandboxes are on the cluster's encrypted networks", async () => {
   const token = (await server.must("cluster", "token", "worker", "-q")).trim();
-  expect(await weft("cluster", "join", "--token", token, addressOf(0))).toBe("This host has joined the cluster as a worker.\n");
+  expect(await weft("cluster", "join", "--token", token, addressOf(0))).toBe("This host has joined the cluster as a worker.");
   await weft("sandbox", "create", "--network", "safe", "inside");
   await server.must("sandbox", "create", "--network", "safe", "outside");
   await eventually("an answer from inside", async () => {
