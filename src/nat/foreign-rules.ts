@@ -50,7 +50,8 @@ export class ForeignRules {
    */
   readonly #awaited: string | null;
   readonly #queue = new SerialQueue();
-  #checked: Checked = { networks: [] };
+  /** Null: the last result is outdated. */
+  #checked: Checked | null = { networks: [] };
   #tables: ReadonlyMap<Variant, FilterTable> = new Map();
   #generation: number | null = null;
   /** When the rules were last known to have that generation. */
@@ -82,7 +83,7 @@ export class ForeignRules {
 
   async #check(plan: Checked): Promise<void> {
     const { networks, near = [], publications = [] } = plan;
-    const last = this.#checked;
+    const last = this.#checked ?? { networks: [] };
     const isFresh = this.#clock.monotonicMs() - this.#seenMs < FRESH_MS;
     const generation = networks.length === 0 ? null : isFresh ? this.#generation : await this.#nft.generation();
     const changes = [
@@ -91,7 +92,7 @@ export class ForeignRules {
       difference(last.publications ?? [], publications),
     ];
     const isSame = networks.length === 0 || (generation !== null && generation === this.#generation);
-    if (changes.every(({ gone, come }) => gone.length + come.length === 0) && isSame) return;
+    if (this.#checked !== null && changes.every(({ gone, come }) => gone.length + come.length === 0) && isSame) return;
     if (!isSame || this.#list === null) this.#list = readOnce((what) => this.#nft.list(what));
     const listed = this.#list;
     [this.#checked, this.#generation] = [plan, generation];
@@ -118,7 +119,7 @@ export class ForeignRules {
   /** Notes the tables of iptables. nft doesn't list the legacy ones, and may not know the conditions in the others. */
   noteTables(tables: ReadonlyMap<Variant, FilterTable>): void {
     if (isDeepStrictEqual(tables, this.#tables)) return;
-    [this.#tables, this.#checked, this.#refreshed] = [tables, { networks: [] }, null];
+    [this.#tables, this.#checked, this.#refreshed] = [tables, null, null];
   }
 
   /** Our own table has changed, which leaves other programs' rules as they are. `before`: the generation before this change. */

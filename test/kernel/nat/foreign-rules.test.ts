@@ -147,6 +147,18 @@ it("name a gateway that may come, if another one is blocked, and open the firewa
   expect(await awaited("br-a")).toEqual([]);
 });
 
+it("aren't reported after the last network has gone, together with its rules in iptables", async () => {
+  const watched = new ForeignRules({ generation: async () => 1, list: async (what) => nft(`list ${what}`) }, { monotonicMs: () => 0 });
+  nft("flush ruleset");
+  nft(`table inet fw { chain f { ${drops} }; }`);
+  watched.noteTables(new Map([[{ backend: "nft" }, new Map()]]) as never);
+  await watched.check({ networks: [network("br-a")] });
+  expect(watched.blocked).toHaveLength(1);
+  watched.noteTables(new Map());
+  await watched.check({ networks: [] });
+  expect(watched.blocked).toEqual([]);
+});
+
 it("are read again for those who ask, when they have changed, at most once a second", async () => {
   let [nowMs, generation, listings] = [0, 1, 0];
   const list = async (what: string): Promise<string> => {
