@@ -115,11 +115,13 @@ export class TlsMembers {
     const connect: Connect = async () => new Socket({ fd: await this.#native.connectTcp(namespacePath, address, finding.port, ANSWER_MS) });
     finding.isAsking = true;
     finding.askedAtMs = this.#nowMs();
+    let found = finding.fits;
     for (let left = tries; left > 0; left--) {
       if (left < tries) await pause(TRY_MS, undefined, { ref: false });
-      finding.fits = await fits(connect, domain, finding.fits).catch(() => finding.fits);
-      if (finding.fits !== null) break;
+      found = await fits(connect, domain, found).catch(() => found);
+      if (found === true || (found === false && domain.protocol !== "https")) break;
     }
+    finding.fits = found;
     finding.isAsking = false;
   }
 

@@ -10,26 +10,43 @@ import { native } from "../../../src/ports/native.ts";
 import type { ServiceRecord } from "../../../src/records/records.ts";
 import { createPlaceholder } from "../../../src/trust/site-authority.ts";
 
-it("withdraws the warning about a member that listened before it was ready for TLS", async () => {
+/** A member that speaks plain HTTP until it is ready, and a function that reports whether Weft warns of it. */
+async function lateMember(isReady: () => boolean, nowMs: () => number): Promise<() => boolean> {
   const { certificate, key } = createPlaceholder();
   const [plain, secure] = [createPlain((_, answer) => answer.writeHead(404).end()), createSecure({ cert: certificate, key })];
-  let isReady = false;
-  const server = createServer((socket) => (isReady ? secure : plain).emit("connection", socket)).listen(0, "127.0.0.1");
+  const server = createServer((socket) => (isReady() ? secure : plain).emit("connection", socket)).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   const domains = parseDomains(`git.example.com,https,port=${port}`);
   const service = { name: "proxy", labels: {}, ports: [], domains } as unknown as ServiceRecord;
   const member: Asked = { id: "1", name: "proxy-1", namespacePath: "/proc/self/ns/net", address: "127.0.0.1", isServing: true };
-  let nowMs = 0;
-  const members = new TlsMembers(native(), () => nowMs);
-  const isWarned = (): boolean => {
+  const members = new TlsMembers(native(), nowMs);
+  return () => {
     members.follow([[service, [member]]]);
     return members.mismatch(service, member.id, port) !== null;
   };
+}
 
-  await expect.poll(isWarned, { timeout: 10_000 }).toBe(true);
+it("doesn't warn of a member that is ready for TLS a moment after it listens", async () => {
+  let connections = 0;
+  const isWarned = await lateMember(
+    () => ++connections > 3,
+    () => 0,
+  );
+  const seen = new Set<boolean>();
+  await expect.poll(() => seen.add(isWarned()) && connections, { timeout: 30_000 }).toBe(4);
+  expect([...seen]).toEqual([false]);
+});
+
+it("withdraws the warning about a member that took longer", async () => {
+  let [isReady, nowMs] = [false, 0];
+  const isWarned = await lateMember(
+    () => isReady,
+    () => nowMs,
+  );
+  await expect.poll(isWarned, { timeout: 30_000 }).toBe(true);
   isReady = true;
   nowMs += 10_000;
-  await expect.poll(isWarned, { timeout: 10_000 }).toBe(false);
+  await expect.poll(isWarned, { timeout: 30_000 }).toBe(false);
 });
