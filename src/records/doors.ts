@@ -3,6 +3,8 @@
 import type { PublishedPort, SandboxRecord } from "./records.ts";
 
 export const DOOR_LABEL = "weft.door";
+/** A node's label. "off": it doesn't open the ports of the cluster's door. "on": it takes them as soon as they are free. */
+export const DOOR_PORTS_LABEL = "weft.door.ports";
 /** The labels of what Weft has created, and so removes again. */
 export const DOOR_LABELS = { [DOOR_LABEL]: "managed" };
 /** The name of the service, and the alias that doors have on other networks. */

@@ -19,7 +19,7 @@ import type { ApplyContext } from "../state/context.ts";
 import { exclusive, PORTS_LOCK } from "../state/locks.ts";
 import { unaskedHostsOf } from "../state/unasked-hosts.ts";
 import { releasePorts } from "./host-rules.ts";
-import { LEFT_REASON, leftPorts } from "./left-ports.ts";
+import { handoverOf, leftPorts } from "./left-ports.ts";
 
 type Refusal = { readonly port: PublishedPort; readonly reason: string | Error };
 
@@ -69,12 +69,15 @@ const WARNING_KEY = "ports of service ";
 export async function settlePorts(context: ApplyContext, service: ServiceRecord): Promise<void> {
   const { openPorts, warnings } = context;
   const { id, name, ports } = service;
-  const refused = await refusals(context, ports, id);
-  const taken = refused.map(({ port }) => port);
-  const left = traitsOf(service).yieldsPorts ? await leftPorts(context, service, taken) : [];
-  refused.push(...left.map((port) => ({ port, reason: LEFT_REASON })));
+  const handover = traitsOf(service).yieldsPorts ? handoverOf(context) : null;
+  const wanted = handover?.isOff ? [] : ports;
+  const refused = await refusals(context, wanted, id);
+  if (handover !== null && !handover.isOff) {
+    const taken = refused.map(({ port }) => port);
+    for (const port of await leftPorts(context, service, taken, handover.waitMs)) refused.push({ port, reason: handover.reason });
+  }
   const key = WARNING_KEY + id;
-  const open = ports.filter((port) => !isElsewhere(port) && !refused.some((one) => one.port === port));
+  const open = wanted.filter((port) => !isElsewhere(port) && !refused.some((one) => one.port === port));
   if (open.length === ports.length) openPorts.delete(id);
   else if (!isDeepStrictEqual(openPorts.get(id), open)) openPorts.set(id, open);
   if (refused.length === 0) {
@@ -84,14 +87,15 @@ export async function settlePorts(context: ApplyContext, service: ServiceRecord)
   const all = refused
     .map(({ port, reason }) => say`port ${textOf(port)} of service ${name} can't be opened on this host: ${reason}`)
     .reduce((before, next) => say`${before}; ${next}`);
-  warnings.set(key, diagnostic("service-port-taken", name)`${all}`);
+  warnings.set(key, diagnostic("service-port-taken", name)`${handover === null ? all : say`${all}. ${handover.advice}`}`);
 }
 
-/** Opens ports that this host couldn't open, if they are free now. Called with each comparison with the cluster. */
+/** Opens ports that this host couldn't open, if they are free now, and follows its label for the door's. */
 export async function retryPorts(context: ApplyContext): Promise<void> {
-  if (context.openPorts.size === 0) return;
+  const closing = handoverOf(context).isOff ? doorServices(context).flatMap(({ id, cluster }) => (cluster ? id : [])) : [];
+  if (context.openPorts.size + closing.length === 0) return;
   await context.locks.run([exclusive(PORTS_LOCK)], async () => {
-    for (const id of [...context.openPorts.keys()]) {
+    for (const id of new Set([...context.openPorts.keys(), ...closing])) {
       const service = context.state.services.get(id);
       if (service === undefined) forgetPorts(context, id);
       else await settlePorts(context, service);

@@ -11,6 +11,7 @@ import type { LeavingEndpoint } from "../../../cluster/protocol.ts";
 import type { ReplicaChanges } from "../../../cluster/replica.ts";
 import type { EndpointRow, NodeId } from "../../../cluster/rows.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
+import { DOOR_PORTS_LABEL } from "../../../records/doors.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
 import { remoteDeclarations } from "../../apply/other-hosts.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
@@ -103,6 +104,7 @@ export class ClusterFollower {
       }
       // Only managers take over services.
       due.all ||= isSelf && before?.role !== after?.role;
+      due.all ||= isSelf && before?.labels[DOOR_PORTS_LABEL] !== after?.labels[DOOR_PORTS_LABEL];
     }
     this.#soon();
   }

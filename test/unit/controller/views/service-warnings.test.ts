@@ -4,7 +4,7 @@ import type { CnmController } from "../../../../src/controller/controller.ts";
 import type { Diagnostic } from "../../../../src/diagnostics/diagnostic.ts";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
 import type { PublishedPort } from "../../../../src/records/records.ts";
-import { expectRemedy } from "../../../support/diagnostics.ts";
+import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
 import { startContainer } from "../../../support/fakes/compose-containers.ts";
 import { type Bench, startController } from "../../../support/fakes/controller.ts";
 import { MemoryNat } from "../../../support/fakes/memory-nat.ts";
@@ -153,7 +153,7 @@ describe("in a cluster", () => {
     expect(worker.controller.services.summarize()).toHaveLength(1);
   });
 
-  it("a host opens a service's port when it is free", async () => {
+  it.each(["on", "off"])("a worker leaves the door's port to its former owner, until its label says %s", async (choice) => {
     const { cluster, manager, worker, done } = await twoHosts();
     worker.nat.programs.add("tcp 80");
     await done(manager.controller.doors.openService(true));
@@ -164,6 +164,8 @@ describe("in a cluster", () => {
       async () => {
         worker.nat.programs.clear();
         for (let minute = 0; minute < 7; minute++) await cluster.compare();
+        expect(sentences(worker.controller.warnings()).join()).toContain(`--label-add weft.door.ports=off ${worker.host.name}`);
+        await done(manager.host.cluster!.updateNode(worker.host.nodeId, { labelsAdd: { "weft.door.ports": choice } }));
       },
     );
   });
