@@ -120,9 +120,9 @@ it("is what the page gets", async () => {
 lines = u.urlopen(u.Request(sys.argv[1] + "connections", headers={"Authorization": "Bearer " + sys.argv[2]}))
 while not (line := json.loads(lines.readline())).get("reading"): print(json.dumps(line))
 print(*sorted({end["name"] + " on " + end["host"] for end in line["reading"]["ends"] if end["kind"] == "sandbox"}), sep=", ")`;
-  const [first, , names] = (await a!.host.must(["python3", "-c", read, address!, secret!])).split("\n");
+  const [first, ...rest] = (await a!.host.must(["python3", "-c", read, address!, secret!])).trim().split("\n");
   expect(JSON.parse(first!)).toEqual({ host: "a", cluster: true });
-  expect(names).toBe("db on b, mute on c, near on b, stranger on c, web on , worker on c");
+  expect(rest.at(-1)).toBe("db on b, mute on c, near on b, stranger on c, web on , worker on c");
   expect(await map.end("SIGTERM")).toBe(0);
 });
 

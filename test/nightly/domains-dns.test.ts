@@ -4,7 +4,7 @@
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { acmeProgram } from "../../scripts/tests/go-programs.mjs";
 import { bracketed, isIpv6 } from "../../src/net/text.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
@@ -68,7 +68,10 @@ const isOpen = (name: string): Promise<void> => expect.poll(() => domainRow(a, n
 async function renews(name: string): Promise<void> {
   const { Serial } = (await domainRow(a, name))!;
   await a.must("domain", "renew", name);
-  await expect.poll(async () => (await domainRow(a, name))?.Serial, SLOW).not.toBe(Serial);
+  await vi.waitFor(async () => {
+    const row = await domainRow(a, name);
+    expect(row?.Serial, `${JSON.stringify(row)}\n${a.log.slice(-4000)}`).not.toBe(Serial);
+  }, SLOW);
 }
 
 it("says what a wildcard needs, and stores no provider without the program", async () => {
