@@ -16,7 +16,7 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
   async Describe({ name }) {
     const layout = await projects.layout(name);
     if (layout === undefined) throw forbidden("this daemon doesn't follow Docker: set docker.plugin to /run/docker/plugins/weft.sock");
-    return { ...layout, sites: projects.sitePorts() };
+    return { ...layout, sites: projects.sitePorts(), elsewhere: projects.namesElsewhere(name) };
   },
   async Remove({ name, force }) {
     return { warnings: [...(await projects.remove(name, force))] };

@@ -62,4 +62,16 @@ export class Refusals<What extends { readonly by: string }> {
   of(sandbox: Id): readonly Refused<What>[] {
     return [...(this.#sandboxes.get(sandbox)?.values() ?? [])];
   }
+
+  /** The same for several sandboxes, with their counts added up. */
+  ofAll(sandboxes: readonly Id[]): Refused<What>[] {
+    const sums = new Map<string, Refused<What>>();
+    const all = sandboxes.flatMap((id) => [...(this.#sandboxes.get(id) ?? [])]);
+    for (const [key, one] of all.sort(([, a], [, b]) => Date.parse(a.lastAt) - Date.parse(b.lastAt))) {
+      const count = one.count + (sums.get(key)?.count ?? 0);
+      sums.delete(key);
+      sums.set(key, { ...one, count });
+    }
+    return [...sums.values()];
+  }
 }

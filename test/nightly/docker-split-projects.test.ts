@@ -38,6 +38,8 @@ beforeAll(async () => {
   world = await dockerHosts(2, [], DOCKER);
   [a, b] = world.hosts as [DockerHost, DockerHost];
   a.machine.environment = { ...a.machine.environment, PATH: `${CADDY}/bin:${a.machine.environment.PATH}` };
+  // Observation needs it.
+  await a.machine.do(["mount", "-t", "cgroup2", "none", "/sys/fs/cgroup"]);
   await Promise.all([a, b].flatMap((host) => [host.startWeft(), host.startDocker()]));
   await Promise.all([a, b].map((host) => serverImage(host, "server", 80)));
   [onA, onB] = [await projectOn(a, "news", newsOn("a")), await projectOn(b, "news", newsOn("b"))];
@@ -55,6 +57,22 @@ it("names a project that started before its host joined", async () => {
   );
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
   expect(stderr).toContain("project news started before this host joined");
+});
+
+it("knows the other host's services when it suggests and checks lists", async () => {
+  await a.weft("observe", "on");
+  const [suggested, checked] = [await a.cli(["policy", "suggest", "news"]), await a.cli(["policy", "check", "news"])];
+  expect(suggested.stderr).toContain(`db gets no list, because it is on host ${b.machine.short}`);
+  expect(checked.stderr).not.toContain("has this name");
+  await a.weft("observe", "off");
+});
+
+it("adds up what a list has refused for all replicas", async () => {
+  await onA("docker compose up -d --no-deps --scale listed=2 listed");
+  for (const number of [1, 2]) await visit(a, `news-listed-${number}`, "app");
+  const count = async (name: string): Promise<number> => (await a.json("drops", name)).Wanted[0].Count;
+  expect(await count("news/listed")).toBe((await count("news-listed-1")) + (await count("news-listed-2")));
+  await onA("docker compose up -d -t 0 --no-deps --scale listed=1 listed");
 });
 
 it("keeps the app with its database after a plain `up -d`, also while the daemon restarts", async () => {
@@ -135,6 +153,23 @@ networks: { default: { driver: weft, driver_opts: { ${options} } } }`;
     await (await projectOn(b, "proxy", proxyWith(options)))("docker compose down -t 0; docker compose up -d");
     await expect.poll(() => visit(a, "docker-wiki-1", b.address), SOON).toBe("proxy");
   }
+
+  // The door has had port 443 from the start.
+  const secure = ["run", "--rm", "-p", "443:80", "--entrypoint", "/bin/busybox", "server", "true"];
+  const takesPort = (): Promise<boolean> =>
+    b.command(...secure).then(
+      () => true,
+      () => false,
+    );
+  expect(await takesPort()).toBe(false);
+  await expectRemedy(
+    "service-port-taken",
+    () => statusOf(b),
+    () => a.weft("node", "update", "--label-add", "weft.door.ports=off", b.machine.short),
+  );
+  await expect.poll(takesPort, SOON).toBe(true);
+  await a.weft("node", "update", "--label-add", "weft.door.ports=on", b.machine.short);
+  await expect.poll(takesPort, SOON).toBe(false);
   for (const on of both) await on("docker compose down -t 0");
 });
 

@@ -87,7 +87,8 @@ export class Judge {
 
   /** Says which lists and entries would have no effect. */
   warnings(): string[] {
-    const known = this.#project.layout.services.flatMap((one) => [...namesOf(one), ...Object.keys(one.extraHosts)]);
+    const { services, elsewhere } = this.#project.layout;
+    const known = [...services.flatMap((one) => [...namesOf(one), ...Object.keys(one.extraHosts)]), ...Object.keys(elsewhere)];
     const names = new Set([DOOR, ...known, ...this.#project.flows.map(({ server }) => server.name)].map((name) => name.toLowerCase()));
     const isUnknown = (name: string): boolean => (!name.includes(".") || isComposeName(name)) && !names.has(name);
     return this.restricted.flatMap((service) => {

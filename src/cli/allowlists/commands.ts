@@ -111,7 +111,7 @@ function registerCheck(parent: Command, host: CliRun): void {
       );
       session.reportWarnings([
         ...read.warnings,
-        ...absent.map((one) => `${one} isn't checked, because project ${name} has no such container`),
+        ...absent.map((one) => `${one} isn't checked, because ${project.whereElse(one) ?? `project ${name} has no such container`}`),
       ]);
       if (judge.restricted.length === 0)
         throw notFound(

@@ -96,11 +96,11 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
     suggested.push({ service, entries, added, notes: [...notes, ...open], places, isNew: words === undefined });
     for (const one of own) changed.add(one);
   }
-  for (const name of recorded)
-    if (name.startsWith(`${project.name}/`) && !project.services.some((one) => one.name === name))
-      skipped.push(
-        `${shortName(name)} gets no list, because it has no container now: run \`docker compose create ${shortName(name)}\`, and ask again`,
-      );
+  for (const name of new Set([...recorded, ...Object.keys(project.layout.elsewhere)])) {
+    if (!name.startsWith(`${project.name}/`) || project.services.some((one) => one.name === name)) continue;
+    const why = project.whereElse(name) ?? `it has no container now: run \`docker compose create ${shortName(name)}\`, and ask again`;
+    skipped.push(`${shortName(name)} gets no list, because ${why}`);
+  }
   const isUsed = ({ name }: Network): boolean => project.services.some(({ networks }) => networks.includes(name));
   const shared = project.layout.networks.filter((one) => one.driver === "bridge" && !willBeWeft(one) && isUsed(one));
   const steps = shared.flatMap((one) => movingSteps(project, one));

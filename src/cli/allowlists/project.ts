@@ -121,6 +121,12 @@ export class Project {
     this.flows = [...all.filter((one) => !isOutdated(one)), ...lookups];
   }
 
+  /** Says which other host has this service of the project. Null: none does. */
+  whereElse(service: string): string | null {
+    const host = this.layout.elsewhere[`${this.name}/${shortName(service)}`];
+    return host === undefined ? null : `it is on host ${host}: run this command there too`;
+  }
+
   /** Reports whether the entry `internet` means this server. */
   isOnInternet(flow: Flow): boolean {
     const isOutside = (address: string): boolean =>

@@ -45,7 +45,7 @@ import { type ComposeLayout, type EnginePlugin, enginesOf, type NetworkHold } fr
 import { isClaimed } from "../state/reservations.ts";
 import { containerInNamespace, hasContainerEnded, interfaceState } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
-import { listProjects } from "../views/projects.ts";
+import { listProjects, namesElsewhere } from "../views/projects.ts";
 import { inspectSandbox } from "../views/sandboxes.ts";
 
 export const CONTAINERS = {
@@ -95,6 +95,7 @@ export const PROJECTS = {
       .plugins.find((one) => one.layoutOfProject)
       ?.layoutOfProject?.(project),
   sitePorts,
+  namesElsewhere,
   /** The domains that containers ask for in vain, on any host. */
   refusedDomains,
   follow: followProjects,

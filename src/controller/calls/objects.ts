@@ -32,7 +32,7 @@ import type { CreateNetworkRequest, StopRequest, UpdateSandboxRequest } from "..
 import { discardNetwork, discardPeer, discardSandbox, discardService } from "../upkeep/discard.ts";
 import { faultBypasses } from "../views/bypasses.ts";
 import { missedPorts } from "../views/closed-ports.ts";
-import { withComposeNames } from "../views/compose-names.ts";
+import { composeSandboxes, withComposeNames } from "../views/compose-names.ts";
 import { type EngineTask, refuseContainer } from "../views/containers.ts";
 import { diagnose, diagnoseCounted } from "../views/diagnosis.ts";
 import { discoveryWarnings } from "../views/discovery.ts";
@@ -174,10 +174,12 @@ export const ALLOWLISTS = {
     const { refusals, refusedCallers } = allowlistsOf(context);
     return [...refusals.counts, ...refusedCallers.counts];
   },
-  /** The sandbox may be gone; then its id is shown. */
+  /** The sandbox may be gone; then its id is shown. "shop/web" means all replicas on this host. */
   refused: (context: Context, reference: string): { wanted: readonly Refused<Destination>[]; callers: readonly Refused<Caller>[] } => {
     const { refusals, refusedCallers } = allowlistsOf(context);
     const of = (id: Id) => ({ wanted: refusals.of(id), callers: refusedCallers.of(id) });
+    const replicas = reference.includes("/") ? composeSandboxes(context, reference).map(({ id }) => id) : [];
+    if (replicas.length > 1) return { wanted: refusals.ofAll(replicas), callers: refusedCallers.ofAll(replicas) };
     const gone = of(reference);
     return gone.wanted.length + gone.callers.length > 0 ? gone : of(findShownSandbox(context, reference).id);
   },

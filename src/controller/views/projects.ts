@@ -5,7 +5,7 @@ import { isMadeByLabels } from "../../projects/labels.ts";
 import type { Claim } from "../../projects/records.ts";
 import { settingsOf } from "../../projects/settings.ts";
 import { composeNamesOf } from "../../records/projects.ts";
-import type { ServiceRecord } from "../../records/records.ts";
+import type { EndpointRecord, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { allProjects, damageOf, keptServices, otherClaims, projectsOf } from "../state/projects.ts";
 import type { ProjectView } from "../types.ts";
@@ -29,6 +29,7 @@ export function listProjects(context: Records): ProjectView[] {
   const named = [...state.networks.values(), ...live].flatMap(({ project }) => project ?? []);
   const distances = context.cluster?.distances(true);
   const isAway = ({ node }: Claim): boolean => node !== undefined && distances?.get(node) === Number.POSITIVE_INFINITY;
+  const isOfContainer = ({ sandboxId }: EndpointRecord): boolean => state.sandboxes.get(sandboxId ?? "")?.engine !== undefined;
   const keeping = stored.filter(({ project }) => project === null || project.networks.length > 0).map(({ name }) => name);
   return sorted([...claims, ...dormant].map(({ project }) => project).concat(named, keeping)).map((name): ProjectView => {
     const own = claims.filter(({ project }) => project === name);
@@ -40,7 +41,9 @@ export function listProjects(context: Records): ProjectView[] {
       policies.set(one.name, Math.max(one.policies.length, policies.get(one.name) ?? 0));
     for (const one of networks) policies.set(one.composeName!, one.policies?.length ?? 0);
     const away = sorted(own.filter(({ claim }) => isAway(claim)).map(({ hostName }) => hostName));
-    const runs = running.has(name) || own.some(({ claim }) => claim.isRunning && !isAway(claim));
+    // A network from `docker network create` counts as a project, whose containers belong to others.
+    const isUsed = networks.some(({ id, composeName }) => composeName === name && state.endpointsOfNetwork(id).some(isOfContainer));
+    const runs = running.has(name) || isUsed || own.some(({ claim }) => claim.isRunning && !isAway(claim));
     const idle = away.length > 0 ? "unknown" : own.length > 0 ? "stopped" : "dormant";
     return {
       ...{ name, state: runs ? "running" : idle, hosts: sorted(own.map(({ hostName }) => hostName)) },
@@ -51,6 +54,23 @@ export function listProjects(context: Records): ProjectView[] {
         damageOf(context, name)?.message ?? (away.length === 0 ? null : `project ${name} is on ${someOf(away)}, which can't be reached`),
     };
   });
+}
+
+/** The names of other hosts' sandboxes on the project's networks, and of its services there, each with the name of one such host. */
+export function namesElsewhere(context: Records, project: string): Record<string, string> {
+  const { cluster } = context;
+  const rows = (projectsOf(context).claims.get(project)?.networks ?? []).flatMap((id) => cluster?.endpointsOf(id) ?? []);
+  const running = rows.flatMap((row) => {
+    const host = cluster?.otherNode(row.node)?.name;
+    return host === undefined ? [] : [row.name, ...row.aliases].map((name) => [name, host] as const);
+  });
+  const services = otherClaims(context).flatMap((one) => {
+    const references = one.claim.names.map((name) => `${one.project}/${name}`);
+    const isNear = rows.some((row) => row.project === one.project);
+    const names = one.project === project ? [...references, ...one.claim.names] : isNear ? references : [];
+    return names.map((name) => [name, one.hostName] as const);
+  });
+  return Object.fromEntries([...services, ...running]);
 }
 
 function countSettings(services: readonly ServiceRecord[]): Pick<ProjectView, "passwords" | "logins" | "settings" | "ownServices"> {
