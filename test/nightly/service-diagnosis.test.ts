@@ -281,7 +281,9 @@ test.each(Object.entries(SETUPS).map(([title, setup], at) => [title, setup, `cas
       sentences.add(one.Diagnosis);
     }
     const drops = await eventually("the map has it", () => {
-      const calls = summarise(traffic).calls.filter(({ from }) => from.ends.some((end) => end.name === caller));
+      const calls = summarise(traffic).calls.filter(({ from }) =>
+        published === undefined ? from.ends.some((end) => end.name === caller) : [caller, "internet"].includes(from.name),
+      );
       const found = calls.filter(({ to }) => to.label.startsWith(name)).flatMap((call) => call.drops);
       return found.length > 0 ? found : null;
     });
