@@ -98,7 +98,8 @@ it("upgrades with apt, and keeps the settings and the networks", async () => {
 });
 
 it("is removed by the commands of the installation page", async () => {
-  const steps = codeOf("docs/install.md").flatMap((block) => (block.section === "Removal" ? block.steps : []));
+  // The other blocks are for the tarball and the container.
+  const { steps } = codeOf("docs/install.md").find(({ section }) => section === "Removal")!;
   for (const { command } of steps) await a.must(`yes | sudo ${command}`);
   expect(await a.must(SETTINGS_OF_APT)).toBe(stockSettings);
   expect((await a.type("ls /usr/lib/weft")).code).not.toBe(0);
