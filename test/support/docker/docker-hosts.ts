@@ -91,7 +91,17 @@ export class DockerHost extends EngineHost {
   }
 
   get log(): string {
-    return readFileSync(join(this.machine.lab.folder, `weft-${this.machine.short}.log`), "utf8");
+    return readFileSync(this.#logPath, "utf8");
+  }
+
+  get #logPath(): string {
+    return join(this.machine.lab.folder, `weft-${this.machine.short}.log`);
+  }
+
+  /** Docker's errors only say that the plugin is gone, and the log is deleted with the lab. */
+  printCrash(): void {
+    const [crash] = (existsSync(this.#logPath) && /^.*(FATAL|panicked at)[\s\S]{0,3000}/m.exec(this.log)) || [];
+    if (crash !== undefined) console.error(`the daemon of host ${this.machine.short} has crashed:\n${crash}`);
   }
 
   /** An action of the oracle's world: "start", NAME, OPTION... runs a container that sleeps; "exec", NAME, ARGUMENT... runs busybox in it. */
@@ -147,6 +157,7 @@ export async function dockerHosts(count: number, settings: readonly string[] = [
     if (count === 2) await connectMachines(lab);
     const hosts = machines.map((machine, at) => new DockerHost(machine, count === 2 ? peerAddress(at) : HOST_ADDRESS, settings));
     const end = async (): Promise<void> => {
+      for (const host of hosts) host.printCrash();
       await Promise.all(hosts.map((host) => host.endPlugin()));
       await lab.tearDown();
       for (const { disk } of hosts) rmSync(disk, { recursive: true, force: true });
