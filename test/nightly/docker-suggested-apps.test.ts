@@ -185,7 +185,8 @@ it("gives a list to a job that only runs with `docker compose run`", async () =>
   await must(`docker compose up -d && docker compose run --rm -T job ${get("api.example.org")}`);
   await expect.poll(() => must("weft policy suggest jobs"), SOON).toContain("docker compose create job");
   await must("docker compose create job");
-  expect((await suggested("jobs")).job).toBe("api.example.org:80");
+  // The connections of a container that has ended reach the history up to three seconds after its lookups.
+  await expect.poll(async () => (await suggested("jobs")).job, SOON).toBe("api.example.org:80");
 });
 
 it("leads from a shared bridge to lists between its neighbours, and Traefik keeps working", async () => {
