@@ -10,6 +10,8 @@
 // time, a thread of this file lowers all three weights to the default. So a flood or busy-polling gets half a core for each worker, or what
 // any other program would get if that is more. A fixed weight that is high enough would leave others a few percent.
 //
+// A bulk transfer doesn't get the saved-up credit. With priority, the poller preempts the sender for each frame, and its batches stay small.
+//
 // A poller that spins undisturbed waives the priority. The host has time to spare then, and a spinning thread with a high weight keeps the
 // processor from the program whose answer it is waiting for.
 //
@@ -45,6 +47,9 @@ const AUTOGROUP: &str = "/proc/self/autogroup";
 struct Weights {
     is_raised: bool,
     has_credit: bool,
+    /// Set by a poller, and taken by `watcher`, which keeps the budget.
+    has_bulk: bool,
+    watcher: thread::Thread,
     waived_until: Instant,
     /// Threads by their ids, with their nice values while they have priority.
     threads: Vec<(libc::pid_t, i32)>,
@@ -92,10 +97,18 @@ pub fn raise_priority(workers: u32) {
     let has_autogroup = leads_session && is_default && is_ordinary();
     let watcher = thread::Builder::new().name("weft-priority".to_owned()).stack_size(STACK_BYTES);
     // Without this thread, nothing would limit the priority.
-    if watcher.spawn(move || keep_budget(f64::from(workers.max(1)), usage.as_deref())).is_ok() {
-        let (waived_until, threads) = (Instant::now(), Vec::new());
+    if let Ok(handle) = watcher.spawn(move || keep_budget(f64::from(workers.max(1)), usage.as_deref())) {
         guard
-            .insert(Weights { is_raised: false, has_credit: true, waived_until, threads, cgroup, has_autogroup })
+            .insert(Weights {
+                is_raised: false,
+                has_credit: true,
+                has_bulk: false,
+                watcher: handle.thread().clone(),
+                waived_until: Instant::now(),
+                threads: Vec::new(),
+                cgroup,
+                has_autogroup,
+            })
             .update();
         drop(guard);
         favour(MAIN_NICE);
@@ -146,6 +159,14 @@ pub fn waive(is_waived: bool) {
     }
 }
 
+/// Call this repeatedly during a bulk transfer.
+pub fn note_bulk() {
+    if let Some(weights) = weights().as_mut().filter(|weights| weights.has_credit) {
+        weights.has_bulk = true;
+        weights.watcher.unpark();
+    }
+}
+
 /// Reports whether the calling thread has the default policy and nice value.
 fn is_ordinary() -> bool {
     // SAFETY: no pointers; 0 is the calling thread.
@@ -176,11 +197,14 @@ fn keep_budget(workers: f64, usage: Option<&Path>) {
     let mut budget = Budget::FULL;
     let (mut then, mut used) = (Instant::now(), used_s(usage));
     loop {
-        thread::sleep(budget.pause());
+        thread::park_timeout(budget.pause());
         let (now, total) = (Instant::now(), used_s(usage));
         budget.spend((total - used) / workers, (now - then).as_secs_f64());
         (then, used) = (now, total);
         if let Some(weights) = weights().as_mut() {
+            if std::mem::take(&mut weights.has_bulk) {
+                budget.drop_savings();
+            }
             weights.has_credit = budget.has_credit();
             weights.update();
         }
@@ -202,6 +226,11 @@ impl Budget {
 
     fn spend(&mut self, used_s: f64, elapsed_s: f64) {
         self.0 = (self.0 + elapsed_s * SHARE - used_s).clamp(-BURST_S, BURST_S);
+    }
+
+    /// Keeps what one pause can earn, so that the worker still gets its share of a busy host.
+    fn drop_savings(&mut self) {
+        self.0 = self.0.min(SHORTEST_PAUSE_S * SHARE);
     }
 
     fn has_credit(&self) -> bool {
@@ -300,6 +329,23 @@ mod tests {
     fn a_flood_gets_half_a_core_or_its_fair_share() {
         assert!((share(0.97, 0.1) - SHARE).abs() < 0.01);
         assert!((share(0.97, 0.7) - 0.7).abs() < 0.01);
+    }
+
+    #[test]
+    fn a_bulk_transfer_loses_priority_soon_but_keeps_its_share() {
+        let (mut budget, mut elapsed_s, mut total_s) = (Budget::FULL, 0.0, 0.0);
+        let mut lowered_at_s = None;
+        while elapsed_s < 60.0 {
+            let (pause_s, rate) = if budget.has_credit() { (0.015, 0.97) } else { (budget.pause().as_secs_f64(), 0.1) };
+            budget.spend(pause_s * rate, pause_s);
+            budget.drop_savings();
+            (elapsed_s, total_s) = (elapsed_s + pause_s, total_s + pause_s * rate);
+            if !budget.has_credit() {
+                lowered_at_s.get_or_insert(elapsed_s);
+            }
+        }
+        assert!(lowered_at_s.unwrap() < 0.1);
+        assert!((total_s / elapsed_s - SHARE).abs() < 0.01);
     }
 
     #[test]

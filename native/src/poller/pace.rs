@@ -19,6 +19,9 @@ const ENOUGH: u32 = 2;
 const SLEEP_COST: Duration = Duration::from_micros(10);
 /// A batch longer than the longest frame belongs to a stream.
 const STREAM_BYTES: u32 = 64 * 1024;
+/// So many bytes within this time are a bulk transfer: more than 1.3 Gbit/s.
+const BULK_BYTES: u32 = 8 << 20;
+const BULK_TIME: Duration = Duration::from_millis(50);
 /// A yield that takes this long has given a whole time slice away.
 const LONG_YIELD: Duration = Duration::from_millis(1);
 /// One long yield happens on any host. Two within this time mean that the host is busy.
@@ -39,6 +42,9 @@ pub struct Pace {
     /// The last 32 batches, with the newest in the lowest bit. Set: the batch belonged to a stream. Most batches of a stream only have
     /// acknowledgements.
     streams: u32,
+    /// The bytes received since `counted_since`, up to BULK_BYTES.
+    counted: u32,
+    counted_since: Option<Instant>,
     /// When the poller found nothing to read, if it has waited since.
     idle_since: Option<Instant>,
     /// The end of the last long yield, or of the busy time that it has caused.
@@ -104,6 +110,13 @@ impl Pace {
     #[inline]
     pub fn note_batch(&mut self, bytes: u32) {
         self.streams = self.streams << 1 | u32::from(bytes > STREAM_BYTES);
+        self.counted += bytes;
+        if self.counted >= BULK_BYTES {
+            self.counted = 0;
+            if self.counted_since.replace(Instant::now()).is_some_and(|since| since.elapsed() < BULK_TIME) {
+                priority::note_bulk();
+            }
+        }
     }
 
     #[inline]
