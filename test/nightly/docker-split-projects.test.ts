@@ -168,6 +168,9 @@ networks: { default: { driver: weft, driver_opts: { ${options} } } }`;
     () => a.weft("node", "update", "--label-add", "weft.door.ports=off", b.machine.short),
   );
   await expect.poll(takesPort, SOON).toBe(true);
+  await b.killWeft();
+  await b.startWeft();
+  expect(await takesPort()).toBe(true);
   await a.weft("node", "update", "--label-add", "weft.door.ports=on", b.machine.short);
   await expect.poll(takesPort, SOON).toBe(false);
   for (const on of both) await on("docker compose down -t 0");

@@ -65,6 +65,7 @@ export function namesElsewhere(context: Records, project: string): Record<string
     return host === undefined ? [] : [row.name, ...row.aliases].map((name) => [name, host] as const);
   });
   const services = otherClaims(context).flatMap((one) => {
+    if (!one.mayDeploy) return [];
     const references = one.claim.names.map((name) => `${one.project}/${name}`);
     const isNear = rows.some((row) => row.project === one.project);
     const names = one.project === project ? [...references, ...one.claim.names] : isNear ? references : [];
