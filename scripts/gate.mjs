@@ -2,6 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
+import { stripVTControlCharacters } from "node:util";
 import { buildOnly, optimiseLess } from "./build.mjs";
 import { onPath, provide, setup } from "./setup.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
@@ -25,16 +26,18 @@ const LINTS = {
 
 const tally = new Tally();
 
-/** Runs README.md's command, and takes over its counts. */
+/** Runs README.md's command, and takes over its results. Its failures are repeated at the end, because CI services cut long logs. */
 async function npmTest() {
   const child = spawn("npm", ["test"], { cwd: ROOT, env: { ...process.env, WEFT_TEST_STRICT: "1" }, stdio: ["ignore", "pipe", "inherit"] });
   createInterface(child.stdout).on("line", (line) => {
     const passed = /^(\d+) passed, \d+ failed$/.exec(line)?.[1];
     tally.passed += Number(passed ?? 0);
+    const failure = /^failed: (.*)/.exec(stripVTControlCharacters(line))?.[1];
+    if (failure !== undefined) tally.failures.push(failure);
     console.log(passed === undefined ? line : `npm test: ${line}`);
   });
   const [code] = await once(child, "close");
-  if (code !== 0) tally.failures.push("npm test, see above");
+  if (code !== 0 && tally.failures.length === 0) tally.failures.push("npm test, see above");
 }
 
 /**

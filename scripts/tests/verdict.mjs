@@ -3,7 +3,16 @@ import { readFileSync } from "node:fs";
 import { relative } from "node:path";
 import { ROOT } from "../steps.mjs";
 
-/** @typedef {{ name: string, status: string, message: string, assertionResults: { status: string, fullName: string }[] }} FileReport */
+/** @typedef {{ status: string, fullName: string, failureMessages?: string[] }} TestReport */
+/** @typedef {{ name: string, status: string, message: string, assertionResults: TestReport[] }} FileReport */
+
+/** Returns where a test failed, its name and the start of its error. @param {string} path of its file @param {TestReport} test */
+function describeFailure(path, { fullName, failureMessages = [] }) {
+  const [error = ""] = failureMessages;
+  const line = /^:\d+/.exec(error.split(path)[1] ?? "")?.[0] ?? "";
+  const [reason = ""] = error.split(/\n\s+at /);
+  return `${relative(ROOT, path)}${line}: ${fullName}: ${reason.replaceAll(/\s+/g, " ").slice(0, 300)}`;
+}
 
 /**
  * @param {string} path of the report
@@ -20,7 +29,7 @@ export function verdict(path, exitCode, { allowSkipped = false } = {}) {
     return { passed: 0, failures: ["vitest left no report"] };
   }
   const failures = report.testResults.flatMap(({ name, status, message, assertionResults: tests }) => {
-    const failed = tests.filter((test) => test.status === "failed").map((test) => test.fullName);
+    const failed = tests.filter((test) => test.status === "failed").map((test) => describeFailure(name, test));
     if (status === "failed" && failed.length === 0) return [`${relative(ROOT, name)}: ${message.split("\n")[0] || "a hook failed"}`];
     const skipped = allowSkipped ? [] : tests.filter((test) => test.status !== "failed" && test.status !== "passed");
     return [...failed, ...skipped.map((test) => `skipped: ${test.fullName}`)];

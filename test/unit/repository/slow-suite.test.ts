@@ -88,7 +88,8 @@ describe("results", () => {
 describe("the verdict on vitest's report", () => {
   function failuresOf(status: string, tests: readonly string[], exitCode: number, allowSkipped = false): string[] {
     const path = join(temporaryFolder(), "report.json");
-    const assertionResults = tests.map((one) => ({ status: one, fullName: "it" }));
+    const failureMessages = [`Error: no\nanswer\n    at ask (${ROOT}/helper.ts:3:1)\n    at ${join(ROOT, "a.test.ts")}:12:5`];
+    const assertionResults = tests.map((one) => ({ status: one, fullName: "it", failureMessages }));
     const testResults = [{ name: join(ROOT, "a.test.ts"), status, message: "", assertionResults }];
     writeFileSync(path, JSON.stringify({ numPassedTests: tests.filter((one) => one === "passed").length, testResults }));
     return verdict(path, exitCode, { allowSkipped }).failures;
@@ -96,7 +97,7 @@ describe("the verdict on vitest's report", () => {
 
   it("passes only a run in which tests ran and nothing else happened", () => {
     expect(failuresOf("passed", ["passed"], 0)).toEqual([]);
-    expect(failuresOf("failed", ["passed", "failed"], 1)).toEqual(["it"]);
+    expect(failuresOf("failed", ["passed", "failed"], 1)).toEqual(["a.test.ts:12: it: Error: no answer"]);
     expect(failuresOf("failed", ["skipped"], 1)).toEqual(["a.test.ts: a hook failed"]);
     expect(failuresOf("passed", ["passed", "skipped"], 0)).toEqual(["skipped: it"]);
     expect(failuresOf("passed", ["passed", "skipped"], 0, true)).toEqual([]);
