@@ -1,8 +1,10 @@
 // What `weft __complete` offers for a line. test/e2e/completion.test.ts has the shells.
-import { createServer } from "node:net";
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
 import type { Command } from "commander";
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { NETWORK_OPTIONS, nameOf, VALUES } from "../../../../src/cli/completion/candidates.ts";
 import { FILTERS } from "../../../../src/cli/completion/filters.ts";
 import { type CliRun, programFor } from "../../../../src/cli/index.ts";
@@ -30,8 +32,13 @@ beforeAll(async () => {
   ]) {
     expect(await cli(line.split(" "), { socketPath: api.socketPath })).toMatchObject({ code: 0 });
   }
+  // Completion has a time limit, which a pause of this process mustn't use up.
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"], shouldClearNativeTimers: true });
 });
-afterAll(() => api.close());
+afterAll(() => {
+  vi.useRealTimers();
+  return api.close();
+});
 
 const complete = (line: string, socketPath = api.socketPath) => cli(["__complete", "--", ...line.split(" ")], { socketPath });
 
@@ -137,16 +144,23 @@ describe("completion", () => {
     expect((await complete(`rm --socket=${api.socketPath} `, "/nowhere")).stdout).toContain("web");
   });
 
-  it("soon gives up and offers no names if the daemon is gone or stuck", async () => {
-    const stuck = createServer();
-    const path = join(api.folder, "stuck.sock");
-    await new Promise<void>((done) => stuck.listen(path, done));
-    for (const socket of ["/nowhere", path]) {
-      const start = performance.now();
-      expect(await complete("network rm ", socket)).toMatchObject({ code: 0, stdout: "", stderr: "" });
-      expect(performance.now() - start).toBeLessThan(5000); // two seconds, on a busy machine
-    }
-    stuck.close();
+  it("offers no names if the daemon is gone", async () => {
+    expect(await complete("network rm ", "/nowhere")).toMatchObject({ code: 0, stdout: "", stderr: "" });
+  });
+
+  it("waits two seconds for a busy daemon, and then gives up", async () => {
+    const path = join(api.folder, "busy.sock");
+    const busy = createServer().listen(path);
+    onTestFinished(() => void busy.close());
+    const answeredAfter = async (ms: number): Promise<object> => {
+      const outcome = complete("rm ", path);
+      const [caller] = await once(busy, "connection");
+      await vi.advanceTimersByTimeAsync(ms);
+      pipeline(caller, connect(api.socketPath), caller, () => {});
+      return await outcome;
+    };
+    expect(await answeredAfter(1900)).toMatchObject({ code: 0, stdout: "web\tsandbox\n", stderr: "" });
+    expect(await answeredAfter(2000)).toMatchObject({ code: 0, stdout: "", stderr: "" });
   });
 
   it("knows only values that the help names", async () => {
