@@ -12,6 +12,7 @@ import { isStationary } from "../cluster/sites.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { roamingAddress } from "../net/roaming-address.ts";
+import { DOOR_PORTS_LABEL } from "../records/doors.ts";
 import { hasFounded, hasJoined } from "./cluster-repeats.ts";
 import type { ClusterAuthorityResponse } from "./generated/weft/v1/ClusterAuthorityResponse.ts";
 import type { ClusterNode } from "./generated/weft/v1/ClusterNode.ts";
@@ -192,6 +193,8 @@ function hostHandlers(
       return { node: nodeMessage(findNode(await cluster.countedNodes(), node)) };
     },
     async UpdateNode({ node, role, availability, labelsAdd, labelsRemove, deploy }) {
+      const doorPorts = labelsAdd[DOOR_PORTS_LABEL];
+      if (doorPorts !== undefined) oneOf(DOOR_PORTS_LABEL, ["on", "off"], doorPorts);
       const update = {
         ...(role === "" ? {} : { role: oneOf("role", ROLES, role) }),
         ...(availability === "" ? {} : { availability: oneOf("availability", AVAILABILITIES, availability) }),

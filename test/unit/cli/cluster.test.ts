@@ -346,6 +346,12 @@ describe("weft node", () => {
     expect((await weft("node inspect --pretty web-1")).stdout).toMatch(/\ndeploy +off, except for .*: login, web\n/);
   });
 
+  it("refuses a value of weft.door.ports that would have no effect", async () => {
+    expect(await weft("node update --label-add weft.door.ports=off web-1")).toMatchObject({ code: 0 });
+    expect((await weft("node update --label-add weft.door.ports=false web-1")).stderr).toContain('weft.door.ports "false": use on or off');
+    expect((await weft("node inspect --pretty web-1")).stdout).toContain("weft.door.ports=off");
+  });
+
   it("shows by which host another one is reached, and why", async () => {
     const path = { kind: "relayed", by: "db-1", roundTripMs: 44, reason: "its NAT changes ports" } as const;
     api.cluster.add("laptop-b", { roundTripMs: 44, path });
