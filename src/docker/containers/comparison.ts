@@ -111,7 +111,7 @@ export class Comparison {
         status: isRunning(container) ? "running" : ["exited", "created"].includes(State) ? "stopped" : "changing",
         use: this.#useOf(container, owner),
         links: places.flatMap(({ link }) => link ?? []),
-        isVerified: this.#verified.get(Id) === signature,
+        isVerified: this.#verified.get(Id) === signature && !descriptions.awaits(container),
         isInspected: docker.known(Id) !== undefined && (owner === undefined || docker.known(owner.Id) !== undefined),
         // Docker gives a container a new namespace at each start, and others can only join that of a running one.
         isLeftBehind: owner !== undefined && isRunning(owner) && startedMs(container) < startedMs(owner),

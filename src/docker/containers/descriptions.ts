@@ -59,6 +59,11 @@ export class Descriptions {
     this.#awaited.set(endpoint, "Docker doesn't list it on its network");
   }
 
+  /** Reports whether one of the container's endpoints has joined since its last description. */
+  awaits(container: Listed): boolean {
+    return endpointIds(container).some((id) => this.#awaited.has(id));
+  }
+
   /** Reports whether a description is missing. `isLate`: a container that is closed until then gets a warning. */
   isAwaiting(isLate: boolean): boolean {
     this.forgetEnded();

@@ -1,6 +1,7 @@
 // Mistakes in Compose files that Docker accepts without a word.
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import type { Diagnostic } from "../../../src/diagnostics/diagnostic.ts";
+import { type Compared, Comparison } from "../../../src/docker/containers/comparison.ts";
 import { expectRemedy, pasted, type Shown, sentences } from "../../support/diagnostics.ts";
 import {
   ask,
@@ -20,7 +21,7 @@ import {
 
 useDocker();
 
-const COMPOSE = { syntax: "compose", timeoutMs: 4000 } as const;
+const COMPOSE = { syntax: "compose" } as const;
 const warnings = (): readonly Diagnostic[] => bench.controller.warnings();
 const having = (code: string): string[] => sentences(warnings().filter((one) => one.code === code));
 const named = (): Promise<void> => expect.poll(() => sandboxes()[0]?.sandbox.name).toBe("web");
@@ -28,6 +29,7 @@ const first = ({ steps }: Shown): Record<string, unknown> => pasted(steps[0]!.te
 
 async function remove(): Promise<void> {
   for (const method of ["Leave", "DeleteEndpoint"]) await ask(`NetworkDriver.${method}`, ENDPOINT);
+  delete known["/containers/c1/json"];
 }
 
 const up = (Labels: unknown, ofImage: object | null = null): Promise<void> => run("web", { Labels }, ofImage).then(named);
@@ -53,6 +55,22 @@ it.each([
   await up(labels);
   const paste = (found: Shown): Promise<void> => remove().then(() => up(first(found).labels ?? {}));
   expect(first(await expectRemedy("label-unknown", warnings, paste, COMPOSE))).toEqual(expected);
+});
+
+it("describes a container again whose endpoint has left and joined between two comparisons", async () => {
+  await up({});
+  const compare = vi.spyOn(Comparison.prototype, "compare");
+  onTestFinished(() => compare.mockRestore());
+  const last = (): Compared[] | undefined => compare.mock.results.at(-1)?.value;
+  list("web");
+  await expect.poll(() => last()?.[0]?.state).toBe("connected");
+  compare.mockReturnValue(last()!);
+  await remove();
+  await run("web");
+  await bench.controller.containers.settle([KEY]);
+  compare.mockRestore();
+  list("web");
+  await named();
 });
 
 it("only advises to remove weft.port once the domain has a port", async () => {
