@@ -226,6 +226,7 @@ export function diagnosticsHandlers(
       return { checked, mended };
     },
     async ListHistory(request) {
+      if (request.wait) await observation?.catchUp();
       await observation?.look();
       return { ...listHistory(history, request), ...observation?.unrecorded() };
     },

@@ -122,6 +122,11 @@ export class Edges {
     return this.#byContainer.has(id);
   }
 
+  /** Reports whether counts that were read up to that time still wait for Docker's description. */
+  holdsBack(readMs: number): boolean {
+    return [...this.#open].some(({ untold }) => untold !== null && untold.sinceMs <= readMs);
+  }
+
   /** Reports whether a reading has a cgroup that `follow` wasn't told of. */
   lacksCgroups({ edges, answers }: Observed): boolean {
     return [edges, answers].some((all) => all.some(({ cgroup }) => !this.#groups.has(cgroup) && !this.#foreign.has(cgroup)));

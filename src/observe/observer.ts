@@ -8,7 +8,7 @@
 // restarts.
 import { existsSync, mkdirSync } from "node:fs";
 import { basename } from "node:path";
-import { threadsMs } from "../base/clock.ts";
+import { pause, systemTimers, threadsMs } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
 import { type Job, job } from "../base/jobs.ts";
 import { render } from "../base/phrase.ts";
@@ -26,6 +26,8 @@ import { type Engine, Peers } from "./peers.ts";
 import { type Carried, EngineSource } from "./without-bpf.ts";
 
 const READING_MS = 1000;
+/** How long `catchUp` waits at most, for a Docker that is slow to describe a container. */
+const CATCH_UP_MS = 5000;
 const EXPIRY_MS = 5000;
 const RETRY_MS = 60_000;
 /** How often a view lists the containers that can't be observed. */
@@ -146,6 +148,19 @@ export class Observer {
     }
     this.#isDockerSilent = false;
     if (this.#attached === null) for (const one of this.containers.all.values()) this.containers.stopped(one);
+  }
+
+  /** Resolves when the history has the traffic up to now. */
+  async catchUp(): Promise<void> {
+    const startMs = threadsMs();
+    const waitWhile = async (isBehind: (edges: Edges) => boolean): Promise<void> => {
+      while (this.#attached !== null && isBehind(this.#attached.edges) && threadsMs() - startMs < CATCH_UP_MS)
+        await pause(systemTimers, READING_MS / 20);
+    };
+    // The engine reports its connections once a second, too.
+    await waitWhile(() => this.readMs < startMs + (this.#isPartial ? READING_MS : 0));
+    const { readMs } = this;
+    await waitWhile((edges) => edges.holdsBack(readMs));
   }
 
   /** Sentences on what the live views lack, and why. None: they show every container. The engine reports what is on Weft's networks. */

@@ -183,10 +183,9 @@ it("gives a list to a job that only runs with `docker compose run`", async () =>
   const must = (line: string): Promise<string> => projects.must(line, "jobs");
   projects.write("jobs/compose.yaml", stringify({ services: { web: service(), job: service({ profiles: ["manual"] }) } }));
   await must(`docker compose up -d && docker compose run --rm -T job ${get("api.example.org")}`);
-  await expect.poll(() => must("weft policy suggest jobs"), SOON).toContain("docker compose create job");
+  expect(await must("weft policy suggest jobs")).toContain("docker compose create job");
   await must("docker compose create job");
-  // The connections of a container that has ended reach the history up to three seconds after its lookups.
-  await expect.poll(async () => (await suggested("jobs")).job, SOON).toBe("api.example.org:80");
+  expect((await suggested("jobs")).job).toBe("api.example.org:80");
 });
 
 it("leads from a shared bridge to lists between its neighbours, and Traefik keeps working", async () => {

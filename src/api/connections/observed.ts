@@ -10,7 +10,7 @@ import type { Connection } from "../generated/weft/v1/Connection.ts";
 import type { ConnectionEnd } from "../generated/weft/v1/ConnectionEnd.ts";
 import { endMessage } from "./ends.ts";
 
-export type Observation = Pick<Observer, "containers" | "lines" | "readMs" | "look" | "unseen" | "unrecorded">;
+export type Observation = Pick<Observer, "containers" | "lines" | "readMs" | "look" | "catchUp" | "unseen" | "unrecorded">;
 
 /** Above the numbers of the engine's ends and connections, and of silent connections. */
 const FIRST_END = 2 ** 30;

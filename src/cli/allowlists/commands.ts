@@ -24,7 +24,8 @@ async function load({ client }: CliSession, name: string, since: string | undefi
   if (!layout.services.some((one) => isOwn(one.name)))
     throw notFound(`this host has no container of the Compose project ${name}: check its name, or start it`);
   const names = [name, ...layout.services.flatMap((one) => (isOwn(one.sharesWith) ? one.name : []))];
-  const history = await client.call("diagnostics", "ListHistory", { names, sinceS: Math.min(Math.ceil(sinceMs / 1000), 2 ** 32) });
+  const sinceS = Math.min(Math.ceil(sinceMs / 1000), 2 ** 32);
+  const history = await client.call("diagnostics", "ListHistory", { names, sinceS, wait: true });
   return new Project(name, layout, history);
 }
 

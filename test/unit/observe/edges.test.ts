@@ -40,7 +40,12 @@ function read(docker: ObservedDocker, edges: readonly ObservedEdge[] = [], after
 }
 
 function viewOf(docker: ObservedDocker) {
-  const complete = { look: async () => {}, unseen: () => [], unrecorded: () => ({ unseen: [], unseenServices: [] }) };
+  const complete = {
+    look: async () => {},
+    catchUp: async () => {},
+    unseen: () => [],
+    unrecorded: () => ({ unseen: [], unseenServices: [] }),
+  };
   return { containers: docker.containers, lines: docker.edges.lines, readMs: docker.nowMs, ...complete };
 }
 
@@ -61,8 +66,10 @@ test("a neighbour whose start Docker reports late is still recorded by its name"
   const docker = new ObservedDocker();
   await start(docker, 1, "app", "172.18.0.2");
   read(docker, [edge(1, "172.18.0.3", WORKED)]);
+  expect([docker.edges.holdsBack(docker.nowMs - 1), docker.edges.holdsBack(docker.nowMs)]).toEqual([false, true]);
   await start(docker, 2, "db", "172.18.0.3");
   read(docker);
+  expect(docker.edges.holdsBack(docker.nowMs)).toBe(false);
   expect(docker.rows()).toEqual(["shop/app -> shop/db 443/tcp: 1 ok, 10+20 bytes"]);
 });
 
