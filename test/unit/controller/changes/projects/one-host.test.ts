@@ -49,6 +49,16 @@ beforeEach(async () => {
   compose = new SimCompose(await startDaemon());
 });
 
+it("lists a shared network as running while another project's container uses it", async () => {
+  const { networks, projects } = bench.controller;
+  const { id } = await networks.create({ name: "docker-000000000001", names: { project: "proxy", composeName: "proxy" } });
+  const state = (): string | undefined => projects.list().find(({ name }) => name === "proxy")?.state;
+  await compose.up("shop", { web: {} }, { external: id });
+  expect(state()).toBe("running");
+  await compose.down("shop");
+  expect(state()).toBe("dormant");
+});
+
 describe("a project with a password and a policy", () => {
   beforeEach(async () => {
     await compose.up("shop", SITE);
