@@ -27,7 +27,7 @@ export default defineConfig({
     // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.
     isolate: false,
     // Time limits only end tests that hang. vitest's defaults are too short on a busy machine with old CPUs.
-    expect: { poll: { timeout: 10_000, interval: 20 } },
+    expect: { poll: { timeout: 30_000, interval: 20 } },
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
     projects: [
@@ -50,7 +50,7 @@ export default defineConfig({
           setupFiles: [...SETUP, "test/support/vitest/setup-host.ts", "test/support/worlds/setup.ts"],
           include: FILES.filter(isHostTest),
           // Each look is a command for a daemon, which takes CPU time from it.
-          expect: { poll: { timeout: 20_000, interval: 80 } },
+          expect: { poll: { timeout: 30_000, interval: 80 } },
           testTimeout: 240_000,
           hookTimeout: 240_000,
         },

@@ -28,7 +28,7 @@ it("goes on with the log when there is room for files again", async () => {
     const child = spawn(SHIM_PATH, words, { stdio: ["ignore", "ignore", "inherit", "pipe"] });
     ended = new Promise((resolve) => child.once("exit", resolve));
     expect(await text(child.stdio[3] as Readable)).toMatch(/^pid \d+\n$/);
-    await expect.poll(() => existsSync(`${log}.1`), { timeout: 5000 }).toBe(true);
+    await expect.poll(() => existsSync(`${log}.1`)).toBe(true);
     rmSync(join(disk, "filler"));
     writeFileSync(go, "");
     await ended;

@@ -75,7 +75,7 @@ it("doesn't offer kubelet a network before it has read the policies", async () =
   await expect.poll(isWaitingForRange).toBe(false);
   expect(readdirSync(lists)).toEqual([]);
   api.forbid("networkpolicies", false);
-  await expect.poll(() => readdirSync(lists), { timeout: 5000 }).toHaveLength(1);
+  await expect.poll(() => readdirSync(lists)).toHaveLength(1);
 });
 
 it("is ready when it has a range, and no other list comes first", async () => {

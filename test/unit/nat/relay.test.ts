@@ -244,10 +244,15 @@ describe("TCP", () => {
 
   it("carries two thousand connections at once, and no more than it may", async () => {
     relay.limitRelays(2000, 60_000);
-    const place = await sandbox((socket) => void socket.pipe(socket));
+    const accepted: Socket[] = [];
+    const place = await sandbox((socket) => void accepted.push(socket.pipe(socket)));
     const { call, port } = await held("tcp", place);
     const clients: Socket[] = [];
-    for (let n = 0; n < 2000; n += 100) clients.push(...(await Promise.all(Array.from({ length: 100 }, call))));
+    while (clients.length < 2000) {
+      clients.push(...(await Promise.all(Array.from({ length: 100 }, call))));
+      // Otherwise the server's listen queue overflows, and the kernel may reset a connection.
+      await eventually(() => accepted.length === clients.length);
+    }
     await eventually(() => relay.relayed() === 2000);
     expect(await ending(connect(port, "::1"))).toBe("ECONNRESET");
     const answers = clients.map(async (client, n) => {
@@ -260,8 +265,8 @@ describe("TCP", () => {
   });
 });
 
-async function eventually(look: () => boolean): Promise<void> {
-  for (const deadline = Date.now() + 5000; !look(); await pause(5)) if (Date.now() > deadline) throw new Error("not within 5 s");
+function eventually(look: () => boolean): Promise<void> {
+  return expect.poll(look, { interval: 5 }).toBe(true);
 }
 
 async function bound(type: "udp4" | "udp6"): Promise<UdpSocket> {

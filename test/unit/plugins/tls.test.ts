@@ -77,7 +77,7 @@ describe("a plugin over TLS", () => {
     await controller.sandboxes.remove("box", false);
     await controller.networks.remove("net");
     expect(await mutual.books()).toEqual({});
-    await vi.waitFor(() => expect(mutual.bodies("ReleasePool")).toHaveLength(2), 5000);
+    await vi.waitFor(() => expect(mutual.bodies("ReleasePool")).toHaveLength(2), 30_000);
     const shown = mutual.requests.map((one) => one.client);
     expect(shown).toEqual(shown.map(() => ["weft"]));
   });
@@ -120,7 +120,7 @@ describe("a plugin over TLS", () => {
   ])("that wants a certificate says no to %s, and it is told why", async (_, tls, message) => {
     const before = mutual.requests.length;
     expect(await refusal(`https://127.0.0.1:${mutual.port}`, tls())).toMatch(message);
-    await vi.waitFor(() => expect(mutual.requests.length).toBeGreaterThan(before), 5000);
+    await vi.waitFor(() => expect(mutual.requests.length).toBeGreaterThan(before), 30_000);
     expect(mutual.requests.slice(before)).toEqual([expect.objectContaining({ refused: expect.any(String) })]);
   });
 

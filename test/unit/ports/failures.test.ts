@@ -77,7 +77,7 @@ it("a resolver that gets one of its sockets only closes it", async () => {
   try {
     await expect(ResolverServer.start({} as never, { udp, tcp })).rejects.toThrow();
     const path = `/proc/self/fd/${udp}`;
-    await vi.waitFor(() => expect(existsSync(path) && readlinkSync(path) === socket).toBe(false));
+    await vi.waitFor(() => expect(existsSync(path) && readlinkSync(path) === socket).toBe(false), 30_000);
   } finally {
     closeSync(tcp);
   }

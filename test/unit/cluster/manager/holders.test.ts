@@ -34,12 +34,12 @@ describe("an address of another host", () => {
   it("belongs to the one that answers there, and the other one is lost until it says where it is", async () => {
     answering.set("192.0.2.3:7946", b!.id);
     const following = await follow(b!, ["192.0.2.3"]);
-    await vi.waitFor(() => expect(addressesOf(b!)).toEqual(["192.0.2.3"]));
+    await vi.waitFor(() => expect(addressesOf(b!)).toEqual(["192.0.2.3"]), 30_000);
     expect(addressesOf(c!)).toEqual(["2001:db8::3"]);
     answering.set("[2001:db8::3]:7946", b!.id);
     following.stop();
     await follow(b!, ["192.0.2.3", "2001:db8::3"]);
-    await vi.waitFor(() => expect(addressesOf(c!)).toEqual(["100::3"]));
+    await vi.waitFor(() => expect(addressesOf(c!)).toEqual(["100::3"]), 30_000);
     expect(placesOf(cluster.manager.replica.nodes.get(c!.id)!)).toEqual([]);
     await follow(c!, ["192.0.2.9"]);
     expect(addressesOf(c!)).toEqual(["192.0.2.9"]);
@@ -88,7 +88,7 @@ describe("a new host", () => {
     expect([addressesOf(node), addressesOf(b!)]).toEqual([["100::4"], b!.addresses]);
     for (const address of ["192.0.2.2", "[2001:db8::2]"]) answering.set(`${address}:7946`, node.id);
     (await follow(node, b!.addresses)).stop();
-    await vi.waitFor(() => expect([addressesOf(node), addressesOf(b!)]).toEqual([b!.addresses, ["100::2"]]));
+    await vi.waitFor(() => expect([addressesOf(node), addressesOf(b!)]).toEqual([b!.addresses, ["100::2"]]), 30_000);
   });
 
   it("gets another name than one that is away, and that name when it is free", async () => {

@@ -34,7 +34,7 @@ it("gets all endpoints from a manager that knows no parts", async () => {
   });
   session.start();
   onTestFinished(() => session.stop());
-  await vi.waitUntil(() => session.state === "following");
+  await vi.waitUntil(() => session.state === "following", 30_000);
   expect([replica.part, replica.endpointsOf(web.id).size]).toEqual([null, 1]);
 });
 

@@ -43,7 +43,7 @@ class Bench {
 
   /** What the calls say that have begun since the last question. */
   async said(count: number): Promise<string[]> {
-    await vi.waitFor(() => expect(this.calls.length).toBe(count));
+    await vi.waitFor(() => expect(this.calls.length).toBe(count), 30_000);
     const fresh = this.calls.slice(this.#seen);
     this.#seen = count;
     return fresh.map(({ publication: { complete, endpoints, removed } }) => {

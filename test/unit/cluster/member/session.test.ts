@@ -16,7 +16,7 @@ it("lets a stopping session take answers that come soon, and gives up the other 
     ...{ nowIso: () => "now", timers: systemTimers, random: Math.random },
   });
   session.start();
-  await vi.waitUntil(() => session.state === "following");
+  await vi.waitUntil(() => session.state === "following", 30_000);
   const calls = Promise.allSettled([
     session.call(() => new Promise((resolve) => setTimeout(resolve, 50, "answer"))),
     session.call(() => new Promise(() => {})),

@@ -22,7 +22,7 @@ import {
 useDocker();
 
 const CLOSED = { egress: ["none"], ingress: ["none"] };
-const PATIENT = { timeout: 10_000 };
+const PATIENT = { timeout: 30_000 };
 const sandbox = () => sandboxes()[0]!.sandbox;
 const lists = (): object => ({ egress: sandbox().egress, ingress: sandbox().ingress });
 const named = (): Promise<void> => expect.poll(() => sandbox().name, PATIENT).toBe("web");

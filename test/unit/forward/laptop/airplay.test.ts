@@ -1,8 +1,12 @@
 // --serve on macOS, with a server that answers as the AirPlay receiver does.
 import { createServer } from "node:http";
-import { expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { refuseAirPlay } from "../../../../src/forward/laptop/airplay.ts";
 import { listening } from "../../../support/remote/forward-rig.ts";
+
+// The probe has a time limit, which a pause of this process mustn't use up.
+beforeAll(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }));
+afterAll(() => void vi.useRealTimers());
 
 // The real ports may be taken on this machine.
 const ports: number[] = [];

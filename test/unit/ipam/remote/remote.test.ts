@@ -68,7 +68,7 @@ describe("what a plugin is asked", () => {
     await controller.networks.remove("net");
 
     // The plugin reports its requests by a pipe, which may be read after the answer.
-    await vi.waitFor(() => expect(plugin.bodies("ReleasePool")).toHaveLength(1), 5000);
+    await vi.waitFor(() => expect(plugin.bodies("ReleasePool")).toHaveLength(1), 30_000);
     const order = plugin.requests.map(({ path }) => path.replace(/^\/(IpamDriver\.)?/, ""));
     expect(order).toEqual([
       ...["Plugin.Activate", "GetCapabilities", "GetDefaultAddressSpaces"],
@@ -111,7 +111,7 @@ describe("what a plugin is asked", () => {
     await controller.networks.create({ name: "net", ipamDriver: "macs" });
     const { endpoints } = await controller.sandboxes.create({ name: "box", networks: [{ network: "net" }] });
     const [{ endpoint }] = endpoints as [(typeof endpoints)[0]];
-    await vi.waitFor(() => expect(wanting.bodies("RequestAddress")).toHaveLength(2), 5000);
+    await vi.waitFor(() => expect(wanting.bodies("RequestAddress")).toHaveLength(2), 30_000);
     expect(wanting.bodies("RequestAddress").at(-1).Options).toEqual({ "com.docker.network.endpoint.macaddress": endpoint.mac });
     const asked = await controller.sandboxes.create({ networks: [{ network: "net", mac: "02:00:00:00:00:07" }] });
     expect(asked.endpoints[0]!.endpoint.mac).toBe("02:00:00:00:00:07");
@@ -173,7 +173,7 @@ describe("what goes wrong", () => {
     await plugin.fail("RequestPool", how);
     await expect(controller.networks.create({ name: "net", ipamDriver: "books" })).rejects.toThrow(message);
     const released = () => plugin.requests.filter(({ path }) => path === "/IpamDriver.ReleasePool").map(({ body }) => body);
-    await vi.waitFor(() => expect(released()).toEqual([{ PoolID: "p" }]), 5000);
+    await vi.waitFor(() => expect(released()).toEqual([{ PoolID: "p" }]), 30_000);
     expect(await store.list("")).toEqual([]);
   });
 
@@ -264,7 +264,7 @@ describe("a plugin that takes its time", () => {
     const { controller } = await world();
     await plugin.fail("RequestPool", "late");
     const slow = controller.networks.create({ name: "slow", ipamDriver: "books" });
-    await vi.waitFor(async () => expect(Object.keys(await plugin.books())).toHaveLength(1), 5000);
+    await vi.waitFor(async () => expect(Object.keys(await plugin.books())).toHaveLength(1), 30_000);
     await controller.networks.create({ name: "other" });
     await expect(controller.networks.create({ name: "late", ipam: [{ subnet: "10.77.0.0/24" }] })).resolves.toMatchObject({ name: "late" });
     // Another network has its subnet by now. The refusal may come before the plugin has answered this test.
@@ -281,7 +281,7 @@ describe("a plugin that takes its time", () => {
     const late = controller.networks.create({ name: "net", ipamDriver: "books" });
     await expect(late).rejects.toMatchObject({ code: "UNAVAILABLE", message: expect.stringContaining("no answer within 5 s") });
     await plugin.continue();
-    await vi.waitFor(async () => expect([await plugin.books(), await leases()]).toEqual([{}, []]), 5000);
+    await vi.waitFor(async () => expect([await plugin.books(), await leases()]).toEqual([{}, []]), 30_000);
   });
 
   it("and has back an endpoint's address, too", async () => {
@@ -291,7 +291,7 @@ describe("a plugin that takes its time", () => {
     await plugin.fail("RequestAddress", "late");
     await expect(controller.sandboxes.create({ networks: [{ network: "net" }] })).rejects.toThrow("no answer within 5 s");
     await plugin.continue();
-    await vi.waitFor(async () => expect([await plugin.books(), await leases()]).toEqual([before, []]), 5000);
+    await vi.waitFor(async () => expect([await plugin.books(), await leases()]).toEqual([before, []]), 30_000);
     await controller.networks.remove("net");
   });
 });
@@ -422,7 +422,7 @@ describe("a plugin elsewhere", () => {
     await controller.networks.remove("net");
     expect(await tcp.books()).toEqual({});
     // Servers such as nginx refuse requests without a host.
-    await vi.waitFor(() => expect(tcp.requests.at(-1)?.headers.Host).toBe(`127.0.0.1:${tcp.port}`), 5000);
+    await vi.waitFor(() => expect(tcp.requests.at(-1)?.headers.Host).toBe(`127.0.0.1:${tcp.port}`), 30_000);
     await tcp.stop();
   });
 });
