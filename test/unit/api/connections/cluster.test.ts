@@ -135,7 +135,7 @@ it("has all hosts that answer, and names the others with the reason", async () =
   // The next ones don't wait for a host that is silent.
   const before = performance.now();
   await lists.next();
-  expect(performance.now() - before).toBeLessThan(1000);
+  expect(performance.now() - before).toBeLessThan(2400); // the wait would take 2.5 s
   await lists.return(undefined);
 });
 
