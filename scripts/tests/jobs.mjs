@@ -103,6 +103,7 @@ const ALONE = [
   "connections",
   "docker-dns-outage",
   "fast-path",
+  "installed-slips",
   "laptop",
   "mesh-faults",
   "old-kernel",

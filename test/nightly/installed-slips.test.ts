@@ -167,7 +167,8 @@ it("follows the advice after a failed restart, and `systemctl stop` still stops"
   await expectRemedy("restart-failed", read, ({ steps }) => sh(b, `cp /root/weft.json ${SETTINGS}; ${steps[0]!.text}`));
   await TYPO.make(b);
   await sh(b, "systemctl restart weft || systemctl stop weft.service weft.socket weft-docker.socket");
-  expect(await sh(b, "pgrep --exact 'weft|flock' || true")).toBe("");
+  // The stop returns when the daemon's lock is free, before its process is reaped. A daemon that was overlooked would stay for 30 s.
+  await expect.poll(() => sh(b, "pgrep --list-full --exact 'weft|flock' || true"), { timeout: 5000 }).toBe("");
   await sh(b, "systemctl start weft || true");
   await expectRemedy("settings-refused", read, ({ steps }) => sh(b, `cp /root/weft.json ${SETTINGS}; ${steps[0]!.text}`));
   await site.works();
