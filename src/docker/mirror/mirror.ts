@@ -7,7 +7,7 @@
 import { systemTimers, within } from "../../base/clock.ts";
 import { type Job, job } from "../../base/jobs.ts";
 import { compareText, shortId } from "../../base/text.ts";
-import { type Connected, type Inspected, isRunning, type Listed, type NetworkAnswer } from "./answers.ts";
+import { type Connected, type Inspected, isRunning, type Listed, type NetworkAnswer, ownerOf } from "./answers.ts";
 import { DockerApi, type DockerEvent, filters, ifRefused, PROMPT_MS } from "./api.ts";
 import type { Dockerd } from "./dockerd.ts";
 import { DockerCapabilities } from "./files/capabilities.ts";
@@ -225,11 +225,13 @@ export class DockerMirror {
     const { Type, Action, Actor } = event;
     const id = Type === "network" ? Actor.Attributes?.container : Actor.ID;
     if (id !== undefined) this.forget(id);
-    if (Type === "network" && id !== undefined) {
-      // Docker sends this event before it updates its list. Another event follows, unless the container keeps its state.
+    const running = this.snapshot?.containers.find((one) => one.Id === id && isRunning(one));
+    // Docker sends a network's event before it updates its list. Another event follows, unless the container keeps its state. Older Dockers
+    // also send "die" too early, which is the only event of a sidecar's end.
+    if (running !== undefined && (Type === "network" || (Action === "die" && ownerOf(running) !== undefined))) {
       const refresh = (): void => this.refresh(id);
-      if (this.snapshot?.containers.some((one) => one.Id === id && isRunning(one))) this.details(id).then(refresh, refresh);
-    } else if (OF_LISTS.includes(Action)) this.refresh(id ?? "networks");
+      this.details(running.Id).then(refresh, refresh);
+    } else if (OF_LISTS.includes(Action) && (Type !== "network" || id === undefined)) this.refresh(id ?? "networks");
     // Docker may create that network for a container, without an event.
     if (Action === "start" && !this.snapshot?.networks.some(({ Name }) => Name === GATEWAY_BRIDGE)) this.refresh("networks");
     for (const listener of this.#listeners) listener.happened?.(event);
