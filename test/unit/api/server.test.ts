@@ -167,7 +167,7 @@ describe("errors", () => {
       return tries;
     };
     // By default, gRPC would try again after 1 s, 1.6 s and so on, and need over 20 s for as many attempts.
-    await expect.poll(asked).toBeGreaterThan(6);
+    await expect.poll(asked, { timeout: 10_000, interval: 20 }).toBeGreaterThan(6);
     client.close();
     starting.close();
   });
