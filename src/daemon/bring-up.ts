@@ -1,3 +1,8 @@
+// The composition root: the only place that creates subsystems and connects them.
+//
+//   host checks ─> lock ─> store ─> datapath ─> names, nat, keys ─> controller: restore ─> upkeep ─> API and metrics
+//
+// Each step tells the teardown how to undo it. So when a step fails or a signal arrives, the caller can undo all steps in reverse order.
 import type { ApiServer } from "../api/server.ts";
 import { systemClock } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";

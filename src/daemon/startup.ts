@@ -1,3 +1,4 @@
+// What the steps of the daemon's start have in common. bring-up.ts runs them.
 import type { Logger } from "../base/log.ts";
 import type { Config } from "../config/load.ts";
 import type { DatapathLog } from "../datapath/datapath-api.ts";

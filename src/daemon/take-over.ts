@@ -1,3 +1,4 @@
+// The first steps of the daemon's start: check the host, take the lock on the state directory, and open the store.
 import { closeSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { checkSocketPath } from "../api/socket-path.ts";

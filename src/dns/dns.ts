@@ -1,3 +1,7 @@
+// The embedded DNS: a resolver at 127.0.0.11 in each sandbox's namespace, over UDP and TCP, and the files that refer to it.
+//
+// Answers are computed from records when a query arrives. The names of a network are cached until any record changes, so the commit that
+// removes a sandbox also removes its names.
 import { setImmediate as turn } from "node:timers/promises";
 import type { Clock } from "../base/clock.ts";
 import { WeftError } from "../base/errors.ts";

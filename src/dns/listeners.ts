@@ -1,3 +1,4 @@
+// Opens and closes the resolver's sockets in each sandbox's network namespace.
 import { WeftError } from "../base/errors.ts";
 import { OWN_NAMESPACE } from "../base/paths.ts";
 import { IN_USER_NAMESPACE, IS_ROOTLESS } from "../base/platform.ts";

@@ -1,3 +1,4 @@
+// Ports of service names such as `_http._tcp`: from the host's /etc/services if it has one, and from a built-in list of common ones.
 import { hostPath } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 

@@ -1,3 +1,4 @@
+// Makes gRPC calls to one other host of the cluster, each with a time limit, and turns their failures into Weft's errors.
 import { Client, Metadata, type MethodDefinition, type ServiceError, status } from "@grpc/grpc-js";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { callWithin } from "../../base/grpc-time-limit.ts";

@@ -1,3 +1,5 @@
+// Opens the addresses of names to the sandboxes that look them up, and closes them. An answer waits until the engine has rules for its
+// addresses.
 import { setTimeout as wait } from "node:timers/promises";
 import type { WeftError } from "../../base/errors.ts";
 import { render } from "../../base/phrase.ts";

@@ -1,3 +1,8 @@
+// Renews the addresses that endpoints have from DHCP servers (RFC 2131 section 4.4.5).
+//
+//   half of the lease ─> ask its server ─ seven eighths ─> ask all ─ refused, or the lease has ended ─> ask for any address
+//
+// A sandbox keeps its address until it gets another, even after the lease has ended. A server that is down assigns it to nobody else.
 import { isDeepStrictEqual } from "node:util";
 import type { Leased } from "../../dhcp/types.ts";
 import { diagnostic } from "../../diagnostics/diagnostic.ts";

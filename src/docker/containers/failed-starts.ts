@@ -1,3 +1,18 @@
+// Containers whose start failed because Weft or its manager was down, or because Weft refused it. Docker never tries again, whatever their
+// restart policy, and sends no event.
+//
+//   Docker would have kept it running ─> Weft starts it ─ fails for another reason ─┐
+//   any other ──────────────────────────────────────────────────────────────────────┴─> `weft status` names it, until it runs or is removed
+//
+// If Weft is the reason again, it repeats the start at growing intervals, of up to a minute.
+// A container for which Weft had no address is only named: its host is drained, or the subnet is full.
+//
+// The only sign is the text of the container's last error. Each container is stored before Weft starts it, so one that harms the daemon
+// isn't started again by the next.
+//
+// A container that has never run stays off: its user has seen the error, and Compose may have meant it to wait for others. Docker's API
+// doesn't say whether a user has stopped a container, but its recent events do. A `docker stop` after the failure leaves no trace at all,
+// so such a container starts, as it would with Docker's own next start.
 import { ignore } from "../../base/jobs.ts";
 import { lackedDaemon, lackedManager, refusalIn } from "../../diagnostics/sentences.ts";
 import type { DockerContext } from "../host.ts";

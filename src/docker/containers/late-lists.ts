@@ -1,3 +1,10 @@
+// The allowlists of containers whose labels Weft couldn't read in Docker's files. Docker's API only answers once a container runs.
+//
+//   Join ─> closed ─> the program starts ─> the API describes the container ─┬─> open, with its lists or without any
+//                                                                            └─> stays closed, where Join would have refused it
+//
+// A closed container has the lists `none`, and a table in its namespace drops what other drivers' networks would carry. Its packets are
+// dropped silently and its DNS queries wait, so its first connections only take longer. The lists are stored, and outlast the daemon.
 import { pause, systemTimers } from "../../base/clock.ts";
 import { hasCode, invalidArgument } from "../../base/errors.ts";
 import type { Phrase, Said } from "../../base/phrase.ts";

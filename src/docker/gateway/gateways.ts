@@ -1,3 +1,19 @@
+// Makes Weft the gateway of Docker's containers, after Docker has connected them and before their programs start.
+//
+//   Join ─> the container is closed ─> Docker adds its interfaces ─> arrange ─> it is open ─> the program starts
+//
+// `arrange` takes the stub off docker_gwbridge (path.ts), publishes the ports that Docker has bound (ports.ts), sets the default routes
+// (routes.ts), and renames interfaces (interface-names.ts). The stub stays in the container, because Docker finds it by name.
+//
+// From version 28.1, Docker sends EndpointOperInfo after each change to a container's networks, and waits for the answer. Earlier versions
+// don't if the container has a stub, so Weft also watches Docker's store. Docker starts the program whatever happens, so a failure or a
+// crash must leave the container closed:
+//
+//   Docker 28 and newer   a table in the namespace drops its packets, until `arrange` removes it
+//   up to Docker 27       the namespace comes later. Until the stub is off the bridge or that table is in place, the interface is held: it
+//                         has another name, so the start would fail
+//
+// Routes are only set when their inputs change. A container's programs may have deleted the default route on purpose, as VPN clients do.
 import { pause, systemTimers } from "../../base/clock.ts";
 import { orNull } from "../../base/errors.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";

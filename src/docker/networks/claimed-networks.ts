@@ -1,3 +1,12 @@
+// Docker's networks with `ipam: { driver: weft }`, which lead to the overlay of their project on all hosts. That overlay is found by the
+// network's name, which Docker only tells once it has created the network:
+//
+//   RequestPool ─> an open pool (open-pools.ts)        CreateNetwork ─> checked and stored, without a Weft network
+//   the first RequestAddress ─> Docker's API: the name ─> the claim ─> from here on, like a network with `weft.network`
+//   DeleteNetwork ─> the claim is withdrawn
+//
+// Later starts need neither Docker's API nor a claim, unless the overlay is gone, as after this host has left its cluster. Docker's
+// `default-network-opts` don't apply, because they differ between hosts.
 import { forbidden, invalidArgument, notFound, unavailable } from "../../base/errors.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { shortId } from "../../base/text.ts";

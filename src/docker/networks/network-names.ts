@@ -1,3 +1,8 @@
+// Finds out to which project a new Docker network belongs. Docker only gives its drivers an id, and its API doesn't know the network before
+// it has been created. So Weft asks before the first endpoint, when the API answers questions about networks. While dockerd restores its
+// containers, the API doesn't answer at all, but their networks have their names by then.
+//
+// The name also tells which kind of network the project had (network-kinds.ts).
 import { systemTimers, within } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
 import { shortId } from "../../base/text.ts";

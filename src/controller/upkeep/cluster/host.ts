@@ -1,3 +1,4 @@
+// The controller as the cluster's code sees it: what this host uses and has, and where changes of the shared rows arrive.
 import type { HostPath } from "../../../cluster/host-path.ts";
 import type { EndpointUse, LeavingEndpoint, NetworkAddress, PortAnswer, SubnetUse } from "../../../cluster/protocol.ts";
 import type { ReplicaChanges } from "../../../cluster/replica.ts";

@@ -1,3 +1,4 @@
+// Adds, changes and removes this host's copies of the cluster's networks and services, as their rows change.
 import { notFound, type WeftError } from "../../../base/errors.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../../diagnostics/diagnostic.ts";

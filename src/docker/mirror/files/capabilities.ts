@@ -1,3 +1,7 @@
+// Finds out whether a program in a container's network namespace can have NET_ADMIN (controller/plan/veths.ts says why that matters).
+//
+// The answer is needed while Docker waits for an interface, and up to Docker 27 the container has no process yet. So this reads Docker's
+// files (data-root.ts). Whatever can't be found or read counts as a risk.
 import { z } from "zod";
 import { shortId } from "../../../base/text.ts";
 import { givesNetAdmin } from "../../../net/capabilities.ts";
