@@ -33,7 +33,7 @@ const GAPS_MAX = 200;
 /** Observation takes a refusal of the engine for a closed port or a silent server, and reports it within this time. */
 const ECHO_MS = 60_000;
 const SAME_ATTEMPT_MS = 1000;
-/** Observation reports a connection within this time after the audit. */
+/** Observation reports a connection or a container's start within this time after the audit. */
 const AUDIT_MS = 5000;
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
@@ -44,6 +44,8 @@ interface Entry extends Mutable<Service> {
   readonly ports: Map<string, number>;
   /** This daemon has seen it. It may still run, however long it has been silent. */
   isPresent: boolean;
+  /** When observation last saw one of its containers come or go. Its lists only change with its containers. */
+  presentMs: number;
   /** When it has looked up names outside. They never leave this object, and only tell `otherLookupMs`. */
   readonly lookups: Map<string, number>;
 }
@@ -79,7 +81,7 @@ const rowKey = ({ peer, protocol, port }: Subject): string => `${peer.kind} ${pe
 const portKey = ({ direction, peer, protocol, port }: Subject): string => `${direction} ${peer.isPublic} ${protocol} ${port}`;
 const rowsOf = ({ rows }: Entry): Mutable<Row>[] => [...rows.out.values(), ...rows.in.values()];
 
-function serviceOf({ rows, ports: _, isPresent: __, lookups, ...service }: Entry): Service {
+function serviceOf({ rows, ports: _, isPresent: __, presentMs: ___, lookups, ...service }: Entry): Service {
   const known = new Set([...rows.out.values()].flatMap(({ peer, askedNames = [] }) => [peer.name, ...askedNames].map(serviceHost)));
   const times = [...lookups].flatMap(([name, atMs]) => (known.has(serviceHost(name)) ? [] : atMs));
   return times.length === 0 ? service : { ...service, otherLookupMs: Math.max(...times) };
@@ -140,6 +142,7 @@ export class History implements Recorder {
   present(service: string, fromStart: boolean): void {
     const entry = this.#entry(serviceName(service), this.nowMs());
     entry.isPresent = true;
+    entry.presentMs = this.nowMs();
     entry.isStartRecorded ||= fromStart;
     for (const row of fromStart ? entry.rows.out.values() : []) if (row.isDirect) this.#restarted.add(row);
   }
@@ -169,8 +172,13 @@ export class History implements Recorder {
     const isEcho = refused === 0 && row.refusedMs !== 0 && nowMs - row.refusedMs < ECHO_MS;
     const result = resultOf(sighting, isEcho);
     const isFirstSuccess = result === "ok" && row.workedMs === 0;
-    const isFirstRefusal = (refused > 0 && row.refused === 0) || (sighting.isAudited && !row.isAudited && row.protocol !== "");
-    this.#noteOrigin(row, sighting, nowMs);
+    const isAudited = sighting.isAudited || (connections > 0 && this.#isLookupAudited(entry, row, sighting, nowMs));
+    const isFirstRefusal = (refused > 0 && row.refused === 0) || (isAudited && !row.isAudited && row.protocol !== "");
+    this.#noteOrigin(row, sighting);
+    if (isAudited) {
+      row.isAudited = true;
+      this.#auditedMs.set(row, nowMs);
+    } else if (refused > 0 || (connections > 0 && !this.#isStillAudited(entry, row, nowMs))) row.isAudited = undefined;
 
     row.connections += connections;
     row.sentBytes += sentBytes;
@@ -202,11 +210,24 @@ export class History implements Recorder {
     this.noticed(row);
   }
 
-  #noteOrigin(row: Mutable<Row>, { askedNames, isDirect, isAudited, connections, refused }: Sighting, nowMs: number): void {
+  #noteOrigin(row: Mutable<Row>, { askedNames, isDirect, connections }: Sighting): void {
     if (askedNames) row.askedNames = checkedNames(row, [...(row.askedNames ?? (row.workedMs === 0 ? [] : [row.peer.name])), ...askedNames]);
     if ((askedNames && connections > 0 && this.#restarted.delete(row)) || isDirect) row.isDirect = isDirect;
-    if (isAudited) this.#auditedMs.set(row, nowMs);
-    if (isAudited || refused > 0 || (connections > 0 && nowMs - (this.#auditedMs.get(row) ?? 0) > AUDIT_MS)) row.isAudited = isAudited;
+  }
+
+  /** Reports whether the list that lacked the row is still the service's. A connection without a report of the audit proves nothing. */
+  #isStillAudited(entry: Entry, row: Row | undefined, nowMs: number): boolean {
+    const auditedMs = row?.isAudited ? this.#auditedMs.get(row) : undefined;
+    return auditedMs !== undefined && (auditedMs > entry.presentMs || nowMs - auditedMs <= AUDIT_MS);
+  }
+
+  /** The engine only knows addresses. So it doesn't report a name that the list lacks, if a listed name has the same address. */
+  #isLookupAudited(entry: Entry, row: Row, { askedNames }: Sighting, nowMs: number): boolean {
+    if (row.peer.kind !== "name") return false;
+    return (askedNames ?? [row.peer.name]).some((name) => {
+      const lookup = entry.rows.out.get(rowKey({ ...row, peer: { ...row.peer, name }, protocol: "", port: 0 }));
+      return this.#isStillAudited(entry, lookup, nowMs);
+    });
   }
 
   tick(): void {
@@ -292,6 +313,7 @@ export class History implements Recorder {
         postedMs: 0,
         isStartRecorded: false,
         isPresent: false,
+        presentMs: 0,
         rows,
         ports: new Map(),
         lookups: new Map(),

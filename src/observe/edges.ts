@@ -226,6 +226,8 @@ export class Edges {
       // With live restore, a container may end while Docker is down.
       if (container !== undefined && !this.#containers.isFollowed && this.#byContainer.get(container.id) === group)
         this.#containers.stopped(container);
+      // Its successor, which may have other allowlists, may have started before it ended.
+      if (container !== undefined) this.#recorder?.present(container.service, false);
       this.#remove(group);
       this.#orders.gone.push(group.id);
     } else if (container === undefined && goneMs === undefined && nowMs > addedMs && this.#containers.isForeign(group.containerId)) {

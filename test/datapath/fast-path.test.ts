@@ -270,6 +270,17 @@ describe.each(BUILDS)("known flows in the %s build", (build) => {
     expect(takeKnown(engine)).toHaveLength(3);
   });
 
+  it.each([
+    ["the client's egress list", 1, abi.LIMIT_AUDITS_SENDER],
+    ["the server's ingress list", 2, abi.LIMIT_AUDITS_CALLERS],
+  ])("hands over single connections while %s is audited, so the engine sees the next one", (_, port, bits) => {
+    const engine = network(build);
+    expect(engine.exports.limitSet(port, bits, 0, 1)).toBe(abi.DONE);
+    engine.run([from1(v4(segment(SYN))), from1(v6(segment(SYN)))]);
+    const single = { protocol: 6, ports: "9c400050" };
+    expect(takeKnown(engine)).toMatchObject([single, single]);
+  });
+
   it("drops records that don't fit, and packets never", () => {
     const engine = network(build);
     const frames = Array.from({ length: 400 }, (_, i) => from1(v4(udp({ source: 1000 + i, destination: 53 }, pattern(4)))));

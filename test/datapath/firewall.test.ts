@@ -146,6 +146,17 @@ describe.each(BUILDS)("limits (%s)", (build) => {
         ]);
       });
 
+      it("notes a rare connection among hundreds to a busy server", () => {
+        const engine = network(build);
+        engine.exports.limitSet(1, AUDITS, 0, 1);
+        for (let at = 0; at < 3 * ICMP_ERRORS_PER_SECOND; at++) passes(engine, "box", "server", to("server", segment(40000 + at, 5432)));
+        passes(engine, "box", "server", to("server", segment(50000, 25)));
+        const all = noted(engine);
+        expect(all.length).toBeLessThanOrEqual(ICMP_ERRORS_PER_SECOND);
+        expect(all.at(0)).toEqual([true, false, 5432]);
+        expect(all.at(-1)).toEqual([true, false, 25]);
+      });
+
       it("opens nothing that another list refuses", () => {
         const engine = network(build);
         engine.exports.limitSet(1, AUDITS | (2 << abi.RULE_LIST_CALLERS) | 2, 0, 1);

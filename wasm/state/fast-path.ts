@@ -36,7 +36,7 @@
 //
 // If it keeps none, and no table has looked at the ports, one record is for all TCP from that address to the other, like a megaflow of Open
 // vSwitch. Further connections then never reach the engine. That rules out allowlists and services: after a change, the engine has to know
-// who opened each connection, and which member has it. It also rules out watches, so the map counts every connection.
+// who opened each connection, and which member has it. It also rules out audit mode and watches, which report every connection.
 //
 // in   packets that gro is about to send, unless a fault is on their way
 // out  at most one record for each flow and batch; native ignores those whose ports it can't connect
@@ -272,9 +272,9 @@ export function note(packet: Packet, vtep: u32, toPort: u32, udpPort: u32, cooki
   store<u32>(slotOf(packet), keyOf(packet));
 }
 
-/** Reports whether the engine keeps state for the connection, and so has to see its end: for a service, for rules, or for a watch. */
+/** Reports whether the engine has to see each connection begin and end: for a service, for enforced or audited rules, or for a watch. */
 @inline function needsEnd(port: u32, toPort: u32): bool {
-  return original.change != FAST_AS_IT_IS || (ports.at(port).lists | ports.at(toPort).lists) != 0 || watch.armed();
+  return original.change != FAST_AS_IT_IS || ports.isJudged(ports.at(port)) || ports.isJudged(ports.at(toPort)) || watch.armed();
 }
 
 /** Reports whether the engine would do the same with each TCP segment from this address to the other. */

@@ -160,15 +160,17 @@ export function takeErrorAllowance(port: u32): bool {
   return true;
 }
 
-/** Reports whether another refused caller of the port's sandbox may be recorded in this second, and counts it if so. */
-export function takeCallerAllowance(port: u32): bool {
+/** Reports whether the port has had fewer than `most` records of callers and audits in this second, and counts another if so. */
+export function takeCallerAllowance(port: u32, most: u32): bool {
   const entry = at(port);
   const now = clock.seconds();
   if (entry.callersSecond != now) {
     entry.callersSecond = now;
     entry.callers = 0;
   }
-  return entry.callers++ < <u32>ICMP_ERRORS_PER_SECOND;
+  if (entry.callers >= most) return false;
+  entry.callers++;
+  return true;
 }
 
 /** Sets the entry and adds it to its domain's list. The caller has checked ranges. */
