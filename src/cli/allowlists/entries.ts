@@ -105,7 +105,7 @@ function targetsOf(project: Project, client: Service, flow: Flow): string[] | st
   return orWhy(usable([...(isShort ? [shortName(full)] : []), full], "name").slice(0, 1), "an allowlist can't have this name");
 }
 
-/** For each port: the wildcards that replace names, and why it needs the whole internet. */
+/** For each port: the wildcards that could replace names, and why it needs the whole internet. Names below a wildcard count as one. */
 function widenings(project: Project, flows: readonly Flow[]): Map<string, { wildcards: Map<string, string>; whyInternet: string | null }> {
   // The row without a name is for peers beyond the history's limit. But it may also be for a single invalid name.
   const isCrowded = new Set(flows.flatMap(({ server }) => (server.isPublic ? server.name : []))).size > PEERS_MAX;
@@ -121,6 +121,9 @@ function widenings(project: Project, flows: readonly Flow[]): Map<string, { wild
     }),
   );
 }
+
+const offer = (wildcard: string): string =>
+  `if new subdomains keep appearing, add ${wildcard} yourself. It also allows those of the provider's other customers, such as buckets`;
 
 /** `now` has the lists that the containers have. `words` is the list to amend, and `written` has it too. Undefined: there is none. */
 export function entriesOf(project: Project, service: Service, now: Judge, written: Judge, words: readonly string[] | undefined): Entries {
@@ -152,11 +155,11 @@ export function entriesOf(project: Project, service: Service, now: Judge, writte
     } else if (isBanned(flow)) leaveOut("an allowlist now refuses it");
     else if (typeof targets === "string") leaveOut(targets);
     else {
-      const all = [...new Set(targets.map((one) => withPort(wider.get(suffix)?.wildcards.get(one) ?? one)))];
-      const [shown, wildcard] = [all.join(", "), all.find((one) => one.startsWith("*"))];
+      const all = [...new Set(targets.map(withPort))];
+      const shown = all.join(", ");
       for (const one of all) entries.add(one);
+      for (const wildcard of targets.flatMap((one) => wider.get(suffix)?.wildcards.get(one) ?? [])) notes.add(offer(withPort(wildcard)));
       if (whyInternet) notes.add(`${shown} ${whyInternet}`);
-      else if (wildcard) notes.add(`${wildcard} stands for changing subdomains. Other customers of that provider may have some too`);
       else if (Date.parse(row.firstAt) > (since.get(client.name) ?? Number.POSITIVE_INFINITY) + DAY_MS)
         notes.add(`new since ${row.firstAt.slice(0, "2000-01-01".length)}, so make sure that you expect it: ${shown}`);
       if (whyInternet) continue;

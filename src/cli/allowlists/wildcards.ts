@@ -1,4 +1,5 @@
-// Finds the domains whose subdomains keep changing, as at storage providers and video CDNs. A list of the past ones would break tomorrow.
+// Finds the domains whose subdomains may keep changing, as at video CDNs. `suggest` only offers their wildcards in a note: names can't tell
+// whether other customers of a provider have subdomains there too, such as buckets. The Public Suffix List lacks most such domains.
 import { getDomain } from "tldts";
 import { groupBy } from "../../base/group-by.ts";
 
@@ -11,7 +12,7 @@ function domainsAbove(name: string): string[] {
   return [null, name].includes(getDomain(name, { allowPrivateDomains: true })) ? [] : [parent, ...domainsAbove(parent)];
 }
 
-/** Returns "*.example.com" for each of the names that a wildcard should replace. */
+/** Returns "*.example.com" for each of the names that a wildcard could replace. */
 export function wildcardsFor(names: Iterable<string>): Map<string, string> {
   const all = [...new Set(names)].flatMap((name) => domainsAbove(name).map((domain, depth) => ({ name, domain, depth })));
   const found = new Map<string, string>();

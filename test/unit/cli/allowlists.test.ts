@@ -181,20 +181,73 @@ describe("suggest", () => {
   });
 });
 
-describe("changing subdomains", () => {
-  it.each([
-    ["podN.blob.example.com", 3, "*.blob.example.com:443"],
-    ["podN.blob.example.com", 30, "*.blob.example.com:443"],
-    ["video.nodeN.example.co.uk", 10, "*.example.co.uk:443"],
-  ])("%s, %d times, become %s", async (form, count, list) => {
-    for (let at = 0; at < count; at++) record(call("shop/app", form.replace("N", String(at)), 443));
-    expect(await suggested()).toBe(list);
+describe("in audit mode", () => {
+  const AUDIT = { connections: 0, sentBytes: 0, receivedBytes: 0, isAudited: true } as const;
+  const passMinute = (): void => {
+    api.clock.now = new Date(Date.parse(api.clock.now) + 60_000).toISOString();
+  };
+  const listed = async (): Promise<string> => parse((await weft("suggest shop")).stdout).services.app.labels["weft.egress"];
+
+  beforeEach(() => {
+    services[0] = service("shop/app", { audited: true, lists: [{ key: "weft.egress", network: "", text: "one.example:443" }] });
+    passMinute();
   });
 
-  it.each(["co.uk", "github.io", "s3.amazonaws.com", "blob.core.windows.net", "lan"])("never open all of %s", async (suffix) => {
-    for (let at = 0; at < 12; at++) record(call("shop/app", `name${at}.${suffix}`, 443));
-    expect((await suggested()).split(", ")).toHaveLength(12);
+  it("adds a server whose later connections only observation has reported", async () => {
+    record(call("shop/app", "shop/db", 5432, AUDIT), call("shop/app", "shop/db", 5432));
+    passMinute();
+    record(call("shop/app", "shop/db", 5432));
+    expect(await listed()).toBe("one.example:443, db:5432");
   });
+
+  it("adds the port of a name that shares its address with a listed one", async () => {
+    record(call("shop/app", "one.example", 443), call("shop/app", "two.example", 0, { ...AUDIT, protocol: "" }));
+    passMinute();
+    record(call("shop/app", "two.example", 443));
+    expect(await listed()).toBe("one.example:443, two.example:443");
+  });
+
+  it("leaves out what the service only called before the audit", async () => {
+    record(call("shop/app", "evil.example", 443));
+    expect(await listed()).toBe("one.example:443");
+  });
+
+  it("no longer marks a connection once a new container's list has it", () => {
+    const marks = (): unknown[] => api.history.contents().rows.flatMap(({ port, isAudited }) => (port === 443 ? [isAudited] : []));
+    record(call("shop/app", "two.example", 0, { ...AUDIT, protocol: "" }), call("shop/app", "two.example", 443, AUDIT));
+    expect(marks()).toEqual([true]);
+    passMinute();
+    api.history.present("shop/app", true);
+    record(call("shop/app", "two.example", 443));
+    expect(marks()).toEqual([undefined]);
+  });
+});
+
+describe("many subdomains", () => {
+  it.each([
+    ["bucketN.storage.googleapis.com", 3, "*.storage.googleapis.com:443"],
+    ["serviceN.eu-west-1.amazonaws.com", 10, "*.eu-west-1.amazonaws.com:443"],
+    ["bucketN.s3.eu-central-1.wasabisys.com", 3, "*.s3.eu-central-1.wasabisys.com:443"],
+    ["bucketN.fsn1.your-objectstorage.com", 3, "*.fsn1.your-objectstorage.com:443"],
+    ["accountN.r2.cloudflarestorage.com", 3, "*.r2.cloudflarestorage.com:443"],
+    ["podN.blob.example.com", 30, "*.blob.example.com:443"],
+    ["video.nodeN.example.co.uk", 10, "*.example.co.uk:443"],
+  ])("%s, %d times, stay exact names, and only a note offers %s", async (form, count, wildcard) => {
+    const names = Array.from({ length: count }, (_, at) => form.replace("N", String(at)));
+    for (const name of names) record(call("shop/app", name, 443));
+    expect((await suggested()).split(", ")).toEqual(names.map((name) => `${name}:443`).sort());
+    const notes = (await weft("suggest shop")).stdout.match(/(?<=^ +# ).*/gm);
+    expect(notes).toEqual([expect.stringContaining(`add ${wildcard} yourself`)]);
+  });
+
+  it.each(["co.uk", "github.io", "s3.amazonaws.com", "blob.core.windows.net", "lan"])(
+    "get no offer of a wildcard for all of %s",
+    async (suffix) => {
+      for (let at = 0; at < 12; at++) record(call("shop/app", `name${at}.${suffix}`, 443));
+      expect((await suggested()).split(", ")).toHaveLength(12);
+      expect((await weft("suggest shop")).stdout).not.toContain("*.");
+    },
+  );
 });
 
 it("keeps no name that was only looked up, and says what it therefore can't tell", async () => {
