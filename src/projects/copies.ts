@@ -71,11 +71,19 @@ function whileStopped({ before, others, running, listed, now = "" }: CopyFacts, 
   return role === "sole" && holders.some(isSplitOff) ? "remote" : role;
 }
 
-/** Reports whether the other host runs a copy too, and nothing that could be its client. The project then looks split. */
-export const isRival = (own: Claim, other: Claim, service: string): boolean =>
-  [own, other].every((claim) => roleIn(claim, service) === "replica" && copyIn(claim, service)!.since !== undefined) &&
-  other.names.every((name) => roleIn(other, name) !== undefined) &&
-  own.names.some((name) => roleIn(own, name) === undefined);
+const domainsOf = ({ services }: Claim): string[] => services.flatMap(({ domains }) => domains?.map(({ name }) => name) ?? []);
+const haveCommonDomain = (own: Claim, other: Claim): boolean => domainsOf(own).some((name) => domainsOf(other).includes(name));
+
+/**
+ * Reports whether both hosts run a copy, although one seems to be meant: they share the visitors of a domain, or the other host runs
+ * nothing that could be its copy's client.
+ */
+export function isRival(own: Claim, other: Claim, service: string): boolean {
+  if (![own, other].every((claim) => roleIn(claim, service) === "replica" && copyIn(claim, service)!.since !== undefined)) return false;
+  const looksSplit =
+    other.names.every((name) => roleIn(other, name) !== undefined) && own.names.some((name) => roleIn(own, name) === undefined);
+  return looksSplit || haveCommonDomain(own, other);
+}
 
 /**
  * Reports whether the other host's copy mustn't stand in for this one's. Hosts that serve different domains from copies of their own
@@ -84,7 +92,5 @@ export const isRival = (own: Claim, other: Claim, service: string): boolean =>
 export function isOfOtherSite(own: Claim | undefined, other: Claim, service: string): boolean {
   const role = roleIn(own, service) ?? (own?.names.includes(service) ? "replica" : "");
   if (roleIn(other, service) !== "replica" || !["replica", "removed"].includes(role)) return false;
-  const namesOf = ({ services }: Claim): string[] => services.flatMap(({ domains }) => domains?.map(({ name }) => name) ?? []);
-  const [here, there] = [namesOf(own!), namesOf(other)];
-  return here.length > 0 && there.length > 0 && !here.some((name) => there.includes(name));
+  return domainsOf(own!).length > 0 && domainsOf(other).length > 0 && !haveCommonDomain(own!, other);
 }

@@ -28,7 +28,7 @@ export const CONTAINERS = {
   "second-copy": ["error", "sandbox", "A service with a volume has started on a second host, and its name stays with the first."],
   "project-merged": ["note", "host", "Hosts have projects with the same name and services, which count as one."],
   "sandbox-left-out": ["note", "host", "`docker compose down` has disconnected a sandbox, and the project is up again without it."],
-  "copies-differ": ["warning", "service", "A split project runs a service with a volume on two hosts, which have different data."],
+  "copies-differ": ["warning", "service", "A project runs a service with a volume on two hosts, which have different data."],
   "project-not-joined": ["error", "network", "A project started before its host joined the cluster, so it can't reach other hosts."],
   "service-not-restored": ["error", "service", "A service can't return to the recreated network of its Compose project."],
   "gwbridge-subnet": ["error", "network", "The subnet of docker_gwbridge hides a part of one of the host's routes."],

@@ -98,3 +98,13 @@ it.each([
   after(story);
   expect(isRival(claims.get("a")!, claims.get("b")!, "db")).toBe(expected);
 });
+
+it.each([
+  ["shop.example.com", true],
+  ["other.example.com", false],
+])("when a serves shop.example.com and b %s, each with its own database, a warning of two copies is %s", (domain, expected) => {
+  after("a up db app, b up db app");
+  const serving = (host: string, name: string): Claim =>
+    ({ ...claims.get(host)!, services: [{ domains: [{ name }] }] }) as unknown as Claim;
+  expect(isRival(serving("a", "shop.example.com"), serving("b", domain), "db")).toBe(expected);
+});
