@@ -85,11 +85,11 @@ const PORT_FIGURES = {
 } as const;
 
 const MEMBER_FIGURES = {
-  connections: "connections",
-  to_packets: "toPackets",
-  to_bytes: "toBytes",
-  from_packets: "fromPackets",
-  from_bytes: "fromBytes",
+  connections: ["connections", "Connections of a service's member"],
+  to_packets: ["toPackets", "Packets from clients to a service's member"],
+  to_bytes: ["toBytes", "Bytes from clients to a service's member"],
+  from_packets: ["fromPackets", "Packets from a service's member to clients"],
+  from_bytes: ["fromBytes", "Bytes from a service's member to clients"],
 } as const;
 
 /** Creates metrics in one registry. */
@@ -127,8 +127,7 @@ function engineMetrics({ counter, gauge }: Factory): (stats: MetricsFigures) => 
 
 function serviceMetrics({ counter, gauge }: Factory): (services: readonly ServiceFigures[]) => void {
   const members = Object.entries(MEMBER_FIGURES).map(
-    ([name, key]) =>
-      [key, counter(`service_${name}_total`, `${name.replace("_", " ")} of a service's member`, ["service", "member", "host"])] as const,
+    ([name, [key, help]]) => [key, counter(`service_${name}_total`, help, ["service", "member", "host"])] as const,
   );
   const openFlows = gauge("service_open", "Open connections of a service's member", ["service", "member", "host"]);
   const serving = gauge("service_serving", "Whether a service's member receives new connections", ["service", "member", "host"]);

@@ -18,8 +18,39 @@ beforeAll(async () => {
   commands = await Promise.all(listed.map((one) => complete(one.name())));
 });
 
+/** The commands that each page of docs/ explains. */
+const PAGES: Readonly<Record<string, readonly string[]>> = {
+  "troubleshooting.md": ["status", "doctor"],
+  "map.md": ["observe", "map", "connections"],
+  "policies.md": ["policy"],
+  "datapath.md": ["drops", "stats", "trace", "capture", "fdb", "neigh", "vtep", "audit"],
+  "domains.md": ["domain"],
+  "services.md": ["service"],
+  "projects.md": ["project"],
+  "clusters.md": ["cluster", "node"],
+  "kubernetes.md": ["kubernetes"],
+  "peers.md": ["peer"],
+  "encryption.md": ["sa"],
+  "desktops.md": ["forward", "grant"],
+  "api.md#other-clients": ["tunnel"],
+  "sandboxes.md": ["run", "exec", "ps", "stop", "rm", "sandbox", "logs", "port"],
+  "virtual-machines.md": ["vm"],
+  "gvproxy.md": ["gvproxy"],
+  "networks.md": ["network"],
+  "routes.md": ["route"],
+  "dns.md": ["dns"],
+  "cli.md#events": ["events"],
+  "faults.md": ["fault"],
+  "configuration.md": ["daemon"],
+};
+
+function linked(name: string): string {
+  const page = Object.keys(PAGES).find((one) => PAGES[one]!.includes(name));
+  return page === undefined ? code(`weft ${name}`) : `[${code(`weft ${name}`)}](${page})`;
+}
+
 it("docs/cli.md has all commands; -u writes the table", () => {
-  const rows = listed.map((one) => [code(`weft ${one.name()}`), one.description()]);
+  const rows = listed.map((one) => [linked(one.name()), one.description()]);
   return expectSections("docs/cli.md", "src/cli/index.ts", "test/unit/cli/docs.test.ts", { commands: table(["command", "purpose"], rows) });
 });
 
