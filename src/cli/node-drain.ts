@@ -87,9 +87,11 @@ async function aloneWarning(session: CliSession, service: string, host: string):
     .filter((one) => one.host === host && one.state === "serving")
     .map(({ sandboxName }) => sandboxName);
   const shown = found?.displayName || service;
-  const start = found?.project ? `docker compose up -d ${shown.replace(/.*\//, "")}` : `weft run --service ${service}`;
+  // Without --no-deps, Compose would also start a second database there.
+  const start = found?.project ? `docker compose up -d --no-deps ${shown.replace(/.*\//, "")}` : `weft run --service ${service}`;
   return (
     `warning: service ${shown} has no members on other hosts, so ${members.length === 0 ? "those" : listed(members)} on ${host} ` +
-    `${members.length === 1 ? "keeps" : "keep"} serving until it has some: start them on another host with \`${start}\``
+    `${members.length === 1 ? "keeps" : "keep"} serving until it has some. Volumes stay on their host, so a copy elsewhere would ` +
+    `get the visitors without the data. Only if the service stores nothing, start it on another host with \`${start}\``
   );
 }

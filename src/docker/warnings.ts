@@ -3,6 +3,7 @@ import { subnetForIpv6 } from "../controller/plan/service-ports.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, option, remedy } from "../diagnostics/diagnostic.ts";
+import { recreateNetwork } from "../diagnostics/recreate.ts";
 import { meantLabel, misspeltLists } from "../records/label-spelling.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
@@ -10,7 +11,6 @@ import { mayBeGateway } from "./gateway/join.ts";
 import { type DockerContext, networkOf } from "./host.ts";
 import type { NetworkAnswer } from "./mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "./mirror/files/container.ts";
-import { RECREATE } from "./networks/networks.ts";
 import { CREATED_LABEL } from "./networks/shared-networks.ts";
 import { GATEWAY_OPTION } from "./protocol/options.ts";
 import type { DockerEndpoint } from "./records.ts";
@@ -89,7 +89,7 @@ export function networkWarnings({ host, records, networkName }: Known): Diagnost
     const own = leavesByLan === undefined ? networkOf(host, network) : undefined;
     if (own?.driver === "macvlan" && !own.internal)
       warnings.push(
-        outdated`containers on Docker's network ${name} send their egress through this host, bypassing their VLAN and its router: ${remedy`${RECREATE}; to keep their published ports for clients outside its subnet, add ${DOCKERS_BRIDGE}`}`,
+        outdated`containers on Docker's network ${name} send their egress through this host, bypassing their VLAN and its router: ${remedy`${recreateNetwork(name)}; to keep their published ports for clients outside its subnet, add ${DOCKERS_BRIDGE}`}`,
       );
   }
   return warnings;
@@ -104,7 +104,7 @@ export const networkLabelWarnings = ({ Name, Driver, Labels, Options }: NetworkA
     const effect = LIMIT_OPTIONS.includes(meant) ? "doesn't limit its containers" : "has no effect";
     const advice = KNOWN_LABELS.includes(meant)
       ? remedy`move it to a container`
-      : remedy`replace it with ${option(meant, found.value ?? "VALUE")}${Driver === driver ? "" : `, use the driver ${driver}`}, and ${RECREATE}`;
+      : remedy`replace it with ${option(meant, found.value ?? "VALUE")}${Driver === driver ? "" : `, use the driver ${driver}`}, and ${recreateNetwork(Name)}`;
     return diagnostic("network-label-idle", Name)`the label ${found.shown} of Docker's network ${Name} ${effect}: ${advice}`;
   });
 
@@ -114,6 +114,6 @@ export function networkOptionWarnings({ Name, Driver, Options }: NetworkAnswer, 
   if (keys.length === 0 || [driver, "null"].includes(Driver.replace(/:.*/, ""))) return [];
   const warn = diagnostic("network-label-idle", Name);
   return [
-    warn`the option ${keys.join(" and ")} of Docker's network ${Name} doesn't limit its containers, because it has the driver ${Driver}: ${remedy`set \`driver: ${driver}\`, and ${RECREATE}`}`,
+    warn`the option ${keys.join(" and ")} of Docker's network ${Name} doesn't limit its containers, because it has the driver ${Driver}: ${remedy`set \`driver: ${driver}\`, and ${recreateNetwork(Name)}`}`,
   ];
 }

@@ -4,6 +4,7 @@
 // containers share visitors and find each other's database. A copy is refused if one of its services has domains, and none of those that
 // the same service has elsewhere. Copies without differing domains can't be told from replicas.
 import { forbidden, type WeftError } from "../base/errors.ts";
+import { RENAME_CAUTION } from "../diagnostics/recreate.ts";
 
 /** Domains as texts, by Compose's name of their service. */
 export type DomainsByService = Readonly<Record<string, readonly string[]>>;
@@ -37,7 +38,7 @@ export function otherDeployment(
         ? [`serves ${theirs} on ${hosts.join(" and ")}`, ""]
         : [`is down, but keeps ${theirs}`, `, or delete the other one's settings with \`weft project rm ${project}\``];
     return forbidden(
-      `project ${project} ${state}, but this copy asks for ${own.join(" and ")}: give it another name, with \`name:\` or \`-p\`${more}`,
+      `project ${project} ${state}, but this copy asks for ${own.join(" and ")}: give it another name, with \`name:\` or \`-p\`${more}. ${RENAME_CAUTION}. To keep them, remove its \`ipam\` line instead, and recreate its network`,
     );
   }
   return undefined;

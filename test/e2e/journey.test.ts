@@ -74,6 +74,8 @@ describe("the installation beside running projects", () => {
 });
 
 describe("see, learn, lock down", () => {
+  /** The command line that `suggest --write` advises. */
+  let applying: string;
   const history = async (name: string): Promise<ReturnType<typeof pastDocument>[]> =>
     JSON.parse(await host.must(`weft connections --since 1h --format json ${name} 2>/dev/null`));
   const callStranger = (): ReturnType<StockMachine["type"]> => host.type(`docker exec store-app-1 wget -qO- -T 3 http://${STRANGER}:8443/`);
@@ -116,7 +118,8 @@ describe("see, learn, lock down", () => {
   });
 
   it("suggests allowlists without applying them, and says what a shorter one would break", async () => {
-    await host.must("cd store && weft policy suggest store --write && weft policy check store -f compose.override.yaml");
+    applying = /^To apply it, run `(.*)`$/m.exec(await host.must("cd store && weft policy suggest store --write"))![1]!;
+    await host.must("cd store && weft policy check store -f compose.override.yaml");
     await host.must(`cd store && sed s/${PAYMENTS}/other.example.com/ compose.override.yaml >shorter.yaml`);
     const lost = new RegExp(`^store/app +${PAYMENTS} +8443/tcp`, "m");
     expect(await host.type("cd store && weft policy check store -f shorter.yaml")).toEqual({
@@ -127,7 +130,7 @@ describe("see, learn, lock down", () => {
   });
 
   it("enforces them: orders still work, and a call to a new name is refused and reported", async () => {
-    await host.must("cd store && docker compose down && docker compose up -d");
+    await host.must(`cd store && ${applying}`);
     await expectOrder(host);
     expect(await callStranger()).toEqual({ code: 1, output: expect.stringContaining("bad address") });
     await expect

@@ -49,7 +49,7 @@ const CLIENTS: Readonly<Record<string, readonly [work: string, list: string]>> =
     `${OUTSIDE_ADDRESS}:53, internet:8080`,
   ],
   acme: ["nslookup -type=txt _acme-challenge.example.com | grep token", "internet:53"],
-  backup: [`for n in 1 2 3; do ${get("pod$n$RANDOM.blob.example.org")}; done`, "*.blob.example.org:80"],
+  backup: [`for n in 1 2 3; do ${get("pod$n.blob.example.org")}; done`, [1, 2, 3].map((n) => `pod${n}.blob.example.org:80`).join(", ")],
   short: [get("nas"), "nas.example.test:80"],
 };
 
@@ -66,6 +66,9 @@ const reaches = (container: string, url: string): Promise<boolean> =>
     () => true,
     () => false,
   );
+
+/** The command line that `suggest --write` advises. */
+const applyingIn = (said: string): string => /^To apply it, run `(.*)`$/m.exec(said)![1]!;
 
 async function suggested(project: string): Promise<Record<string, string>> {
   const { Services } = JSON.parse(await projects.must(`weft policy suggest ${project} --format json`));
@@ -101,15 +104,15 @@ describe("real clients", () => {
   });
 
   it("pass the check", async () => {
-    await must("weft policy suggest shop --write");
-    const said = await must("weft policy check shop -f compose.override.yaml && docker compose down && docker compose up -d");
-    expect(said).toContain("The lists allow every recorded connection");
+    expect(await must("weft policy suggest shop | weft policy check shop -f -")).toContain("The lists allow every recorded connection");
+    await must(applyingIn(await must("weft policy suggest shop --write")));
   });
 
   it.each(names)("%s still works, without an alarm, and reaches no new server", async (name) => {
     await inside(`shop-${name}-1`, CLIENTS[name]![0]);
     expect(await must(`weft connections --since 1h shop/${name}`)).not.toMatch(/ refused$/m);
-    for (const server of ["new.example.org", NEW_ADDRESS]) expect(await reaches(`shop-${name}-1`, server)).toBe(false);
+    for (const server of ["new.example.org", "pod4.blob.example.org", NEW_ADDRESS])
+      expect(await reaches(`shop-${name}-1`, server)).toBe(false);
   });
 
   it("report a refused name once, whatever the search domain", async () => {
@@ -141,6 +144,7 @@ describe("audit mode", () => {
       app: service({ labels: { "weft.egress": "git.example.org", "weft.audit": true } }),
       db: service({ labels: { "weft.egress": "none", "weft.ingress": "app:80" } }),
       cache: service({ labels: { "weft.egress": "none", "weft.ingress": "none", "weft.audit": true } }),
+      busy: service({ labels: { "weft.egress": "none", "weft.audit": true } }),
       sly: service({ image: "sly", labels: { "weft.egress": "cache" } }),
     };
     projects.write("trial/compose.yaml", stringify({ services, networks: { default: { driver: "weft" } } }));
@@ -155,6 +159,13 @@ describe("audit mode", () => {
     const views = ["status", "drops trial/app", "drops trial/cache", "policy explain trial/app api.example.org:80", "inspect trial/app"];
     for (const view of views) expect(await must(`weft ${view} 2>&1`), view).toContain("n't enforced");
     expect(await must("weft drops trial/app")).not.toContain("git.example.org");
+  });
+
+  it("sees each of many connections to one server, although the fast path carries them", async () => {
+    const attempts = async (): Promise<string | undefined> => /^cache\S*:80 +(\d+)/m.exec(await must("weft drops trial/busy"))?.[1];
+    await inside("trial-busy-1", `for n in $(seq 15); do ${get("cache/hosts")}; done`);
+    await expect.poll(attempts, SOON).toBe("15");
+    await expect.poll(async () => (await suggested("trial")).busy, SOON).toBe("cache:80");
   });
 
   it("isn't switched on by an image, and leaves the lists of others in force", async () => {
@@ -179,12 +190,22 @@ describe("audit mode", () => {
   });
 });
 
-it("gives a list to a job that only runs with `docker compose run`", async () => {
+it("gives a list to a job that only runs with `docker compose run`, and its advice never stops the database", async () => {
   const must = (line: string): Promise<string> => projects.must(line, "jobs");
-  projects.write("jobs/compose.yaml", stringify({ services: { web: service(), job: service({ profiles: ["manual"] }) } }));
+  const services = { db: service({ volumes: [...VOLUMES, "/data"] }), job: service({ profiles: ["manual"], depends_on: ["db"] }) };
+  const orders = async (): Promise<string> => (await inside("jobs-db-1", "cat /data/orders")).trim();
+  projects.write("jobs/compose.yaml", stringify({ services }));
   await must(`docker compose up -d && docker compose run --rm -T job ${get("api.example.org")}`);
-  expect(await must("weft policy suggest jobs")).toContain("docker compose create job");
-  await must("docker compose create job");
+  await inside("jobs-db-1", "echo first order >/data/orders");
+
+  const said = await must("weft policy suggest jobs --write 2>&1");
+  const creating = /job gets no list.*`(.*)`/.exec(said)![1]!;
+  expect(creating).toBe("docker compose up --no-start --no-deps job");
+  // The reader may try this one first.
+  await projects.try(creating, "jobs");
+  expect(await orders()).toBe("first order");
+  await must(`${applyingIn(said)} && ${creating}`);
+  expect(await orders()).toBe("first order");
   expect((await suggested("jobs")).job).toBe("api.example.org:80");
 });
 
@@ -218,7 +239,7 @@ it("leads from a shared bridge to lists between its neighbours, and Traefik keep
 
   for (const line of (await projects.must("weft policy suggest blog --write", "blog")).match(/^ {2}docker .*/gm)!)
     await projects.must(line);
-  await inEach("docker compose down && docker compose up -d");
+  await inEach("docker compose up -d --force-recreate");
   await inEach("weft policy suggest PROJECT --write && docker compose up -d");
   await sitesOpen();
   expect([await reaches("blog-web-1", "wiki-web-1/hosts"), await reaches("wiki-web-1", "blog-web-1/hosts")]).toEqual([false, false]);

@@ -18,7 +18,7 @@ const SHOP = `
 version: "3.8"
 services:
   app: { image: web, ports: ["8080:80"], networks: [default, back, front, spare], extra_hosts: ["host.docker.internal:host-gateway"] }
-  db: { image: web, networks: { back: { aliases: [store], ipv4_address: 10.77.0.9 } } }
+  db: { image: web, volumes: [/data], networks: { back: { aliases: [store], ipv4_address: 10.77.0.9 } } }
   "no": { image: web, labels: ["team=mail"] }
   helper: { image: web, network_mode: "service:no", entrypoint: [busybox, sleep, "9999"] }
   home: { image: web, network_mode: host }
@@ -35,6 +35,14 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
   let host: DockerHost;
   let projects: ListedProjects;
   const must = (line: string): Promise<string> => projects.must(line, "shop");
+  /** The command line that the override advises. */
+  let applying: string;
+
+  /** Its volume is anonymous, and its address is fixed. */
+  async function expectDatabase(): Promise<void> {
+    expect((await must("docker-compose exec -T db busybox cat /data/orders")).trim()).toBe("first order");
+    expect(await must("docker-compose exec -T db busybox ip -4 address")).toContain("10.77.0.9/24");
+  }
 
   beforeAll(async () => {
     world = await dockerHosts(1, [], DOCKERS[edition]);
@@ -53,12 +61,14 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
     await host.weft("observe", "on");
     projects.write("shop/docker-compose.yml", SHOP);
     await must("docker network create proxy && docker-compose up -d");
+    await must("docker-compose exec -T db busybox sh -c 'echo first order >/data/orders'");
   }, 600_000);
   afterAll(() => world?.end(), 120_000);
 
   it("prints an override that Compose accepts, and that keeps what has worked", async () => {
     const override = await must("weft policy suggest shop >compose.override.yaml && cat compose.override.yaml");
     expect(override.includes("labels:")).toBe(edition === "debian12");
+    applying = /--write && (.*)/.exec(override)![1]!;
     const { services, networks } = parse(await must("docker-compose config"));
     expect(networks).toMatchObject({ default: { driver: "weft" }, back: { driver: "weft", internal: true } });
     expect(networks.back.driver_opts).toEqual({ "com.docker.network.driver.mtu": "1400" });
@@ -68,7 +78,8 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
     expect(Object.keys(services.db.networks)).toEqual(["back"]);
     await must("weft policy check shop -f compose.override.yaml && docker-compose config | weft policy check shop -f -");
 
-    await must("docker-compose down && docker-compose up -d");
+    await must(applying);
+    await expectDatabase();
     expect(await projects.reached("shop/app", SERVERS)).toEqual(["pay.test", "store", "page", "host.docker.internal"]);
     expect(await projects.reached("shop/helper", SERVERS)).toEqual(["mail.test", HOST_ADDRESS]);
     expect(await projects.reached("shop/db", [...SERVERS.slice(0, 3), "app"])).toEqual([]);
@@ -92,7 +103,8 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
   });
 
   it("is undone without the file", async () => {
-    await must("rm compose.override.yaml && docker-compose down && docker-compose up -d");
+    await must(`rm compose.override.yaml && ${applying}`);
+    await expectDatabase();
     expect(await projects.reached("shop/app", SERVERS)).toEqual(SERVERS);
   });
 });

@@ -7,7 +7,6 @@ import { UsageError } from "../errors.ts";
 import type { CliRun, CliSession } from "../session.ts";
 import { roughly } from "../text.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
-import type { Suggestion } from "./override.ts";
 import { endText, isLookup, OTHER_LOOKUPS, Project, shortName } from "./project.ts";
 
 const SINCE = ["--since <duration>", "only use the connections of this period, such as 7d (default: the whole history)"] as const;
@@ -29,18 +28,6 @@ async function load({ client }: CliSession, name: string, since: string | undefi
   return new Project(name, layout, history);
 }
 
-/** Says what a file has gained, with the notes that a printed override has as comments. */
-function summary(file: string, isChanged: boolean, { suggested, steps }: Suggestion): string {
-  const lines = suggested.flatMap(({ service, entries, added, notes, isNew }) => [
-    `${shortName(service.name)}: ${isNew ? entries.join(", ") : `added ${added.join(", ") || "nothing"}`}`,
-    ...notes.map((note) => `  ${note}`),
-  ]);
-  const last = isChanged
-    ? `Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.\nIf you start the project with -f, ${file} must be among those files, or the lists have no effect.`
-    : `${file} needs no change.`;
-  return `${[...lines, ...steps, last].join("\n")}\n`;
-}
-
 function registerSuggest(parent: Command, host: CliRun): void {
   addCommand<{ since?: string; write?: string | true; labels?: true }>(parent, host, {
     usage: "suggest <project>",
@@ -54,6 +41,7 @@ function registerSuggest(parent: Command, host: CliRun): void {
       // These have large libraries.
       const [{ overrideText, suggest }, { amended, pathsFor, replaceFile }] = [await import("./override.ts"), await import("./amend.ts")];
       const [{ filesAt }, { changesIn }] = [await import("../policy-files.ts"), await import("./compose-files.ts")];
+      const { summary } = await import("./summary.ts");
       const { target = "", paths = [] } = write === undefined ? {} : pathsFor(write, session.host.env);
       const files = await filesAt(paths, session.host);
       const changes = target === "" ? noChanges() : changesIn(files, session.host.env).changes;

@@ -1,10 +1,11 @@
 // Writes suggested allowlists as a Compose override, which must work as it is printed:
 //
 //   - It only names services that have containers, and networks that they are already on. Compose would add any other.
-//   - It only changes the driver of the project's own bridges that no other project uses, because `down` can't remove the others.
+//   - It only changes the driver of the project's own bridges that no other project uses, because the others can't be removed.
 //   - It repeats `driver: weft`, `weft.ingress` and `weft.audit`, because it may replace an earlier override that had them.
 //   - It leaves `weft.driver` to the project's own file, where it would otherwise overrule or contradict a later change.
 //   - A list stays where the service has one now, because two differing values would stop the container.
+import { recreateLine } from "../../diagnostics/recreate.ts";
 import { allowlistWords } from "../../policy/words.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
@@ -62,7 +63,7 @@ function movingSteps({ layout }: Project, { name, project, pools, internal, ipv6
     ...Array.from(new Set(stopping), (line) => `  ${line}`),
     `  docker network rm ${name}`,
     project === "" ? creating : `Set \`driver: weft\` for it in the file of project ${project}, and start that project first.`,
-    "Recreate these containers with `docker compose down && docker compose up -d` in each project, and ask again.",
+    "Recreate these containers with `docker compose up -d --force-recreate` in each project, and ask again.",
   ];
 }
 
@@ -98,7 +99,10 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
   }
   for (const name of new Set([...recorded, ...Object.keys(project.layout.elsewhere)])) {
     if (!name.startsWith(`${project.name}/`) || project.services.some((one) => one.name === name)) continue;
-    const why = project.whereElse(name) ?? `it has no container now: run \`docker compose create ${shortName(name)}\`, and ask again`;
+    // Without --no-deps, Compose would stop the services that it depends on, if their file has changed.
+    const creating = `docker compose up --no-start --no-deps ${shortName(name)}`;
+    const why =
+      project.whereElse(name) ?? `it has no container now: after you have applied the other lists, run \`${creating}\`, and ask again`;
     skipped.push(`${shortName(name)} gets no list, because ${why}`);
   }
   const isUsed = ({ name }: Network): boolean => project.services.some(({ networks }) => networks.includes(name));
@@ -144,13 +148,31 @@ function networkLines(network: Network, isWhole: boolean): string[] {
   return section(key, [note, "driver: weft", ...section("driver_opts", driverOptions), ...rest]);
 }
 
-export function overrideText(project: string, { suggested, networks, skipped, warnings, steps }: Suggestion, isForPanel = false): string {
-  const isFirstCompose = suggested.some(({ service }) => service.composeVersion.startsWith("1."));
-  const compose = isFirstCompose ? "docker-compose" : "docker compose";
-  const applying = ["In the project's folder, run:", `  weft policy suggest ${project} --write && ${compose} down && ${compose} up -d`];
+const isOfFirstCompose = ({ suggested }: Suggestion): boolean => suggested.some(({ service }) => service.composeVersion.startsWith("1."));
+
+/** Docker's names of the networks that get another driver. */
+export const movedNetworks = ({ networks }: Suggestion): string[] =>
+  networks.flatMap(({ name, driver }) => (driver === "weft" ? [] : name));
+
+/** The command line that applies the written lists. */
+export function applyLine(suggestion: Suggestion): string {
+  const compose = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
+  const moved = movedNetworks(suggestion);
+  return moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`;
+}
+
+const FOR_PANEL = [
+  "Paste the labels and the driver into your stack's file. Stop the stack, and deploy it again.",
+  "Panels remove the containers for that, so first move any data in anonymous volumes to named ones.",
+];
+
+export function overrideText(project: string, suggestion: Suggestion, isForPanel = false): string {
+  const { suggested, networks, skipped, warnings, steps } = suggestion;
+  const isFirstCompose = isOfFirstCompose(suggestion);
+  const applying = ["In the project's folder, run:", `  weft policy suggest ${project} --write && ${applyLine(suggestion)}`];
   const head = [
     `Allowlists for project ${project}, from its history. Read them: they also allow what an intruder did.`,
-    ...(isForPanel ? ["Paste the labels and the driver into your stack's file. Stop the stack, and deploy it again."] : applying),
+    ...(isForPanel ? FOR_PANEL : applying),
     'These services then need Weft\'s daemon for new connections. To try a list first, add the label weft.audit: "true".',
     ...steps,
     ...warnings.map((text) => `Warning: ${text}`),

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { alreadyExists, forbidden, invalidArgument } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
+import { RENAME_CAUTION } from "../../diagnostics/recreate.ts";
 import { COMMON_OPTIONS } from "../../drivers/options.ts";
 import { configure, isAny } from "../../ipam/subnets.ts";
 import { containsPrefix, parsePrefix } from "../../net/prefix.ts";
@@ -90,12 +91,12 @@ export function nameTaken(network: NetworkRecord, where: string): Error {
   const { name, composeName = name } = network;
   if (composeName !== name) {
     return alreadyExists(
-      `${where} already has a network ${composeName} from a Compose file without ${SPELLING}: change that file and deploy it first, or choose another name with \`name:\` or \`-p\``,
+      `${where} already has a network ${composeName} from a Compose file without ${SPELLING}: change that file and deploy it first, or choose another name with \`name:\` or \`-p\`. ${RENAME_CAUTION}`,
     );
   }
   const use = isSharedWithDocker(network) ? "replace its settings with `external: true`" : `add \`weft.network: ${name}\` to driver_opts`;
   return alreadyExists(
-    `${where} already has a network ${name}, which belongs to no project: choose another name with \`name:\` or \`-p\`. To use that network, ${use}`,
+    `${where} already has a network ${name}, which belongs to no project: choose another name with \`name:\` or \`-p\`. ${RENAME_CAUTION}. To use that network, ${use}`,
   );
 }
 
@@ -141,6 +142,6 @@ export function checkSameNetwork(context: Drivers, network: NetworkRecord, claim
   const remedy =
     hosts.length === 0
       ? `remove what \`weft network inspect ${network.name}\` lists on it, and start the project again`
-      : "use the same settings on all hosts. To change them, run `docker compose down` on all of them first";
+      : `use the same settings on all hosts. To change them, first run \`docker compose stop && docker network rm ${claim.composeName}\` on all of them, and then start the project with --force-recreate`;
   throw invalidArgument(`network ${network.name} has ${difference[0]}${on}, but this file has ${difference[1]}: ${remedy}`);
 }

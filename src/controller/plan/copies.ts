@@ -2,6 +2,7 @@
 // on, before the claim is stored.
 import type { EndpointRow } from "../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { DOWN_CAUTION } from "../../diagnostics/recreate.ts";
 import { copiesOf, isHeld, isOfOtherSite, isRival, roleIn } from "../../projects/copies.ts";
 import { DOMAIN_LABEL, SERVICE_LABEL } from "../../projects/labels.ts";
 import { CLAIM_LIMITS, type Copy } from "../../projects/records.ts";
@@ -70,7 +71,7 @@ const ofRivals = (context: Records): Diagnostic[] =>
       const hosts = claimsFor(context, project).flatMap(({ claim, hostName }) => (isRival(own, claim, name) ? hostName : []));
       if (hosts.length === 0) return [];
       const warn = diagnostic("copies-differ", `${project}/${name}`);
-      return warn`${project}/${name} runs here and on ${hosts.sort().join(" and ")}, each with a volume of its own, and this host's containers use the one here: ${remedy`run ${command(`docker compose rm -sf ${name}`)} where the data is outdated. To use both, give them the label ${SERVICE_LABEL}`}`;
+      return warn`${project}/${name} runs here and on ${hosts.sort().join(" and ")}, each with a volume of its own, and this host's containers use the one here: ${remedy`back up both copies, and run ${command(`docker compose rm -sf ${name}`)} where the data is outdated. To use both, each with its own data, give them the label ${SERVICE_LABEL}`}`;
     }),
   );
 
@@ -85,6 +86,6 @@ const ofSeconds = (context: Records): Diagnostic[] =>
     const warn = diagnostic("second-copy", name);
     const what = `container ${name} is a second copy of ${project}/${composeName} with a volume of its own, so the name ${composeName}`;
     if (hosts.length === 0)
-      return warn`${what} doesn't lead to it: ${remedy`start the copy that was in use. To use this one's data instead, run ${restart} here`}`;
-    return warn`${what} stays with the one on ${hosts.sort().join(" and ")}: ${remedy`run ${remove}. To use this copy instead, remove the other one, and run ${restart} here. To use both, give them the label ${SERVICE_LABEL}`}`;
+      return warn`${what} doesn't lead to it: ${remedy`start the copy that was in use. To use this one's data instead, run ${restart} here. ${DOWN_CAUTION}`}`;
+    return warn`${what} stays with the one on ${hosts.sort().join(" and ")}: ${remedy`run ${remove}. To use this copy instead, remove the other one, and run ${restart} here. ${DOWN_CAUTION}. To use both, each with its own data, give them the label ${SERVICE_LABEL}`}`;
   });

@@ -1,6 +1,7 @@
 // What users of Compose may not expect of their projects, although it is often what they want.
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import { RENAME_CAUTION } from "../../diagnostics/recreate.ts";
 import type { Claim } from "../../projects/records.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -29,7 +30,7 @@ function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagn
   if (hosts.length === 0) return [];
   const tell = diagnostic("project-merged");
   return [
-    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, take one down, and give it another \`name:\``}`,
+    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, remove the \`ipam\` line of one and recreate its network, or give it another \`name:\`. ${RENAME_CAUTION}`}`,
   ];
 }
 

@@ -6,10 +6,11 @@ import { someOf } from "../../base/text.ts";
 import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { recreateCommand, recreateNetwork } from "../../diagnostics/recreate.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
+import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
-import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong } from "../mirror/answers.ts";
-import { RECREATE } from "../networks/networks.ts";
+import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
 import type { Compared } from "./comparison.ts";
 
 export function reportsOf(context: DockerContext, all: readonly Compared[]): Diagnostic[] {
@@ -47,7 +48,7 @@ function ofLostNetwork({ host, records, networkName }: DockerContext, id: string
   if (exists) return warn`${lost}: ${remedy`run ${restart(names)}`}`;
   const cure = record?.name
     ? remedy`create Weft network ${record.name} or join its cluster, and run ${restart(names)}`
-    : remedy`${RECREATE}`;
+    : remedy`${recreateNetwork(networkName(id))}`;
   return warn`${lost}, which this host no longer has: ${cure}`;
 }
 
@@ -81,18 +82,24 @@ function ofIdleLabels({ docker }: DockerContext, { container, state, owner }: Co
   if (labels.length + options.length === 0) return [];
   const what = [...(labels.length > 0 ? ["labels"] : []), ...(options.length > 0 ? ["driver_opts"] : [])].join(" and ");
   const warn = diagnostic("labels-without-network", name);
-  return warn`the ${what} of container ${name} (${[...labels, ...options].join(", ")}) have no effect, because ${whyElsewhere(container, owner)}`;
+  return warn`the ${what} of container ${name} (${[...labels, ...options].join(", ")}) have no effect, because ${whyElsewhere(docker, container, owner)}`;
 }
 
-/** With an older Compose, `up` alone keeps an existing network, whatever its driver in the file. */
-const APPLY = say`, then run ${command("docker compose down")} and ${command("docker compose up -d")}`;
+/** A network only gets another driver when it is recreated. One that other projects use can't be removed. */
+function applyStep(docker: DockerContext["docker"], project: string | undefined): Phrase {
+  const { containers = [], networks = [] } = docker.snapshot ?? {};
+  const isOwn = ({ Labels }: Pick<Listed, "Labels">): boolean => Labels?.[PROJECT_LABEL] === project;
+  const shared = containers.flatMap((one) => (isOwn(one) ? [] : userNetworksOf(one)));
+  const names = networks.flatMap((one) => (isOwn(one) && !shared.includes(one.Name) ? one.Name : [])).sort();
+  return say`, then run ${names.length > 0 ? recreateCommand(...names) : command("docker compose up -d --force-recreate")}`;
+}
 
 /** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
-function whyElsewhere({ HostConfig, Labels }: Listed, owner: Listed | undefined): Phrase {
+function whyElsewhere(docker: DockerContext["docker"], { HostConfig, Labels }: Listed, owner: Listed | undefined): Phrase {
   if (owner !== undefined) return say`it uses the network of container ${nameOf(owner)}: ${remedy`move the labels there`}`;
   const mode = HostConfig?.NetworkMode ?? "";
   const isOfCompose = COMPOSE_LABELS.every((key) => Labels?.[key]);
-  const apply = isOfCompose ? APPLY : "";
+  const apply = isOfCompose ? applyStep(docker, Labels?.[PROJECT_LABEL]) : "";
   const move = !isOfCompose
     ? say`run it with --network NAME, after ${command("docker network create -d weft NAME")}`
     : MODES.includes(mode)

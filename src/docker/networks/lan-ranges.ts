@@ -2,6 +2,7 @@
 // others: the user has given no range, or an earlier version chose them.
 import { isDeepStrictEqual } from "node:util";
 import { type Diagnostic, diagnostic, option, remedy } from "../../diagnostics/diagnostic.ts";
+import { recreateNetwork } from "../../diagnostics/recreate.ts";
 import { parseAddress } from "../../net/address.ts";
 import { containsAddress, containsPrefix, formatPrefix, parsePrefix, tryParseInterfaceAddress } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
@@ -12,7 +13,6 @@ import { DOCKER_NETWORK_LABEL } from "../../records/roles.ts";
 import type { DockerContext, DockerHost } from "../host.ts";
 import { endpointsOf, type NetworkAnswer } from "../mirror/answers.ts";
 import type { Snapshot } from "../mirror/mirror.ts";
-import { RECREATE } from "./networks.ts";
 
 /** Call this before a container's labels take effect, and never during a request from Docker. */
 export async function learnLanRanges(host: DockerHost, { networks, containers }: Snapshot): Promise<void> {
@@ -38,8 +38,8 @@ export function lanRangeWarnings({ host, networkName }: Pick<DockerContext, "hos
       const start = `Weft uses ${stray.join(", ")} for services and the front door on Docker's network ${name}`;
       const warn = diagnostic("lan-ip-range", name);
       return ipRange === null
-        ? warn`${start}, which a DHCP server may give to other machines: ${remedy`set ${option("ip-range")} to a part of ${subnet} that no other machine uses, and ${RECREATE}`}`
-        : warn`${start}, outside its ip_range ${ipRange}: ${remedy`${RECREATE}`}`;
+        ? warn`${start}, which a DHCP server may give to other machines: ${remedy`set ${option("ip-range")} to a part of ${subnet} that no other machine uses, and ${recreateNetwork(name)}`}`
+        : warn`${start}, outside its ip_range ${ipRange}: ${remedy`${recreateNetwork(name)}`}`;
     });
   });
 }

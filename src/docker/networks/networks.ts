@@ -12,11 +12,12 @@
 // Docker applies its `default-network-opts` only to its own bridge networks. Weft applies them to those that it creates for Docker.
 
 import { addressInUse, forbidden, ifFound, invalidArgument, WeftError } from "../../base/errors.ts";
-import { command, option, parted, say } from "../../base/phrase.ts";
+import { option, parted, say } from "../../base/phrase.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { shortId } from "../../base/text.ts";
 import type { CreateNetworkRequest } from "../../controller/types.ts";
 import { limitIn } from "../../controller/views/engine-options.ts";
+import { AROUND_REMOVAL } from "../../diagnostics/recreate.ts";
 import { addressBits } from "../../net/address.ts";
 import { formatPrefix, parsePrefix, prefixesOverlap, subPrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -32,9 +33,6 @@ import { ENABLE_IPV6, GATEWAY_OPTION, type NetworkOptions, readNetworkOptions, u
 import type { DockerNetwork } from "../records.ts";
 import { bridgeChoice, type Choice, defaultChoice, hasValidOptions } from "./default-driver.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
-
-/** The advice for a network whose settings can't change. */
-export const RECREATE = say`recreate that network, for example with ${command("docker compose down")} and \`up\``;
 
 type CreateNetworkMessage = messages.Message<typeof messages.createNetwork>;
 
@@ -361,5 +359,5 @@ function rangeOfSandboxes(subnet: string): string {
 
 const unknownNetwork = (id: string): WeftError =>
   forbidden(
-    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove the Docker network with \`docker network rm\`, and create it again with its containers. For a project, run \`docker compose down\` and \`up -d\``,
+    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove the Docker network with \`docker network rm\`, and create it again with its containers. ${AROUND_REMOVAL}`,
   );

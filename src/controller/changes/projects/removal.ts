@@ -1,5 +1,6 @@
 // Deletes what a project keeps, or one of its services.
 import { forbidden, notFound } from "../../../base/errors.ts";
+import { DOWN_CAUTION } from "../../../diagnostics/recreate.ts";
 import { isMadeByLabels } from "../../../projects/labels.ts";
 import type { ServiceRecord } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";
@@ -26,7 +27,7 @@ export function removeProject(context: Context, reference: string, force: boolea
     const hosts = hostsWith(context, name, service);
     if (hosts.length > 0 && !force)
       throw forbidden(
-        `${service === undefined ? "project" : "service"} ${reference} has containers on ${hosts.join(" and ")}: remove them first, with \`docker compose down\``,
+        `${service === undefined ? "project" : "service"} ${reference} has containers on ${hosts.join(" and ")}: remove them first, with \`docker compose down\`. ${DOWN_CAUTION}`,
       );
     const kept = keptServices(context).filter(({ project, record }) => project === name && isMeant(record));
     const unused = [...state.services.values()].filter((one) => one.project === name && isMadeByLabels(one) && isMeant(one));

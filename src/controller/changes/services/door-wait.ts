@@ -6,7 +6,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { addressInUse } from "../../../base/errors.ts";
+import { recreateLine } from "../../../diagnostics/recreate.ts";
 import type { DoorBinding } from "../../../records/doors.ts";
+import { shownNetworkName } from "../../../records/projects.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
 import { DOOR_WAIT_KEY } from "../../../store/keys.ts";
 import { LEFT_MS, LEFT_REASON } from "../../apply/left-ports.ts";
@@ -36,8 +38,9 @@ export async function refuseLeftPorts(context: Context, networks: readonly Netwo
   const waiting = free.sinceMs === null ? [...new Set([...kept, ...ids])] : nowMs - free.sinceMs < LEFT_MS ? kept : [];
   if (!isDeepStrictEqual(before, waiting))
     await store.commit({ puts: [{ key: DOOR_WAIT_KEY, value: { place: placeText(place), networks: waiting } }] });
-  if (free.sinceMs === null || !ids.some((id) => waiting.includes(id))) return;
+  const names = networks.filter(({ id }) => waiting.includes(id)).map(shownNetworkName);
+  if (free.sinceMs === null || names.length === 0) return;
   throw addressInUse(
-    `domains need ports ${place.httpPort} and ${place.httpsPort}: ${LEFT_REASON}. To take them now, run \`docker compose down\` and \`docker compose up -d\` in the container's project`,
+    `domains need ports ${place.httpPort} and ${place.httpsPort}: ${LEFT_REASON}. To take them now, run \`${recreateLine(names)}\` in the container's project`,
   );
 }

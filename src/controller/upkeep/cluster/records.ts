@@ -27,9 +27,9 @@ const missingService = (name: string): WeftError =>
     say`the cluster has no service ${name}, but this host does: the manager was restored from an older backup. ${remedy`Remove it with ${command(`weft service rm ${name}`)} on this host, and create it again`}`,
   );
 
-function notJoined({ name, project = name }: NetworkRecord): Diagnostic {
+function notJoined({ name, composeName = name, project = name }: NetworkRecord): Diagnostic {
   const warn = diagnostic("project-not-joined", name);
-  return warn`project ${project} started before this host joined the cluster, so its network ${name} doesn't reach the other hosts: ${remedy`run ${command("docker compose down")} in that project, and start its services again`}`;
+  return warn`project ${project} started before this host joined the cluster, so its network ${name} doesn't reach the other hosts: ${remedy`run ${command(`docker compose stop && docker network rm ${composeName}`)} in that project, and start its services again with --force-recreate. It then shares its names with any other project ${project} in the cluster. To keep it apart, remove its \`ipam\` line first`}`;
 }
 
 /** A network that this host lacks, or couldn't change the last time, needs the whole step. */

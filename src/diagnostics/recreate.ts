@@ -1,0 +1,29 @@
+// The one way in which messages tell users to recreate a Compose project's network, as for another driver. The shorter ways do harm:
+//
+//   down, then up           the new containers get new anonymous volumes, so a database whose image has a VOLUME starts empty
+//   up alone                from Compose 2.31, unchanged containers lose their fixed addresses and aliases
+//   up --force-recreate     Compose keeps a network that a version before 2.31 has created, such as Debian 13's
+//
+// Stopped containers don't hold their network, and Compose passes their volumes on to the containers that replace them.
+// test/nightly/installed-readme.test.ts runs these steps on a database, and docker-suggestions.test.ts with the oldest and newest Compose.
+import { command, type Phrase, say } from "../base/phrase.ts";
+
+/** A command line for the project's folder. `networks`: Docker's names. */
+export const recreateLine = (networks: readonly string[], compose = "docker compose"): string =>
+  `${compose} stop && docker network rm ${networks.join(" ")} && ${compose} up -d --force-recreate`;
+
+/** The same as a step of a message. */
+export const recreateCommand = (...networks: string[]): Phrase => say`${command(recreateLine(networks))}`;
+
+/** For a network that may not be a project's. */
+export const recreateNetwork = (network: string): Phrase =>
+  say`recreate that network, in a Compose project with ${recreateCommand(network)}`;
+
+/** Follows advice to remove a network with `docker network rm`. */
+export const AROUND_REMOVAL = "For a project, run `docker compose stop` before, and `docker compose up -d --force-recreate` afterwards";
+
+/** Follows advice that needs `docker compose down`. */
+export const DOWN_CAUTION = "After `down`, anonymous volumes start empty, so back up their data first";
+
+/** Follows advice to rename a project. */
+export const RENAME_CAUTION = "Under another project name, its volumes start empty";
