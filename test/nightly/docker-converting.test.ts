@@ -23,6 +23,9 @@ services:
 networks: { default: { driver: weft }, proxy: { external: true } }
 `;
 
+const ON_WEFT = exampleOf(PAGE).find(isComposeFile)!.text;
+const ON_DOCKER = ON_WEFT.replace(/^networks:.*/ms, "");
+
 const lab = new Lab();
 let host: StockMachine;
 
@@ -50,7 +53,7 @@ beforeAll(async () => {
   await host.lan.point(DOMAIN, host.address);
   await host.installDocker();
   // Older projects have this name, and the override must work beside it.
-  await host.write("shop/docker-compose.yml", exampleOf(PAGE).find(isComposeFile)!.text);
+  await host.write("shop/docker-compose.yml", ON_DOCKER);
   await compose(host, "up -d");
   await inside("db", "echo first order > /data/orders");
   await host.installWeft();
@@ -60,6 +63,7 @@ afterAll(() => lab.dispose());
 it("starts with a project that works on Docker's bridge", () => expectWorking("bridge"));
 
 it("converts the project, which keeps its data, names and ports", async () => {
+  await host.write("shop/docker-compose.yml", ON_WEFT);
   await follow();
   await expectWorking("weft");
   expect(await interfaces()).toEqual(["eth0", "eth1", "lo"]);
@@ -74,6 +78,8 @@ it("goes back with its data, but without its domain and allowlist", async () => 
   await expectSite(host.lan);
   expect(await dbGetsOut()).toBe(false);
 
+  await host.write("shop/docker-compose.yml", ON_DOCKER);
+  await host.must("rm shop/compose.override.yaml");
   await follow("Going back");
   await expectWorking("bridge");
   expect(await interfaces()).toEqual(["eth0", "lo"]);
@@ -95,4 +101,20 @@ it.each(["bridge", "weft"])("stays reachable on a shared network with the driver
   await compose(host, "up -d");
   await expectWorking("weft");
   expect(await host.must("docker run --rm --network proxy busybox wget -qO- http://web/")).toBe("hello");
+});
+
+it("gets an anonymous volume back that `down` has left behind", async () => {
+  const withDb = (volume: string, more = ""): Promise<void> =>
+    host.write("blog/compose.yaml", `services: { db: { image: redis, volumes: ["${volume}"] } }\n${more}`);
+  const inDb = (command: string): Promise<string> => host.must(`docker exec blog-db-1 sh -c '${command}'`);
+  await withDb("/data");
+  await host.must("cd blog && docker compose up -d");
+  await inDb("echo first post > /data/posts");
+  await host.must("cd blog && docker compose down && docker compose up -d");
+  expect(await inDb("ls /data")).toBe("");
+
+  const id = await host.must("docker volume ls -q -f dangling=true");
+  await withDb("data:/data", `volumes: { data: { external: true, name: "${id}" } }`);
+  await host.must("cd blog && docker compose up -d");
+  expect(await inDb("cat /data/posts")).toBe("first post");
 });

@@ -1,39 +1,60 @@
-// README.md from top to bottom, with one project on two stock servers. Each test continues where the last one ended.
+// README.md from top to bottom, with one project on two stock servers. Its PostgreSQL keeps the data in the image's VOLUME. Each step ends
+// with a new row from `web`, which must see all earlier ones. Each test continues where the last one ended.
+// @needs image:postgres:17
 // @reads README.md
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { pull } from "../support/apps/images.ts";
 import { Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";
 import { INTERNET, StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
 
-vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
+vi.setConfig({ testTimeout: 300_000, hookTimeout: 400_000 });
 
 const SOON = { timeout: 90_000, interval: 250 };
-const DATABASE = "services:\n  db: { image: postgres }\n";
-const ON_DOCKER = `${DATABASE}  web: { image: nginx }`;
-const ON_WEFT = codeOf("README.md").find(isComposeFile)!.text.replace("services:\n", DATABASE);
+const BLOCKS = codeOf("README.md");
+const COMMANDS = BLOCKS.flatMap(({ steps }) => steps.map(({ command }) => command));
+const RECREATE = COMMANDS.find((command) => command.includes("network rm"))!;
+const START_ON_B = COMMANDS.find((command) => command.includes("--no-deps"))!;
+
+const DATABASE = `services:
+  db: { image: "postgres:17", restart: unless-stopped, environment: { POSTGRES_PASSWORD: secret } }
+  web:
+    depends_on: [db]
+`;
+const ON_DOCKER = `${DATABASE}    image: nginx\n`;
+/** With the entry for the database that the README asks for. */
+const ON_WEFT = BLOCKS.find(isComposeFile)!.text.replace("services:\n  web:\n", DATABASE).replace(":443", ":443, db:5432");
 const ON_CLUSTER = ON_WEFT.replace("driver: weft", "driver: weft, ipam: { driver: weft }");
-const REDEPLOY = "cd shop && docker compose down && docker compose up -d";
 
 const lab = new Lab();
 let lan: StockLan;
 let a: StockMachine;
 let b: StockMachine;
+const rows: string[] = [];
 
-const siteOpens = (): Promise<void> => expect.poll(() => lan.visit("https://shop.example.com/"), SOON).toBe("hello 200");
-const fetchFromWeb = async (url: string): Promise<string> => (await a.type(`docker exec shop-web-1 wget -qO- -T 3 ${url}`)).output;
-const databaseAnswers = (): Promise<void> => expect.poll(() => fetchFromWeb("http://db:5432/"), SOON).toBe("hello");
+const inShop = (host: StockMachine, line: string): Promise<string> => host.must(`cd shop && ${line}`);
+
+/** psql runs in the network namespace of the host's `web`, so it has the same names and allowlist. */
+const query = (host: StockMachine, sql: string): Promise<string> =>
+  host.must(`docker run --rm --network container:shop-web-1 -e PGPASSWORD=secret postgres:17 psql -qtAh db -U postgres -c "${sql}"`);
+
+async function expectRowsAfter(step: string, host = a): Promise<void> {
+  await expect.poll(() => query(host, "select 1"), SOON).toBe("1");
+  rows.push(step);
+  const all = await query(host, `insert into steps (name) values ('${step}'); select name from steps order by id`);
+  expect(all.split("\n")).toEqual(rows);
+}
 
 async function expectLimitedSite(): Promise<void> {
-  await siteOpens();
-  await databaseAnswers();
-  expect(await fetchFromWeb("http://other.example.com/")).toContain("bad address");
+  await expect.poll(() => lan.visit("https://shop.example.com/"), SOON).toBe("hello 200");
+  expect((await a.type("docker exec shop-web-1 wget -qO- -T 3 http://other.example.com/")).output).toContain("bad address");
 }
 
 async function server(name: string): Promise<StockMachine> {
   const host = await StockMachine.boot(lan, name, { hasCgroupV2: true });
   await host.installDocker();
-  await host.installWeft();
+  await pull(host, "postgres:17");
   return host;
 }
 
@@ -41,41 +62,78 @@ beforeAll(async () => {
   lan = await StockLan.start(lab);
   a = await server("a");
   b = await server("b");
+  await b.installWeft();
   await lan.point("shop.example.com", a.address);
   await lan.point("other.example.com", INTERNET);
 });
 afterAll(() => lab.dispose());
 
-it("observes the project on Docker's bridge, and runs it with the suggested allowlists", async () => {
+it("installs Weft beside a running project, and observes it", async () => {
   await a.write("shop/compose.yaml", ON_DOCKER);
-  await a.must("weft observe on && cd shop && docker compose up -d");
-  await databaseAnswers();
+  await inShop(a, "docker compose up -d");
+  await expect.poll(() => query(a, "create table if not exists steps (id serial, name text)"), SOON).toBe("");
+  await expectRowsAfter("start");
+  await a.installWeft();
+  await a.must("weft observe on");
+  await expectRowsAfter("install");
+  await a.must("docker exec shop-web-1 nc db 5432 </dev/null");
   await expect.poll(() => a.must("weft connections --since 7d"), SOON).toMatch(/^shop\/web +shop\/db +5432/m);
-  await a.must("cd shop && weft policy suggest shop --write");
-  await a.must(REDEPLOY);
-  await databaseAnswers();
 });
 
-it("serves the domain, with an allowlist that is suggested again", async () => {
+it("converts the project, which then has its domain and its allowlist", async () => {
   await a.write("shop/compose.yaml", ON_WEFT);
-  await a.must("cd shop && docker compose up -d");
-  await siteOpens();
-  await a.must("cd shop && weft policy suggest shop --write && docker compose up -d");
+  await inShop(a, RECREATE);
+  await expectRowsAfter("convert");
   await expectLimitedSite();
 });
 
-it("keeps both when a second host joins", async () => {
+it("applies the suggested allowlists as advised", async () => {
+  const said = await inShop(a, "weft policy suggest shop --write");
+  await expectRowsAfter("write");
+  await inShop(a, /^To apply it, run `(.*)`$/m.exec(said)![1]!);
+  await expectRowsAfter("apply");
+  await expectLimitedSite();
+});
+
+it("keeps all that when a second host joins", async () => {
   await b.must(/weft cluster join .*/.exec(await a.must("weft cluster init"))![0]);
+  await expectRowsAfter("join");
   await expectLimitedSite();
 });
 
-it("spans both hosts with `ipam: { driver: weft }`, beside the override", async () => {
+it("spans the cluster with `ipam: { driver: weft }`, beside the override", async () => {
   await a.write("shop/compose.yaml", ON_CLUSTER);
-  await b.write("shop/compose.yaml", ON_CLUSTER);
-  await b.write("shop/compose.override.yaml", await a.must("cat shop/compose.override.yaml"));
-  await a.must("cd shop && docker compose down && docker compose up -d web");
-  await b.must("cd shop && docker compose up -d db");
+  await inShop(a, RECREATE);
+  await expectRowsAfter("ipam");
+  await expectLimitedSite();
+});
+
+it("warns against a second database when the only host of the site is drained", async () => {
+  const said = await a.must("weft node update --availability drain a");
+  await a.must("weft node update --availability active a");
+  expect(said).toContain(`Only if the service stores nothing, start it on another host with \`${START_ON_B}\``);
+});
+
+it("runs a second web on the other host, with the first one's database", async () => {
+  for (const name of ["compose.yaml", "compose.override.yaml"]) await b.write(`shop/${name}`, await a.must(`cat shop/${name}`));
+  await inShop(b, START_ON_B);
+  expect(await b.must("docker ps -a --format '{{.Names}}'")).toBe("shop-web-1");
+  await expectRowsAfter("second host", b);
+  await expectRowsAfter("first host");
   await expectLimitedSite();
   const [{ Driver, Options }] = JSON.parse(await b.must("weft network inspect shop_default"));
   expect([Driver, "encrypted" in Options]).toEqual(["overlay", true]);
+  expect(await a.must("weft status --cluster")).not.toMatch(/^(warning|error)/m);
+});
+
+it("stays with that database after a plain `up -d` there", async () => {
+  await inShop(b, "docker compose up -d");
+  await expect.poll(() => b.must("weft status"), SOON).toContain("is a second copy of shop/db");
+  await expectRowsAfter("slip", b);
+});
+
+it("stays with it after a reboot", async () => {
+  await a.system.reboot();
+  await expectRowsAfter("reboot");
+  await expectRowsAfter("reboot, on the other host", b);
 });

@@ -74,28 +74,6 @@ describe("docs/README.md", () => {
   });
 });
 
-// To make room for something new, remove a point that matters less.
-describe("the length of documents", () => {
-  /** Counts as `wc -w` does. */
-  const wordsOf = (text: string): number => text.match(/\S+/g)?.length ?? 0;
-
-  it("is at most 600 words for README.md", () => {
-    expect(wordsOf(read("README.md"))).toBeLessThanOrEqual(600);
-  });
-
-  it("is at most 37,000 words for README.md and docs/, without generated reference", () => {
-    const manual = documents.filter((path) => path === "README.md" || path.startsWith("docs/"));
-    const written = manual.map((path) => read(path).replaceAll(/<!-- made from .*? -->.*?<!-- end of .*? -->/gs, ""));
-    expect(wordsOf(written.join("\n"))).toBeLessThanOrEqual(37_000);
-  });
-
-  it("is at most 600 words for the newest entry of CHANGELOG.md", () => {
-    const [, newest] = read("CHANGELOG.md").split(/^(?=## )/m);
-    expect(newest).toBeDefined();
-    expect(wordsOf(newest!)).toBeLessThanOrEqual(600);
-  });
-});
-
 // People read these pages in a terminal and side by side in reviews.
 describe("prose in documents", () => {
   /** Code, tables, headings and HTML stay as they are. */

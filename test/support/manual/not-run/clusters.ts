@@ -6,7 +6,7 @@ export const CLUSTERS: Omissions = {
     notRun: [
       {
         reason: "Debian 12 has no `docker compose`: test/nightly/first-examples.test.ts runs it on Debian 13",
-        commands: ["docker compose up -d web"],
+        commands: ["docker compose up -d --no-deps web"],
       },
     ],
   },

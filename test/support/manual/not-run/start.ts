@@ -16,6 +16,13 @@ export const START: Omissions = {
         reason: "test/e2e/journey.test.ts runs them beside Docker's containers",
         commands: ["weft observe on", "weft map", "weft connections --since 7d"],
       },
+      {
+        reason: "test/nightly/installed-readme.test.ts runs them on a project with a database",
+        commands: [
+          "docker compose stop && docker network rm shop_default && docker compose up -d --force-recreate",
+          "docker compose up -d --no-deps web",
+        ],
+      },
     ],
   },
   "docs/tutorial.md": {

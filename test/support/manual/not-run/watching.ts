@@ -12,8 +12,10 @@ export const WATCHING: Omissions = {
       {
         reason: "test/nightly/docker-suggested-apps.test.ts has a project with a history",
         commands: [
+          "weft policy suggest shop",
+          "weft policy suggest shop | weft policy check shop -f -",
           "weft policy suggest shop --write",
-          "weft policy check shop -f compose.override.yaml && docker compose down && docker compose up -d",
+          "docker compose stop && docker network rm shop_default && docker compose up -d --force-recreate",
         ],
       },
     ],
