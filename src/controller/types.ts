@@ -329,7 +329,7 @@ export interface DoorHost {
   dialled?(address: string): readonly Dialled[];
   /** The names for which the door has a certificate that containers can use. */
   localNames?(): ReadonlySet<string>;
-  /** Tells the door at once which containers have an allowlist. Throws if that fails. */
+  /** Tells the door at once which containers have an allowlist or published ports. Throws if that fails. */
   followAllowlists?(): void;
 }
 

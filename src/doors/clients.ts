@@ -6,11 +6,13 @@
 // Caddy's `trusted_proxies` can't do this. It skips every trusted or unreadable entry, so a CDN's customer, whose address is in the CDN's
 // subnets, could write the next one. These routes set Caddy's variable `client_ip` instead, which its matchers and balancer read.
 //
-// If they end at a proxy, the client is *hidden*. The proxy's address then admits nobody (hidden-clients.ts).
+// If they end at a proxy, the client is *hidden*. The proxy's address then admits nobody (hidden-clients.ts). unnamed.ts judges the trusted
+// addresses that may also have requests of their own.
 import { addressBits } from "../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix } from "../net/prefix.ts";
 import type { Json } from "../store/store.ts";
 import type { Route } from "./routes.ts";
+import { UNNAMED } from "./unnamed.ts";
 import { type Enclosure, prefixesIn } from "./visitors.ts";
 
 /** The trusted proxies by kind, as prefixes. */
@@ -121,8 +123,6 @@ export function hiddenRoutes({ enclosures, local, balancers, cdns, dedicated, se
   const hasHeader = FORWARDING.map((name) => ({ header: { [name]: ["*"] } }));
   const nearby = [...local, ...enclosures.flatMap(({ subnets }) => subnets)];
   const endsAtProxy = [
-    // With only `proxy_pass`, nginx adds no header, but forwards by HTTP/1.0. Hardly any client still uses that version.
-    { ...at(nearby), protocol: "http/1.0", not: [isReported] },
     { ...at(nearby), remote_ip: { ranges: server }, not: [isReported] },
     { ...at(near), not: [{ vars: { unread: [""] } }] },
     { ...at(near), not: [isReported, { not: hasHeader }] },
@@ -136,6 +136,7 @@ export function hiddenRoutes({ enclosures, local, balancers, cdns, dedicated, se
   }));
   return [
     ...(enclosures.length === 0 ? [] : [{ match: ofOtherNetworks, handle: [{ handler: "vars", hidden: "container" }] }]),
+    ...(nearby.length === 0 ? [] : [{ match: [{ ...at(nearby), not: [isReported, at(dedicated)] }], handle: UNNAMED }]),
     { match: endsAtProxy, handle: [{ handler: "vars", hidden: "proxy", hider: "{http.vars.client_ip}" }] },
     { match: [at([...nearby, ...balancers, ...cdns])], handle: [{ handler: "vars", trusted: true }] },
     {

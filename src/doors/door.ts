@@ -34,6 +34,7 @@ import type { DoorSettings } from "./settings.ts";
 import { replaceSign, type Signs, writeSigns } from "./signs.ts";
 import type { Sites } from "./sites.ts";
 import { Starts } from "./starts.ts";
+import { CONTAINERS_SIGN, containersText } from "./unnamed.ts";
 import { type UpstreamState, Upstreams } from "./upstreams.ts";
 import { entranceSign, LIMITED_SIGN, limitedText } from "./visitors.ts";
 
@@ -68,6 +69,8 @@ export interface DoorOptions {
   readonly user: User;
   /** The setting `door.private`. */
   readonly listed: readonly string[];
+  /** Whether the setting `door.trust` lists any. */
+  readonly hasProxies: boolean;
   readonly log: Logger;
   /** Called when a door that was replaced has ended, one was removed, or it is time to look at the members again. */
   readonly changed: () => void;
@@ -151,17 +154,26 @@ export class Door {
     if (this.#sites.some((site) => site.service === service)) this.#signAgain();
   }
 
-  /** Throws if the list of limited callers has changed, and can't be written. */
+  /** Throws if what the door knows of containers has changed, and can't be written. */
   followAllowlists(): void {
-    const { controller, listed, isShared } = this.#options;
+    const { controller, isShared } = this.#options;
     if (controller.doors.service(isShared) === null) return;
-    const text = limitedText(controller.doors.limitedCallers(listed));
+    const signs = [...this.#callerSigns()];
     for (const sandbox of this.sandboxes) {
       const signed = this.#signed.get(sandbox.id);
       // The last daemon's door serves before this one's first round, which reports failures.
-      if (signed === undefined) orNull(() => replaceSign(this.#folderOf(sandbox), LIMITED_SIGN, text));
-      else if (signed.get(LIMITED_SIGN) !== text) this.#sign(sandbox, signed);
+      if (signed === undefined) for (const [name, text] of signs) orNull(() => replaceSign(this.#folderOf(sandbox), name, text));
+      else if (signs.some(([name, text]) => signed.get(name) !== text)) this.#sign(sandbox, signed);
     }
+  }
+
+  /** What the door knows of the containers that may call it. */
+  #callerSigns(): Signs {
+    const { controller, listed, hasProxies } = this.#options;
+    return new Map([
+      [LIMITED_SIGN, limitedText(controller.doors.limitedCallers(listed))],
+      [CONTAINERS_SIGN, containersText(hasProxies ? controller.doors.portCallers() : [])],
+    ]);
   }
 
   /** Brings the signs up to date that can't wait for a round. Throws if they can't be written. */
@@ -170,8 +182,8 @@ export class Door {
   }
 
   #sign(sandbox: SandboxRecord, given: Signs): void {
-    const { controller, stateDir, listed } = this.#options;
-    const signs = new Map(given).set(LIMITED_SIGN, limitedText(controller.doors.limitedCallers(listed)));
+    const { controller, stateDir } = this.#options;
+    const signs = new Map([...given, ...this.#callerSigns()]);
     for (const { service, dial } of this.#sites) if (dial !== null && this.#doubted.has(service)) signs.set(keptSign(dial), "");
     for (const { network, endpoint } of controller.sandboxes.inspect(sandbox.id).endpoints)
       for (const address of isDoor(network) ? [endpoint.ipv4, endpoint.ipv6] : [])

@@ -32,6 +32,7 @@ export const hiddenRefusal = (cause: Cause, status: number): Route => ({
     logValue("cause", cause),
     logValue("proxy", cause === "proxy" ? "{http.vars.hider}" : "{http.request.remote.host}"),
     logValue("trusted", "{http.vars.trusted}"),
+    logValue("unnamed", "{http.vars.unnamed}"),
     answer(status, `This site only admits some addresses, and a proxy hides yours. The operator can ${REMEDIES[cause]}.`),
   ],
 });
@@ -56,6 +57,7 @@ const refused = z.object({
   cause: z.enum([...CAUSES, "server"]),
   proxy: loggedAddress,
   trusted: z.unknown().optional(),
+  unnamed: z.unknown().optional(),
 });
 type Refused = z.infer<typeof refused>;
 
@@ -81,10 +83,12 @@ export class HiddenClients {
 const FOR_NGINX = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for";
 
 /** `insiders`: the setting `door.private`. A value without its default would lock the LAN out. */
-function warning({ site, cause, proxy, trusted }: Refused, trustsHost: boolean, insiders: readonly string[]): Diagnostic {
+function warning({ site, cause, proxy, trusted, unnamed }: Refused, trustsHost: boolean, insiders: readonly string[]): Diagnostic {
   const warn = diagnostic("door-client-hidden");
   if (cause === "server")
     return warn`${site} has admitted a request from this host in the last hour. If the web server at port 80 or 443 has forwarded it, all its visitors count as local: ${remedy`add "127.0.0.1" to the setting door.trust, restart the daemon, and make that server send X-Forwarded-For`}`;
+  if (unnamed === true)
+    return warn`${site} has refused a request from ${proxy} in the last hour, because door.trust includes that address, and the request named no client: ${remedy`if that is a proxy, make it append its client to X-Forwarded-For, in nginx with \`${FOR_NGINX}\`. Otherwise, make it send "X-Forwarded-For: ${proxy}", or list only your proxies' own addresses in door.trust`}`;
   const what = `${site} has refused a request that ${proxy} forwarded in the last hour`;
   if (cause === "container")
     return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, set door.private to ${JSON.stringify([...insiders, proxy])}, and restart the daemon. The next \`up\` may change that address, unless its network has a subnet under ipam.config, and the container an ipv4_address or ipv6_address in it`}`;

@@ -169,6 +169,7 @@ export class Reconciler {
         socket,
         user: this.user,
         listed: config.door.private,
+        hasProxies: config.door.trust.length > 0,
         changed: () => void this.follow(),
       }),
     }));
@@ -393,7 +394,7 @@ export class Reconciler {
     this.#logFolder = accessLog;
   }
 
-  /** Tells this host's doors which containers have an allowlist. Throws if that fails. */
+  /** Tells this host's doors which containers have an allowlist or published ports. Throws if that fails. */
   followAllowlists(): void {
     for (const { door } of this.#sides) door.followAllowlists();
   }

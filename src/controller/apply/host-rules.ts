@@ -1,5 +1,6 @@
 // Applies the plan for the host's forwarding and address translation (plan/host-rules.ts).
 
+import { orNull } from "../../base/errors.ts";
 import type { HostNat, NatPlan } from "../../nat/types.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress } from "../../net/text.ts";
@@ -27,6 +28,8 @@ export async function settleHost(context: ApplyContext): Promise<void> {
   const { declared, inputs, log, nat } = context;
   if (nat === undefined || !inputs.due.has(HOST) || inputs.held.has(HOST)) return;
   const host = hostOf(context);
+  // The door should know of a container's ports before strangers reach them. Its next round reports a failure.
+  orNull(() => context.door.host?.followAllowlists?.());
   host.idle = apply(context, nat).then(
     () => void declared.errors.delete(HOST),
     (error: Error) => {

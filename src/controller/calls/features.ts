@@ -21,7 +21,7 @@ import { removePlaceholder } from "../changes/sleep/placeholders.ts";
 import { noteRefusedClient, refusedClient } from "../changes/sleep/refused.ts";
 import { backendsBehind } from "../plan/backends.ts";
 import { placedStations } from "../plan/faults.ts";
-import { limitedCallers } from "../plan/site-callers.ts";
+import { limitedCallers, portCallers } from "../plan/site-callers.ts";
 import { type Context, sleepWarning } from "../state/context.ts";
 import type { DoorHost, Sleeper } from "../types.ts";
 import { followBandwidths } from "../upkeep/bandwidth.ts";
@@ -78,6 +78,7 @@ export const DOORS = {
   gateways: doorGateways,
   backendsBehind,
   limitedCallers,
+  portCallers,
   visitingWakers,
   whileHeld,
   checkService: checkDoorService,

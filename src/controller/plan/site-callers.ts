@@ -6,7 +6,7 @@ import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { type Allowed, allowedFor } from "../../policy/words.ts";
 import { HTTPS_PORT, hasDomains } from "../../records/domains.ts";
 import { isAtLoopback, isDoor } from "../../records/doors.ts";
-import type { Id, SandboxRecord } from "../../records/records.ts";
+import type { Id, PublishedPort, SandboxRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { isLimited, listsOf } from "./allowlists.ts";
 import { doorServices } from "./door-ports.ts";
@@ -87,4 +87,24 @@ export function limitedCallers(context: Records & Pick<PlanContext, "names">, li
   return sites.length === 0
     ? []
     : [...state.sandboxes.values()].filter((one) => !isDoor(one) && (hasPolicies || isLimited(context, one))).flatMap(callersOf);
+}
+
+export interface PortCaller {
+  readonly address: string;
+  /** Whether it or its service publishes a TCP port beyond loopback. It may then be a proxy for strangers. */
+  readonly isPublished: boolean;
+}
+
+/** This host's sandboxes. It leaves out those that strangers may reach without a published port: on the LAN, or through another driver. */
+export function portCallers({ state }: Pick<Records, "state">): PortCaller[] {
+  const isOpen = (port: PublishedPort): boolean => port.protocol === "tcp" && !isAtLoopback(port);
+  return [...state.sandboxes.values()].flatMap((sandbox) => {
+    const service = state.services.get(sandbox.service?.id ?? "");
+    const isPublished = sandbox.ports.some(isOpen) || (service?.ports.some(isOpen) ?? false);
+    const endpoints = state.endpointsOfSandbox(sandbox.id);
+    const isEnclosed = endpoints.every(({ networkId }) => ["bridge", "overlay"].includes(state.networks.get(networkId)?.driver ?? ""));
+    if (!isPublished && (!isEnclosed || sandbox.foreign !== undefined)) return [];
+    const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6]);
+    return addresses.flatMap((text) => (text === null ? [] : { address: bareAddress(text), isPublished }));
+  });
 }

@@ -57,6 +57,7 @@ export const PARTNERS = {
   door: both("caddy", "pebble"),
   names: both("bind9", "bind9-dnsutils"),
   nginx: both("nginx"),
+  proxies: both("nginx", "haproxy"),
   databases: both("postgresql", "redis-server"),
   clients: both(
     "apt",
