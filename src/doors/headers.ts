@@ -16,13 +16,29 @@ const OF_PROXIES = [
   ...["X-Original-Url", "X-Original-Uri", "X-Original-Host", "X-Original-Method", "X-Rewrite-Url"],
 ];
 
+/** Those of Authelia and tinyauth, of oauth2-proxy, and of Authentik. */
+export const IDENTITY = [
+  ...["User", "Groups", "Email", "Name"].map((name) => `Remote-${name}`),
+  ...["User", "Groups", "Email", "Preferred-Username"].map((name) => `X-Auth-Request-${name}`),
+  ...["Username", "Groups", "Entitlements", "Email", "Name", "Uid", "Jwt"].map((name) => `X-Authentik-${name}`),
+];
+
+/** Another proxy in front may set these, so they pass. It only replaces the usual spelling, so any other is its visitor's. */
+const OF_OTHER_PROXIES = [
+  ...IDENTITY,
+  ...["X-Remote-User", "X-Webauth-User", "Tailscale-User-Login", "Tailscale-User-Name", "Cf-Access-Authenticated-User-Email"],
+  ...["Client-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "True-Client-Ip", "Cf-Connecting-Ip", "Fastly-Client-Ip"],
+];
+
+const OTHER_SPELLINGS = [...OF_PROXIES, ...OF_OTHER_PROXIES].flatMap((name) => spellings(name.toLowerCase()).slice(1));
+
 /** This includes requests from proxies in `door.trust`, which pass on what they don't know. clients.ts has read X-Forwarded-For by now. */
 export const UNFORGED: readonly Route[] = [
   { handle: [{ handler: "headers", request: { delete: OF_PROXIES.map((name) => name.toLowerCase()) } }] },
   // Only Weft's build of Caddy sets this variable, if no name has _ or . (scripts/release/caddy.mjs).
   {
     match: [{ vars: { plain_names: ["", "false"] } }],
-    handle: [{ handler: "headers", request: { delete: OF_PROXIES.flatMap((name) => spellings(name.toLowerCase()).slice(1)) } }],
+    handle: [{ handler: "headers", request: { delete: OTHER_SPELLINGS } }],
   },
 ];
 
@@ -38,13 +54,6 @@ export const USER = "Remote-User";
 
 /** Radicale reads the second. */
 export const userHeaders = (value: string): Route => ({ [USER]: [value], "X-Remote-User": [value] });
-
-/** Those of Authelia and tinyauth, of oauth2-proxy, and of Authentik. */
-export const IDENTITY = [
-  ...["User", "Groups", "Email", "Name"].map((name) => `Remote-${name}`),
-  ...["User", "Groups", "Email", "Preferred-Username"].map((name) => `X-Auth-Request-${name}`),
-  ...["Username", "Groups", "Entitlements", "Email", "Name", "Uid", "Jwt"].map((name) => `X-Authentik-${name}`),
-];
 
 /** A proxy removes the headers that `Connection` names, including those that the door has set. */
 export const ANONYMOUS: Json = {

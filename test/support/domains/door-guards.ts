@@ -93,6 +93,23 @@ export function testGuards(caddy: () => Promise<string>): void {
     }
   });
 
+  it.each([FROM.lan, FROM.proxy])("passes only the usual spelling of another proxy's headers from %s to an open site", async (from) => {
+    const users = [
+      "Remote_User",
+      "REMOTE.GROUPS",
+      "X_Remote-User",
+      "X-Auth-Request-Preferred_Username",
+      "X_Authentik_Uid",
+      "X_WEBAUTH_USER",
+    ];
+    const addresses = ["Cf_Connecting_Ip", "True-Client.Ip", "X_Client_Ip"];
+    const forged = [...users, ...addresses].map((name) => `${name}: forged`);
+    const got = (await seen(from, "https://open.example.org/", ...headers(...forged, "Remote-User: anna", "Cf-Connecting-Ip: ::1")))
+      .headers;
+    expect(Object.keys(got).filter((key) => got[key] === "forged")).toEqual([]);
+    expect(got).toMatchObject({ "remote-user": "anna", "cf-connecting-ip": "::1" });
+  });
+
   it("believes a trusted proxy's X-Forwarded-For, and nobody else's", async () => {
     const told = async (from: string) =>
       (await seen(from, "https://open.example.org/", "-H", "X-Forwarded-For: 10.9.9.9")).headers["x-real-ip"];
