@@ -17,6 +17,7 @@ import { Descriptions } from "./containers/descriptions.ts";
 import { FailedStarts } from "./containers/failed-starts.ts";
 import { identify } from "./containers/identity.ts";
 import { reportsOf } from "./containers/reports.ts";
+import { announceRestricted } from "./containers/restricted-domains.ts";
 import { removeStaleEndpoints } from "./containers/stale-endpoints.ts";
 import { DockerDriver } from "./driver.ts";
 import { GatewayBridge } from "./gateway/bridge.ts";
@@ -197,6 +198,7 @@ export class Integration {
     if (!isDeepStrictEqual(snapshot.networks, before?.networks)) this.#reviews.cause();
     this.comparison.changed(before === null);
     listProjects(this.context);
+    announceRestricted(this.context).catch(this.#failed);
     this.#keeping.cause();
   }
 
@@ -210,6 +212,7 @@ export class Integration {
       await this.installations.compare(snapshot, older);
       this.#inherited = new Map();
       listProjects(context);
+      announceRestricted(context).catch(this.#failed);
       if (snapshot.installation === context.records.installation.id) await this.descriptions.sleeper.findRemoved(snapshot.containers);
       await this.networkNames.catchUp();
       await learnLanRanges(context.host, snapshot);

@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../base/errors.ts";
 import { nearest } from "../base/nearest.ts";
 import { OPTION_OF, RESTRICTIONS, type Restriction } from "../net/access.ts";
-import { covering, type Domain, domainsOver, domainText, isSamePlace, parseDomains, restrictedBy } from "../net/domain.ts";
+import { covering, type Domain, domainsOver, domainText, isSamePlace, parseDomains, placesIn, restrictedBy } from "../net/domain.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
 import { DOMAIN_LABEL, isPod, OPTION_LABELS, SERVICE_LABEL } from "./labels.ts";
@@ -53,6 +53,14 @@ export function labelledOrMistake(text: string | undefined): Domain[] | string {
     if (error instanceof WeftError) return error.message;
     throw error;
   }
+}
+
+/** The names and paths that a label restricts, without their options. A label that can't be read may restrict any of them. */
+export function restrictedPlaces(label: string): Domain[] {
+  const domains = labelledOrMistake(label);
+  if (typeof domains === "string") return placesIn(label);
+  const restricted = domains.filter((domain) => RESTRICTIONS.some((kind) => restrictedBy(domains, domain, kind) !== undefined));
+  return restricted.flatMap((domain) => placesIn(domainText(domain)));
 }
 
 /** "password= for shop.example.com/admin" */

@@ -26,8 +26,6 @@ export interface ListedContainer extends ComposeNames {
   readonly networks: readonly Id[];
   /** Whether it can write to a volume. */
   readonly hasVolume?: boolean;
-  /** Its label `weft.domain`, which may be its image's. */
-  readonly domainLabel?: string | undefined;
 }
 
 export interface Containers {

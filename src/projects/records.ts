@@ -56,6 +56,19 @@ export type ServiceClaim = Readonly<z.infer<typeof serviceClaim>>;
 const copy = row({ name: text, role: text, since: time.exactOptional() });
 export type Copy = Readonly<z.infer<typeof copy>>;
 
+/** A restricted domain in the label of a container that may not run. */
+const awaitedPlace = row({
+  /** Outside of Compose, the container's name. */
+  composeName: text,
+  /** Only its name and path. */
+  domain: z.object(domainFields),
+  /** Set if the label is known to be the user's. An image's label mustn't close a part of another project's site. */
+  isGiven: z.literal(true).exactOptional(),
+  /** Set if the container is on a network of the cluster. */
+  isShared: z.literal(true).exactOptional(),
+});
+export type AwaitedPlace = Readonly<z.infer<typeof awaitedPlace>>;
+
 const claim = row({
   /** Absent: it is this host's own record. */
   node: z.string().exactOptional(),
@@ -71,13 +84,13 @@ const claim = row({
   isListed: z.literal(true).exactOptional(),
   services: z.array(serviceClaim).max(CLAIM_LIMITS.services),
   copies: z.array(copy).max(CLAIM_LIMITS.services).exactOptional(),
-  /** Only in rows: the restricted domains of containers that have yet to start. Other hosts' doors keep them closed. */
-  awaited: z
-    .array(row({ composeName: text, domain: z.object(domainFields) }))
-    .max(CLAIM_LIMITS.services)
-    .exactOptional(),
+  /** Doors keep these closed until a service has them. A project that has never started has a claim with nothing else. */
+  awaited: z.array(awaitedPlace).max(CLAIM_LIMITS.services).exactOptional(),
 });
 export type Claim = Readonly<z.infer<typeof claim>>;
+
+/** Reports whether the claim has more than `awaited`. */
+export const hasStarted = ({ names, networks, services }: Claim): boolean => names.length + networks.length + services.length > 0;
 
 const keptNetwork = row({
   /** Docker's name. */

@@ -234,3 +234,19 @@ it("keeps the restricted path of a removed service from the service above it, un
   await a.weft("project", "rm", "split/admin");
   await expect.poll(answers, RETRIED).toEqual(["200", "200", "200"]);
 }, 300_000);
+
+it("closes another project's restricted path from the creation of its container", async () => {
+  const [web, admin] = ["two.example.com,port=80", "two.example.com/admin,port=80,from=lan"].map((one) => nginx({ "weft.domain": one }));
+  const site = new ComposeProject(a, "site", fileOf({ web }));
+  const staff = new ComposeProject(a, "staff", fileOf({ admin }));
+  const answers = (): Promise<string[]> =>
+    Promise.all(["", "admin/", "Admin.json"].map(async (path) => (await visit(STRANGER, `two.example.com/${path}`)).slice(0, 3)));
+  await site.runWithin(120_000, "up", "-d");
+  await staff.runWithin(120_000, "up", "--no-start");
+  await expect.poll(answers, RETRIED).toEqual(["200", "503", "503"]);
+  expect(await a.weft("domain", "ls")).toContain("staff/admin");
+  await staff.runWithin(120_000, "rm", "-f");
+  await expect.poll(answers, RETRIED).toEqual(["200", "200", "200"]);
+  await staff.runWithin(120_000, "up", "-d");
+  await expect.poll(answers, RETRIED).toEqual(["200", "403", "403"]);
+}, 300_000);

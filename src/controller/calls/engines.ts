@@ -31,7 +31,7 @@ import { hasSpareForAnother, noteContainers, reviewReservations } from "../chang
 import { freeSubnet } from "../changes/networks/create.ts";
 import { admit } from "../changes/projects/admit.ts";
 import { checkNetworkClaim, claimNetwork, keepNetworks } from "../changes/projects/claimed-networks.ts";
-import { noteListed } from "../changes/projects/claims.ts";
+import { noteAwaited, noteListed } from "../changes/projects/claims.ts";
 import { keepsPolicies, nameNetwork, retireNetwork, reviveNetwork } from "../changes/projects/networks.ts";
 import { applyDomainLabel, followDomainLabels, followProjects } from "../changes/projects/reconcile.ts";
 import { removeProject } from "../changes/projects/removal.ts";
@@ -109,6 +109,7 @@ export const PROJECTS = {
   keepNetworks,
   admit,
   noteListed,
+  noteAwaited,
 };
 
 /** What the plugins of container engines need apart from their containers. */

@@ -10,6 +10,7 @@ import type { Domain } from "../../net/domain.ts";
 import type { ListedContainer } from "../../projects/claim.ts";
 import type { Kept } from "../../projects/holds.ts";
 import {
+  type AwaitedPlace,
   CLAIM_PREFIX,
   type Claim,
   claimKey,
@@ -22,7 +23,6 @@ import {
   readClaim,
   readProject,
 } from "../../projects/records.ts";
-import type { ComposeNames } from "../../records/projects.ts";
 import type { Id } from "../../records/records.ts";
 import type { Json, Store } from "../../store/store.ts";
 import type { ViewContext } from "./context.ts";
@@ -46,8 +46,8 @@ export class ProjectBook {
   generation = 0;
   /** Docker's Compose containers. Null: it hasn't listed them since a container last started. */
   listed: readonly ListedContainer[] | null = null;
-  /** The restricted domains in the labels of the last list. Compose creates all containers before it starts the first. */
-  announced: readonly (ComposeNames & { readonly domain: Domain })[] = [];
+  /** The restricted domains of Docker's containers, by project. Null: Docker hasn't listed them yet, so those of the claims count. */
+  announced: ReadonlyMap<string, readonly AwaitedPlace[]> | null = null;
   /** The projects that Docker has listed without containers since the claims were last computed. The next `up` may come sooner. */
   readonly emptied = new Set<string>();
   /** Since when services have had something that no container asks for, in milliseconds. It begins again with each daemon. */
@@ -95,6 +95,12 @@ type Writer = HasProjects & { readonly store: Store };
 export function projectRows({ cluster }: Pick<HasProjects, "cluster">): ProjectRows | undefined {
   const rows = cluster?.self ? cluster.projectRows : undefined;
   return rows?.lackingManagers().length === 0 ? rows : undefined;
+}
+
+/** The restricted domains of this host's containers, whether they run or not, by project. */
+export function awaitedHere(context: Pick<HasProjects, "features">): ReadonlyMap<string, readonly AwaitedPlace[]> {
+  const { announced, claims } = projectsOf(context);
+  return announced ?? new Map([...claims].flatMap(([project, { awaited }]) => (awaited === undefined ? [] : [[project, awaited]])));
 }
 
 /** The claims of the cluster's other hosts, each with its host's name. */

@@ -1,9 +1,9 @@
 // Collects what src/projects/wanted.ts decides from: the claims of all hosts, and the services that exist or are kept.
 import { mayDeploy } from "../../cluster/deploy.ts";
-import { domainText, placesIn } from "../../net/domain.ts";
+import { isSamePlace } from "../../net/domain.ts";
 import { OPTION_LABELS, SERVICE_LABEL } from "../../projects/labels.ts";
 import { type Ask, isMeant, type LiveService, serviceFor } from "../../projects/matching.ts";
-import { CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../projects/records.ts";
+import type { AwaitedPlace, Claim, ServiceClaim } from "../../projects/records.ts";
 import type { Facts } from "../../projects/wanted.ts";
 import { sharesDockersRange } from "../../records/docker-ranges.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
@@ -99,8 +99,9 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
     return { ...one, networks: [...ask.networks], ...(own && { kept: own.record }) };
   });
   const networks = claim.networks.filter((id) => isOfCluster(context, id));
-  const awaited = awaitedPlaces(context, project, claim);
-  return networks.length + shared.length === 0
+  const isInCluster = networks.length + shared.length > 0;
+  const awaited = awaitedPlaces(claim).filter(({ isShared }) => isInCluster || isShared);
+  return !isInCluster && awaited.length === 0
     ? null
     : {
         names: networks.length === 0 ? [] : claim.names,
@@ -112,11 +113,8 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
       };
 }
 
-/** Other hosts only need the names and paths, so they get no passwords. */
-function awaitedPlaces(context: Records, project: string, { services }: Claim): NonNullable<Claim["awaited"]> {
-  const isClaimed = (composeName: string): boolean => services.some((one) => one.composeName === composeName);
-  return projectsOf(context)
-    .announced.filter((one) => one.project === project && !isClaimed(one.composeName))
-    .flatMap(({ composeName, domain }) => placesIn(domainText(domain)).map((place) => ({ composeName, domain: place })))
-    .slice(0, CLAIM_LIMITS.services);
+/** Leaves out the domains that a running container asks for, because other hosts know these from its claim. */
+function awaitedPlaces({ services, awaited = [] }: Claim): AwaitedPlace[] {
+  const asked = services.flatMap(({ isStopped, domains, places }) => (isStopped ? [] : (domains ?? places ?? [])));
+  return awaited.filter(({ domain }) => !asked.some((one) => isSamePlace(one, domain)));
 }

@@ -16,7 +16,7 @@ import { membersElsewhere, statusHere } from "../plan/member-states.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { Context, ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
-import { keptServices, otherClaims, projectsOf, type RefusedDomain } from "../state/projects.ts";
+import { awaitedHere, keptServices, otherClaims, projectsOf, type RefusedDomain } from "../state/projects.ts";
 import type { ServiceAddress } from "../types.ts";
 import { addressOn, closedPort } from "./closed-ports.ts";
 import { diagnoseService } from "./diagnosis.ts";
@@ -41,15 +41,16 @@ export function closedPlaces(context: ViewContext): RefusedDomain[] {
     const reason = `it was restricted on service ${service}, which has no container: start that again, give the domain to another service, or run \`weft project rm ${service}\`, after which the domain above it gets its visitors`;
     return leftRestricted(record, served).map((domain) => ({ domain, service, host: "", reason }));
   });
-  const elsewhere = otherClaims(context).flatMap(({ project, claim: { awaited = [] }, mayDeploy }) =>
-    mayDeploy ? awaited.map((one) => ({ ...one, project })) : [],
+  const elsewhere = otherClaims(context).flatMap(({ project, claim: { awaited = [] }, mayDeploy, hostName }) =>
+    mayDeploy ? awaited.map((one) => ({ ...one, project, host: hostName })) : [],
   );
-  const awaited = [...projectsOf(context).announced, ...elsewhere].flatMap(({ project, composeName, domain }): RefusedDomain[] => {
+  const here = [...awaitedHere(context)].flatMap(([project, awaited]) => awaited.map((one) => ({ ...one, project, host: "" })));
+  const awaited = [...here, ...elsewhere].flatMap(({ project, composeName, domain, isGiven, host }): RefusedDomain[] => {
     // An image's label mustn't close another project's site.
-    if (!services.some((one) => one.project === project && domainsOver(one.domains ?? [], domain).length > 0)) return [];
-    const service = `${project}/${composeName}`;
+    if (!isGiven && !services.some((one) => one.project === project && domainsOver(one.domains ?? [], domain).length > 0)) return [];
+    const service = project === composeName ? project : `${project}/${composeName}`;
     const reason = `it is restricted on service ${service}, which doesn't serve it yet: start or remove its container`;
-    return [{ domain, service, host: "", reason }];
+    return [{ domain, service, host, reason }];
   });
   const all = [...projectsOf(context).refusedDomains.filter(({ isUntrusted }) => !isUntrusted), ...held, ...awaited];
   return all.filter(({ domain }, at) => {

@@ -2,7 +2,7 @@
 import { compareText, someOf } from "../../base/text.ts";
 import { isSameService } from "../../projects/holds.ts";
 import { isMadeByLabels } from "../../projects/labels.ts";
-import type { Claim } from "../../projects/records.ts";
+import { type Claim, hasStarted } from "../../projects/records.ts";
 import { settingsOf } from "../../projects/settings.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { EndpointRecord, ServiceRecord } from "../../records/records.ts";
@@ -15,11 +15,11 @@ type Records = Pick<ViewContext, "state" | "cluster" | "features">;
 
 const sorted = (texts: Iterable<string>): string[] => [...new Set(texts)].sort(compareText);
 
-/** The claims of all hosts. This host's name is empty. */
-export const allClaims = (context: Records): { project: string; claim: Claim; hostName: string }[] => [
-  ...Array.from(projectsOf(context).claims, ([project, claim]) => ({ project, claim, hostName: "" })),
-  ...otherClaims(context),
-];
+/** The claims of all hosts on which their project has started. This host's name is empty. */
+export function allClaims(context: Records): { project: string; claim: Claim; hostName: string }[] {
+  const own = Array.from(projectsOf(context).claims, ([project, claim]) => ({ project, claim, hostName: "" }));
+  return [...own, ...otherClaims(context)].filter(({ claim }) => hasStarted(claim));
+}
 
 export function listProjects(context: Records): ProjectView[] {
   const { state } = context;

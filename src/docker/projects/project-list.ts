@@ -2,7 +2,7 @@
 
 import { compareText } from "../../base/text.ts";
 import type { ListedContainer } from "../../projects/claim.ts";
-import { DOMAIN_LABEL, isOneOff, type Labels } from "../../projects/labels.ts";
+import { isOneOff, type Labels } from "../../projects/labels.ts";
 import { composeNamesOf, PROJECT_LABEL } from "../../records/projects.ts";
 import { completeLists, type DockerContext } from "../host.ts";
 
@@ -19,7 +19,7 @@ export function listProjects(context: DockerContext): void {
     const hasVolume = (one.Mounts ?? []).some(
       ({ Type, Source, RW }) => RW && (Type === "volume" || (Type === "bind" && !NO_DATA.test(Source))),
     );
-    return names === null ? [] : { ...names, networks, hasVolume, domainLabel: labels[DOMAIN_LABEL] };
+    return names === null ? [] : { ...names, networks, hasVolume };
   });
   // The order of the snapshot changes with each event.
   const keyOf = ({ project, composeName }: ListedContainer): string => `${project} ${composeName}`;

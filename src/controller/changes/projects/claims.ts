@@ -2,8 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../../base/errors.ts";
-import { RESTRICTIONS } from "../../../net/access.ts";
-import { type Domain, domainsAround, domainText, isSamePlace, placesIn, restrictedBy } from "../../../net/domain.ts";
+import { type Domain, domainsAround, domainText, isSamePlace, placesIn } from "../../../net/domain.ts";
 import { labelledOrMistake, strayLabel } from "../../../projects/access.ts";
 import { claimsOf, type ListedContainer, type RunningContainer } from "../../../projects/claim.ts";
 import {
@@ -19,7 +18,7 @@ import {
   wantsService,
 } from "../../../projects/labels.ts";
 import { isMeant, serviceFor } from "../../../projects/matching.ts";
-import { CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../../projects/records.ts";
+import { type AwaitedPlace, CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../../projects/records.ts";
 import { protectingLabel, undecided } from "../../../projects/traefik.ts";
 import type { Facts } from "../../../projects/wanted.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
@@ -27,7 +26,7 @@ import type { Id, SandboxRecord } from "../../../records/records.ts";
 import { copiesHere } from "../../plan/copies.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
-import { changeProject, keptServices, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
+import { awaitedHere, changeProject, keptServices, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
 import { liveServices, ownAsk, serviceNetworksOf, sharedClaim } from "../../views/claims.ts";
 import { declaredNames } from "../../views/declared-names.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
@@ -88,6 +87,10 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
   for (const [project, claim] of claims) {
     const copies = claim.networks.some((id) => state.networks.get(id)?.cluster) ? copiesHere(context, project, context.clock.nowIso()) : [];
     claims.set(project, { ...withOtherNames(context, project, claim), ...(copies.length > 0 && { copies }) });
+  }
+  for (const [project, awaited] of awaitedHere(context)) {
+    const claim = claims.get(project) ?? { names: [], networks: [], services: [] };
+    claims.set(project, { ...claim, awaited: awaited.slice(0, CLAIM_LIMITS.services) });
   }
   book.emptied.clear();
   return await storeClaims(context, claims);
@@ -161,16 +164,13 @@ export function noteListed(context: Context, listed: readonly ListedContainer[] 
   if (isDeepStrictEqual(book.listed, listed)) return;
   book.listed = listed;
   for (const [name, { isListed }] of book.claims) if (isListed && listed?.every(({ project }) => project !== name)) book.emptied.add(name);
-  if (listed === null) return;
-  book.announced = listed.flatMap(({ project, composeName, networks, domainLabel = "" }) =>
-    networks.length === 0 ? [] : restrictedIn(domainLabel).map((domain) => ({ project, composeName, domain })),
-  );
-  book.changed();
+  if (listed !== null) book.changed();
 }
 
-/** A label that can't be read may restrict any of its domains. */
-function restrictedIn(label: string): Domain[] {
-  const domains = labelledOrMistake(label);
-  if (typeof domains === "string") return placesIn(label);
-  return domains.filter((domain) => RESTRICTIONS.some((kind) => restrictedBy(domains, domain, kind) !== undefined));
+/** Call this with the restricted domains of all of Docker's containers, by project. */
+export function noteAwaited(context: Context, awaited: ReadonlyMap<string, readonly AwaitedPlace[]>): void {
+  const book = projectsOf(context);
+  if (isDeepStrictEqual(book.announced, awaited)) return;
+  book.announced = awaited;
+  book.changed();
 }

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { admitsFewer } from "../../../../../src/doors/reloads.ts";
 import { domainSpec, parseDomains, restrictedBy } from "../../../../../src/net/domain.ts";
-import { whyKeptOut } from "../../../../../src/projects/access.ts";
+import { restrictedPlaces, whyKeptOut } from "../../../../../src/projects/access.ts";
 import { gapsAmong } from "../../../../../src/records/domains.ts";
 import type { ServiceRecord } from "../../../../../src/records/records.ts";
 import { expectRemedy, sentence, sentences } from "../../../../support/diagnostics.ts";
@@ -291,19 +291,48 @@ describe("a restricted path of another service", () => {
     },
   );
 
+  /** Docker lists a container that hasn't started. `isGiven`: its label isn't from its image. */
+  function create(project: string, option: string, isGiven: boolean): void {
+    const places = restrictedPlaces(`${SHOP}/admin,${option}`).map((domain) => ({
+      composeName: "admin",
+      domain,
+      ...(isGiven && { isGiven }),
+    }));
+    bench.controller.projects.noteAwaited(new Map([[project, places]]));
+  }
+
   it.each([
-    ["shop", "from=lan", [`${SHOP}/admin`]],
-    ["shop", "form=lan", [`${SHOP}/admin`]],
-    ["shop", "port=81", []],
-    ["other", "from=lan", []],
-  ])("is closed or not before its container starts, in project %s with %s", async (project, option, expected) => {
+    ["shop", "from=lan", false, [`${SHOP}/admin`]],
+    ["shop", "form=lan", false, [`${SHOP}/admin`]],
+    ["shop", "port=81", true, []],
+    ["other", "from=lan", false, []],
+    ["other", "from=lan", true, [`${SHOP}/admin`]],
+    ["other", ANN!, true, [`${SHOP}/admin`]],
+    ["other", "port=81", true, []],
+  ])(
+    "is closed or not before its container starts, in project %s with %s (the user's label: %s)",
+    async (project, option, isGiven, expected) => {
+      await compose.up("shop", { web });
+      create(project, option, isGiven);
+      bench.controller.projects.noteListed(null);
+      expect(closed()).toEqual(expected);
+      await compose.up(project, project === "shop" ? { web, admin } : { admin });
+      expect(closed()).toEqual([]);
+    },
+  );
+
+  it("stays closed for the next daemon, until Docker lists no such container", async () => {
     await compose.up("shop", { web });
-    const { projects } = bench.controller;
-    projects.noteListed([{ project, composeName: "admin", networks: ["any"], domainLabel: `${SHOP}/admin,${option}` }]);
-    projects.noteListed(null);
-    expect(closed()).toEqual(expected);
-    await compose.up("shop", { web, admin });
-    expect(closed()).toEqual([]);
+    create("other", ANN!, true);
+    await later();
+    expect(JSON.stringify(await bench.store.list("claim/"))).not.toContain("ann");
+    bench = await startController({ store: bench.store, options: { nat: new MemoryNat() } });
+    await bench.controller.restore();
+    await later();
+    expect([closed(), bench.controller.projects.list().map(({ name }) => name)]).toEqual([[`${SHOP}/admin`], ["shop"]]);
+    bench.controller.projects.noteAwaited(new Map());
+    await later();
+    expect([closed(), await bench.store.list("claim/other")]).toEqual([[], []]);
   });
 
   it("isn't held if it was open", async () => {

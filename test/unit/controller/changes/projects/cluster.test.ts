@@ -2,6 +2,7 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { domainSpec } from "../../../../../src/net/domain.ts";
+import { restrictedPlaces } from "../../../../../src/projects/access.ts";
 import { sentences } from "../../../../support/diagnostics.ts";
 import { ControlledCluster, type ControlledHost } from "../../../../support/sim/cluster-controllers.ts";
 import { type ComposeServices, SimCompose, SPANNING } from "../../../../support/sim/sim-compose.ts";
@@ -211,11 +212,31 @@ it("closes a restricted path at the manager's door before its container starts o
   const domainLabel = `${SHOP}/admin,password=ann:${PASSWORD.ann}`;
   await up(manager, site(SHOP));
   await up(b, { db: {} });
-  b!.controller.projects.noteListed([{ project: "shop", composeName: "admin", networks: ["any"], domainLabel }]);
+  b!.controller.projects.noteAwaited(
+    new Map([["shop", restrictedPlaces(domainLabel).map((domain) => ({ composeName: "admin", domain }))]]),
+  );
   await pass(0);
   expect(closed()).toEqual([]);
   await permit(b);
   expect(closed()).toEqual([`${SHOP}/admin`]);
   await up(b, { db: {}, admin: { "weft.domain": domainLabel } });
+  expect(closed()).toEqual([]);
+});
+
+it.each([
+  [{ isGiven: true, isShared: true } as const, [`${SHOP}/admin`]],
+  [{ isShared: true } as const, []],
+  [{ isGiven: true } as const, []],
+])("closes the path of a project that has never started on a worker, or not, with %j", async (facts, expected) => {
+  const closed = (): string[] => manager!.controller.doors.closedPlaces().map(({ domain }) => domainSpec(domain));
+  await up(manager, site(SHOP));
+  const places = restrictedPlaces(`${SHOP}/admin,from=lan`).map((domain) => ({ composeName: "admin", domain, ...facts }));
+  b!.controller.projects.noteAwaited(new Map([["other", places]]));
+  await pass(0);
+  expect(closed()).toEqual([]);
+  await permit(b);
+  expect([closed(), manager!.controller.projects.list().map(({ name }) => name)]).toEqual([expected, ["shop"]]);
+  b!.controller.projects.noteAwaited(new Map());
+  await pass(0);
   expect(closed()).toEqual([]);
 });
