@@ -1,6 +1,7 @@
 // Removes sandboxes, and the files of programs, that ended while no daemon was running.
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { orNull } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
@@ -25,9 +26,8 @@ export async function removeAbandoned(controller: CnmController, log: Logger): P
 /** Removes the output and exit codes of programs whose sandboxes no longer exist. */
 export function removeOldLogs(stateDir: string, controller: CnmController): void {
   const folder = dirname(sandboxLogPath(stateDir, ""));
-  if (!existsSync(folder)) return;
   const kept = controller.sandboxIds;
-  for (const name of readdirSync(folder)) {
+  for (const name of orNull(() => readdirSync(folder)) ?? []) {
     if (kept.has(name.slice(0, name.indexOf(".")))) continue;
     try {
       rmSync(join(folder, name), { force: true });

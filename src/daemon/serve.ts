@@ -7,6 +7,7 @@ import { folded } from "../api/warnings.ts";
 import { job } from "../base/jobs.ts";
 import { bootId } from "../base/lifetime.ts";
 import { type ClusterFigures, type ServiceFigures, serveMetrics } from "../base/metrics.ts";
+import { SERVES_HOST } from "../base/platform.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import { readBuild, VERSION } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
@@ -120,7 +121,7 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
     });
     teardown.push("metrics", () => metrics.close());
   };
-  if (config.metrics !== null && served.isService) {
+  if (config.metrics !== null && (served.isService || SERVES_HOST)) {
     // Its address may be that of a VPN, which comes later. The job is repeated until it succeeds.
     const attempts = job("metrics", () => listen(config.metrics!));
     teardown.push("attempts to serve metrics", () => attempts.end());

@@ -23,7 +23,7 @@ export const failurePath = (handoverPath: string): string => `${handoverPath}.fa
 /** Returns why the last start has failed, and forgets it. Null: it hasn't. */
 export function takeFailure(handoverPath: string): string | null {
   const reason = readText(failurePath(handoverPath));
-  rmSync(failurePath(handoverPath), { force: true });
+  orNull(() => rmSync(failurePath(handoverPath), { force: true }));
   return reason?.trim() ?? null;
 }
 

@@ -4,10 +4,11 @@
 //   dns-helpers/successor   has the pid of the last daemon that started, as the file `lock` has it. If another process takes the lock, it
 //                           is of a release without a helper, which can't end this one. So the helper ends by itself
 import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
+import { orNull } from "../../base/errors.ts";
 import { makeFolders, SHIM_PATH } from "../../base/paths.ts";
 import { withReserve } from "../../base/reserve.ts";
 import type { Native } from "../../ports/native.ts";
@@ -38,8 +39,9 @@ function isHelper(pid: number, stateDir: string): boolean {
 
 /** Returns the pids of the running helpers, and removes the files of others. */
 export function findHelpers(stateDir: string): number[] {
-  const folder = folderIn(stateDir);
-  const pids = existsSync(folder) ? readdirSync(folder).flatMap((name) => (/^\d+$/.test(name) ? Number(name) : [])) : [];
+  // If the folder is damaged, a helper's file is gone too, and it ends by itself.
+  const names = orNull(() => readdirSync(folderIn(stateDir))) ?? [];
+  const pids = names.flatMap((name) => (/^\d+$/.test(name) ? Number(name) : []));
   const running = pids.filter((pid) => isHelper(pid, stateDir));
   for (const pid of pids) if (!running.includes(pid)) forgetHelper(stateDir, pid);
   return running;
