@@ -3,11 +3,15 @@
 // The log has no credentials. Caddy hides cookies and Authorization by itself, and the filters here hide the values in queries. Weft's
 // build of Caddy only logs a few harmless headers. Other builds log all that no filter names.
 import { execFile } from "node:child_process";
-import { chownSync, existsSync, mkdirSync } from "node:fs";
+import { chownSync, existsSync, statSync } from "node:fs";
+import { basename, dirname, normalize } from "node:path";
 import { promisify } from "node:util";
-import { unavailable } from "../base/errors.ts";
-import { command, remedy, say } from "../base/phrase.ts";
-import type { User } from "./caddy.ts";
+import { orNull } from "../base/errors.ts";
+import { makeFolders } from "../base/paths.ts";
+import { command, type Phrase, remedy, say } from "../base/phrase.ts";
+import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
+import type { CaddyRefusal, User } from "./caddy.ts";
+import type { HostRows } from "./host-rows.ts";
 import type { Route } from "./routes.ts";
 
 const FILE_MIB = 20;
@@ -43,14 +47,91 @@ export const accessLog = (path: string): Route => ({
   },
 });
 
-/** Creates the folder if it is missing. Throws unless the door's user can write there, because Caddy would refuse all changes then. */
-export async function prepareLogFolder(folder: string, user: User): Promise<void> {
-  if (!existsSync(folder)) {
-    mkdirSync(folder, { recursive: true, mode: 0o755 });
-    if (user !== undefined) chownSync(folder, user.uid, user.gid);
+/** Reports whether the user passes test(1) with these arguments. Node can only ask for its own user. */
+const passes = (user: User, ...words: readonly string[]): Promise<boolean> =>
+  promisify(execFile)("test", words, { ...user, cwd: "/" }).then(
+    () => true,
+    () => false,
+  );
+
+/** Changes if the file is replaced, or gets another owner or mode. */
+function stampOf(path: string): string {
+  const stats = orNull(() => statSync(path));
+  return stats === null ? "" : [stats.ino, stats.uid, stats.gid, stats.mode].join(" ");
+}
+
+const NEW_FOLDER = "set door.accessLog to a new folder such as /var/log/weft, and restart the daemon";
+
+/** Creates the folder if it is missing. Returns why the door's user can't write the file, with the remedy. Null: it can. */
+async function whyUnwritable(path: string, user: User): Promise<Phrase | null> {
+  const folder = dirname(path);
+  // Caddy would replace {env.HOME} and the like, and so use another folder than this one.
+  if (/[{}]/.test(folder)) return say`${folder} has braces, but door.accessLog takes no placeholders: ${remedy`${NEW_FOLDER}`}`;
+  try {
+    if (!existsSync(folder)) {
+      makeFolders(folder, 0o755);
+      if (user !== undefined) chownSync(folder, user.uid, user.gid);
+    }
+  } catch (error) {
+    return say`${folder} can't be created (${(error as Error).message}): ${remedy`${NEW_FOLDER}`}`;
   }
-  await promisify(execFile)("test", ["-d", folder, "-a", "-w", folder], { ...user, cwd: "/" }).catch(() => {
-    const owner = user === undefined ? "" : say`, or run ${command(`chown ${user.uid} ${folder}`)} if no other program uses it`;
-    throw unavailable(say`its user can't write to ${folder}: ${remedy`set door.accessLog to a new folder such as /var/log/weft${owner}`}`);
-  });
+  if (!(await passes(user, "-d", folder, "-a", "-w", folder, "-a", "-x", folder))) {
+    const owner = user === undefined ? "" : say`. If no other program uses the folder, ${command(`chown ${user.uid} ${folder}`)} may do`;
+    return say`its user can't write to ${folder}: ${remedy`${NEW_FOLDER}${owner}`}`;
+  }
+  // Opening a named pipe would block Caddy.
+  if (await passes(user, "!", "-e", path, "-o", "-w", path, "-a", "!", "-d", path, "-a", "!", "-p", path)) return null;
+  const move = command(`mv ${path} ${path}.old`);
+  return say`its user can't write to ${path}: ${remedy`run ${move}. If logrotate has created the file, remove that rule: Caddy rotates the log itself`}`;
+}
+
+/**
+ * Caddy keeps a log file open across reloads, even after it was moved away. It only opens a path anew if that is spelt differently. So this
+ * row counts the failures, and each adds "/." to the folder. The count starts again before the path gets long.
+ */
+const FAILURES = { key: "log-failures", max: 100 };
+
+/** One door's log. Caddy refuses a whole configuration whose log it can't open, so the door then serves without one. */
+export class AccessLogFile {
+  /** Null: the log is written, or none is wanted. */
+  warning: Diagnostic | null = null;
+  readonly #user: User;
+  readonly #own: HostRows;
+  /** The folder and the file as they were when they last passed the check. Empty: they haven't. */
+  #passed = "";
+
+  constructor(user: User, own: HostRows) {
+    this.#user = user;
+    this.#own = own;
+  }
+
+  /** Returns the path for Caddy if the door can write there, and otherwise null. */
+  async usable(path: string | null): Promise<string | null> {
+    if (path === null) {
+      this.warning = null;
+      return null;
+    }
+    const before = this.#own.get(FAILURES.key);
+    const failures = Number(before) || 0;
+    const stamp = [path, stampOf(dirname(path)), stampOf(path)].join("\n");
+    if (stamp !== this.#passed) {
+      const reason = await whyUnwritable(path, this.#user);
+      // A full disk mustn't stop the door either.
+      if (reason !== null && this.warning === null)
+        await this.#own.change([{ key: FAILURES.key, before, after: (failures + 1) % FAILURES.max }]).catch(() => {});
+      this.#note(reason);
+      this.#passed = reason === null ? stamp : "";
+    }
+    return this.#passed === "" ? null : `${dirname(path)}${"/.".repeat(failures)}/${basename(path)}`;
+  }
+
+  /** Call this when Caddy has taken a configuration with the log at `path`, or has only taken it without, for this `refusal`. */
+  loaded(path: string, refusal: CaddyRefusal | null): void {
+    const cause = refusal?.lastCause;
+    this.#note(cause === undefined ? null : say`Caddy can't open ${normalize(path)} (${cause}): ${remedy`correct that, or ${NEW_FOLDER}`}`);
+  }
+
+  #note(reason: Phrase | null): void {
+    this.warning = reason && diagnostic("door-log-failed")`the front door writes no access log, because ${reason}`;
+  }
 }

@@ -7,7 +7,7 @@ import { chownSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:
 import { request } from "node:http";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { unavailable } from "../base/errors.ts";
+import { unavailable, WeftError } from "../base/errors.ts";
 import { makeFolders } from "../base/paths.ts";
 import { remedy, say } from "../base/phrase.ts";
 import type { Json } from "../store/store.ts";
@@ -101,6 +101,14 @@ export async function objection({ path }: Caddy, user: User, folder: string, con
   }
 }
 
+/** Caddy has answered a request with an error. */
+export class CaddyRefusal extends WeftError {
+  /** Go joins the steps that have failed with colons. The last is the cause, such as "permission denied". */
+  get lastCause(): string {
+    return this.message.split(": ").at(-1)!;
+  }
+}
+
 export class CaddyAdmin {
   readonly #socketPath: string;
 
@@ -140,7 +148,7 @@ export class CaddyAdmin {
           text += part;
         });
         answer.on("error", fail);
-        answer.on("end", () => (answer.statusCode === 200 ? resolve(text) : reject(unavailable(reasonIn(text)))));
+        answer.on("end", () => (answer.statusCode === 200 ? resolve(text) : reject(new CaddyRefusal("UNAVAILABLE", reasonIn(text)))));
       });
       asking.on("error", fail);
       asking.end(body);

@@ -3,12 +3,13 @@
 // A Caddy that has ended starts again in the same sandbox, which needs no manager. A new version of Caddy gets a second sandbox. When that
 // serves, the first one drains and stops, while its answers tell clients to open new connections.
 
-import { existsSync, readdirSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { appendFileSync, existsSync, readdirSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
 import { orNull, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
+import { makeFolders } from "../base/paths.ts";
 import { command, remedy, say } from "../base/phrase.ts";
 import { withReserve } from "../base/reserve.ts";
 import { shortId } from "../base/text.ts";
@@ -25,7 +26,8 @@ import { DOOR, DOOR_LABELS, isDoor } from "../records/doors.ts";
 import { subnetsOverlap } from "../records/project-networks.ts";
 import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records/records.ts";
 import { policyOf } from "../records/roles.ts";
-import { type Caddy, CaddyAdmin, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, TUNING, type User } from "./caddy.ts";
+import { AccessLogFile } from "./access-log.ts";
+import { type Caddy, CaddyAdmin, CaddyRefusal, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, TUNING, type User } from "./caddy.ts";
 import { doorConfig } from "./config.ts";
 import type { HostRows } from "./host-rows.ts";
 import { keptSign } from "./kept.ts";
@@ -98,6 +100,7 @@ interface Loaded extends Pick<WantedDoor, "services" | "settings"> {
 
 export class Door {
   readonly upstreams: Upstreams;
+  readonly accessLog: AccessLogFile;
   readonly #options: DoorOptions;
   readonly #loaded = new Map<Id, Loaded>();
   /** The services whose members have changed since the last look. */
@@ -113,6 +116,7 @@ export class Door {
   constructor(options: DoorOptions) {
     this.#options = options;
     this.upstreams = new Upstreams(options.controller);
+    this.accessLog = new AccessLogFile(options.user, options.own);
   }
 
   /** All but the members of the other kind of door. Either removes those whose service is gone. */
@@ -134,11 +138,13 @@ export class Door {
 
   /** Whether `keep` has work before the next round, even if nothing has changed. */
   get isDue(): boolean {
-    return systemClock.monotonicMs() >= this.#dueMs;
+    return systemClock.monotonicMs() >= this.#dueMs || this.accessLog.warning !== null;
   }
 
   /** Throws why the door isn't as wanted. Null: this host has no door. */
-  async keep(wanted: WantedDoor | null): Promise<void> {
+  async keep(asked: WantedDoor | null): Promise<void> {
+    const accessLogPath = await this.accessLog.usable(asked?.settings.accessLogPath ?? null);
+    const wanted = asked && { ...asked, settings: { ...asked.settings, accessLogPath } };
     const { signs, direct, againMs } = this.upstreams.look(wanted?.sites ?? [], wanted?.caddy?.version ?? "", systemClock.monotonicMs());
     this.#cancelLook();
     this.#dueMs = systemClock.monotonicMs() + againMs - LOOK_MS_MAX;
@@ -303,10 +309,26 @@ export class Door {
         ...{ namespacePath, argv: [caddy.path, ...RUN], cwd: folder, input: "null", hidden: [socket], ...(user && { user }) },
         wrapper: inScope("door", "Weft front door"),
         env: { ...ENVIRONMENT, ...TUNING, [SANDBOX_ID_VARIABLE]: id },
-        output: { logPath: sandboxLogPath(stateDir, id), logBytes: LOG_BYTES, exitPath: sandboxExitPath(stateDir, id) },
+        output: { logPath: this.#outputPathOf(sandbox), logBytes: LOG_BYTES, exitPath: sandboxExitPath(stateDir, id) },
       });
     });
     return started;
+  }
+
+  /** Creates the file for Caddy's errors. Empty: that has failed, and Caddy runs without it. */
+  #outputPathOf({ id, name }: SandboxRecord): string {
+    const { stateDir, log } = this.#options;
+    const path = sandboxLogPath(stateDir, id);
+    try {
+      withReserve(stateDir, () => {
+        makeFolders(dirname(path), 0o700);
+        appendFileSync(path, "", { mode: 0o600 });
+      });
+      return path;
+    } catch (error) {
+      log.warn({ sandbox: name, reason: (error as Error).message }, `Caddy's errors aren't kept, because ${path} can't be written`);
+      return "";
+    }
   }
 
   async #start(sandbox: SandboxRecord, caddy: Caddy, wanted: SignedDoor): Promise<void> {
@@ -347,12 +369,28 @@ export class Door {
     const atMs = systemClock.monotonicMs();
     if (isSame && atMs - before.atMs < auditMs(settings.sites.length)) return;
     if (before !== undefined) this.#loaded.set(id, { ...before, atMs: Number.NEGATIVE_INFINITY });
-    await new CaddyAdmin(this.#folderOf(sandbox)).load(doorConfig(settings, version));
-    this.#loaded.set(id, { settings, services, version, atMs });
+    this.#loaded.set(id, { settings: await this.#configure(sandbox, settings, version), services, version, atMs });
     if (before !== undefined) return;
     await native
       .preferNewerListener(namespacePath, [HTTP_PORT, HTTPS_PORT], user?.uid ?? null)
       .catch((err: Error) => log.warn({ sandbox: name, err }, "the front door may lose a request when it reloads"));
+  }
+
+  /** Returns the settings that are in force. If Caddy only takes them without the access log, the next round tries again. */
+  async #configure(sandbox: SandboxRecord, settings: DoorSettings, version: string): Promise<DoorSettings> {
+    const admin = new CaddyAdmin(this.#folderOf(sandbox));
+    const path = settings.accessLogPath;
+    try {
+      await admin.load(doorConfig(settings, version));
+      if (path !== null) this.accessLog.loaded(path, null);
+      return settings;
+    } catch (error) {
+      if (path === null || !(error instanceof CaddyRefusal)) throw error;
+      const unlogged = { ...settings, accessLogPath: null };
+      await admin.load(doorConfig(unlogged, version));
+      this.accessLog.loaded(path, error);
+      return unlogged;
+    }
   }
 
   /** Kills a Caddy that doesn't answer, unless it is only waiting for the CPU or the disk. The next round starts another. */

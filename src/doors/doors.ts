@@ -371,6 +371,7 @@ export class Doors implements DoorHost {
       this.#whyApart(),
       isRelayed ? diagnostic("door-trust-ignored")`${RELAYED}` : null,
       ...reconciler.proxyWarnings(),
+      ...reconciler.logWarnings(),
       ...outdatedDoors(hosts, controller.doors.servicesWithDomains()),
       ...domainWarnings(domains),
       ...reconciler.fileProblems,

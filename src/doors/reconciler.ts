@@ -6,7 +6,6 @@
 //                         ─> certificates         by the issuer (issuer.ts), in rounds of its own, because an authority takes its time
 //
 // All of that exists twice: for the cluster's networks, and for this host's own (kinds.ts).
-import { existsSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { systemTimers } from "../base/clock.ts";
 import { orNull } from "../base/errors.ts";
@@ -27,7 +26,6 @@ import type { ProgramHost } from "../netns/programs.ts";
 import { hasDomains } from "../records/domains.ts";
 import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
-import { prepareLogFolder } from "./access-log.ts";
 import { forgetApart } from "./apart.ts";
 import { type Caddy, isUsable, type User, userWith } from "./caddy.ts";
 import { type FileSources, keepCertificateFiles } from "./certificate-files.ts";
@@ -72,7 +70,7 @@ export interface ReconcilerOptions {
   readonly log: Logger;
 }
 
-type Part = "caddy" | "sharing" | "service" | "door" | "challenges" | "keys" | "issuer" | "report" | "log";
+type Part = "caddy" | "sharing" | "service" | "door" | "challenges" | "keys" | "issuer" | "report";
 
 /** What the cluster's domains have, and this host's own. */
 interface Side {
@@ -101,7 +99,6 @@ const ERRORS: Readonly<Record<Part, string>> = {
   challenges: "this host's front door can't answer ACME challenges",
   keys: "this host's front door lacks certificates",
   issuer: "certificates can't be stored",
-  log: "the front door writes no access log",
   report: "other hosts can't be told whether this host's members answer the front door",
 };
 
@@ -137,7 +134,6 @@ export class Reconciler {
   #isInUse = true;
   /** What the last whole round has found, and for how many more rounds it counts. Null: something has changed since it began. */
   #settled: Settled | null = null;
-  #logFolder: string | null = null;
 
   constructor(options: ReconcilerOptions) {
     const { config, own, cluster, nameServers, log } = options;
@@ -240,6 +236,12 @@ export class Reconciler {
     const folders = this.#sides.flatMap(({ door }) => door.folders);
     const { door } = this.#options.config;
     return this.#hiddenClients.warnings(folders, trustsLoopback(door.trust), door.private, Date.now());
+  }
+
+  /** Why this host's doors write no access log. Both may have the same reason. */
+  logWarnings(): Diagnostic[] {
+    const all = this.#sides.flatMap(({ door }) => door.accessLog.warning ?? []);
+    return all.filter((one, at) => at === 0 || !isDeepStrictEqual(one, all[0]));
   }
 
   /** The domains as they are now. */
@@ -365,7 +367,6 @@ export class Reconciler {
     this.#askMembers();
     for (const service of this.#readVisits()) this.#noteSleep(service, false);
     const pairs = await this.#clustersPairs();
-    await this.#attempt("log", () => this.#prepareLog());
     const keep = async (side: Side): Promise<void> => {
       const wanted = await this.#wantedDoor(side, pairs);
       settled.wanted.set(side, wanted);
@@ -384,14 +385,6 @@ export class Reconciler {
     // The network can only be removed when the doors have left it.
     for (const side of this.#sides)
       if (!this.kinds().has(side.isShared)) await this.#attempt("service", () => this.#keepService(side), side.isShared);
-  }
-
-  async #prepareLog(): Promise<void> {
-    const { accessLog } = this.#options.config.door;
-    if (accessLog === null || (this.#logFolder !== null && existsSync(accessLog))) return;
-    this.#logFolder = null;
-    await prepareLogFolder(accessLog, this.user);
-    this.#logFolder = accessLog;
   }
 
   /** Tells this host's doors which containers have an allowlist or published ports. Throws if that fails. */
@@ -538,7 +531,6 @@ export class Reconciler {
     return await wantedDoor(this.#options, {
       ...{ isShared, kinds, pairs, joined: door.joined, self: this.hosts(isShared).find(({ isSelf }) => isSelf)! },
       caddy: isUsable(this.caddy?.version) ? this.caddy : null,
-      logFolder: this.#logFolder,
     });
   }
 

@@ -36,14 +36,12 @@ export interface DoorSituation {
   readonly joined: ReadonlySet<Id>;
   readonly self: DoorHostView;
   readonly caddy: Caddy | null;
-  /** Null: there is no access log, or it can't be written. */
-  readonly logFolder: string | null;
 }
 
 /** Null: the door's service doesn't exist. */
 export async function wantedDoor(options: Options, situation: DoorSituation): Promise<WantedDoor | null> {
   const { controller, config, own } = options;
-  const { isShared, kinds, joined, self, caddy, logFolder } = situation;
+  const { isShared, kinds, joined, self, caddy } = situation;
   const [service, network] = [controller.doors.service(isShared), controller.doors.network(isShared)];
   if (service === null || network === null) return null;
   const sites = sitesOf(kinds.servedBy(isShared), joined, config.door.private);
@@ -79,7 +77,7 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
     hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
     keepsConnections: config.door.keepConnections,
     compresses: config.door.compression,
-    accessLogPath: logFolder && join(logFolder, `${service.name}.log`),
+    accessLogPath: config.door.accessLog && join(config.door.accessLog, `${service.name}.log`),
   };
   return { ...sites, service, network, hostName: self.name, caddy, services: kinds.servedBy(isShared).servicesWithDomains(), settings };
 }

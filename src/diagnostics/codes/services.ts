@@ -27,6 +27,7 @@ export const SERVICES = {
   "caddy-missing": ["error", "host", "Domains need a recent Caddy on a manager, and on a host that may run a front door."],
   "caddy-package-running": ["error", "host", "The server of Caddy's own package has the ports of the front door."],
   "door-failed": ["error", "host", "Weft can't start or configure the front door, or store its certificates."],
+  "door-log-failed": ["warning", "host", "The front door can't write its access log, and serves without it."],
   "door-old-manager": ["error", "node", "Only one host answers for domains, because it has an earlier version of Weft."],
   "door-ports-unused": ["note", "host", "A firewall closes the front door's ports on a host to which no domain leads."],
   "door-trust-ignored": ["error", "host", "The loopback address in the setting door.trust has no effect."],
