@@ -71,7 +71,7 @@ it("doesn't configure Weft's interfaces", async () => {
       (await a.must("networkctl", "list", "--no-legend")).split("\n").map((line) => [line.split(/ +/).at(-4)!, line.split(/ +/).at(-1)!]),
     );
   await eventually("others are configured", async () => (await setups()).get("lan0") === "configuring");
-  const own = [...(await setups())].filter(([name]) => /^(weft0|wf|br-|ov-|rt-)/.test(name));
+  const own = [...(await setups())].filter(([name]) => /^(weft|wf|br-|ov-|rt-)/.test(name));
   expect(own.length).toBeGreaterThan(1);
   expect(new Set(own.map(([, setup]) => setup))).toEqual(new Set(["unmanaged"]));
 });
