@@ -11,9 +11,10 @@ SOURCE=/etc/apt/sources.list.d/weft.sources
 PIN=/etc/apt/preferences.d/weft.pref
 URL='@URL@'
 
+# The second argument is the exit status, if that isn't 1.
 fail() {
-  echo "weft: $*" >&2
-  exit 1
+  echo "weft: $1" >&2
+  exit "${2:-1}"
 }
 
 command -v apt-get >/dev/null || fail "this script needs apt, as on Debian and Ubuntu. For other systems, see $URL/"
@@ -22,6 +23,10 @@ case $architecture in
   amd64 | arm64) ;;
   *) fail "there are no packages for $architecture: use a 64-bit system, amd64 or arm64" ;;
 esac
+# Under an emulator, the file may describe another architecture, and then has no such line.
+if [ "$architecture" = amd64 ] && grep -qs '^flags' /proc/cpuinfo && ! grep -qw sse4_1 /proc/cpuinfo; then
+  fail "this CPU lacks SSE4.1, so nothing was installed: set the VM's CPU type to \`host\` or \`x86-64-v2-AES\` (on Proxmox: Hardware, Processors, Type), then shut the VM down and start it again" 78
+fi
 glibc=$(getconf GNU_LIBC_VERSION)
 dpkg --compare-versions "${glibc#* }" ge 2.34 ||
   fail "this system has $glibc, and Weft needs 2.34: upgrade to Debian 12, Ubuntu 22.04 or newer"

@@ -160,7 +160,7 @@ function mainPage(program, source) {
       ...item("0", "The command succeeded."),
       ...item("1", "The command failed, or the daemon refused it; the reason is on standard error."),
       ...item("2", "The command line is wrong."),
-      ...item("78", "The daemon's settings are wrong."),
+      ...item("78", "The daemon's settings are wrong, or the CPU lacks SSE4.1."),
       ".PP",
       prose("`weft run` and `weft exec` exit with the status of their program. `weft run` exits with 125 if it fails itself."),
     ]),

@@ -1,6 +1,7 @@
 // Why the daemon's socket on this host doesn't answer, and what to do about it.
 import { existsSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
+import { whyCpuIsTooOld } from "../base/cpu.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { hostGroups } from "../base/groups.ts";
 import { command, remedy, say } from "../base/phrase.ts";
@@ -15,6 +16,8 @@ export function unreachable(socketPath: string, details: string, hostOption?: st
     );
   const at = `unix://${socketPath}`;
   // A daemon that can't start doesn't open its socket to the group docker either.
+  const oldCpu = hostOption === undefined ? whyCpuIsTooOld() : null;
+  if (oldCpu !== null) return unavailable(oldCpu, { missing: "simd" });
   if (isService(socketPath) && !existsSync("/dev/net/tun"))
     return unavailable(say`the weft daemon can't start, because /dev/net/tun is missing: ${remedy`${TO_GET_TUN}`}`);
   if (/EACCES|EPERM/.test(details)) {

@@ -27,7 +27,8 @@ export interface Facts {
   readonly overlaps?: string | undefined;
   /** Addresses that this host has published, and that belong to others. `network` is a name. */
   readonly disputed?: readonly { readonly address: string; readonly network: string }[];
-  readonly missing?: "daemon" | "object";
+  /** "simd": the CPU lacks instructions that the daemon needs (cpu.ts). */
+  readonly missing?: "daemon" | "object" | "simd";
 }
 
 type Message = string | Phrase;

@@ -1,6 +1,6 @@
 // The command line: takes argv and returns an exit code. 0: success. 1: the daemon refused, or the command failed; the reason is on stderr.
-// 2: the command line is wrong. 78: the daemon's configuration is wrong, as in sysexits.h, so systemd doesn't start it again. 77: another
-// host has refused this user. `run` returns the exit code of its program, and as in Docker 125 if it fails itself.
+// 2: the command line is wrong. 78: the daemon's configuration is wrong, as in sysexits.h, or its CPU is too old, so systemd doesn't start
+// it again. 77: another host has refused this user. `run` returns the exit code of its program, and as in Docker 125 if it fails itself.
 //
 // Only the module of the command that argv names is loaded, because loading all of them takes noticeably long.
 import { Command, CommanderError, Option } from "commander";

@@ -171,7 +171,8 @@ async function waitUntilServing(session: CliSession, waitMs: number, cluster: bo
       if (status.state === "serving" || waitMs === 0) return status;
       throw unavailable(`the weft daemon is ${status.state}`);
     } catch (error) {
-      if (!(error instanceof WeftError) || error.code !== "UNAVAILABLE" || performance.now() >= deadline) throw error;
+      const mayPass = error instanceof WeftError && error.code === "UNAVAILABLE" && error.facts.missing !== "simd";
+      if (!mayPass || performance.now() >= deadline) throw error;
     }
   }
 }

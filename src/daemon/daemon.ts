@@ -21,6 +21,7 @@ import { type Addition, bringUp } from "./bring-up.ts";
 import { Handover, waitingDaemon } from "./handover.ts";
 import { watchMemory } from "./memory.ts";
 import { postFailure, postRecovery } from "./notices.ts";
+import { requireCpu } from "./old-cpu.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
 import { StartFailures } from "./start-failures.ts";
 import type { Startup } from "./startup.ts";
@@ -79,6 +80,7 @@ interface Start extends Pick<Startup, "predecessor"> {
 
 async function run({ flags, manager, failures, predecessor }: Start, addition?: Addition): Promise<number> {
   const config = failures?.load() ?? loadConfig(flags.config, flags.settings, process.env);
+  await requireCpu();
   requireAddon();
   native().forbidCoreFiles(); // because keys may be added at any time
   native().raisePriority(config.datapath.workers);

@@ -16,6 +16,7 @@ import { ConfigError, type DaemonFlags } from "../config/defaults.ts";
 import { type Config, loadConfig } from "../config/load.ts";
 import { command, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { STORE_FILE } from "../store/lmdb.ts";
+import { OldCpuError } from "./old-cpu.ts";
 
 /** bin/weft and bin/handover know it too. */
 export const failurePath = (handoverPath: string): string => `${handoverPath}.failure`;
@@ -73,9 +74,10 @@ export class StartFailures {
   }
 
   /** Reports whether systemd's next attempt can do better, and then leaves it the reason. */
-  failed({ message }: Error, hasPredecessor: boolean): boolean {
-    if (!hasPredecessor && (this.reason !== null || !this.#hasOtherCopy)) return false;
-    return orNull(() => writeFileSync(failurePath(this.#handoverPath), message, { mode: 0o600 })) !== null;
+  failed(error: Error, hasPredecessor: boolean): boolean {
+    const mayCopyHelp = !(error instanceof OldCpuError) && this.reason === null && this.#hasOtherCopy;
+    if (!hasPredecessor && !mayCopyHelp) return false;
+    return orNull(() => writeFileSync(failurePath(this.#handoverPath), error.message, { mode: 0o600 })) !== null;
   }
 
   get #hasOtherCopy(): boolean {

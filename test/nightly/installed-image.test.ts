@@ -1,6 +1,7 @@
 // The image with packaging/compose.yaml, on a host that only has Docker.
 import { expect, it } from "vitest";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
+import { OLD_CPU, wrapNode } from "../support/failures/old-cpu.ts";
 import { installationJourney, WAITING } from "../support/stock/installation-journey.ts";
 import { BY_COMPOSE } from "../support/stock/installations.ts";
 
@@ -27,6 +28,19 @@ installationJourney(BY_COMPOSE, (machine, expectShop) => {
     await expect.poll(status, WAITING).toMatch(/last settings that worked.*amce.*docker restart weft/);
     await a.must("sudo sed -i s/amce/acme/ /etc/weft/weft.json && docker restart weft && weft status --wait 90s");
     expect(await status()).not.toContain("last settings");
+  });
+
+  it("names a CPU without SSE4.1, and stays up to say so", async () => {
+    const a = machine();
+    const node = "/usr/lib/weft/bin/node";
+    await a.must(`docker cp weft:${node} real; ${wrapNode(`${node}.real`, "wrapper")}`);
+    await a.must(`docker stop weft && docker cp real weft:${node}.real && docker cp wrapper weft:${node} && docker start weft`);
+    await expect.poll(() => a.must("docker logs -n 1 weft 2>&1"), WAITING).toMatch(OLD_CPU);
+    for (const words of ["status --wait 1h", "doctor"]) expect((await a.type(`weft ${words}`)).output).toMatch(OLD_CPU);
+    expect(await a.must("docker inspect --format '{{.State.Status}} {{.RestartCount}}' weft")).toBe("running 0");
+    await a.must("docker stop weft");
+    expect(await a.must("docker inspect --format '{{.State.ExitCode}}' weft")).toBe("78");
+    await a.must(`docker cp real weft:${node} && rm real wrapper && docker start weft && weft status --wait 90s`);
   });
 
   it("starts the containers that a backup script has tried to start before it", async () => {

@@ -193,4 +193,17 @@ describe("the install script", SLOW, () => {
     const { status, stderr } = spawnSync("/bin/sh", { input: script(), env: { PATH }, encoding: "utf8" });
     expect([status, stderr]).toEqual([1, `weft: ${message}\n`]);
   });
+
+  it.each([
+    ["flags\t\t: fpu sse sse2 pni cx16", 78, /^weft: this CPU lacks SSE4\.1.*CPU type to `host` or `x86-64-v2-AES`/],
+    ["flags\t\t: fpu sse sse2 pni ssse3 cx16 sse4_1 sse4_2", 1, /needs root/],
+    ["Features\t: fp asimd", 1, /needs root/],
+  ])("ends on amd64 with the line %j in /proc/cpuinfo with %i", (line, code, message) => {
+    const PATH = mkdtempSync(join(folder, "programs-"));
+    const program = (name: string, text: string): void => writeFileSync(join(PATH, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+    for (const [name, answer] of Object.entries({ "apt-get": "", dpkg: "amd64", getconf: "", id: "1000" })) program(name, `echo ${answer}`);
+    program("grep", `echo '${line}' | PATH=/usr/bin:/bin grep "$1" "$2"`);
+    const { status, stderr } = spawnSync("/bin/sh", { input: script(), env: { PATH }, encoding: "utf8" });
+    expect([status, stderr]).toEqual([code, expect.stringMatching(message)]);
+  });
 });

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } 
 import { dirname, join } from "node:path";
 import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import type { DaemonFlags } from "../../../src/config/defaults.ts";
+import { OldCpuError } from "../../../src/daemon/old-cpu.ts";
 import { StartFailures } from "../../../src/daemon/start-failures.ts";
 import { sentences } from "../../support/diagnostics.ts";
 import { temporaryFolder } from "../../support/folders.ts";
@@ -31,6 +32,16 @@ beforeEach(() => {
 it("refuses invalid settings at the first start, for good", () => {
   expect(() => startWith('{ "vxlanPrt": 1 }')).toThrow(/vxlanPrt/);
   expect(next().failed(new Error("vxlanPrt"), false)).toBe(false);
+});
+
+it("doesn't try the last settings that worked if the CPU is too old", () => {
+  startWith(GOOD);
+  reboot();
+  writeFileSync(file, "{}");
+  const failures = next();
+  failures.load();
+  expect(failures.failed(new OldCpuError("this CPU lacks SSE4.1", false), false)).toBe(false);
+  expect(startWith("{}").warnings).toEqual([]);
 });
 
 it.each([
