@@ -11,15 +11,17 @@
 // interfaces and returns what the rules must guard, then the rules are applied, then `open` opens interfaces.
 //
 // For IPv4 the kernel takes any number except 0 as "on". Weft writes 2, so an interface that another program switches on later, by writing
-// 1, can be recognised. A file in the state directory records what is about to be opened, so nothing is forgotten in a crash. The record is
-// valid for one boot and one network namespace, because the switches then start with other values.
-import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+// 1, can be recognised. A file in the state directory records what is about to be opened, so nothing is forgotten in a crash
+// (forwarding-record.ts).
+import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { cannotWrite } from "../base/errors.ts";
+import { cannotWrite, orNull } from "../base/errors.ts";
 import { namespaceLifetime } from "../base/lifetime.ts";
 import { withReserve } from "../base/reserve.ts";
 import type { LinkInfo } from "../ports/native.ts";
-import { IPV6_ALL, readSwitch, recorded, switchingOn, switchOff, type Values, writeSwitch } from "./switches.ts";
+import { GATEWAY_NAME } from "./forwarded-packet.ts";
+import { guardedIpv6, type Kept, readRecord } from "./forwarding-record.ts";
+import { IPV6_ALL, presumedBefore, readSwitch, recorded, switchingOn, switchOff, type Values, writeSwitch } from "./switches.ts";
 import type { Families, Opened } from "./types.ts";
 
 const FILE = "forwarding.json";
@@ -34,14 +36,6 @@ type Family = (typeof FAMILIES)[number];
 
 const switchOf = (family: Family, name: string): string =>
   family === "ipv4" ? `ipv4/conf/${name}/forwarding` : `ipv6/conf/${name}/force_forwarding`;
-
-interface Kept {
-  readonly life: string;
-  /** Original values of the switches for all interfaces, where Weft has overwritten them. */
-  readonly before: Values;
-  /** Written values by interface index. Missing in files of versions that only used the switches for all interfaces. */
-  readonly opened?: Readonly<Record<Family, Values>>;
-}
 
 const NOTHING = { ipv4: {}, ipv6: {} } as const;
 
@@ -66,6 +60,8 @@ export class Forwarding {
   readonly #gateways = new Map<string, Families>();
   /** What an earlier version that used the switches for all interfaces recorded; null if there is no such record, or it was reverted. */
   #outdated: Values | null = null;
+  /** Why it is unknown what an earlier daemon has opened; null if that is known. */
+  #loss: "missing" | "damaged" | null = null;
 
   constructor(stateDir: string) {
     this.#file = join(stateDir, FILE);
@@ -85,6 +81,28 @@ export class Forwarding {
   /** Reports whether an earlier version made the host forward for everyone. `prepare` reverts that. */
   get isOutdated(): boolean {
     return this.#outdated !== null;
+  }
+
+  /**
+   * If the record is lost, finds the IPv6 switches that an earlier daemon has set. Call this before `prepare`, which would leave them on
+   * without guarding them. `listTable` lists Weft's rules, or returns "" if there are none.
+   */
+  async recover(links: readonly LinkInfo[], listTable: () => Promise<string>): Promise<void> {
+    if (this.#loss === null) return;
+    const forced = links.filter(({ name }) => readSwitch(switchOf("ipv6", name)) === "1");
+    const isAllOn = readSwitch(IPV6_ALL) === OURS;
+    if (forced.length > 0 || isAllOn) {
+      const listing = await listTable();
+      // A power cut can damage the file, too. But only a gateway from this boot forwards before Weft has opened it.
+      const hasOpenGateway = forced.some(({ name, kind }) => kind === "tun" && GATEWAY_NAME.test(`"${name}"`));
+      const isOfThisBoot = isAllOn || (hasOpenGateway && readSwitch(switchOf("ipv6", "default")) === "0");
+      // Without any record, it is safer to guard another program's interface than to route for everyone.
+      const guarded = listing === "" && this.#loss === "damaged" && isOfThisBoot ? "all" : guardedIpv6(listing);
+      const own = forced.filter(({ name }) => guarded === "all" || guarded.includes(name));
+      this.#opened = { ipv4: {}, ipv6: Object.fromEntries(own.map(({ index }) => [index, "1"])) };
+      if (guarded === "all" && isAllOn) this.#before = presumedBefore();
+    }
+    this.#loss = null;
   }
 
   /**
@@ -168,8 +186,9 @@ export class Forwarding {
     writeSwitch(`ipv6/conf/${interfaceName}/router_probe_interval`, "1");
   }
 
-  /** Closes all interfaces. Reports whether any was open. Recognises IPv4 interfaces by their value, even if the record is lost. */
-  restore(links: readonly LinkInfo[]): boolean {
+  /** Closes all interfaces, even if the record is lost. Reports whether any was open. `listTable`: see `recover`. */
+  async restore(links: readonly LinkInfo[], listTable: () => Promise<string>): Promise<boolean> {
+    await this.recover(links, listTable);
     let isChanged = this.isOutdated || this.#before[IPV6_ALL] !== undefined;
     this.#revert();
     for (const family of FAMILIES) {
@@ -182,7 +201,10 @@ export class Forwarding {
     }
     this.#due = [];
     this.#writeBack();
+    const hadRecord = typeof this.#written === "string";
     this.#keep({}, NOTHING);
+    // The rules stay, and name the interfaces. Without a file, `recover` would take one for Weft's that somebody else opens meanwhile.
+    if (hadRecord || isChanged) orNull(() => this.#write(JSON.stringify({ life: namespaceLifetime(), before: {}, opened: NOTHING })));
     return isChanged;
   }
 
@@ -232,15 +254,12 @@ export class Forwarding {
   }
 
   #load(): void {
-    let text: string;
-    let kept: Kept;
-    try {
-      text = readFileSync(this.#file, "utf8");
-      kept = JSON.parse(text) as Kept;
-    } catch {
-      return; // there is no record, or it is damaged
+    const found = readRecord(this.#file);
+    if (typeof found === "string") {
+      this.#loss = found === "expired" ? null : found;
+      return;
     }
-    if (kept.life !== namespaceLifetime()) return;
+    const { kept, text } = found;
     this.#written = text; // a daemon that restarts doesn't have to write, which may be impossible
     if (kept.opened === undefined) {
       this.#outdated = kept.before;
@@ -272,7 +291,11 @@ export class Forwarding {
     const kept: Kept = { life: namespaceLifetime(), before, opened };
     this.#before = before;
     this.#opened = opened;
-    const text = isEmpty ? null : JSON.stringify(kept);
+    this.#write(isEmpty ? null : JSON.stringify(kept));
+  }
+
+  /** Null removes the file. */
+  #write(text: string | null): void {
     if (text === this.#written) return;
     try {
       if (text === null) rmSync(this.#file, { force: true });

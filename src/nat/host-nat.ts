@@ -394,6 +394,7 @@ export class KernelNat implements HostNat {
     const last = this.#interfaces;
     if (last !== null && last.families.ipv4 === families.ipv4 && last.families.ipv6 === families.ipv6) return last.opened;
     const links = await this.#native.links(null);
+    await this.#forwarding.recover(links, () => this.#listRules());
     if (this.#forwarding.isOutdated) this.#log("warn", FORWARDING_REVERTED);
     const gateways = new Set(networks.flatMap(({ interfaceName, transitName }) => [interfaceName, ...(transitName ? [transitName] : [])]));
     const opened = { ...this.#forwarding.prepare(families, links, gateways, eachGateway), uplinks: uplinksAmong(links) };
@@ -403,7 +404,12 @@ export class KernelNat implements HostNat {
 
   async #closeInterfaces(): Promise<void> {
     this.#interfaces = null;
-    this.#forwarding.restore(await this.#native.links(null));
+    await this.#forwarding.restore(await this.#native.links(null), () => this.#listRules());
+  }
+
+  /** Our table. A host without nftables has none. */
+  #listRules(): Promise<string> {
+    return this.#nft.listTable().catch(() => "");
   }
 
   async #restoreTable(): Promise<boolean> {
@@ -447,7 +453,7 @@ export class KernelNat implements HostNat {
     const isFirst = this.#table === null;
     const opened = await this.#prepareInterfaces(plan);
     // A host without networks to route doesn't need nft either.
-    if (!needsRules(plan) && isFirst && (await this.#nft.listTable().catch(() => "")) === "") return;
+    if (!needsRules(plan) && isFirst && (await this.#listRules()) === "") return;
     if (!(await this.#setTable({ plan, opened }))) return;
     this.#forwarding.open();
     const { come } = difference(this.#plan.networks, plan.networks);
@@ -524,7 +530,7 @@ export class KernelNat implements HostNat {
         throw error;
       }
       // If an earlier table exists, it still guards what is open.
-      if ((await this.#nft.listTable().catch(() => "")) === "") await this.#closeInterfaces();
+      if ((await this.#listRules()) === "") await this.#closeInterfaces();
       return false;
     }
     this.#table = { ...input, listing: null, generation };

@@ -78,6 +78,12 @@ export function recorded(before: Values): Values {
 }
 
 /**
+ * A record for when the real one is lost while the switch is on. accept_ra stays as it is: the administrator may have chosen 2, and that
+ * means the same as 1 on a host that doesn't forward.
+ */
+export const presumedBefore = (): Values => ({ [IPV6_ALL]: "0", [forwarding("default")]: "0", [acceptRa("default")]: ACCEPT_ALWAYS });
+
+/**
  * Returns what to write to turn forwarding on, in this order: when the kernel starts to forward, it deletes the routes it learned from
  * routers, unless accept_ra is already 2.
  */

@@ -100,7 +100,8 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
   const ended = await endPrograms(new Programs(native, stateDir), sandboxes, namespacesIn(folder));
   if (ended.length > 0) say(`ended the programs of sandboxes: ${ended.join(", ")}`);
 
-  if (owner === null) await step("the forwarding settings that Weft changed", () => new Forwarding(stateDir).restore(links));
+  if (owner === null)
+    await step("the forwarding settings that Weft changed", () => new Forwarding(stateDir).restore(links, async () => rules));
   for (const { namespacePath, interfaceNames } of foreign) {
     if (native.namespaceInode(namespacePath) === null) continue;
     // A kernel that refuses this has none.

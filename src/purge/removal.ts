@@ -15,6 +15,7 @@ import { DockerApi } from "../docker/mirror/api.ts";
 import { CREATED_LABEL } from "../docker/networks/shared-networks.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { Forwarding } from "../nat/forwarding.ts";
+import { Nft } from "../nat/nft.ts";
 import { Programs } from "../netns/programs.ts";
 import type { Native } from "../ports/native.ts";
 import { findLeftovers } from "./leftovers.ts";
@@ -70,7 +71,7 @@ async function closeForwarding(stateDir: string, native: Native): Promise<void> 
   const claim = new HostClaim(native, "weft daemon --removal");
   if (claim.take() !== null) return;
   try {
-    new Forwarding(stateDir).restore(await native.links(null));
+    await new Forwarding(stateDir).restore(await native.links(null), () => new Nft(native).listTable().catch(() => ""));
   } finally {
     claim.release();
   }

@@ -2,7 +2,7 @@
 // without Weft.
 //
 //   out (192.0.2.2, 2001:db8::2) ── eth0 host eth1 ── far (198.51.100.2, 2001:db8:1::2)
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, expect, it } from "vitest";
@@ -147,4 +147,52 @@ it("gives back what the one IPv6 switch of older kernels overwrites", async () =
   expect(await get(host, "net.ipv6.conf.wan0.accept_ra", "net.ipv6.conf.wan0.forwarding")).toEqual(["1", "0"]);
   await daemon.start();
   await soonReaches(sandbox, FAR);
+});
+
+it.each([
+  ["with a switch for each interface", {}],
+  ["with one IPv6 switch", OLD_KERNEL],
+])("guards and closes what it has opened when its record is lost, on a kernel %s", async (_, env) => {
+  const world = await worldOf();
+  const { host, out } = world;
+  const { daemon, sandbox } = await start(world, { env, args: ENDS_WITH_DAEMON });
+  const file = join(daemon.stateDir, "forwarding.json");
+  const losses: (() => unknown)[] = [
+    () => writeFileSync(file, readFileSync(file, "utf8").slice(0, -9)),
+    () => rmSync(file),
+    () => host.must(["nft", "flush", "ruleset"]).then(() => writeFileSync(file, "")),
+  ];
+  for (const lose of losses) {
+    await daemon.killWeft();
+    await lose();
+    await daemon.start();
+    await soonReaches(sandbox, FAR);
+    expect(await reaches(out, FAR), String(lose)).toEqual([false, false]);
+  }
+  await daemon.killWeft();
+  writeFileSync(file, "null");
+  const purge = [WEFT, "daemon", "--purge", "-y", "--state-dir", daemon.stateDir, "--socket", daemon.socket];
+  await host.must(purge, { env, timeoutMs: 100_000 });
+  expect(await reaches(out, FAR)).toEqual([false, false]);
+});
+
+it("doesn't take the administrator's switches for its own, after a stop or with a record that a power cut has damaged", async () => {
+  const world = await worldOf();
+  const { host, out } = world;
+  const hasForce = (await host.execute(["sysctl", "net.ipv6.conf.all.force_forwarding"])).code === 0;
+  const ofIpv6 = hasForce ? ["eth0.force_forwarding", "eth1.force_forwarding"] : ["all.forwarding"];
+  const names = ["net.ipv4.conf.eth0.forwarding", "net.ipv4.conf.eth1.forwarding", ...ofIpv6.map((name) => `net.ipv6.conf.${name}`)];
+  const { daemon } = await start(world, { args: ENDS_WITH_DAEMON });
+  await daemon.sigterm();
+  await set(host, ...names.map((name) => `${name}=${ON}`));
+  await daemon.start();
+  await soonReaches(out, FAR);
+  // A boot leaves neither Weft's interfaces nor its rules.
+  await daemon.killWeft();
+  await host.must(["nft", "flush", "ruleset"]);
+  for (const { ifname } of JSON.parse(await host.must(["ip", "-json", "link", "show", "type", "tun"])) as { ifname?: string }[])
+    if (ifname !== undefined) await host.ip(`link delete ${ifname}`);
+  writeFileSync(join(daemon.stateDir, "forwarding.json"), "");
+  await daemon.start();
+  expect(await reaches(out, FAR)).toEqual([true, true]);
 });
