@@ -9,6 +9,8 @@ import { OUTAGE_S_IN_CLUSTER } from "../config/defaults.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
 import { EmbeddedDns } from "../dns/dns.ts";
 import { resolverFiles } from "../dns/resolv-conf.ts";
+import { dockerdAt } from "../docker/mirror/dockerd.ts";
+import { firewallOffIn } from "../docker/mirror/firewall-off.ts";
 import { HostWatch } from "../host/host-watch.ts";
 import { readRtc } from "../host/rtc.ts";
 import { Keys } from "../keys/service.ts";
@@ -67,7 +69,11 @@ export async function openNat({ config, log, teardown }: Startup, keepsForwardin
     awaitedGateway,
     outside: outer === undefined ? undefined : { process: outer, hasPasta: () => hasPasta(helper) },
     portsAreOutside: process.env.WEFT_OUTSIDE !== undefined,
-    iptables: { programs: hostIptables, opensDocker: config.docker.firewall },
+    iptables: {
+      programs: hostIptables,
+      opensDocker: config.docker.firewall,
+      isDockerFirewallOff: firewallOffIn(dockerdAt(config.docker.api)),
+    },
   });
   teardown.push("held ports", () => nat.close(keepsForwarding()));
   await nat.open();

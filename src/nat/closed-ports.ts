@@ -6,11 +6,13 @@ import { render } from "../base/phrase.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { addressRange, parseAddress } from "../net/address.ts";
 import { formatRange } from "../net/port-spec.ts";
+import { isIpv6 } from "../net/text.ts";
 import type { FilterTable, Variant } from "./iptables.ts";
 import { hasUfw, LAST_CHAIN } from "./iptables-rules.ts";
+import { isProtocol, portRanges, rulesIn } from "./iptables-syntax.ts";
 import { admitsAll, type Client, hasUfwDocker, type Judgement, judge, USER_CHAIN, type Verdict } from "./port-verdict.ts";
 import { translates } from "./rules.ts";
-import type { Blocked, NatNetwork, Publication } from "./types.ts";
+import type { Blocked, HostPort, NatNetwork, Publication } from "./types.ts";
 
 const CHECKED_MAX = 200;
 const REPORTED_MAX = 8;
@@ -54,6 +56,37 @@ export function closedPorts(
   return [...found.values()];
 }
 
+/**
+ * With `"iptables": false`, docker-proxy serves the ports of containers, so ufw's rules for the host apply. A port is only reported if none
+ * of them can be meant for it. IPv6 is left out: Docker relays it for every container without IPv6, whose IPv4 port is open.
+ */
+export function closedProxiedPorts(ports: readonly HostPort[], tables: ReadonlyMap<Variant, FilterTable>): Blocked[] {
+  const table = [...tables].find(([{ family }, one]) => family === 4 && hasUfw(one))?.[1];
+  if (ports.length === 0 || table?.get("INPUT")?.policy !== "DROP") return [];
+  const rules = ["INPUT", "ufw-before-input", "ufw-user-input"].flatMap((chain) =>
+    rulesIn(table.get(chain)).map((rule) => ({ chain, rule })),
+  );
+  const hasRule = ({ protocol, hostPort }: HostPort): boolean =>
+    rules.some(({ chain, rule: { conditions, target } }) => {
+      if (conditions.some(({ option, value, isNegated }) => option === "-p" && isProtocol(value, protocol) === isNegated)) return false;
+      const named = conditions.find(({ option }) => /dports?$/.test(option));
+      // ufw's own rules without a port are for loopback and for answers.
+      if (named === undefined) return chain !== "ufw-before-input" && target === "ACCEPT";
+      return portRanges(named.value).some(({ first, last }) => first <= hostPort && hostPort <= last);
+    });
+  const isForOthers = ({ hostAddress }: HostPort): boolean =>
+    !isIpv6(hostAddress) && addressRange(parseAddress(hostAddress)) !== "loopback";
+  const closed = ports
+    .filter(isForOthers)
+    .slice(0, CHECKED_MAX)
+    .filter((port) => !hasRule(port));
+  return closed.slice(0, REPORTED_MAX).map((port) => {
+    const advice = remedy`open it to all with ${command(`ufw allow ${portsOf(port, port.hostPort)}/${port.protocol}`)}`;
+    const what = `the published port ${rangeOf(port, port.hostPort)}/${port.protocol}`;
+    return { interfaceNames: [], port, warning: diagnostic("firewall-blocks-port")`ufw blocks ${what} for other machines: ${advice}` };
+  });
+}
+
 /** `ufw route allow` sees the container's port. Without an address, it opens every published port that leads to a port with that number. */
 function openedByChance(client: Client): Diagnostic | null {
   const { table, port } = client;
@@ -67,8 +100,8 @@ function openedByChance(client: Client): Diagnostic | null {
   return warn`a rule of \`ufw route\` for port ${port.targetPort} also opens the published port ${rangeOf(port, port.hostPort)}/${port.protocol} to everyone: ${remedy`give that rule the address of its container. If you want the port open, run ${allow}`}`;
 }
 
-const rangeOf = ({ count }: Publication, first: number): string => formatRange({ first, last: first + count - 1 });
-const portsOf = (port: Publication, first: number): string => rangeOf(port, first).replace("-", ":");
+const rangeOf = ({ count }: HostPort, first: number): string => formatRange({ first, last: first + count - 1 });
+const portsOf = (port: HostPort, first: number): string => rangeOf(port, first).replace("-", ":");
 const programOf = ({ family, backend }: Variant): string =>
   `${family === 4 ? "iptables" : "ip6tables"}${backend === "legacy" ? "-legacy" : ""}`;
 

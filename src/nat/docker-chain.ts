@@ -7,9 +7,10 @@ import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../base/clock.ts";
 import { hostPath } from "../base/platform.ts";
 import { readIfPresent } from "../base/read-text.ts";
+import { forwardOf, hasBridgeRules, oldBridgesIn, usesNftables } from "./docker-rules.ts";
 import { INPUT_CHAIN } from "./input-mirror.ts";
 import { type FilterTable, type Iptables, VARIANTS, type Variant } from "./iptables.ts";
-import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, layoutOf } from "./iptables-rules.ts";
+import { CHAINS, DOCKER_CHAIN, isOwnJump, LAST_CHAIN, type Layout, type LayoutOptions, layoutOf } from "./iptables-rules.ts";
 import type { Nft } from "./nft.ts";
 import type { NatPlan } from "./types.ts";
 
@@ -21,9 +22,6 @@ const NO_PLAN: NatPlan = { networks: [], publications: [], relays: [] };
 /** While ufw starts or reloads, its chains are empty for a moment, as they are after `ufw disable`. Only its settings tell which it is. */
 const isUfwEnabled = (): boolean => /^ENABLED=["']?yes/im.test(readIfPresent(hostPath("/etc/ufw/ufw.conf")) ?? "");
 
-const forwardOf = (table: FilterTable): readonly string[] => table.get("FORWARD")?.rules ?? [];
-/** The bridges of Docker up to version 27. Later versions isolate theirs, except in gateway modes that are meant to be open. */
-const oldBridgesIn = (table: FilterTable): string[] => forwardOf(table).flatMap((rule) => /^-o (\S+) -j DOCKER$/.exec(rule)?.[1] ?? []);
 const ownChains = (table: FilterTable): string[] => [...table.keys()].filter((name) => CHAINS.test(name));
 
 /** By the chain's name: the rules that were last written, and how iptables has spelt them. */
@@ -57,6 +55,8 @@ export interface DockerChainOptions {
   readonly nft: Pick<Nft, "list">;
   /** False: the chains are only removed. */
   readonly isWanted: boolean;
+  /** Reports whether Docker's settings turn its rules for this family off. */
+  readonly isDockerFirewallOff?: ((family: 4 | 6) => boolean) | undefined;
   /** Absent: `follow` is only called once. */
   readonly clock?: Pick<Clock, "monotonicMs">;
   readonly warn?: (message: string, reason: string) => void;
@@ -67,6 +67,8 @@ export class DockerChain {
   /** The tables that filter forwarded packets, and all legacy ones. Null: they have to be read. */
   #tables: Map<Variant, FilterTable> | null = null;
   #bridges: readonly string[] = [];
+  /** The families in which Docker uses its nftables backend, although iptables has rules for its bridges. */
+  #onNftables: ReadonlySet<4 | 6> = new Set();
   readonly #written = new Map<Variant, Written>();
   /** Legacy tables with ufw's chains, and since when they have been like that. */
   readonly #seen = new Map<Variant, { readonly table: FilterTable; readonly sinceMs: number }>();
@@ -114,6 +116,7 @@ export class DockerChain {
     const { iptables, isWanted } = this.#options;
     const isFresh = this.#tables === null;
     const tables = this.#tables ?? (await this.#read());
+    if (isFresh) this.#onNftables = await this.#readBackends(tables);
     this.#tables = tables;
     if (isFresh) this.#bridges = [...new Set([...tables.values()].flatMap(oldBridgesIn))].sort();
     const isUfwOn = tables.size > 0 && isUfwEnabled();
@@ -122,10 +125,16 @@ export class DockerChain {
     let isChanged = false;
     for (const [variant, known] of tables) {
       const ipv4 = variant.family === 4 ? undefined : [...tables].find(([one]) => one.family === 4 && one.backend === variant.backend)?.[1];
+      const options: LayoutOptions = {
+        isUfwOn,
+        ipv4: this.#onNftables.has(4) ? undefined : ipv4,
+        isDockerOnNftables: this.#onNftables.has(variant.family),
+        isDockerFirewallOff: hasBridgeRules(known) && this.#options.isDockerFirewallOff?.(variant.family) === true,
+      };
       const layoutFor = (table: FilterTable): Layout => {
-        const whole = layoutOf(isWanted ? plan : NO_PLAN, variant.family, table, { isUfwOn, ipv4 });
+        const whole = layoutOf(isWanted ? plan : NO_PLAN, variant.family, table, options);
         const isRefused = this.#refused.has(variant) && this.#refused.get(variant) === textOf(whole);
-        return isRefused ? layoutOf(plan, variant.family, table, { isUfwOn, ipv4, mirrors: false }) : whole;
+        return isRefused ? layoutOf(plan, variant.family, table, { ...options, mirrors: false }) : whole;
       };
       const wanted = layoutFor(known);
       const changeFor = (layout: Layout, table: FilterTable): string[] => tableChange(layout, table, this.#written.get(variant));
@@ -145,7 +154,7 @@ export class DockerChain {
           // The other chains must not depend on the copy of INPUT, and an outdated copy may accept too much.
           if (!layout.chains.has(INPUT_CHAIN)) throw error;
           const refused = textOf(layout);
-          layout = layoutOf(plan, variant.family, before, { isUfwOn, ipv4, mirrors: false });
+          layout = layoutOf(plan, variant.family, before, { ...options, mirrors: false });
           await iptables.change(variant, changeFor(layout, before));
           this.#refused.set(variant, refused);
           this.#options.warn?.("cannot copy the rules of INPUT, so they open no published ports", error.message);
@@ -167,6 +176,13 @@ export class DockerChain {
     const nowMs = this.#options.clock?.monotonicMs() ?? 0;
     if (!isDeepStrictEqual(this.#seen.get(variant)?.table, table)) this.#seen.set(variant, { table, sinceMs: nowMs });
     return nowMs - this.#seen.get(variant)!.sinceMs >= SETTLED_MS;
+  }
+
+  async #readBackends(tables: ReadonlyMap<Variant, FilterTable>): Promise<Set<4 | 6>> {
+    const found = new Set<4 | 6>();
+    for (const [{ family }, table] of tables)
+      if (hasBridgeRules(table) && (await usesNftables(this.#options.nft, family))) found.add(family);
+    return found;
   }
 
   /** Starts no program on a host where iptables doesn't filter forwarded packets. */

@@ -11,7 +11,7 @@ import type { Clock } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { difference } from "./change-set.ts";
-import { closedPorts } from "./closed-ports.ts";
+import { closedPorts, closedProxiedPorts } from "./closed-ports.ts";
 import { baseChains, type Chain, follow, type List, linesOf, readOnce } from "./forwarded-packet.ts";
 import type { FilterTable, Variant } from "./iptables.ts";
 import { LEGACY, withLegacy } from "./legacy-rules.ts";
@@ -21,7 +21,7 @@ import { strictlyClosed } from "./strict-ports.ts";
 import type { Blocked, NatNetwork, NatPlan, NearRange } from "./types.ts";
 
 /** What is checked of a plan. */
-type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publications" | "dockerGateways">>;
+type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publications" | "proxied" | "dockerGateways">>;
 
 const CHECK_PAUSE_MS = 500;
 /** A script may request the daemon's state all the time. */
@@ -82,7 +82,7 @@ export class ForeignRules {
   }
 
   async #check(plan: Checked): Promise<void> {
-    const { networks, near = [], publications = [] } = plan;
+    const { networks, near = [], publications = [], proxied = [] } = plan;
     const last = this.#checked ?? { networks: [] };
     const isFresh = this.#clock.monotonicMs() - this.#seenMs < FRESH_MS;
     const generation = networks.length === 0 ? null : isFresh ? this.#generation : await this.#nft.generation();
@@ -90,6 +90,7 @@ export class ForeignRules {
       difference(last.networks, networks),
       difference(last.near ?? [], near),
       difference(last.publications ?? [], publications),
+      difference(last.proxied ?? [], proxied),
     ];
     const isSame = networks.length === 0 || (generation !== null && generation === this.#generation);
     if (this.#checked !== null && changes.every(({ gone, come }) => gone.length + come.length === 0) && isSame) return;
@@ -106,7 +107,8 @@ export class ForeignRules {
     const ofNetworks = await foreignBlocks(networks, list, this.#awaited, near, shut, plan.dockerGateways).catch(failed);
     const ofFirewalld = networks.length === 0 ? [] : await strictlyClosed(publications, listed).catch(failed);
     const uplinks = publications.length === 0 || this.#tables.size === 0 ? [] : await defaultInterfaces();
-    this.blocked = [...ofNetworks, ...closedPorts(networks, publications, this.#tables, uplinks), ...ofFirewalld];
+    const ofIptables = [...closedPorts(networks, publications, this.#tables, uplinks), ...closedProxiedPorts(proxied, this.#tables)];
+    this.blocked = [...ofNetworks, ...ofIptables, ...ofFirewalld];
     this.shut = shut;
   }
 

@@ -24,7 +24,7 @@ import { Anchor, type AnchorOptions, withLabels } from "./anchor.ts";
 import { BridgeGuard } from "./bridge-guard.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
-import { DockerChain, SETTLED_MS } from "./docker-chain.ts";
+import { DockerChain, type DockerChainOptions, SETTLED_MS } from "./docker-chain.ts";
 import { DockerZone } from "./firewalld.ts";
 import { FlowCutter, flowsOf } from "./flows.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -71,7 +71,7 @@ export interface KernelNatOptions {
   /** Whether the addon opens ports in another namespace than the daemon's (native/src/relay/outside.rs). */
   readonly portsAreOutside?: boolean;
   /** Absent: Weft neither reads nor changes the rules of iptables. `opensDocker`: whether it may change other firewalls. */
-  readonly iptables?: { readonly programs: Iptables; readonly opensDocker: boolean };
+  readonly iptables?: { readonly programs: Iptables; readonly opensDocker: boolean } & Pick<DockerChainOptions, "isDockerFirewallOff">;
 }
 
 /** What a table is computed from. */
@@ -159,7 +159,14 @@ export class KernelNat implements HostNat {
     const { iptables, clock } = options;
     const warn = (message: string, reason: string): void => options.log("warn", message, { reason });
     this.#docker = iptables
-      ? new DockerChain({ iptables: iptables.programs, nft: this.#nft, isWanted: iptables.opensDocker, clock, warn })
+      ? new DockerChain({
+          iptables: iptables.programs,
+          nft: this.#nft,
+          isWanted: iptables.opensDocker,
+          isDockerFirewallOff: iptables.isDockerFirewallOff,
+          clock,
+          warn,
+        })
       : null;
     this.#zone = iptables?.opensDocker ? new DockerZone(this.#nft, iptables.programs) : null;
     this.#forwarding = new Forwarding(options.stateDir);

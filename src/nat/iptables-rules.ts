@@ -15,8 +15,11 @@
 //   only Docker, by its policy      it accepts all traffic of Weft's networks
 //   the administrator, with Docker  outbound traffic, traffic between hosts, and the published ports that INPUT allows (input-mirror.ts)
 //   the administrator alone         only these ports
+//
+// A Docker that has no rules for its bridges here, as with its nftables backend, counts as none (docker-rules.ts).
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
+import { hasBridgeRules, isDockers, oldBridgesIn } from "./docker-rules.ts";
 import { INPUT_CHAIN, inputMirror } from "./input-mirror.ts";
 import type { FilterTable } from "./iptables.ts";
 import { dropsAll, parseRule, rulesIn } from "./iptables-syntax.ts";
@@ -62,12 +65,17 @@ export interface LayoutOptions {
   readonly mirrors?: boolean;
   /** For IPv6: the table of IPv4. Up to Docker 26, only that one has Docker's rules by default. */
   readonly ipv4?: FilterTable | undefined;
+  /** Whether Docker uses its nftables backend, so that its rules here are outdated. */
+  readonly isDockerOnNftables?: boolean;
+  /** Whether Docker's settings turn its rules off. Those that it has left still let its bridges' outbound traffic pass, but no port. */
+  readonly isDockerFirewallOff?: boolean;
 }
 
-export function layoutOf(plan: NatPlan, family: 4 | 6, table: FilterTable, { isUfwOn, mirrors = true, ipv4 }: LayoutOptions = {}): Layout {
+export function layoutOf(plan: NatPlan, family: 4 | 6, table: FilterTable, options: LayoutOptions = {}): Layout {
+  const { isUfwOn, mirrors = true, ipv4, isDockerOnNftables = false, isDockerFirewallOff = false } = options;
   const { policy, rules = [] } = table.get("FORWARD") ?? {};
   const forward = rules.filter((rule) => !isOwnJump(rule));
-  const bridges = forward.flatMap((rule) => /^-o (\S+) -j DOCKER$/.exec(rule)?.[1] ?? []);
+  const bridges = oldBridgesIn(table);
   const scope = scopeOf(plan, family, bridges);
   const chains = new Map<string, readonly string[]>();
   if (scope.networks.length === 0) return { chains, forward };
@@ -76,10 +84,9 @@ export function layoutOf(plan: NatPlan, family: 4 | 6, table: FilterTable, { isU
     chains.set(name, added);
     forward.splice(at, 0, `-j ${name}`);
   };
-  const isDockers = (rule: string): boolean =>
-    /(^| )-j DOCKER(-[A-Z0-9-]+)?$/.test(rule) || bridges.includes(/^-i (\S+) (?:! )?-o \1 -j ACCEPT$/.exec(rule)?.[1] ?? "");
-  const behindDocker = forward.findLastIndex(isDockers) + 1;
-  const hasDocker = behindDocker > 0;
+  const hasDocker = !isDockerOnNftables && hasBridgeRules(table);
+  const behindDocker = hasDocker ? forward.findLastIndex((rule) => isDockers(rule, bridges)) + 1 : 0;
+  const bypasses = ({ isOfDocker }: Publication): boolean => isOfDocker === true && hasDocker && !isDockerFirewallOff;
   // Docker appends these for bridges without `enable_icc`.
   const isFollowed = forward.slice(behindDocker).some((rule) => !/^-i (\S+) -o \1 -j DROP$/.test(rule));
   const rejectAt = forward.findIndex((rule, at) => at >= behindDocker && isFinal(rule, table));
@@ -89,18 +96,18 @@ export function layoutOf(plan: NatPlan, family: 4 | 6, table: FilterTable, { isU
   while (isUfw && /^-j ufw6?-(after-logging|reject|track)-forward$/.test(forward[end - 1] ?? "")) end--;
 
   if (rejectAt >= 0 || (policy === "DROP" && (isUfw || !hasDocker))) {
-    const ports = mirrors ? scope.publications.filter((one) => translates(one) && !(hasDocker && one.isOfDocker)) : [];
+    const ports = mirrors ? scope.publications.filter((one) => translates(one) && !bypasses(one)) : [];
     const mirror = ports.length === 0 ? new Map<string, string[]>() : inputMirror(table, ports);
     const entries = mirror.size === 0 ? [] : portMatches(ports).map((match) => `${match} -j ${INPUT_CHAIN}`);
     const opensAny = [...mirror.values()].some((copies) => copies.some((rule) => rule.endsWith("-j ACCEPT")));
-    const opensOutbound = hasDocker || ((isUfw || rejectAt >= 0) && ipv4?.get("FORWARD")?.rules.some(isDockers) === true);
+    const opensOutbound = hasDocker || ((isUfw || rejectAt >= 0) && ipv4 !== undefined && hasBridgeRules(ipv4));
     const exceptions = hasDocker || ipv4 === undefined ? scope.exceptions : exceptionsFor(bridgesIn(ipv4));
     if (opensOutbound || opensAny || (isUfw && ports.length > 0)) {
       for (const [name, copies] of mirror) chains.set(name, copies);
       add(end, LAST_CHAIN, [...(opensOutbound ? outboundRules({ ...scope, exceptions }) : answerRules(ports)), ...entries.sort()]);
     }
   } else if (policy === "DROP") add(end, LAST_CHAIN, openRules(scope));
-  if (hasDocker && isFollowed) add(behindDocker, DOCKER_CHAIN, dockerRules(scope));
+  if (hasDocker && isFollowed) add(behindDocker, DOCKER_CHAIN, dockerRules(scope, scope.publications.filter(bypasses)));
   return { chains, forward };
 }
 
@@ -135,8 +142,7 @@ function scopeOf({ networks, near = [], publications, dockerSources = [] }: NatP
   };
 }
 
-function dockerRules({ publications, dockerSources, exceptions }: Scope): string[] {
-  const ports = publications.filter(({ isOfDocker }) => isOfDocker);
+function dockerRules({ dockerSources, exceptions }: Scope, ports: readonly Publication[]): string[] {
   if (ports.length + dockerSources.length === 0) return [];
   const inbound = [
     ...dockerSources.map(({ interfaceName, address }) => `${address === null ? "" : `-d ${address} `}-o ${interfaceName} ${ANSWERS}`),

@@ -33,6 +33,7 @@ export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
   dockerSources: [{ interfaceName, address }],
   stubs: [{ address: "172.18.0.2", target: address }],
   unproxied: [port],
+  proxied: [],
   stations: [{ parent: "eth0", address: "192.0.2.3" }],
   departures: [{ from: address, as: host }],
   near: [{ range: "10.0.2.128/25", uplink: "eth0", interfaceName: "br-2", isShut: true }],

@@ -180,6 +180,8 @@ export interface NatPlan {
   readonly stubs?: readonly Stub[];
   /** Ports of Docker that only this host's programs may use. Absent: there are none. */
   readonly unproxied?: readonly HostPort[];
+  /** The ports at which only docker-proxy serves containers. They need no rules, but INPUT may close them. */
+  readonly proxied?: readonly HostPort[];
   /** Absent: there are none. */
   readonly stations?: readonly Station[];
   /** Absent: all sandboxes leave as their networks say. */

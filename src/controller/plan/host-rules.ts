@@ -65,6 +65,7 @@ export interface HostPart {
   readonly stubs: readonly Stub[];
   readonly beside: readonly SandboxAddress[];
   readonly unproxied: readonly HostPort[];
+  readonly proxied: readonly HostPort[];
   readonly confined: readonly ConfinedPort[];
   readonly dockerSources: readonly DockerSource[];
 }
@@ -92,6 +93,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
           stubs: [],
           beside: [],
           unproxied: [],
+          proxied: [],
           confined: [],
           dockerSources: [],
         }
@@ -113,6 +115,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const sources = parts.flatMap((part) => part.sources);
   const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
   const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
+  const proxiedPorts = parts.flatMap((part) => part.proxied);
   const beside = parts.flatMap((part) => part.beside);
   const confined = parts.flatMap((part) => part.confined);
   const dockerSources = new Map(parts.flatMap((part) => part.dockerSources).map((one) => [`${one.interfaceName} ${one.address}`, one]));
@@ -136,6 +139,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(departures.length === 0 ? {} : { departures }),
     ...(stubs.length === 0 ? {} : { stubs }),
     ...(unproxied.length === 0 ? {} : { unproxied }),
+    ...(proxiedPorts.length === 0 ? {} : { proxied: proxiedPorts }),
     ...(beside.length === 0 ? {} : { beside }),
     ...(confined.length === 0 ? {} : { confined }),
     ...(dockerSources.size === 0 ? {} : { dockerSources: [...dockerSources.values()] }),
@@ -163,6 +167,7 @@ function isUnrouted(context: Pick<PlanContext, "drivers">, network: NetworkRecor
 function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<HostPart, "published"> {
   const endpoints = context.state.endpointsOfSandbox(sandbox.id).map((endpoint) => viewEndpoint(context, endpoint));
   const vip = lentVip(context, sandbox);
+  const isRelayed = mayBeRelayed(context, sandbox);
   return {
     own: endpoints
       .filter(({ network }) => network.host !== undefined)
@@ -191,7 +196,8 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
     stubs: stubsOf(context, sandbox),
     beside: besideTargets(context, sandbox),
     confined: confinedPorts(context, sandbox),
-    unproxied: mayBeRelayed(context, sandbox) ? [] : proxied(sandbox.ports),
+    unproxied: isRelayed ? [] : proxied(sandbox.ports),
+    proxied: isRelayed ? proxied(sandbox.ports) : [],
     dockerSources: sandbox.leavesLikeDocker ? dockerSourcesOf(context, sandbox, endpoints) : [],
   };
 }

@@ -41,6 +41,7 @@ const FIELDS: { readonly [Field in keyof NatPlan]-?: fc.Arbitrary<Exclude<NatPla
   networks: some(...NETWORKS),
   publications: some(...PUBLICATIONS),
   relays: fc.constant([]),
+  proxied: fc.constant([]),
   confined: fc.constant([]),
   dockerGateways: some("br-0"),
   beside: some({ interfaceName: "br-4", address: "10.1.0.2" }),

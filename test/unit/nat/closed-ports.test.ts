@@ -1,6 +1,6 @@
 // Ports whose clients are dropped before the copy of INPUT sees them. nightly/docker-ufw.test.ts runs the commands.
 import { describe, expect, it } from "vitest";
-import { closedPorts } from "../../../src/nat/closed-ports.ts";
+import { closedPorts, closedProxiedPorts } from "../../../src/nat/closed-ports.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
 import { layoutOf } from "../../../src/nat/iptables-rules.ts";
 import type { Blocked, Publication } from "../../../src/nat/types.ts";
@@ -17,7 +17,7 @@ const allow = (from = ""): string => `INPUT ${from}-p tcp -m tcp --dport 9000 -j
 
 function blocked(rules: readonly string[], publications: readonly Publication[] = [PORT], policy = "DROP"): Blocked[] {
   const chains = ["DOCKER-USER", "ufw-user-forward", "ufw-docker-logging-deny", "ufw-before-forward", "own"].map((name) => `:${name} -`);
-  const lines = ["FORWARD -j DOCKER-USER", ...rules].map((rule) => `-A ${rule}`);
+  const lines = ["FORWARD -j DOCKER-USER", "FORWARD -j DOCKER-FORWARD", ...rules].map((rule) => `-A ${rule}`);
   const before = parseFilter([":INPUT DROP", `:FORWARD ${policy}`, ...chains, ...lines].join("\n"));
   const ipv4 = { subnet: "10.1.0.0/24", mode: "nat", masquerade: true, source: null } as const;
   const networks = [{ interfaceName: publications[0]!.interfaceName, internal: false, ipv4, ipv6: null }];
@@ -97,4 +97,22 @@ it.each([[[]], [[allow("-s 198.51.100.7/32 ")]]])("warns if `ufw route allow` fo
     () => rules.push(allow()),
   );
   expect(steps.map(({ text }) => text)).toEqual(["ufw allow 9000/tcp"]);
+});
+
+it.each([
+  ["0.0.0.0", "DROP", "-p tcp -m tcp --dport 22 -j ACCEPT", ["ufw allow 9000/tcp"]],
+  ["0.0.0.0", "DROP", "-p udp -m udp --dport 9000 -j ACCEPT", ["ufw allow 9000/tcp"]],
+  ["0.0.0.0", "DROP", "-s 203.0.113.9/32 -j DROP", ["ufw allow 9000/tcp"]],
+  ["0.0.0.0", "DROP", "-p tcp -m multiport --dports 80,8000:9000 -j ACCEPT", []],
+  ["0.0.0.0", "DROP", "-p tcp -m tcp --dport 9000 -j DROP", []],
+  ["0.0.0.0", "DROP", "-i tailscale0 -j ACCEPT", []],
+  ["0.0.0.0", "ACCEPT", "-p tcp -m tcp --dport 22 -j ACCEPT", []],
+  ["127.0.0.1", "DROP", "-p tcp -m tcp --dport 22 -j ACCEPT", []],
+  ["::", "DROP", "-p tcp -m tcp --dport 22 -j ACCEPT", []],
+])("for docker-proxy at %s, with ufw's policy %s and `%s`, advises %j", (hostAddress, policy, rule, commands) => {
+  const chains = ["ufw-before-forward", "ufw-before-input", "ufw-user-input"].map((name) => `:${name} -`);
+  const rules = [...UFW, "ufw-before-input -i lo -j ACCEPT", `ufw-user-input ${rule}`].map((one) => `-A ${one}`);
+  const table = parseFilter([`:INPUT ${policy}`, ...chains, ...rules].join("\n"));
+  const found = closedProxiedPorts([{ ...PORT, hostAddress }], new Map([[{ family: 4, backend: "nft" }, table]]));
+  expect(found.map(({ warning }) => /`(.*)`/.exec(sentence(warning)!)?.[1])).toEqual(commands);
 });

@@ -1,8 +1,8 @@
 // When Weft has chains in iptables, where, and what they accept. nightly/docker-firewalls.test.ts has the real programs.
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { DockerChain, SETTLED_MS } from "../../../src/nat/docker-chain.ts";
-import { type Iptables, parseFilter } from "../../../src/nat/iptables.ts";
-import { layoutOf } from "../../../src/nat/iptables-rules.ts";
+import { type FilterTable, type Iptables, parseFilter } from "../../../src/nat/iptables.ts";
+import { type Layout, layoutOf } from "../../../src/nat/iptables-rules.ts";
 import type { NatNetwork, NatPlan, Publication } from "../../../src/nat/types.ts";
 
 const ipv4 = { subnet: "10.1.0.0/24", mode: "nat" as const, masquerade: true, source: null };
@@ -82,4 +82,53 @@ it("doesn't take the lock of legacy iptables while ufw is changing the table", a
   expect(chain.isWaiting).toBe(true);
   expect(await writesAfter(SETTLED_MS, ["-j ufw-before-forward"])).toBe(1);
   expect(await writesAfter(0, [], { ...plan })).toBe(1);
+});
+
+describe.each([4, 6] as const)("with ufw, in IPv%i", (family) => {
+  const dual: NatPlan = {
+    networks: [{ ...network("br-a"), ipv6: { ...ipv4, subnet: "fd00::/64" } }],
+    publications: [{ ...port, family, hostAddress: family === 4 ? "0.0.0.0" : "::", isOfDocker: true }],
+    relays: [],
+    dockerSources: [{ interfaceName: "br-a", address: null }],
+  };
+  const OTHERS = `:INPUT DROP\n-A INPUT -j DROP\n${UFW}`;
+  const CHAIN = `:DOCKER-FORWARD -\n${OTHERS}`;
+  const RUNNING = table("DROP", ["-j DOCKER-USER", "-j DOCKER-FORWARD", "-j ufw-before-forward"], CHAIN);
+  const WITHOUT_DOCKER = layoutOf(dual, family, table("DROP", ["-j ufw-before-forward"], OTHERS)).chains;
+
+  /** Returns the rules that Weft writes if both families have this table. */
+  async function written(present: FilterTable, docker: { isOnNftables?: boolean; isOff?: boolean } = {}): Promise<string[]> {
+    const lines: string[] = [];
+    const iptables: Iptables = {
+      hasLegacy: () => false,
+      read: async () => present,
+      change: async (variant, more) => void (variant.family === family && lines.push(...more)),
+    };
+    const list = async (what: string): Promise<string> =>
+      !what.includes("docker-bridges") ? "policy drop" : docker.isOnNftables ? `table ${what.slice("chain ".length)}` : "";
+    await new DockerChain({ iptables, nft: { list }, isWanted: true, isDockerFirewallOff: () => docker.isOff === true }).follow(dual);
+    return lines.filter((line) => line.startsWith("-A WEFT-"));
+  }
+  const linesOf = (chains: Layout["chains"]): string[] => [...chains].flatMap(([name, rules]) => rules.map((rule) => `-A ${name} ${rule}`));
+  const BYPASS = "-A WEFT-DOCKER -o br-a -m conntrack --ctstate DNAT --ctproto 6 --ctorigdstport 8080 -j ACCEPT";
+
+  it("opens nothing for the jump that Docker leaves when it switches to nftables", async () => {
+    const left = table("DROP", ["-j DOCKER-USER", "-j ufw-before-forward"], OTHERS);
+    expect(await written(left)).toEqual(linesOf(WITHOUT_DOCKER));
+  });
+
+  it("opens nothing for saved rules of a Docker that uses nftables", async () => {
+    expect(await written(RUNNING, { isOnNftables: true })).toEqual(linesOf(WITHOUT_DOCKER));
+  });
+
+  it("keeps its rules while a starting Docker moves its jump", async () => {
+    expect(await written(RUNNING)).toContain(BYPASS);
+    expect(await written(table("DROP", ["-j DOCKER-USER", "-j ufw-before-forward"], CHAIN))).toEqual(await written(RUNNING));
+  });
+
+  it("leaves ports to INPUT if Docker has turned its rules off, and outbound traffic to those that it has left", async () => {
+    const lines = await written(RUNNING, { isOff: true });
+    expect(lines.filter((line) => line.includes("8080"))).toEqual([expect.stringMatching(/^-A WEFT-FORWARD .* -j WEFT-INPUT$/)]);
+    expect(lines).toContain("-A WEFT-DOCKER -i br-a -j ACCEPT");
+  });
 });

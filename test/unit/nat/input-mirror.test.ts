@@ -61,7 +61,7 @@ it.each([
   const ipv4 = { subnet: "10.1.0.0/24", mode: "nat" as const, masquerade: true, source: null };
   const publications = [port, { ...port, hostAddress: "127.0.0.1", hostPort: 81 }, { ...port, hostPort: 82, isOfDocker: true as const }];
   const plan: NatPlan = { networks: [{ interfaceName: "br-a", internal: false, ipv4, ipv6: null }], publications, relays: [] };
-  const before = table("FORWARD -j DOCKER-USER", rule, "FORWARD -j REJECT");
+  const before = table("FORWARD -j DOCKER-USER", "FORWARD -j DOCKER-FORWARD", rule, "FORWARD -j REJECT");
   const { chains, forward } = layoutOf(plan, 4, before);
   const after = new Map([
     ...before,
