@@ -10,6 +10,7 @@ export const RELEASES = /** @type {const} */ ([
   "f6c00dad", // 0.2.0 with domains
   "16d71a77", // 0.3.0
   "6a45e6b1", // 0.4.0
+  "f0f60344", // 0.5.0
 ]);
 
 /** Commits that tests build although they weren't released. */
