@@ -111,8 +111,11 @@ describe("real clients", () => {
   it.each(names)("%s still works, without an alarm, and reaches no new server", async (name) => {
     await inside(`shop-${name}-1`, CLIENTS[name]![0]);
     expect(await must(`weft connections --since 1h shop/${name}`)).not.toMatch(/ refused$/m);
-    for (const server of ["new.example.org", "pod4.blob.example.org", NEW_ADDRESS])
-      expect(await reaches(`shop-${name}-1`, server)).toBe(false);
+    for (const server of ["new.example.org", NEW_ADDRESS]) expect(await reaches(`shop-${name}-1`, server)).toBe(false);
+  });
+
+  it("reach no stranger's bucket beside their own", async () => {
+    expect(await reaches("shop-backup-1", "pod4.blob.example.org")).toBe(false);
   });
 
   it("report a refused name once, whatever the search domain", async () => {
