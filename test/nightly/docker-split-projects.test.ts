@@ -53,7 +53,7 @@ it("names a project that started before its host joined", async () => {
   await expectRemedy(
     "project-not-joined",
     () => statusOf(b),
-    ({ steps }) => onB(`${steps[0]!.text}; docker compose up -d db`),
+    ({ steps }) => onB(`${steps[0]!.text}; docker compose up -d --force-recreate db`),
   );
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
   expect(stderr).toContain("project news started before this host joined");
