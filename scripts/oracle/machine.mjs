@@ -9,6 +9,7 @@ import { spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
+import { RESET_SYSCTLS } from "../default-sysctls.mjs";
 import { run, StepError } from "../steps.mjs";
 import { programEnvironment, programPath } from "./packages.mjs";
 
@@ -101,7 +102,7 @@ export class Machine {
     const [machine, outside] = [`${lab.name}-${short}`, `${lab.name}-${short}-out`];
     for (const name of [machine, outside]) {
       await run(["ip", "netns", "add", name]);
-      await run(["ip", "-n", name, "link", "set", "lo", "up"]);
+      await run(["nsenter", `--net=/run/netns/${name}`, "sh", "-c", `${RESET_SYSCTLS} && ip link set lo up`]);
     }
     await run(["ip", "-n", machine, "link", "add", "uplink", "type", "veth", "peer", "name", "eth0", "netns", outside]);
     await this.address(machine, "uplink", HOST_ADDRESS, HOST_ADDRESS6);

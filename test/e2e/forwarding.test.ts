@@ -52,6 +52,19 @@ const get = async (host: Host, ...names: readonly string[]): Promise<string[]> =
   (await host.must(["sysctl", "-n", ...names])).trimEnd().split("\n");
 const GLOBAL = ["net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding"];
 
+/** Reports whether this kernel can forward IPv6 by single interfaces, as Linux can since 6.17. */
+function hasSwitchPerInterface(): boolean {
+  try {
+    readFileSync("/proc/sys/net/ipv6/conf/all/force_forwarding");
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+    return false;
+  }
+}
+/** The host's IPv6 forwarding and the uplink's accept_ra while Weft runs. The last test is about older kernels. */
+const IPV6 = hasSwitchPerInterface() ? { forwarding: "0", acceptRa: "1" } : { forwarding: "2", acceptRa: "2" };
+
 /** Reports for each family whether an echo request is answered. */
 const reaches = (from: Host, addresses: readonly string[]): Promise<boolean[]> =>
   Promise.all(addresses.map((address) => from.reaches(address, ["-w", "1"], 1)));
@@ -70,7 +83,7 @@ it("serves sandboxes by uplinks of before and of later, and opens the host for n
   await soonReaches(sandbox, ["203.0.113.2", "2001:db8:2::2"]);
   await late.ip("route add default via 203.0.113.1\nroute add ::/0 via 2001:db8:2::1");
   expect(await reaches(late, FAR)).toEqual([false, false]);
-  expect(await get(host, ...GLOBAL, "net.ipv6.conf.eth0.accept_ra")).toEqual(["0", "0", "1"]);
+  expect(await get(host, ...GLOBAL, "net.ipv6.conf.eth0.accept_ra")).toEqual(["0", IPV6.forwarding, IPV6.acceptRa]);
   // A stopped daemon needs nothing open, and removing its rules opens nothing.
   await daemon.sigterm();
   await host.must(["nft", "flush", "ruleset"]);
@@ -112,7 +125,7 @@ it("takes back the switches for all interfaces that an earlier version set", asy
   await set(host, "net.ipv6.conf.eth0.accept_ra=2", ...GLOBAL.map((name) => `${name}=1`));
   await daemon.start();
   const names = [...GLOBAL, "net.ipv4.conf.all.accept_redirects", "net.ipv6.conf.eth0.accept_ra"];
-  expect(await get(host, ...names)).toEqual(["0", "0", "0", "1"]);
+  expect(await get(host, ...names)).toEqual(["0", IPV6.forwarding, "0", IPV6.acceptRa]);
   expect(daemon.log).toContain("reset to their values from before an earlier version of weft");
   await soonReaches(sandbox, FAR);
   expect(await reaches(out, FAR)).toEqual([false, false]);

@@ -7,6 +7,7 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { RESET_SYSCTLS } from "../../scripts/default-sysctls.mjs";
 import { world } from "./worlds/choice.ts";
 
 export interface Outcome {
@@ -353,7 +354,10 @@ export class Lab {
     this.#undo.push(undo);
   }
 
-  /** Creates a host with its loopback up. IPv6's duplicate address detection is off, because it would take seconds. */
+  /**
+   * Creates a host with its loopback up, and with the kernel's default settings instead of this machine's. IPv6's duplicate address
+   * detection is off, because it would take seconds.
+   */
   async host(name: string): Promise<Host> {
     const full = `${this.prefix}-${name}`;
     namespaces.add(full);
@@ -364,7 +368,7 @@ export class Lab {
     });
     const host = new Host(`/run/netns/${full}`);
     const sysctls = ["all", "default"].map((scope) => `echo 0 > /proc/sys/net/ipv6/conf/${scope}/accept_dad`);
-    await host.must(["sh", "-c", `${sysctls.join("; ")}; ip link set lo up`]);
+    await host.must(["sh", "-c", `${sysctls.join("; ")}; ${RESET_SYSCTLS} && ip link set lo up`]);
     return host;
   }
 

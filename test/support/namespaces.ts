@@ -1,6 +1,7 @@
 // Network namespaces of a test, which the addon creates and removes. Their names show which run has left them behind.
 // @needs root addon
 import { randomBytes } from "node:crypto";
+import { DEFAULT_SYSCTLS } from "../../scripts/default-sysctls.mjs";
 import { native } from "../../src/ports/native.ts";
 
 export interface TestNamespaces {
@@ -24,7 +25,7 @@ export function testNamespaces(): TestNamespaces {
     path,
     async create(label) {
       const made = path(label);
-      await native().createNamespace(made);
+      await native().createNamespace(made, DEFAULT_SYSCTLS);
       return made;
     },
     async removeAll() {

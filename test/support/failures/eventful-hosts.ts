@@ -5,6 +5,7 @@
 // The hosts reach each other only through up0, which could be a VPN. Their default routes lead to their neighbours on lan0. A second
 // link to the neighbour, lan1, has no addresses of the host.
 import { fileURLToPath } from "node:url";
+import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.mjs";
 import { Daemon, TRAPS } from "../daemon.ts";
 import { type Host, type Lab, must, namespaceMounts } from "../hosts.ts";
 import { world } from "../worlds/choice.ts";
@@ -111,7 +112,7 @@ export class Machine {
     for (const path of namespaceMounts(daemon.stateDir)) await this.#lab.umount(path);
     const name = host.path.split("/").at(-1)!;
     await must(["ip", "-batch", "-"], { input: `netns del ${name}\nnetns add ${name}\n` });
-    await host.ip("link set lo up");
+    await host.must(["sh", "-c", `${RESET_SYSCTLS} && ip link set lo up`]);
     await Promise.all([this.plugUnderlay(), this.#plugLan()]);
     await daemon.start();
   }

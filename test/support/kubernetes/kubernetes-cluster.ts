@@ -8,6 +8,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.mjs";
 import { kubernetesNode, NODE_PROGRAMS } from "../../../scripts/kubernetes-node.mjs";
 import { OUTSIDE_ADDRESS6, type Outcome, outcome } from "../../../scripts/oracle/machine.mjs";
 import { OracleLab } from "../../../scripts/oracle/world.mjs";
@@ -186,7 +187,7 @@ export class KubernetesCluster {
   async #connect(): Promise<void> {
     const lan = `${this.#lab.name}-lan`;
     await run(["ip", "netns", "add", lan]);
-    await run(["ip", "-n", lan, "link", "set", "lo", "up"]);
+    await run(["nsenter", `--net=/run/netns/${lan}`, "sh", "-c", `${RESET_SYSCTLS} && ip link set lo up`]);
     await run(["ip", "-n", lan, "link", "add", "lan", "type", "bridge"]);
     for (const address of CLIENT) await run(["ip", "-n", lan, "address", "add", address, "dev", "lan", "nodad"]);
     await run(["ip", "-n", lan, "link", "set", "lan", "up"]);

@@ -3,6 +3,7 @@
 import { execFile, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.mjs";
 
 const execute = promisify(execFile);
 const PING = fileURLToPath(new URL("../traffic/ping.py", import.meta.url));
@@ -29,7 +30,7 @@ export class Namespaces {
   async create(name: string): Promise<string> {
     await run("ip", "netns", "add", `${this.#prefix}${name}`);
     this.#names.add(name);
-    await this.ip(name, "link", "set", "lo", "up");
+    await this.exec(name, "sh", "-c", `${RESET_SYSCTLS} && ip link set lo up`);
     return this.path(name);
   }
 
