@@ -18,6 +18,10 @@ runs:
         # All network namespaces share these limits, and the largest test has 50 hosts.
         sudo sysctl --quiet net.ipv{4,6}.neigh.default.gc_thresh{2,3}=65536 net.core.netdev_max_backlog=65536 \
           fs.inotify.max_user_instances=4096
+        # New namespaces get the kernel's defaults, instead of the forwarding and rp_filter of this machine, which runs Docker.
+        sudo sysctl --quiet net.core.devconf_inherit_init_net=2
+        # Some tests are an ordinary user in a user namespace. Ubuntu restricts that, even in a privileged container.
+        sudo sysctl --quiet --ignore kernel.apparmor_restrict_unprivileged_userns=0
         docker image inspect weft-ci >/dev/null 2>&1 || docker build --quiet --tag weft-ci .ci
         docker run --rm --init --privileged --cgroupns host --env CI=true --volume "$PWD:/weft" --workdir /weft \
           --volume weft-home:/root weft-ci bash -ec "$COMMAND"
