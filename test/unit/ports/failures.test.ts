@@ -55,12 +55,14 @@ describe("a socket that can't be told to leave paths aside", () => {
 it("a host that lost /dev/net/tun says so, and how to get it back", async () => {
   vi.spyOn(native(), "openTap").mockRejectedValue(Object.assign(new Error("open /dev/net/tun: ENOENT"), { code: "ENOENT" }));
   const tap = { namespacePath: null, interfaceName: "br-1", mac: "02:00:00:00:00:01", mtuBytes: 1500 };
-  await expect(openTapPort(tap, null)).rejects.toMatchObject({
-    code: "INVALID_ARGUMENT",
-    message: expect.stringMatching(/namespace exist/),
-  });
-  const restore = replaceBuiltin(fs, "existsSync", (path) => path !== "/dev/net/tun");
+  let hasTun = true;
+  const restore = replaceBuiltin(fs, "existsSync", (path) => path !== "/dev/net/tun" || hasTun);
   try {
+    await expect(openTapPort(tap, null)).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringMatching(/namespace exist/),
+    });
+    hasTun = false;
     const message = expect.stringMatching(/tun is missing: `modprobe tun`/);
     await expect(openTapPort(tap, null)).rejects.toMatchObject({ code: "UNAVAILABLE", message });
   } finally {
