@@ -116,9 +116,12 @@ test("a cut has a direction, and may be for a port", async () => {
 });
 
 /** The round trip of each answered ping, in milliseconds. */
-async function roundTrips(count: number, intervalS: number): Promise<number[]> {
-  const { stdout } = await inside.a.execute(["ping", "-n", "-i", String(intervalS), "-c", String(count), "-w", "20", addresses.b[0]!]);
-  return [...stdout.matchAll(/time=([\d.]+)/g)].slice(0, count).map(([, ms]) => Number(ms));
+/** Returns the times of pings from a, in milliseconds, the quickest first. */
+async function roundTrips(to: Name, count: number): Promise<number[]> {
+  const { stdout } = await inside.a.execute(["ping", "-n", "-i", "0.02", "-c", String(count), "-w", "20", addresses[to][0]!]);
+  const times = [...stdout.matchAll(/time=([\d.]+)/g)].slice(0, count).map(([, ms]) => Number(ms));
+  expect(times).toHaveLength(count);
+  return times.sort((one, other) => one - other);
 }
 
 test("the host can be cut off from a sandbox, with all that is behind it", async () => {
@@ -197,15 +200,15 @@ test("a delay makes packets late, and keeps what passes in order", async () => {
   const command = await fault("add", "--from", "a", "--to", "b", "--delay", "60ms");
   expect(command.stderr).toBe("weft: packets from a to b arrive 60 ms later\n");
   expect(await daemon.must("trace", "a", "b")).toMatch(/through port b\/eth0, 60 ms later \(fault \d+ of /);
-  const late = await roundTrips(10, 0.02);
-  expect(late).toHaveLength(10);
-  expect(Math.min(...late)).toBeGreaterThanOrEqual(60);
-  // A busy machine only adds time, so the quickest shows that the delay applies once.
-  expect(Math.min(...late)).toBeLessThan(120);
+  const [late, control] = await Promise.all([roundTrips("b", 60), roundTrips("c", 60)]);
+  expect(late[0]).toBeGreaterThanOrEqual(60);
+  // The pings to c pass the same engine at the same time, and show what a busy machine adds. A delayed ping waits for a CPU once more, so
+  // its median is compared with their upper quartile.
+  expect(late[30]! - control[45]!, `with the delay: ${late}; without: ${control}`).toBeLessThan(70);
   // What waits when the fault ends arrives then.
   const ping = inside.a.background(["ping", "-n", "-c", "1", "-W", "5", addresses.b[0]!]);
   expect([await command.end("SIGINT"), await ping.ended]).toEqual([0, 0]);
-  expect(Math.min(...(await roundTrips(10, 0.02)))).toBeLessThan(60);
+  expect((await roundTrips("b", 10))[0]).toBeLessThan(60);
 });
 
 test("a loss has its share, and TCP gets through", async () => {

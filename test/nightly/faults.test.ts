@@ -65,44 +65,62 @@ test("no fault outlives the daemon", { timeout: 300_000 }, async () => {
   }
 });
 
+/** The faults affect only the first port. The second shows what the engine and a busy machine add anyway. */
+const FAULTY = 9;
+const CONTROL = 10;
 const SEND = `import socket, sys, time
 out = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 for n in range(int(sys.argv[2])):
-    out.sendto(bytes(1 + n), (sys.argv[1], 9)); time.sleep(0.001)`;
+    for port in (${FAULTY}, ${CONTROL}): out.sendto(bytes(1 + n), (sys.argv[1], port))
+    time.sleep(0.001)`;
 
-/** When each datagram passes the sandbox's interface, in milliseconds, by its length. */
-async function watch(where: Host): Promise<{ readonly dump: Background; readonly times: () => Map<number, number> }> {
-  const dump = where.background(["tcpdump", "-i", "eth0", "-n", "-l", "-tt", "--immediate-mode", "udp dst port 9"]);
+/** Milliseconds for each datagram to a port, by its length. */
+type Times = (port: number) => Map<number, number>;
+
+/** When each datagram passes the sandbox's interface. */
+async function watch(where: Host): Promise<{ readonly dump: Background; readonly times: Times }> {
+  const filter = `udp dst portrange ${FAULTY}-${CONTROL}`;
+  const dump = where.background(["tcpdump", "-i", "eth0", "-n", "-l", "-tt", "-s", "96", "-B", "16384", "--immediate-mode", filter]);
   await dump.until(/listening on/);
-  const times = (): Map<number, number> =>
-    new Map([...dump.stdout.matchAll(/^(\d+\.\d+) .* length (\d+)$/gm)].map(([, at, length]) => [Number(length), Number(at) * 1000]));
+  const times: Times = (port) => {
+    const lines = dump.stdout.matchAll(new RegExp(String.raw`^(\d+\.\d+) .*\.${port}: UDP, length (\d+)$`, "gm"));
+    return new Map([...lines].map(([, at, length]) => [Number(length), Number(at) * 1000]));
+  };
   return { dump, times };
 }
 
 /** Sends datagrams of 1 to 1400 bytes from a to b under a fault. Returns how much later each of those that arrive does so. */
-async function measure(...args: string[]): Promise<Map<number, number>> {
-  const command = fault("add", "--from", "a", "--to", "b", ...args);
+async function measure(...args: string[]): Promise<Times> {
+  const command = fault("add", "--from", "a", "--to", "b", "--port", String(FAULTY), ...args);
   await command.until(/^\d+\n/);
   const [sent, received] = [await watch(inside[0]!), await watch(inside[1]!)];
   await inside[0]!.must(["python3", "-c", SEND, address, "1400"]);
-  await eventually("all were sent", async () => sent.times().size === 1400);
+  await eventually("all were sent", async () => sent.times(CONTROL).size === 1400);
   await new Promise((resolve) => setTimeout(resolve, 1000)); // the last one is on its way for at most 200 ms
   await Promise.all([sent.dump.end("SIGINT"), received.dump.end("SIGINT"), command.end("SIGINT")]);
-  const begun = sent.times();
-  return new Map([...received.times()].map(([length, at]) => [length, at - begun.get(length)!]));
+  return (port) => {
+    const begun = sent.times(port);
+    return new Map([...received.times(port)].map(([length, at]) => [length, at - begun.get(length)!]));
+  };
 }
 
 test.each([1, 20, 200])("a delay of %i ms is one", { timeout: 120_000 }, async (ms) => {
-  const late = [...(await measure("--delay", `${ms}ms`)).values()].sort((one, other) => one - other);
-  expect(late).toHaveLength(1400);
+  const times = await measure("--delay", `${ms}ms`);
+  const sorted = (port: number): number[] => [...times(port).values()].sort((one, other) => one - other);
+  const late = sorted(FAULTY);
+  const control = sorted(CONTROL);
+  expect([late.length, control.length]).toEqual([1400, 1400]);
   expect(late[0]).toBeGreaterThanOrEqual(ms);
-  console.log(`delay of ${ms} ms: median ${late[700]!.toFixed(2)}, 99 % within ${late[1386]!.toFixed(2)} ms`);
+  const figures = (all: number[]): string => `median ${all[700]!.toFixed(2)}, 99 % within ${all[1386]!.toFixed(2)} ms`;
+  console.log(`delay of ${ms} ms: ${figures(late)}; without: ${figures(control)}`);
   // A busy machine only adds time, so the quickest twentieth shows the precision of the engine.
   expect(late[70]! - ms).toBeLessThan(1);
+  // A delayed datagram waits for a CPU twice, so its median is compared with twice the upper quartile of the others.
+  expect(late[700]! - ms - 2 * control[1050]!).toBeLessThan(1);
 });
 
 test("the same seed loses the same datagrams, and another one others", { timeout: 120_000 }, async () => {
-  const arriving = async (seed: string): Promise<number[]> => [...(await measure("--loss", "10%", "--seed", seed)).keys()];
+  const arriving = async (seed: string): Promise<number[]> => [...(await measure("--loss", "10%", "--seed", seed))(FAULTY).keys()];
   const first = await arriving("3");
   expect(Math.abs(1400 - first.length - 140)).toBeLessThan(50);
   expect(await arriving("3")).toEqual(first);
