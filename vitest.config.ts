@@ -26,8 +26,9 @@ export default defineConfig({
     pool: "forks",
     // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.
     isolate: false,
-    // Time limits only end tests that hang. vitest's defaults are too short on a busy machine with old CPUs.
-    expect: { poll: { timeout: 30_000, interval: 20 } },
+    // vitest's defaults are too short on a busy machine with old CPUs, where a job may rest for 5 s. But a poll mustn't last until a
+    // periodic check or a time limit makes up for a lost event, as many do after 10 to 30 s.
+    expect: { poll: { timeout: 10_000, interval: 20 } },
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
     projects: [
@@ -49,8 +50,8 @@ export default defineConfig({
           execArgv: V8_FLAGS,
           setupFiles: [...SETUP, "test/support/vitest/setup-host.ts", "test/support/worlds/setup.ts"],
           include: FILES.filter(isHostTest),
-          // Each look is a command for a daemon, which takes CPU time from it.
-          expect: { poll: { timeout: 30_000, interval: 80 } },
+          // Each look is a command for a daemon, which takes CPU time from it. The daemon reviews its warnings every 30 s.
+          expect: { poll: { timeout: 20_000, interval: 80 } },
           testTimeout: 240_000,
           hookTimeout: 240_000,
         },

@@ -307,7 +307,8 @@ describe("UDP", () => {
     // No answer is awaited under the short limit, because the client may be forgotten before it comes.
     client.send("x", port, "::1");
     await once(server, "message");
-    await eventually(() => relay.relayed() === 0);
+    // Under a long limit, the relay looks for silent clients every 5 s. This must come sooner.
+    await expect.poll(() => relay.relayed(), { timeout: 4000, interval: 5 }).toBe(0);
     relay.limitRelays(1, 60_000);
     server.on("message", (message, from) => server.send(`db ${message}`, from.port, from.address));
     expect(await exchange(client, port, "y")).toBe("db y");

@@ -1,12 +1,12 @@
 // The connections of several hosts as a manager follows them by gRPC: who may ask, and what is said of hosts that are away, silent or of an earlier
 // version.
-import { once } from "node:events";
+import { EventEmitter, on, once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { setTimeout as wait } from "node:timers/promises";
 import { Server } from "@grpc/grpc-js";
 import { pino } from "pino";
-import { afterEach, expect, it } from "vitest";
-import { watchCluster } from "../../../../src/api/connections/cluster.ts";
+import { afterEach, expect, it, vi } from "vitest";
+import { type ListenTo, watchCluster } from "../../../../src/api/connections/cluster.ts";
 import type { WatchConnectionsRequest__Output } from "../../../../src/api/generated/weft/v1/WatchConnectionsRequest.ts";
 import type { WatchConnectionsResponse } from "../../../../src/api/generated/weft/v1/WatchConnectionsResponse.ts";
 import { connectPeer } from "../../../../src/api/hosts/client.ts";
@@ -108,11 +108,11 @@ const host = (name: string, port?: number): CalledHost => ({
   place: port === undefined ? null : `127.0.0.1:${port}`,
 });
 
-function watch(hosts: () => readonly CalledHost[], names: string[] = []): AsyncGenerator<WatchConnectionsResponse> {
+function watch(hosts: () => readonly CalledHost[], names: string[] = [], listenTo?: ListenTo): AsyncGenerator<WatchConnectionsResponse> {
   const over = new AbortController();
   closers.push(() => over.abort());
   const request: WatchConnectionsRequest__Output = { names, sandboxes: [], networks: [], cluster: true };
-  return watchCluster(request, watching("a"), { calledHosts: hosts }, over.signal);
+  return watchCluster(request, watching("a"), { calledHosts: hosts }, over.signal, listenTo);
 }
 
 it("has all hosts that answer, and names the others with the reason", async () => {
@@ -132,10 +132,20 @@ it("has all hosts that answer, and names the others with the reason", async () =
     silent: "it hasn't answered yet",
     roaming: expect.stringMatching(/^it is behind a NAT or a firewall/),
   });
-  // The next ones don't wait for a host that is silent.
-  const before = performance.now();
-  await lists.next();
-  expect(performance.now() - before).toBeLessThan(2400); // the wait would take 2.5 s
+  await lists.return(undefined);
+});
+
+it("waits for a silent host only once", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "hrtime"] });
+  closers.push(() => vi.useRealTimers());
+  const silence: ListenTo = () => (signal) => on(new EventEmitter(), "nothing", { signal }) as AsyncIterable<never>;
+  const lists = watch(() => [host("a"), host("silent", 1)], [], silence);
+  const missing = { value: { missingHosts: [{ name: "silent", reason: "it hasn't answered yet" }] } };
+  const first = lists.next();
+  await vi.advanceTimersByTimeAsync(3000);
+  expect(await first).toMatchObject(missing);
+  // The clock stands still, so another wait would never end.
+  expect(await lists.next()).toMatchObject(missing);
   await lists.return(undefined);
 });
 

@@ -6,6 +6,7 @@ import type { NodeId, NodeRow } from "../../../../src/cluster/rows.ts";
 import { addressWarnings } from "../../../../src/cluster/status.ts";
 import { sentences } from "../../../support/diagnostics.ts";
 import { Following, hostRequest, TestCluster } from "../../../support/fakes/cluster.ts";
+import { stoppedTimers } from "../../../support/fakes/stopped-timers.ts";
 
 /** Who answers at each place. */
 const answering = new Map<string, NodeId>();
@@ -14,7 +15,7 @@ let [b, c]: NodeRow[] = [];
 
 beforeEach(async () => {
   answering.clear();
-  cluster = await TestCluster.found([], { answersAt: async (place, node) => answering.get(place) === node });
+  cluster = await TestCluster.found([], { timers: stoppedTimers, answersAt: async (place, node) => answering.get(place) === node });
   b = (await cluster.join("b", 2)).node;
   c = (await cluster.join("c", 3)).node;
 });

@@ -7,6 +7,7 @@ import { Replica } from "../../../../src/cluster/replica.ts";
 import type { Connection } from "../../../../src/cluster/wire.ts";
 import { endpointRow, Following, nothingKnown, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 import { MemoryStore } from "../../../support/fakes/memory-store.ts";
+import { stoppedTimers } from "../../../support/fakes/stopped-timers.ts";
 
 const web = overlayRecord("web");
 
@@ -30,7 +31,7 @@ it("gets all endpoints from a manager that knows no parts", async () => {
   const session = new Session({
     ...{ replica, managers: () => ["a"], connect: async () => earlier, describe: () => facts },
     ...{ applied() {}, connected() {}, lost: async () => {}, isOutdated: async () => false, removed() {}, log() {} },
-    ...{ nowIso: () => "now", timers: systemTimers, random: Math.random },
+    ...{ nowIso: () => "now", timers: stoppedTimers, random: Math.random },
   });
   session.start();
   onTestFinished(() => session.stop());

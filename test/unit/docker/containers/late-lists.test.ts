@@ -22,10 +22,9 @@ import {
 useDocker();
 
 const CLOSED = { egress: ["none"], ingress: ["none"] };
-const PATIENT = { timeout: 30_000 };
 const sandbox = () => sandboxes()[0]!.sandbox;
 const lists = (): object => ({ egress: sandbox().egress, ingress: sandbox().ingress });
-const named = (): Promise<void> => expect.poll(() => sandbox().name, PATIENT).toBe("web");
+const named = (): Promise<void> => expect.poll(() => sandbox().name).toBe("web");
 const warnings = () => bench.controller.warnings();
 
 /** Starts a container that Docker's API doesn't list yet. */
@@ -139,7 +138,7 @@ it("restricts a running container that an earlier version has left open", async 
   list("web", { Labels: { "weft.egress": "none" } });
   await restart();
   await ask("Plugin.Activate");
-  await expect.poll(lists, PATIENT).toEqual({ egress: ["none"] });
+  await expect.poll(lists).toEqual({ egress: ["none"] });
 });
 
 it("doesn't close a running container that joins another network", async () => {
