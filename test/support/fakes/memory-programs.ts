@@ -2,6 +2,9 @@
 import type { ProgramExit, ProgramHost } from "../../../src/netns/programs.ts";
 import type { ProcessId } from "../../../src/records/records.ts";
 
+/** Above all real pids. Weft looks up a program's listening sockets in /proc, and mustn't find those of this machine. */
+export const FIRST_PID = 5_000_000;
+
 export class MemoryPrograms implements ProgramHost {
   readonly living = new Set<number>();
   readonly watches: { readonly pid: number; readonly onEnd: () => void }[] = [];

@@ -7,7 +7,7 @@ import type { HealthProbe } from "../../../src/netns/health-probe.ts";
 import { sentences } from "../../support/diagnostics.ts";
 import { type Bench, startController } from "../../support/fakes/controller.ts";
 import { MemoryNat } from "../../support/fakes/memory-nat.ts";
-import { MemoryPrograms } from "../../support/fakes/memory-programs.ts";
+import { FIRST_PID, MemoryPrograms } from "../../support/fakes/memory-programs.ts";
 
 let bench: Bench;
 /** Whether health checks fail. */
@@ -366,17 +366,24 @@ describe("members", () => {
     await controller.restore();
     const state = async (): Promise<string> => (await controller.services.inspect("web")).members[0]!.state;
     await controller.services.create({ name: "web", ...shop, ...(health && { health }) });
-    for (const pid of [10, 11, 12]) programs.living.add(pid);
-    await controller.sandboxes.create({ name: "a", service: "web", program: { argv: ["server"], supervisor: { pid: 10, start: 1 } } });
+    const supervisor = FIRST_PID;
+    const server = FIRST_PID + 1;
+    const successor = FIRST_PID + 2;
+    for (const pid of [supervisor, server, successor]) programs.living.add(pid);
+    await controller.sandboxes.create({
+      name: "a",
+      service: "web",
+      program: { argv: ["server"], supervisor: { pid: supervisor, start: 1 } },
+    });
     expect(await state()).toBe("starting");
-    await controller.sandboxes.programStarted("a", { process: { pid: 11, start: 1 }, supervisor: { pid: 10, start: 1 } });
+    await controller.sandboxes.programStarted("a", { process: { pid: server, start: 1 }, supervisor: { pid: supervisor, start: 1 } });
     await vi.advanceTimersByTimeAsync(0);
     expect(await state()).toBe("serving");
-    for (const pid of [11, 10]) programs.end(pid);
+    for (const pid of [server, supervisor]) programs.end(pid);
     programs.exited = { code: 0, endedAt: "2026-01-31T12:00:00.000Z" };
     expect(await state()).toBe("ended");
 
-    programs.executed.push({ pid: 12, start: 2 });
+    programs.executed.push({ pid: successor, start: 2 });
     isDown = true;
     await controller.sandboxes.update("a", { availability: "active" });
     if (health !== undefined) expect(await state()).toBe("starting");
@@ -384,7 +391,7 @@ describe("members", () => {
     await vi.advanceTimersByTimeAsync(250);
     expect(await state()).toBe("serving");
     expect(Object.values(weights())).toEqual([1]);
-    programs.end(12);
+    programs.end(successor);
     expect(await state()).toBe("ended");
 
     // Nothing that Weft knows of runs in it now, but a check can still succeed.

@@ -9,9 +9,9 @@ import { ProgramSleeper } from "../../../../src/sleep/programs.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
 import { STATE_DIR, startController } from "../../../support/fakes/controller.ts";
 import { MemoryNat } from "../../../support/fakes/memory-nat.ts";
-import { MemoryPrograms } from "../../../support/fakes/memory-programs.ts";
+import { FIRST_PID, MemoryPrograms } from "../../../support/fakes/memory-programs.ts";
 
-const PROCESS = { pid: 11, start: 1 };
+const PROCESS = { pid: FIRST_PID, start: 1 };
 const CALL = { by: "a client", ports: ["80/tcp"] };
 
 let controller: CnmController;
