@@ -6,7 +6,8 @@ import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { ROOT, run, StepError } from "./steps.mjs";
 
 const TUN = "/dev/net/tun";
-const IN_CONTAINER = "in a container, use --privileged";
+const IN_CONTAINER = "start the container with `docker run --privileged`";
+const AS_ROOT = "run the command as root, which in a container also needs `docker run --privileged`";
 const CAP_NET_ADMIN = 12n;
 
 /**
@@ -28,14 +29,14 @@ export const failureOf = (argv) =>
 
 /** Returns why TAPs can't be created, with the remedy, or null. */
 function tunProblem() {
-  if (!existsSync(TUN)) return `${TUN} is missing: run \`modprobe tun\`, or ${IN_CONTAINER}`;
+  if (!existsSync(TUN)) return `${TUN} is missing: run \`modprobe tun\` on the host, or ${IN_CONTAINER}`;
   try {
     closeSync(openSync(TUN, "r+"));
     return null;
   } catch (error) {
     const { code } = /** @type {NodeJS.ErrnoException} */ (error);
     if (code === "EACCES") return `this user may not open ${TUN}: run the command as root, or give that device its usual mode, 0666`;
-    return `${TUN} can't be opened (${code}): run \`modprobe tun\`, or ${IN_CONTAINER}`;
+    return `${TUN} can't be opened (${code}): run \`modprobe tun\` on the host, or ${IN_CONTAINER}`;
   }
 }
 
@@ -44,7 +45,8 @@ export async function rootProblem() {
   if (process.getuid?.() !== 0) return "this user isn't root: run the command as root";
   const capabilities = BigInt(`0x${/^CapEff:\s*(\w+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? 0}`);
   const failure = (capabilities >> CAP_NET_ADMIN) & 1n ? await failureOf(["unshare", "--net", "--mount", "true"]) : "no CAP_NET_ADMIN";
-  return failure === null ? tunProblem() : `root may not create network namespaces here (${failure}): ${IN_CONTAINER}`;
+  if (failure === null) return tunProblem();
+  return `root may not create network namespaces here (${failure}): ${IN_CONTAINER}, or use a virtual machine`;
 }
 
 /**
@@ -59,7 +61,7 @@ export async function namespaceAccess() {
   if (failure === null) return { prefix: IN_USER_NAMESPACE, problem: tunProblem() };
   return {
     prefix: [],
-    problem: process.getuid?.() === 0 ? asRoot : `a user namespace can't be set up (${failure}): run the command as root`,
+    problem: process.getuid?.() === 0 ? asRoot : `a user namespace can't be set up (${failure}): ${AS_ROOT}`,
   };
 }
 
@@ -71,7 +73,7 @@ export async function namespaceAccess() {
 export async function withNamespaces(prepare) {
   if (process.env.WEFT_IN_USER_NAMESPACE === "1") return;
   const { prefix, problem } = await namespaceAccess();
-  if (problem !== null) throw new StepError(problem);
+  if (problem !== null) throw new StepError(`this command needs network namespaces and ${TUN}, but ${problem}`);
   await prepare();
   const [program, ...rest] = prefix;
   if (program === undefined) return;
