@@ -1,10 +1,13 @@
-// There are two projects. The tests of "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
-// (test/support/hosts.ts), which other files don't see. The tests of "unit" run Weft's code in vitest's own process; those in test/kernel
-// need root for that. More files run at a time than two cores could, because tests also wait, and host tests most of all.
-// `--no-file-parallelism` runs one.
-import { defineConfig } from "vitest/config";
+// The tests of the project "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
+// (test/support/hosts.ts), which other files don't see. The others run Weft's code in vitest's own processes: "kernel" as root, and "unit"
+// and "unit-ipv6" without privileges (scripts/tests/confinement.mjs). More files run at a time than two cores could, because tests also
+// wait, and host tests most of all. `--no-file-parallelism` runs one.
+import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
+import { CONFINED, confinement } from "./scripts/tests/confinement.mjs";
 import { testFiles } from "./scripts/tests/imports.mjs";
+import { projectOf } from "./scripts/tests/needs.mjs";
 import { COMPILED, compiledSources } from "./test/support/vitest/compiled-sources.ts";
+import { confinedPool } from "./test/support/vitest/confined-pool.ts";
 import { LongestFirst } from "./test/support/vitest/longest-first.ts";
 
 /** scripts/tests/run-files.mjs names the files that this machine can run. vitest's arguments choose among them. */
@@ -14,9 +17,27 @@ const SETUP = ["environment", "undeclared", "equal-bytes"].map((name) => `test/s
 const FOR_SIMULATIONS = ["--min-semi-space-size=32", "--max-semi-space-size=32"];
 /** These save CPU time, because V8's background threads have no idle core here. */
 const V8_FLAGS = ["--single-threaded-gc", "--no-turbo-inlining", "--no-flush-bytecode"];
-const isHostTest = (file: string): boolean => /^test\/(e2e|interop|nightly)\//.test(file);
 /** "short" in a whole run of `npm test`, and in the gate. */
 const length = process.env.WEFT_TEST_LENGTH;
+
+const filesOf = (project: string): string[] => FILES.filter((file) => projectOf(file) === project);
+const IN_PROCESS = {
+  execArgv: [...FOR_SIMULATIONS, ...V8_FLAGS],
+  setupFiles: [...SETUP, "test/support/vitest/setup-unit.ts"],
+  testTimeout: 90_000,
+  hookTimeout: 90_000,
+};
+
+const unitProject = (name: string, loopback: { hasIpv6: boolean }): TestProjectInlineConfiguration => ({
+  extends: true,
+  test: {
+    ...IN_PROCESS,
+    name,
+    include: filesOf(name),
+    pool: process.env[CONFINED] === "1" ? confinedPool(confinement(loopback)) : "forks",
+    setupFiles: [...IN_PROCESS.setupFiles, "test/support/vitest/plain-machine.ts"],
+  },
+});
 
 export default defineConfig({
   plugins: length === "short" ? [compiledSources(import.meta.dirname)] : [],
@@ -32,24 +53,16 @@ export default defineConfig({
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
     projects: [
-      {
-        extends: true,
-        test: {
-          name: "unit",
-          execArgv: [...FOR_SIMULATIONS, ...V8_FLAGS],
-          setupFiles: [...SETUP, "test/support/vitest/setup-unit.ts"],
-          include: FILES.filter((file) => !isHostTest(file)),
-          testTimeout: 90_000,
-          hookTimeout: 90_000,
-        },
-      },
+      unitProject("unit", { hasIpv6: false }),
+      unitProject("unit-ipv6", { hasIpv6: true }),
+      { extends: true, test: { ...IN_PROCESS, name: "kernel", include: filesOf("kernel") } },
       {
         extends: true,
         test: {
           name: "host",
           execArgv: V8_FLAGS,
           setupFiles: [...SETUP, "test/support/vitest/setup-host.ts", "test/support/worlds/setup.ts"],
-          include: FILES.filter(isHostTest),
+          include: filesOf("host"),
           // Each look is a command for a daemon, which takes CPU time from it. The daemon reviews its warnings every 30 s.
           expect: { poll: { timeout: 20_000, interval: 80 } },
           testTimeout: 240_000,

@@ -38,7 +38,7 @@ function vitest(more) {
     `reportsDirectory=${FOLDER}`,
     "reportOnFailure",
   ].map((option) => `--coverage.${option}`);
-  const argv = ["node_modules/vitest/vitest.mjs", "run", ...coverage, "--project=unit", ...more];
+  const argv = ["node_modules/vitest/vitest.mjs", "run", ...coverage, "--project=!host", ...more];
   const env = { WEFT_FUZZ: SHORT_FUZZ, ...process.env, WEFT_BUILT: "1" };
   const child = spawn(process.execPath, argv, { cwd: ROOT, env, stdio: ["ignore", "inherit", "inherit"] });
   return new Promise((resolve) => child.on("close", (code) => resolve(code === 0)));

@@ -1,4 +1,5 @@
 // The gate, which .ci/run starts: `npm test`, the lint, and the other tests outside of test/nightly. Anything that can't run is a failure.
+// Tests that don't declare a need for root or namespaces run without TUN and privileges (scripts/tests/confinement.mjs).
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -74,7 +75,7 @@ async function main() {
   await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
   await step("downloads for the tests", () => downloaded?.then(() => "ready"));
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
-  await runFiles(tally, "gate", files, { env: SHORT });
+  await runFiles(tally, "gate", files, { env: SHORT, isConfined: true });
   for (const [at, name] of Object.keys(LINTS).entries()) await tally.check(`lint: ${name}`, async () => linted[at]);
 }
 

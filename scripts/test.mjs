@@ -25,6 +25,7 @@ Examples:
 
 const words = process.argv.slice(2);
 const whole = words.length === 0;
+const isStrict = process.env.WEFT_TEST_STRICT === "1";
 const tally = new Tally();
 
 /**
@@ -64,7 +65,9 @@ async function main() {
   mkdirSync(join(ROOT, "build"), { recursive: true });
   await setup({ compilers: false });
   const chosen = await chosenFiles();
-  const { lacks, prefix } = await examineMachine(chosen.flatMap(needsOf));
+  const { lacks, prefix, whyUnconfined } = await examineMachine(chosen.flatMap(needsOf));
+  if (isStrict && !lacks.has("root") && whyUnconfined !== null)
+    throw new StepError(`unit tests can't be run without TUN and privileges: ${whyUnconfined}`);
   const files = chosen.filter((file) => tally.admits(file.slice("test/".length, -".test.ts".length), needsOf(file), lacks));
   if (files.length === 0) return;
 
@@ -77,7 +80,7 @@ async function main() {
   if (missing.size > 0) throw new StepError(`the tests need what could not be made: ${[...missing].join(", ")}`);
   if (whole && tally.admits("native/", withImplied(["addon"]), lacks)) await testAddon();
 
-  const how = { words, env: whole ? SHORT : {}, allowSkipped: !whole };
+  const how = { words, env: whole ? SHORT : {}, allowSkipped: !whole, isConfined: whyUnconfined === null };
   const inUserNamespace = files.filter((file) => prefix.length > 0 && needsOf(file).includes("namespaces"));
   const others = files.filter((file) => !inUserNamespace.includes(file));
   if (others.length > 0) await runFiles(tally, "test", others, how);
@@ -86,4 +89,4 @@ async function main() {
 }
 
 if (words.includes("--help") || words.includes("-h")) console.log(HELP);
-else await tally.conclude(process.env.WEFT_TEST_STRICT === "1", main);
+else await tally.conclude(isStrict, main);

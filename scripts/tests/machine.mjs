@@ -1,8 +1,10 @@
 // Finds out which needs of tests (needs.mjs) this machine can't meet, and why. It installs missing packages only as root with namespaces
 // and TUN. Anywhere else, such as in a container that builds a distribution's package, it changes nothing.
+import { userInfo } from "node:os";
 import { failureOf, namespaceAccess, rootProblem } from "../namespaces.mjs";
 import { checkCargo, debianPackages, missingPackages } from "../setup.mjs";
 import { report, step } from "../steps.mjs";
+import { confinement, confinementProblem } from "./confinement.mjs";
 import { packagesFor } from "./needs.mjs";
 
 /** What the tests with real traffic use of the kernel. */
@@ -12,7 +14,7 @@ const KERNEL = {
   bridges: "ip link add probe type bridge",
   VXLAN: "ip link add probe type vxlan id 1 dstport 4789",
   macvlan: "ip link add probe type veth && ip link add link probe type macvlan",
-  IPv6: "ip address add fd00::1 dev lo",
+  IPv6: "ip link set lo up && ping -c 1 ::1",
   nftables: "nft 'add table inet probe; add table bridge probe'",
 };
 
@@ -26,10 +28,27 @@ async function kernelProblem(prefix) {
   return null;
 }
 
+/** ssh refuses a user without an account, such as that of `docker run --user 1234`. */
+function accountProblem() {
+  try {
+    userInfo();
+    return null;
+  } catch {
+    return `ssh needs an entry for user ${process.getuid?.()} in /etc/passwd: add one with useradd`;
+  }
+}
+
+/** @param {readonly string[]} prefix @returns {Promise<string | null>} */
+async function ipv6Problem(prefix) {
+  const listen = 'const server = net.createServer().listen(0, "::1", () => server.close())';
+  if ((await failureOf([...prefix, process.execPath, "--eval", listen])) === null) return null;
+  return "programs can't listen on ::1: set the sysctl net.ipv6.conf.lo.disable_ipv6=0, and boot without ipv6.disable=1";
+}
+
 /**
  * @param {readonly string[]} needs
- * @returns {Promise<{ lacks: ReadonlyMap<string, string>, prefix: readonly string[] }>} the reason for each need that isn't met, and the
- *   prefix of a command that creates namespaces
+ * @returns {Promise<{ lacks: ReadonlyMap<string, string>, prefix: readonly string[], whyUnconfined: string | null }>} the reason for each
+ *   need that isn't met, the prefix of a command that creates namespaces, and why tests can't be confined (confinement.mjs)
  */
 export async function examineMachine(needs) {
   /** @type {Map<string, string>} */
@@ -39,13 +58,16 @@ export async function examineMachine(needs) {
   const { prefix, problem } = await namespaceAccess();
   note("namespaces", problem);
   if (needs.includes("cargo")) await checkCargo().catch((/** @type {Error} */ error) => note("cargo", error.message));
+  note("openssh-client", accountProblem());
 
   const packages = packagesFor(needs);
   if (!lacks.has("root") && Object.keys(packages).length > 0) await step("Debian packages", () => debianPackages(packages)).catch(report);
   const missing = await missingPackages(packages);
   for (const name of missing) note(name, `packages are missing: on Debian, run \`sudo apt-get install ${missing.join(" ")}\``);
 
-  const canProbe = !["namespaces", "iproute2", "nftables"].some((need) => lacks.has(need));
+  const canProbe = !["namespaces", "iproute2", "iputils-ping", "nftables"].some((need) => lacks.has(need));
   if (needs.includes("namespaces") && canProbe) note("namespaces", await kernelProblem(prefix));
-  return { lacks, prefix };
+  const whyUnconfined = lacks.get("root") ?? (await confinementProblem());
+  if (needs.includes("ipv6")) note("ipv6", await ipv6Problem(whyUnconfined === null ? confinement({ hasIpv6: true }) : []));
+  return { lacks, prefix, whyUnconfined };
 }

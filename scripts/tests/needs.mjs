@@ -20,6 +20,8 @@ const NAMED = {
   namespaces: { also: NETWORK_TOOLS },
   /** The machine's own root, such as for BPF, cgroups and other users. */
   root: { also: ["namespaces", "ethtool"] },
+  /** The address ::1, and sockets of that family. */
+  ipv6: {},
   cargo: {},
   engine: { stages: ["wasm"] },
   addon: { also: ["cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
@@ -63,6 +65,14 @@ export function needsOf(file) {
 export function suiteOf(file) {
   if (file.startsWith("test/nightly/")) return "slow";
   return needsOf(file).every((word) => isPlain(word) && !FOR_GATE.includes(word)) ? "quick" : "gate";
+}
+
+/** Returns a file's project in vitest.config.ts. @param {string} file @returns {"host" | "kernel" | "unit" | "unit-ipv6"} */
+export function projectOf(file) {
+  if (/^test\/(e2e|interop|nightly)\//.test(file)) return "host";
+  const needs = needsOf(file);
+  if (needs.includes("namespaces")) return "kernel";
+  return needs.includes("ipv6") ? "unit-ipv6" : "unit";
 }
 
 /** @param {readonly string[]} needs */

@@ -6,6 +6,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { hostState, leftovers } from "../leftovers.mjs";
 import { green, ROOT } from "../steps.mjs";
+import { CONFINED } from "./confinement.mjs";
 import { verdict } from "./verdict.mjs";
 
 export const VITEST = "node_modules/vitest/vitest.mjs";
@@ -17,10 +18,10 @@ export const SHORT = { WEFT_FUZZ: process.env.WEFT_FUZZ ?? "30000", WEFT_TEST_LE
  * @param {import("./tally.mjs").Tally} tally
  * @param {string} name of the report, build/NAME-report.json, which also has each test's duration
  * @param {readonly string[]} files below ROOT
- * @param {{ words?: readonly string[], env?: Record<string, string>, prefix?: readonly string[], allowSkipped?: boolean }} how
- *   `words`: arguments for vitest. `prefix`: a command that starts it
+ * @param {{ words?: readonly string[], env?: Record<string, string>, prefix?: readonly string[], allowSkipped?: boolean,
+ *   isConfined: boolean }} how `words`: arguments for vitest. `prefix`: a command that starts it. `isConfined`: see confinement.mjs
  */
-export async function runFiles(tally, name, files, { words = [], env = {}, prefix = [], allowSkipped = false }) {
+export async function runFiles(tally, name, files, { words = [], env = {}, prefix = [], allowSkipped = false, isConfined }) {
   const report = join(ROOT, `build/${name}-report.json`);
   rmSync(report, { force: true });
   const runId = randomUUID();
@@ -29,7 +30,14 @@ export async function runFiles(tally, name, files, { words = [], env = {}, prefi
   const [program = "", ...argv] = [...prefix, process.execPath, VITEST, "run", ...reporters, ...words];
   const child = spawn(program, argv, {
     cwd: ROOT,
-    env: { ...process.env, ...env, WEFT_BUILT: "1", WEFT_TEST_RUN: runId, WEFT_TEST_FILES: files.join(" ") },
+    env: {
+      ...process.env,
+      ...env,
+      [CONFINED]: isConfined ? "1" : "0",
+      WEFT_BUILT: "1",
+      WEFT_TEST_RUN: runId,
+      WEFT_TEST_FILES: files.join(" "),
+    },
     stdio: ["ignore", "inherit", "inherit"],
   });
   const [code] = await once(child, "close");

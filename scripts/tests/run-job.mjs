@@ -51,7 +51,16 @@ export async function runJob({ name, variant, file, env, node }, { options, lack
   // It has a process group of its own, so that Ctrl-C doesn't reach it.
   const child = spawn(join(programs, "node"), ["node_modules/vitest/vitest.mjs", "run", ...reporters, ...options, join(ROOT, file)], {
     cwd: ROOT,
-    env: { ...process.env, ...env, PATH, NO_COLOR: "1", WEFT_BUILT: "1", WEFT_TEST_RUN: runId, WEFT_TEST_PIDS: pidFile },
+    env: {
+      ...process.env,
+      ...env,
+      PATH,
+      NO_COLOR: "1",
+      WEFT_BUILT: "1",
+      WEFT_TEST_FILES: file,
+      WEFT_TEST_RUN: runId,
+      WEFT_TEST_PIDS: pidFile,
+    },
     stdio: ["ignore", output, output],
     detached: true,
   });

@@ -18,9 +18,13 @@ const REMOVED: readonly RegExp[] = [
   // They would lead tests to the user's own daemons.
   /^WEFT_(HOST|SOCKET|STATE_DIR)$/,
   /^(DOCKER|COMPOSE|CONTAINERS?|CONTAINERD|CNI|ETCD|ETCDCTL|KUBERNETES)_/,
-  /^(KUBECONFIG|NOTIFY_SOCKET|SSH_AUTH_SOCK|DBUS_SESSION_BUS_ADDRESS|DISPLAY|WAYLAND_DISPLAY)$/,
+  /^(KUBECONFIG|NOTIFY_SOCKET|DBUS_SESSION_BUS_ADDRESS|DISPLAY|WAYLAND_DISPLAY)$/,
   // Weft gives sockets to the user behind sudo, and opens a browser for that user.
   /^SUDO_/,
+  // They say where the user's rootless daemon is, and how the user has logged in.
+  /^(XDG_(RUNTIME_DIR|DATA_HOME|CONFIG_HOME)$|SSH_|JOURNAL_STREAM$)/,
+  // Git sets them for its hooks. They would lead the tests' own repositories to the user's.
+  /^GIT_(DIR|WORK_TREE|INDEX_FILE|COMMON_DIR|OBJECT_DIRECTORY)$/,
   /^(PYTHON|LC_|LANGUAGE$|RES_OPTIONS$|LOCALDOMAIN$)/,
 ];
 

@@ -7,10 +7,13 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 const LONGEST = ["journey", "sleep", "second-port", "cluster", "domains", "docker-ports", "docker-bridge"];
 
 /**
- * Unit tests come last, because most take less than a second, and in one piece, because they share processes. The engine's are first among
- * them: each new engine causes a full garbage collection, which is quick while little code is loaded. Simulations are the longest.
+ * Unit tests come last, because most take less than a second, and each project in one piece, because its files share processes. The
+ * engine's are first among them: each new engine causes a full garbage collection, which is quick while little code is loaded.
+ * Simulations are the longest.
  */
 function rankOf({ moduleId, project }: TestSpecification): number {
+  if (project.name === "kernel") return LONGEST.length + 4;
+  if (project.name === "unit-ipv6") return LONGEST.length + 5;
   if (project.name === "unit") {
     const hasEngines = /\/test\/(datapath|fuzz|unit\/wasm)\//.test(moduleId);
     return LONGEST.length + (hasEngines ? 1 : /\/test\/(sim|property)\//.test(moduleId) ? 2 : 3);

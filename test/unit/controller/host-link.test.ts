@@ -1,6 +1,6 @@
 // What a cluster's networks make of what their hosts are attached to: subnets that are free on all of them, and an MTU that each one's link
 // carries.
-// @needs addon
+// @needs addon ipv6
 
 import dns from "node:dns";
 import { setTimeout as wait } from "node:timers/promises";

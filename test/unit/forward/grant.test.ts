@@ -1,4 +1,5 @@
 // What a grant accepts from its client, and what may get into its line.
+// @needs openssh-client
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

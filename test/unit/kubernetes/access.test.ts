@@ -1,4 +1,5 @@
 // How the daemon finds the API server and says who it is.
+// @needs ipv6
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";

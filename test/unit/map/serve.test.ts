@@ -1,5 +1,5 @@
 // The server of `weft map`: who gets the page, and who the connections.
-// @needs map-page
+// @needs map-page ipv6
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { request } from "node:http";

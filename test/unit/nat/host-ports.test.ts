@@ -1,5 +1,5 @@
 // Ports held on this host's loopback: what is refused, and with what words.
-// @needs addon
+// @needs addon ipv6
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";

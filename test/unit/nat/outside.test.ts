@@ -1,5 +1,5 @@
 // Ports that another process opens for the daemon, as for `weft gvproxy`. Here both are in the same namespace.
-// @needs addon
+// @needs addon ipv6
 import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";

@@ -1,6 +1,6 @@
 // The relay to sandboxes without IPv6 (native/src/relay), between real sockets on the loopback: what passes, how ends are passed on,
 // what ends it, and its limits.
-// @needs addon
+// @needs addon ipv6
 import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";

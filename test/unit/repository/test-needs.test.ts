@@ -1,10 +1,13 @@
 // What tests declare that they need, which command therefore runs them, and what `npm test` says of those that it can't run.
 import { spawnSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { join, relative } from "node:path";
 import { describe, expect, it } from "vitest";
+import { CONFINED } from "../../../scripts/tests/confinement.mjs";
 import { sourcesOf, testFiles } from "../../../scripts/tests/imports.mjs";
-import { needsOf, packagesFor, prerequisitesOf, stagesFor, suiteOf } from "../../../scripts/tests/needs.mjs";
+import { needsOf, packagesFor, prerequisitesOf, projectOf, stagesFor, suiteOf } from "../../../scripts/tests/needs.mjs";
 import { LATEST_RELEASE } from "../../../scripts/tests/releases.mjs";
 import { Tally } from "../../../scripts/tests/tally.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
@@ -72,6 +75,19 @@ it("keeps a test from running a program that it hasn't declared", () => {
     status: 127,
     stderr: expect.stringContaining("@needs openssl"),
   });
+});
+
+it("keeps TUN, privileges and IPv6 from a test that hasn't declared them, always in the gate", async () => {
+  if (process.env[CONFINED] !== "1") return expect(process.env.WEFT_TEST_STRICT).not.toBe("1");
+  const capabilities = BigInt(`0x${/^CapEff:\s*(\w+)/m.exec(readFileSync("/proc/self/status", "utf8"))![1]}`);
+  const dacOverrideSetgidSetuid = 0b1100_0010n;
+  expect([existsSync("/dev/net/tun"), capabilities & ~dacOverrideSetgidSetuid]).toEqual([false, 0n]);
+  await expect(once(createServer().listen(0, "::1").unref(), "listening")).rejects.toThrow(/EADDRNOTAVAIL|EAFNOSUPPORT/);
+});
+
+it("gives privileges only to the tests that declare a need for them", () => {
+  const isPrivileged = (file: string): boolean => ["host", "kernel"].includes(projectOf(file));
+  expect(testFiles().filter((file) => isPrivileged(file) !== needsOf(file).includes("namespaces"))).toEqual([]);
 });
 
 describe("npm test", () => {

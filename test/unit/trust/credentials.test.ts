@@ -1,5 +1,5 @@
 // Who is let in, and as whom: gRPC servers and clients on loopback with certificates of one cluster and of another.
-// @needs openssl
+// @needs openssl ipv6
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
 // The first step of joining, against real servers: a manager, a worker, another cluster, other programs, and nobody.
+// @needs ipv6
 import { createHash, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";

@@ -1,4 +1,5 @@
 // A host that joins while its interface has a temporary IPv6 address that can't be used yet.
+// @needs ipv6
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import os, { type NetworkInterfaceInfo } from "node:os";

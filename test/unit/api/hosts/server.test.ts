@@ -1,5 +1,6 @@
 // The cluster's port with real certificates: a manager and workers on loopback, who is let in, and what ends a stream.
 
+// @needs ipv6
 import { createHash, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";

@@ -1,4 +1,5 @@
 // The member of an etcd that a manager founds: who gets in, and what remains of it.
+// @needs ipv6
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,0 +1,31 @@
+// Takes from a test what it hasn't declared (needs.mjs), although this machine has it: TUN, root's capabilities, the machine's network
+// and IPv6. A test that depends on one of them then fails for its author and in the gate, instead of only in somebody's container.
+//
+// Setting this up needs root. test/support/vitest/confined-pool.ts starts vitest's workers with these prefixes.
+import { statSync } from "node:fs";
+import { failureOf } from "../namespaces.mjs";
+import { ROOT } from "../steps.mjs";
+
+/** "1" tells vitest.config.ts to confine the workers. */
+export const CONFINED = "WEFT_TEST_CONFINED";
+
+/**
+ * Returns the prefix of a confined command. The command keeps its pid, so that signals reach it.
+ * @param {{ hasIpv6: boolean }} loopback
+ * @returns {string[]}
+ */
+export function confinement({ hasIpv6 }) {
+  // A test may become another user. Root may work in a checkout that belongs to somebody else.
+  const kept = ["setuid", "setgid", ...(statSync(ROOT).uid === 0 ? [] : ["dac_override"])];
+  const script = [
+    "mount -t tmpfs tmpfs /dev/net",
+    // A kernel without IPv6 has no such file.
+    `for file in /proc/sys/net/ipv6/conf/lo/disable_ipv6; do [ ! -e $file ] || echo ${hasIpv6 ? 0 : 1} > $file; done`,
+    "ip link set lo up",
+    `exec setpriv --inh-caps -all --bounding-set -all,${kept.map((name) => `+${name}`).join(",")} "$@"`,
+  ];
+  return ["unshare", "--mount", "--net", "sh", "-ec", script.join("\n"), "sh"];
+}
+
+/** Returns why tests can't be confined on this machine, or null. */
+export const confinementProblem = () => failureOf([...confinement({ hasIpv6: false }), process.execPath, "--version"]);
