@@ -210,7 +210,11 @@ test("running sandboxes follow the host's resolv.conf, unless theirs was edited;
   await expect.poll(() => read("one")).toBe("nameserver 127.0.0.11\nsearch vpn.example\noptions ndots:0");
   await expect.poll(() => read("plain")).toBe("nameserver 192.0.2.53\nsearch vpn.example");
   expect(await isAskedAgain()).toBe(true);
-  expect(Number(await daemon.must("dns", "flush"))).toBeGreaterThan(0);
+  // The daemon empties the cache once more when it next looks at the routes, because those to the new servers are different.
+  await eventually("`dns flush` counts the kept answer", async () => {
+    await short(one, "kept.example");
+    return Number(await daemon.must("dns", "flush")) > 0;
+  });
   expect(await isAskedAgain()).toBe(true);
   writeFileSync(resolvConf, "nameserver 127.0.0.53\nnameserver 127.0.0.54\nsearch host.example\noptions timeout:10\n");
   await eventually("all have the old one", async () => (await read("plain")).includes("host.example"));
