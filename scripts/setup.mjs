@@ -136,12 +136,21 @@ async function installed(name) {
   }
 }
 
+/** A WebAssembly module with one SIMD instruction. */
+const WITH_SIMD = "0061736d010000000105016000017b030201000a080106004100fd0f0b";
+
 function checkNode() {
   const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   const [wantMajor = 0, wantMinor = 0] = NODE_MIN;
   if (major < wantMajor || (major === wantMajor && minor < wantMinor)) {
     throw new StepError(
       `Node ${process.versions.node} is too old: Weft needs ${NODE_MIN.join(".")} or newer (20, 22, 24 and 26 are tested)`,
+    );
+  }
+  // As src/base/cpu.ts does, which isn't built yet.
+  if (process.arch === "x64" && !WebAssembly.validate(Buffer.from(WITH_SIMD, "hex"))) {
+    throw new StepError(
+      "this CPU lacks SSE4.1, which Weft's engine needs: set the VM's CPU type to `host` or `x86-64-v2-AES`, then shut the VM down and start it again",
     );
   }
   return `Node ${process.versions.node}`;

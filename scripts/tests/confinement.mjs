@@ -3,11 +3,16 @@
 //
 // Setting this up needs root. test/support/vitest/confined-pool.ts starts vitest's workers with these prefixes.
 import { statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname } from "node:path";
 import { failureOf } from "../namespaces.mjs";
 import { ROOT } from "../steps.mjs";
 
 /** "1" tells vitest.config.ts to confine the workers. */
 export const CONFINED = "WEFT_TEST_CONFINED";
+
+/** Reports whether root owns the path and all folders above it. @param {string} path @returns {boolean} */
+const isRoots = (path) => statSync(path).uid === 0 && (path === "/" || isRoots(dirname(path)));
 
 /**
  * Returns the prefix of a confined command. The command keeps its pid, so that signals reach it.
@@ -15,8 +20,8 @@ export const CONFINED = "WEFT_TEST_CONFINED";
  * @returns {string[]}
  */
 export function confinement({ hasIpv6 }) {
-  // A test may become another user. Root may work in a checkout that belongs to somebody else.
-  const kept = ["setuid", "setgid", ...(statSync(ROOT).uid === 0 ? [] : ["dac_override"])];
+  // A test may become another user. Root may use a checkout or a Node in somebody else's home folder.
+  const kept = ["setuid", "setgid", ...([ROOT, process.execPath, tmpdir()].every(isRoots) ? [] : ["dac_override"])];
   const script = [
     "mount -t tmpfs tmpfs /dev/net",
     // A kernel without IPv6 has no such file.
