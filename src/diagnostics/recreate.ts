@@ -8,9 +8,13 @@
 // test/nightly/installed-readme.test.ts runs these steps on a database, and docker-suggestions.test.ts with the oldest and newest Compose.
 import { command, type Phrase, say } from "../base/phrase.ts";
 
-/** A command line for the project's folder. `networks`: Docker's names. */
+/** The first two steps, for the project's folder. A running service of a profile would keep its network. `networks`: Docker's names. */
+export const removalLine = (networks: readonly string[], compose = "docker compose"): string =>
+  `${compose} --profile '*' stop; docker network rm ${networks.join(" ")}`;
+
+/** All steps. The last one also runs after a failure, such as for a network that an earlier attempt has removed. */
 export const recreateLine = (networks: readonly string[], compose = "docker compose"): string =>
-  `${compose} stop && docker network rm ${networks.join(" ")} && ${compose} up -d --force-recreate`;
+  `${removalLine(networks, compose)}; ${compose} up -d --force-recreate`;
 
 /** The same as a step of a message. */
 export const recreateCommand = (...networks: string[]): Phrase => say`${command(recreateLine(networks))}`;

@@ -212,6 +212,27 @@ it("gives a list to a job that only runs with `docker compose run`, and its advi
   expect((await suggested("jobs")).job).toBe("api.example.org:80");
 });
 
+it("applies the lists beside profiles, and can be repeated after another container has kept a network", async () => {
+  const must = (line: string): Promise<string> => projects.must(line, "tools");
+  const services = {
+    db: service({ volumes: [...VOLUMES, "/data"], networks: ["default", "back"] }),
+    admin: service({ profiles: ["admin"], networks: ["back"] }),
+    report: service({ profiles: ["reports"], networks: ["back"] }),
+  };
+  projects.write("tools/compose.yaml", stringify({ services, networks: { back: {} } }));
+  await must("docker compose --profile '*' up -d && docker compose stop -t 0 report");
+  await inside("tools-db-1", "echo first order >/data/orders");
+  const applying = applyingIn(await must("weft policy suggest tools --write"));
+
+  await must("docker run -d --name guest --network tools_back clients httpd -f");
+  await projects.try(applying, "tools");
+  await must(`docker rm -f guest; ${applying}`);
+  expect((await must("docker ps --filter name=tools --format '{{.Names}}' | sort | xargs")).trim()).toBe("tools-admin-1 tools-db-1");
+  expect((await must("docker network inspect --format '{{.Driver}}' tools_back tools_default | xargs")).trim()).toBe("weft weft");
+  expect((await inside("tools-db-1", "cat /data/orders")).trim()).toBe("first order");
+  await must("docker start tools-report-1 && docker compose --profile '*' down -t 0");
+});
+
 it("leads from a shared bridge to lists between its neighbours, and Traefik keeps working", async () => {
   const site = (name: string, networks: string[]): object =>
     service({ networks, expose: [80], labels: [`traefik.http.routers.${name}.rule=Host(\`${name}\`)`] });

@@ -97,7 +97,14 @@ export function changesIn(files: Files, env: Variables): { readonly changes: Cha
   return { changes, warnings: [...warnings] };
 }
 
-/** The same, and also if the files have no list. */
+/** The names of the services that only start with a profile, or by name. */
+export function profiledIn(files: Files): string[] {
+  const documents = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)));
+  const services = documents.flatMap(([document]) => Object.entries(fieldsOf(fieldsOf(document).services)));
+  return services.flatMap(([name, service]) => (Object.keys(fieldsOf(fieldsOf(service).profiles)).length > 0 ? name : []));
+}
+
+/** Like `changesIn`, but also throws if the files have no list. */
 export function listsIn(files: Files, env: Variables): ReturnType<typeof changesIn> {
   // The shell empties a file before the command runs whose output goes there.
   const empty = files.find(([name, bytes]) => textOf(name, bytes).trim() === "");

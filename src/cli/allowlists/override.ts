@@ -154,11 +154,19 @@ const isOfFirstCompose = ({ suggested }: Suggestion): boolean => suggested.some(
 export const movedNetworks = ({ networks }: Suggestion): string[] =>
   networks.flatMap(({ name, driver }) => (driver === "weft" ? [] : name));
 
-/** The command line that applies the written lists. */
-export function applyLine(suggestion: Suggestion): string {
+/** The command line that applies the written lists. `profiled`: the services that a plain `up` leaves out, as far as they are known. */
+export function applyLine(suggestion: Suggestion, profiled: readonly Service[] = []): string {
   const compose = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
   const moved = movedNetworks(suggestion);
-  return moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`;
+  const lines = [moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`];
+  // Only a running container has addresses. A stopped one would still refer to the removed network.
+  const running = profiled.filter(({ addresses }) => addresses.length > 0);
+  const stopped = profiled.filter(({ addresses, networks }) => addresses.length === 0 && networks.length > 0);
+  const flags = moved.length > 0 ? "--force-recreate --no-deps" : "--no-deps";
+  const names = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
+  if (running.length > 0) lines.push(`${compose} up -d ${flags} ${names(running)}`);
+  if (stopped.length > 0) lines.push(`${compose} up --no-start ${flags} ${names(stopped)}`);
+  return lines.join("; ");
 }
 
 const FOR_PANEL = [
@@ -169,7 +177,10 @@ const FOR_PANEL = [
 export function overrideText(project: string, suggestion: Suggestion, isForPanel = false): string {
   const { suggested, networks, skipped, warnings, steps } = suggestion;
   const isFirstCompose = isOfFirstCompose(suggestion);
-  const applying = ["In the project's folder, run:", `  weft policy suggest ${project} --write && ${applyLine(suggestion)}`];
+  const applying = [
+    `In the project's folder, run \`weft policy suggest ${project} --write\`, and then the command that it prints. Without profiles, that is:`,
+    `  ${applyLine(suggestion)}`,
+  ];
   const head = [
     `Allowlists for project ${project}, from its history. Read them: they also allow what an intruder did.`,
     ...(isForPanel ? FOR_PANEL : applying),

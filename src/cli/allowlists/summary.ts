@@ -1,6 +1,6 @@
 // What `weft policy suggest --write` prints: the new entries, the notes that a printed override has as comments, and how to apply the file.
 import { applyLine, movedNetworks, type Suggestion } from "./override.ts";
-import { shortName } from "./project.ts";
+import { type Service, shortName } from "./project.ts";
 
 /** Compose reads the file from now on. If it finds another driver there, even `run` stops the services that it needs, and then fails. */
 const PENDING = [
@@ -8,7 +8,8 @@ const PENDING = [
   "can stop your services, also those of cron jobs and update scripts. Don't use `down`: anonymous volumes would start empty.",
 ];
 
-export function summary(file: string, isChanged: boolean, suggestion: Suggestion): string {
+/** `profiled`: the services with containers that belong to a profile. */
+export function summary(file: string, isChanged: boolean, suggestion: Suggestion, profiled: readonly Service[]): string {
   const lines = suggestion.suggested.flatMap(({ service, entries, added, notes, isNew }) => [
     `${shortName(service.name)}: ${isNew ? entries.join(", ") : `added ${added.join(", ") || "nothing"}`}`,
     ...notes.map((note) => `  ${note}`),
@@ -20,6 +21,6 @@ export function summary(file: string, isChanged: boolean, suggestion: Suggestion
   } else lines.push(`${file} needs no change.`);
   const isMoving = movedNetworks(suggestion).length > 0;
   if (isMoving) lines.push(...PENDING);
-  if (isMoving || isChanged) lines.push(`To apply it, run \`${applyLine(suggestion)}\``);
+  if (isMoving || isChanged) lines.push(`To apply it, run \`${applyLine(suggestion, profiled)}\``);
   return `${lines.join("\n")}\n`;
 }

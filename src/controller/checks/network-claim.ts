@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { alreadyExists, forbidden, invalidArgument } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
-import { RENAME_CAUTION } from "../../diagnostics/recreate.ts";
+import { RENAME_CAUTION, removalLine } from "../../diagnostics/recreate.ts";
 import { COMMON_OPTIONS } from "../../drivers/options.ts";
 import { configure, isAny } from "../../ipam/subnets.ts";
 import { containsPrefix, parsePrefix } from "../../net/prefix.ts";
@@ -142,6 +142,6 @@ export function checkSameNetwork(context: Drivers, network: NetworkRecord, claim
   const remedy =
     hosts.length === 0
       ? `remove what \`weft network inspect ${network.name}\` lists on it, and start the project again`
-      : `use the same settings on all hosts. To change them, first run \`docker compose stop && docker network rm ${claim.composeName}\` on all of them, and then start the project with --force-recreate`;
+      : `use the same settings on all hosts. To change them, first run \`${removalLine([claim.composeName])}\` on all of them, and then start the project with --force-recreate`;
   throw invalidArgument(`network ${network.name} has ${difference[0]}${on}, but this file has ${difference[1]}: ${remedy}`);
 }

@@ -8,7 +8,7 @@ import { addressInUse, alreadyExists, forbidden, invalidArgument, unavailable, W
 import { render } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ClaimsView } from "../../../cluster/view.ts";
-import { RENAME_CAUTION, recreateLine } from "../../../diagnostics/recreate.ts";
+import { RENAME_CAUTION, recreateLine, removalLine } from "../../../diagnostics/recreate.ts";
 import { type Claimant, isProjectNetwork, type NetworkClaim, PROJECT_NETWORK_LABEL } from "../../../records/network-claims.ts";
 import type { PolicyRecord } from "../../../records/policies.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
@@ -162,7 +162,7 @@ function inTermsOfCompose(
   const here = manager === undefined ? "this host" : `host ${manager}`;
   if (error.code === "ALREADY_EXISTS") {
     return alreadyExists(
-      `${here} has a network ${composeName} of its own: run \`docker compose stop && docker network rm ${composeName}\` there first, or choose another name with \`name:\` or \`-p\`. ${RENAME_CAUTION}`,
+      `${here} has a network ${composeName} of its own: run \`${removalLine([composeName])}\` there first, or choose another name with \`name:\` or \`-p\`. ${RENAME_CAUTION}`,
     );
   }
   const { address, overlaps } = error.facts;

@@ -2,6 +2,7 @@
 import { notFound, type WeftError } from "../../../base/errors.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../../../diagnostics/diagnostic.ts";
+import { removalLine } from "../../../diagnostics/recreate.ts";
 import { isDoor } from "../../../records/doors.ts";
 import { isOfProject } from "../../../records/project-networks.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
@@ -29,7 +30,7 @@ const missingService = (name: string): WeftError =>
 
 function notJoined({ name, composeName = name, project = name }: NetworkRecord): Diagnostic {
   const warn = diagnostic("project-not-joined", name);
-  return warn`project ${project} started before this host joined the cluster, so its network ${name} doesn't reach the other hosts: ${remedy`run ${command(`docker compose stop && docker network rm ${composeName}`)} in that project, and start its services again with --force-recreate. It then shares its names with any other project ${project} in the cluster. To keep it apart, remove its \`ipam\` line first`}`;
+  return warn`project ${project} started before this host joined the cluster, so its network ${name} doesn't reach the other hosts: ${remedy`run ${command(removalLine([composeName]))} in that project, and start its services again with --force-recreate. It then shares its names with any other project ${project} in the cluster. To keep it apart, remove its \`ipam\` line first`}`;
 }
 
 /** A network that this host lacks, or couldn't change the last time, needs the whole step. */
