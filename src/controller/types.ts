@@ -329,6 +329,8 @@ export interface DoorHost {
   dialled?(address: string): readonly Dialled[];
   /** The names for which the door has a certificate that containers can use. */
   localNames?(): ReadonlySet<string>;
+  /** Reports whether a web server on this host has the usual ports, and forwards to the door. */
+  isBehindProxy?(): boolean;
   /** Tells the door at once which containers have an allowlist or published ports. Throws if that fails. */
   followAllowlists?(): void;
 }

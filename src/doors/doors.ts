@@ -16,7 +16,7 @@ import type { NodeRow } from "../cluster/rows.ts";
 import type { Dialled, DomainPorts, DoorHost } from "../controller/types.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../diagnostics/diagnostic.ts";
 import { checkDomainName, covers, isPrivateName } from "../net/domain.ts";
-import { DOOR, DOOR_LABEL, mayBeDoor } from "../records/doors.ts";
+import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { permits } from "../trust/site-authority.ts";
 import { whyApart } from "./apart.ts";
@@ -117,6 +117,11 @@ export class Doors implements DoorHost {
 
   localNames(): ReadonlySet<string> {
     return this.reconciler.localNames;
+  }
+
+  isBehindProxy(): boolean {
+    const { httpPort, httpsPort, trust } = this.#options.config.door;
+    return httpPort !== USUAL_BINDING.httpPort && httpsPort !== USUAL_BINDING.httpsPort && trustsLoopback(trust);
   }
 
   followAllowlists(): void {
@@ -378,10 +383,17 @@ export class Doors implements DoorHost {
     ].filter((one) => one !== null);
   }
 
-  /** Replaces the errors about the door's ports in this host's firewall with a note, if no visitor needs these ports. */
+  /**
+   * Replaces the errors about the door's ports in this host's firewall with a note, if no visitor needs these ports. Behind a
+   * proxy on this host, they are meant to be closed.
+   */
   async withoutFalseAlarms(all: readonly Diagnostic[]): Promise<readonly Diagnostic[]> {
     const { doors } = this.#options.controller;
-    const blocked = doors.blockedPorts();
+    const blocked = doors.blockedPorts(true);
+    if (this.isBehindProxy()) {
+      const closed = [...blocked, ...doors.blockedPorts(false)];
+      return all.filter((one) => !closed.includes(one));
+    }
     if (blocked.length === 0) return all;
     const names = doors.servicesWithDomains().flatMap(({ domains = [] }) => domains.map(({ name }) => name));
     if (!(await this.#isUnvisited([...new Set(names)], this.reconciler.hosts(true)))) return all;

@@ -61,12 +61,14 @@ export const DOORS = {
   /** The warning about a firewall on this host that drops visitors of this port of the door. Sites work without port 80. */
   firewall(context: Context, isShared?: boolean, port = 443): string | null {
     const service = doorService(context, isShared);
+    // The proxy's requests come from this host, so rules for single ports don't concern them.
+    if (service && context.door.host?.isBehindProxy?.() && blockedBefore(context, service).every((one) => one.port)) return null;
     const only = service && { ...service, ports: service.ports.filter((one) => one.port === port) };
     return only && firewallBefore(context, only) && firewallBefore(context, service);
   },
-  /** The warnings about single ports of the cluster's door. */
-  blockedPorts(context: Context): Diagnostic[] {
-    const service = doorService(context, true);
+  /** The warnings about single ports of the cluster's door, or of this host's own. */
+  blockedPorts(context: Context, isShared: boolean): Diagnostic[] {
+    const service = doorService(context, isShared);
     return service === null ? [] : blockedBefore(context, service).flatMap(({ port, warning }) => (port === undefined ? [] : warning));
   },
   sandboxes: doorSandboxes,

@@ -315,7 +315,7 @@ describe("a firewall that closes the front door's ports on the worker", () => {
   const error = diagnostic("firewall-blocks-port")`ufw blocks port 443`;
 
   /** Returns a function that reads the worker's diagnostics, while every name has this address. */
-  async function withRecord(address: string): Promise<() => Promise<readonly Diagnostic[]>> {
+  async function withRecord(address: string, door: Partial<Config["door"]> = {}): Promise<() => Promise<readonly Diagnostic[]>> {
     const server = createSocket("udp4").bind(0, "127.0.0.1");
     onTestFinished(() => void server.close());
     server.on("message", (query, { port }) => {
@@ -330,7 +330,8 @@ describe("a firewall that closes the front door's ports on the worker", () => {
     await done(manager.controller.doors.openService(true));
     const interfaceNames = worker.nat.plan.networks.map(({ interfaceName }) => interfaceName);
     worker.nat.blocked = [{ interfaceNames, port: { protocol: "tcp", hostPort: 443 }, warning: error }];
-    const doors = await doorsOf(worker);
+    const doors = await doorsOf(worker, door);
+    worker.controller.doors.attach(doors);
     return () => doors.withoutFalseAlarms(worker.nat.blocked.map(({ warning }) => warning));
   }
 
@@ -340,10 +341,17 @@ describe("a firewall that closes the front door's ports on the worker", () => {
     await expectRemedy("door-ports-unused", read, () => (worker.nat.blocked = []));
   });
 
+  it("closes no site and stops no certificate behind a proxy on that host", async () => {
+    const read = await withRecord("192.0.2.2", { httpPort: 8081, httpsPort: 8443, trust: ["127.0.0.1/32"] });
+    expect(await read()).toEqual([]);
+    expect(worker.controller.doors.firewall()).toBeNull();
+  });
+
   it.each([
     ["the worker", "192.0.2.2"],
     ["a proxy", "203.0.113.9"],
   ])("is an error if they lead to %s", async (_, address) => {
     expect(await (await withRecord(address))()).toEqual([error]);
+    expect(worker.controller.doors.firewall()).toContain("ufw blocks port 443");
   });
 });
