@@ -2,7 +2,9 @@
 // this command.
 import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.ts";
 import type { NodeDrain__Output } from "../api/generated/weft/v1/NodeDrain.ts";
+import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { linkedController } from "../base/waiting.ts";
+import { DOOR_LABEL } from "../records/doors.ts";
 import type { CliSession } from "./session.ts";
 
 const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
@@ -87,11 +89,17 @@ async function aloneWarning(session: CliSession, service: string, host: string):
     .filter((one) => one.host === host && one.state === "serving")
     .map(({ sandboxName }) => sandboxName);
   const shown = found?.displayName || service;
+  const serving = `${members.length === 0 ? "those" : listed(members)} on ${host} ${members.length === 1 ? "keeps" : "keep"} serving`;
+  return `warning: service ${shown} has no members on other hosts, so ${serving}. ${replacement(service, found)}`;
+}
+
+/** Says whether and how another host can take over. */
+function replacement(name: string, service: Service__Output | null): string {
+  if (!service?.cluster) return "It isn't on a network of the cluster, so no other host can take over";
+  if (DOOR_LABEL in service.labels) return "To give another host a front door, run `weft node update --door on HOST`";
   // Without --no-deps, Compose would also start a second database there.
-  const start = found?.project ? `docker compose up -d --no-deps ${shown.replace(/.*\//, "")}` : `weft run --service ${service}`;
-  return (
-    `warning: service ${shown} has no members on other hosts, so ${members.length === 0 ? "those" : listed(members)} on ${host} ` +
-    `${members.length === 1 ? "keeps" : "keep"} serving until it has some. Volumes stay on their host, so a copy elsewhere would ` +
-    `get the visitors without the data. Only if the service stores nothing, start it on another host with \`${start}\``
-  );
+  const start = service.project
+    ? `docker compose up -d --no-deps ${service.displayName.replace(/.*\//, "")}`
+    : `weft run --service ${name} -- COMMAND`;
+  return `Volumes stay on their host, so a copy elsewhere would get the visitors without the data. Only if the service stores nothing, start it on another host with \`${start}\``;
 }

@@ -14,7 +14,9 @@ vi.setConfig({ testTimeout: 300_000, hookTimeout: 400_000 });
 const SOON = { timeout: 90_000, interval: 250 };
 const BLOCKS = codeOf("README.md");
 const COMMANDS = BLOCKS.flatMap(({ steps }) => steps.map(({ command }) => command));
-const RECREATE = COMMANDS.find((command) => command.includes("network rm"))!;
+const RECREATE = BLOCKS.find(({ text }) => text.includes("network rm"))!
+  .text.trim()
+  .replaceAll("\n", " && ");
 const START_ON_B = COMMANDS.find((command) => command.includes("--no-deps"))!;
 
 const DATABASE = `services:
@@ -112,6 +114,8 @@ it("warns against a second database when the only host of the site is drained", 
   const said = await a.must("weft node update --availability drain a");
   await a.must("weft node update --availability active a");
   expect(said).toContain(`Only if the service stores nothing, start it on another host with \`${START_ON_B}\``);
+  expect(said).toContain("run `weft node update --door on HOST`");
+  expect(said).not.toContain("weft run");
 });
 
 it("runs a second web on the other host, with the first one's database", async () => {

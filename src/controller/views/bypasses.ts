@@ -4,6 +4,7 @@ import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say 
 import { tryParseAddress } from "../../net/address.ts";
 import type { Direction } from "../../policy/policies.ts";
 import { HOST } from "../../policy/stations.ts";
+import { composeNamesOf } from "../../records/projects.ts";
 import type { ForeignNetwork, SandboxRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import { type EndpointView, viewEndpoints } from "../plan/endpoints.ts";
@@ -73,8 +74,14 @@ function foreignWarning(context: Records, sandbox: SandboxRecord, foreign: Forei
   const start = `Docker's network ${foreign.name} carries the`;
   const [warn, leave] = [diagnostic("rules-bypassed", name), disconnect(foreign, name)];
   if (foreign.name === GATEWAY_BRIDGE) return warn`${start} outbound traffic and the ports ${past}: ${ONLY_WEFT}`;
+  // Compose would connect the container again at its next `up`.
+  const project = composeNamesOf(sandbox)?.project;
+  const separate =
+    project === undefined || foreign.driver !== "bridge"
+      ? remedy`connect those that it needs to a Weft network, and ${leave}`
+      : remedy`remove that network from its service in the Compose file, or move it to Weft with the steps that ${command(`weft policy suggest ${project}`)} prints`;
   if (foreign.defaultRoutes.length === 0)
-    return warn`container ${name} and its neighbours on Docker's network ${foreign.name} reach each other past ${someOf(rules)}: ${remedy`connect those that it needs to a Weft network, and ${leave}`}`;
+    return warn`container ${name} and its neighbours on Docker's network ${foreign.name} reach each other past ${someOf(rules)}: ${separate}`;
   const exit = exitOf(context, sandbox, 4)?.own;
   return exit === undefined
     ? warn`${start} outbound traffic and the ports ${past}: ${remedy`give a Weft network that isn't internal the highest gw_priority and restart the container, or ${leave}`}`

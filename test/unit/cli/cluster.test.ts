@@ -422,7 +422,7 @@ describe("weft node", () => {
     });
     drains({ state: "needed", members: 0, open: 0, services: ["web"] });
     expect((await weft(update)).stderr).toMatch(
-      /^weft: warning: service web has no members on other hosts, so those on old-1 keep serving/,
+      /^weft: warning: service web has no members on other hosts, so those on old-1 keep serving\. .* no other host can take over\n/,
     );
     expect((await weft("node inspect --pretty old-1")).stdout).toMatch(/\navailability +drain: needed, because no other host serves web\n/);
     drains({ state: "draining", members: 1, open: 2, services: [] });
