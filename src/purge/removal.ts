@@ -51,8 +51,10 @@ async function networksInUse({ docker }: Settings): Promise<string[]> {
 
 function remedyFor({ Name, Labels }: NetworkAnswer): string {
   const project = Labels?.[PROJECT_LABEL];
-  if (project !== undefined) return `run \`docker compose --project-name ${project} down\``;
-  return `remove its containers${Labels?.[CREATED_LABEL] === undefined ? `, and run \`docker network rm ${Name}\`` : ""}`;
+  // Not `down`: the stopped containers pass their anonymous volumes on (diagnostics/recreate.ts).
+  if (project !== undefined) return `run \`docker compose --project-name ${project} stop; docker network rm ${Name}\``;
+  if (Labels?.[CREATED_LABEL] !== undefined) return "move its containers to another network, or remove them";
+  return `stop its containers, and run \`docker network rm ${Name}\``;
 }
 
 /** Returns the exit code, which isn't 0 while Docker needs Weft. */
@@ -61,6 +63,7 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   if (networks.length === 0) return 0;
   say("weft: not removed, because these Docker networks use it, and Docker can't remove them without it:");
   for (const line of networks) say(line);
+  say("To keep a project with its data, then remove `driver: weft` from its files, and run `docker compose up -d --force-recreate`.");
   say("To remove Weft anyway, first run `systemctl stop weft.service weft.socket weft-docker.socket`.");
   return EXIT_IN_USE;
 }

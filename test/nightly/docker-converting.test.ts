@@ -118,3 +118,15 @@ it("gets an anonymous volume back that `down` has left behind", async () => {
   await host.must("cd blog && docker compose up -d");
   expect(await inDb("cat /data/posts")).toBe("first post");
 });
+
+it("keeps an anonymous volume through the steps that the package's removal advises", async () => {
+  const file = 'services: { db: { image: redis, volumes: ["/data"] } }';
+  await host.write("wiki/compose.yaml", `${file}\nnetworks: { default: { driver: weft } }`);
+  await host.must("cd wiki && docker compose up -d && docker exec wiki-db-1 sh -c 'echo first page > /data/pages'");
+  const { output } = await host.type("sudo apt-get remove --yes weft");
+  await host.must(/wiki_default: run `(.*)`/.exec(output)![1]!);
+  await host.write("wiki/compose.yaml", file);
+  await host.must(`cd wiki && ${/To keep a project with its data.*run `(.*)`/.exec(output)![1]}`);
+  expect(await host.must("docker exec wiki-db-1 cat /data/pages")).toBe("first page");
+  expect(await host.must("docker network inspect --format '{{.Driver}}' wiki_default")).toBe("bridge");
+});

@@ -189,7 +189,7 @@ describe("the removal", () => {
     await host.must("docker network create --driver weft spare");
     const refused = await host.type("sudo apt-get purge --yes weft");
     expect(refused.code).not.toBe(0);
-    expect(refused.output).toContain("shop_default: run `docker compose --project-name shop down`");
+    expect(refused.output).toContain("shop_default: run `docker compose --project-name shop stop; docker network rm shop_default`");
     expect(refused.output).toContain("`docker network rm spare`");
     expect(await host.must("test -x /usr/lib/weft/bin/caddy && weft status")).toMatch(/^state +serving/);
     await siteOpens();

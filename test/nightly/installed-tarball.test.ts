@@ -8,7 +8,7 @@ installationJourney(BY_TARBALL, (machine) => {
   it("refuses an ordinary user, wrong settings, and a removal while Docker needs it", async () => {
     const a = machine();
     expect((await a.type("weft daemon --install")).output).toContain("only root can install");
-    expect((await a.type("sudo weft daemon --uninstall")).output).toContain("docker compose --project-name shop down");
+    expect((await a.type("sudo weft daemon --uninstall")).output).toContain("docker compose --project-name shop stop");
     await a.addSettings({ vxlanPort: "many" });
     expect((await a.type("sudo weft daemon --install")).output).toContain("vxlanPort");
     await a.addSettings({ vxlanPort: undefined });
