@@ -16,15 +16,18 @@ export const removalLine = (networks: readonly string[], compose = "docker compo
 export const recreateLine = (networks: readonly string[], compose = "docker compose"): string =>
   `${removalLine(networks, compose)}; ${compose} up -d --force-recreate`;
 
-/** The same as a step of a message. */
-export const recreateCommand = (...networks: string[]): Phrase => say`${command(recreateLine(networks))}`;
+/** Follows these steps in a message. The daemon doesn't know how the user runs Compose, and the first step stops all profiles. */
+export const AS_USUAL = "in the project's folder, with your usual -f and -p options, and with your --profile options for `up`";
+
+/** All steps as a part of a message. */
+export const recreateCommand = (...networks: string[]): Phrase => say`${command(recreateLine(networks))} ${AS_USUAL}`;
 
 /** For a network that may not be a project's. */
-export const recreateNetwork = (network: string): Phrase =>
-  say`recreate that network, in a Compose project with ${recreateCommand(network)}`;
+export const recreateNetwork = (network: string): Phrase => say`recreate that network: for Compose, run ${recreateCommand(network)}`;
 
 /** Follows advice to remove a network with `docker network rm`. */
-export const AROUND_REMOVAL = "For a project, run `docker compose stop` before, and `docker compose up -d --force-recreate` afterwards";
+export const AROUND_REMOVAL =
+  "For a project, run `docker compose stop` before, and `docker compose up -d --force-recreate` afterwards, both with your usual options";
 
 /** Follows advice that needs `docker compose down`. */
 export const DOWN_CAUTION = "After `down`, anonymous volumes start empty, so back up their data first";

@@ -130,6 +130,15 @@ it("runs a second web on the other host, with the first one's database", async (
   expect(await a.must("weft status --cluster")).not.toMatch(/^(warning|error)/m);
 });
 
+it("advises no second database there when the lists change", async () => {
+  await b.must("weft observe on");
+  await inShop(b, "rm compose.override.yaml && sed -i /weft.egress/d compose.yaml");
+  const applying = /^To apply it, run `(.*)`$/m.exec(await inShop(b, "weft policy suggest shop --write"))![1]!;
+  expect(applying).toBe(START_ON_B);
+  await inShop(b, applying);
+  await expectRowsAfter("lists on the second host", b);
+});
+
 it("stays with that database after a plain `up -d` there", async () => {
   await inShop(b, "docker compose up -d");
   await expect.poll(() => b.must("weft status"), SOON).toContain("is a second copy of shop/db");

@@ -40,8 +40,8 @@ function registerSuggest(parent: Command, host: CliRun): void {
     async run(session, [name], { since, write, labels = false }) {
       // These have large libraries.
       const [{ overrideText, suggest }, { amended, pathsFor, replaceFile }] = [await import("./override.ts"), await import("./amend.ts")];
-      const [{ filesAt }, { changesIn, profiledIn }] = [await import("../policy-files.ts"), await import("./compose-files.ts")];
-      const { summary } = await import("./summary.ts");
+      const [{ filesAt }, { changesIn }] = [await import("../policy-files.ts"), await import("./compose-files.ts")];
+      const { summary, usageOf } = await import("./summary.ts");
       const { target = "", paths = [] } = write === undefined ? {} : pathsFor(write, session.host.env);
       const files = await filesAt(paths, session.host);
       const changes = target === "" ? noChanges() : changesIn(files, session.host.env).changes;
@@ -60,9 +60,9 @@ function registerSuggest(parent: Command, host: CliRun): void {
       const text = target === "" ? null : amended(target, files, suggestion, Override);
       if (text !== null) replaceFile(target, text);
       const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
-      const inProfiles = profiledIn(files);
-      const profiled = project.services.filter((one) => inProfiles.includes(shortName(one.name)));
-      session.printObject(fields, () => (target === "" ? Override : summary(target, text !== null, suggestion, profiled)));
+      session.printObject(fields, () =>
+        target === "" ? Override : summary(target, text !== null, suggestion, usageOf(project, target, files)),
+      );
       if (!session.host.stdoutIsTerminal || target !== "") session.reportWarnings([...skipped, ...warnings]);
     },
   })

@@ -97,11 +97,12 @@ export function changesIn(files: Files, env: Variables): { readonly changes: Cha
   return { changes, warnings: [...warnings] };
 }
 
-/** The names of the services that only start with a profile, or by name. */
-export function profiledIn(files: Files): string[] {
-  const documents = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)));
-  const services = documents.flatMap(([document]) => Object.entries(fieldsOf(fieldsOf(document).services)));
-  return services.flatMap(([name, service]) => (Object.keys(fieldsOf(fieldsOf(service).profiles)).length > 0 ? name : []));
+/** The project's `name:`, and the services that only start with a profile. */
+export function namingIn(files: Files): { readonly name: unknown; readonly profiled: string[] } {
+  const roots = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes))).map(([root]) => fieldsOf(root));
+  const services = roots.flatMap((root) => Object.entries(fieldsOf(root.services)));
+  const profiled = services.flatMap(([name, service]) => (Object.keys(fieldsOf(fieldsOf(service).profiles)).length > 0 ? name : []));
+  return { name: roots.findLast(({ name }) => name !== undefined)?.name, profiled };
 }
 
 /** Like `changesIn`, but also throws if the files have no list. */

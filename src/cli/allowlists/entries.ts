@@ -131,7 +131,10 @@ export function entriesOf(project: Project, service: Service, now: Judge, writte
     .filter(({ client }) => project.serviceAt(client) === service)
     .sort((a, b) => Number(isLookup(a)) - Number(isLookup(b)));
   // Its user may have removed an entry on purpose. But an audit is there to find the missing ones.
-  const isBanned = (flow: Flow): boolean => !(service.audited && flow.row.result === "audited") && now.refusal(flow, ["egress"]) !== null;
+  // A sidecar has rows of its own, but the audit only knows the container whose network it uses.
+  const callOf = ({ server, row }: Flow): string => `${server.name} ${row.protocol} ${row.port}`;
+  const audited = new Set(service.audited ? flows.filter(({ row }) => row.result === "audited").map(callOf) : []);
+  const isBanned = (flow: Flow): boolean => !audited.has(callOf(flow)) && now.refusal(flow, ["egress"]) !== null;
   const missing = flows.filter((one) => words === undefined || written.refusal(one, ["egress"]) !== null);
   const wider = widenings(
     project,

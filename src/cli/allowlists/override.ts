@@ -5,8 +5,8 @@
 //   - It repeats `driver: weft`, `weft.ingress` and `weft.audit`, because it may replace an earlier override that had them.
 //   - It leaves `weft.driver` to the project's own file, where it would otherwise overrule or contradict a later change.
 //   - A list stays where the service has one now, because two differing values would stop the container.
-import { recreateLine } from "../../diagnostics/recreate.ts";
 import { allowlistWords } from "../../policy/words.ts";
+import { applyLine, type Changed, isOfFirstCompose } from "./apply.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
 import { type Network, type Project, type Service, shortName } from "./project.ts";
@@ -19,9 +19,8 @@ export interface Suggested extends Entries {
   readonly isNew: boolean;
 }
 
-export interface Suggestion {
+export interface Suggestion extends Changed {
   readonly suggested: readonly Suggested[];
-  readonly networks: readonly Network[];
   /** The services that get no list, and why. */
   readonly skipped: readonly string[];
   readonly warnings: readonly string[];
@@ -108,7 +107,9 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
   const isUsed = ({ name }: Network): boolean => project.services.some(({ networks }) => networks.includes(name));
   const shared = project.layout.networks.filter((one) => one.driver === "bridge" && !willBeWeft(one) && isUsed(one));
   const steps = shared.flatMap((one) => movingSteps(project, one));
-  return { suggested, skipped, steps, networks: [...changed], warnings: project.doubts(suggested.map(({ service }) => service)) };
+  const isSplit = Object.keys(project.layout.elsewhere).some((name) => !project.services.some((one) => one.name === name));
+  const warnings = project.doubts(suggested.map(({ service }) => service));
+  return { suggested, skipped, steps, networks: [...changed], warnings, ownPart: isSplit ? project.services : null };
 }
 
 const quoted = (text: string): string => JSON.stringify(text).replaceAll("$", "$$$$");
@@ -148,27 +149,6 @@ function networkLines(network: Network, isWhole: boolean): string[] {
   return section(key, [note, "driver: weft", ...section("driver_opts", driverOptions), ...rest]);
 }
 
-const isOfFirstCompose = ({ suggested }: Suggestion): boolean => suggested.some(({ service }) => service.composeVersion.startsWith("1."));
-
-/** Docker's names of the networks that get another driver. */
-export const movedNetworks = ({ networks }: Suggestion): string[] =>
-  networks.flatMap(({ name, driver }) => (driver === "weft" ? [] : name));
-
-/** The command line that applies the written lists. `profiled`: the services that a plain `up` leaves out, as far as they are known. */
-export function applyLine(suggestion: Suggestion, profiled: readonly Service[] = []): string {
-  const compose = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
-  const moved = movedNetworks(suggestion);
-  const lines = [moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`];
-  // Only a running container has addresses. A stopped one would still refer to the removed network.
-  const running = profiled.filter(({ addresses }) => addresses.length > 0);
-  const stopped = profiled.filter(({ addresses, networks }) => addresses.length === 0 && networks.length > 0);
-  const flags = moved.length > 0 ? "--force-recreate --no-deps" : "--no-deps";
-  const names = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
-  if (running.length > 0) lines.push(`${compose} up -d ${flags} ${names(running)}`);
-  if (stopped.length > 0) lines.push(`${compose} up --no-start ${flags} ${names(stopped)}`);
-  return lines.join("; ");
-}
-
 const FOR_PANEL = [
   "Paste the labels and the driver into your stack's file. Stop the stack, and deploy it again.",
   "Panels remove the containers for that, so first move any data in anonymous volumes to named ones.",
@@ -178,7 +158,7 @@ export function overrideText(project: string, suggestion: Suggestion, isForPanel
   const { suggested, networks, skipped, warnings, steps } = suggestion;
   const isFirstCompose = isOfFirstCompose(suggestion);
   const applying = [
-    `In the project's folder, run \`weft policy suggest ${project} --write\`, and then the command that it prints. Without profiles, that is:`,
+    `In the project's folder, run \`weft policy suggest ${project} --write\`, and then the command that it prints. Usually that is:`,
     `  ${applyLine(suggestion)}`,
   ];
   const head = [

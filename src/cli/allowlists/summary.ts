@@ -1,6 +1,9 @@
 // What `weft policy suggest --write` prints: the new entries, the notes that a printed override has as comments, and how to apply the file.
-import { applyLine, movedNetworks, type Suggestion } from "./override.ts";
-import { type Service, shortName } from "./project.ts";
+import { basename, dirname, resolve } from "node:path";
+import { applyLine, movedNetworks, type Usage } from "./apply.ts";
+import { type Files, namingIn } from "./compose-files.ts";
+import type { Suggestion } from "./override.ts";
+import { type Project, shortName } from "./project.ts";
 
 /** Compose reads the file from now on. If it finds another driver there, even `run` stops the services that it needs, and then fails. */
 const PENDING = [
@@ -8,8 +11,16 @@ const PENDING = [
   "can stop your services, also those of cron jobs and update scripts. Don't use `down`: anonymous volumes would start empty.",
 ];
 
-/** `profiled`: the services with containers that belong to a profile. */
-export function summary(file: string, isChanged: boolean, suggestion: Suggestion, profiled: readonly Service[]): string {
+/** Without `name:` or -p, Compose names a project after its folder. The commands would then start a second project. */
+export function usageOf(project: Project, file: string, files: Files): Usage {
+  const { name = basename(dirname(resolve(file))), profiled } = namingIn(files);
+  return {
+    profiled: project.services.filter((one) => profiled.includes(shortName(one.name))),
+    givenName: name === project.name ? undefined : project.name,
+  };
+}
+
+export function summary(file: string, isChanged: boolean, suggestion: Suggestion, usage: Usage): string {
   const lines = suggestion.suggested.flatMap(({ service, entries, added, notes, isNew }) => [
     `${shortName(service.name)}: ${isNew ? entries.join(", ") : `added ${added.join(", ") || "nothing"}`}`,
     ...notes.map((note) => `  ${note}`),
@@ -21,6 +32,6 @@ export function summary(file: string, isChanged: boolean, suggestion: Suggestion
   } else lines.push(`${file} needs no change.`);
   const isMoving = movedNetworks(suggestion).length > 0;
   if (isMoving) lines.push(...PENDING);
-  if (isMoving || isChanged) lines.push(`To apply it, run \`${applyLine(suggestion, profiled)}\``);
+  if (isMoving || isChanged) lines.push(`To apply it, run \`${applyLine(suggestion, usage)}\``);
   return `${lines.join("\n")}\n`;
 }

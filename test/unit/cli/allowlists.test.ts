@@ -207,6 +207,13 @@ describe("in audit mode", () => {
     expect(await listed()).toBe("one.example:443, two.example:443");
   });
 
+  it("takes a sidecar's connection for the one that the audit has reported", async () => {
+    services.push(service("shop/side", { sharesWith: "shop/app" }));
+    record(call("shop/app", "two.example", 443, AUDIT), call("shop/side", "two.example", 443));
+    expect(await listed()).toBe("one.example:443, two.example:443");
+    expect((await weft("suggest shop")).stdout).not.toContain("left out");
+  });
+
   it("leaves out what the service only called before the audit", async () => {
     record(call("shop/app", "evil.example", 443));
     expect(await listed()).toBe("one.example:443");
@@ -319,6 +326,24 @@ describe("suggest --write", () => {
   it("keeps the indentation and the line ends", async () => {
     const before = "services:\r\n    app:\r\n        image: nginx\r\n";
     expect((await write(before)).text).toContain(`${before}        labels:\r\n`);
+  });
+
+  const applying = async (main: string): Promise<string | undefined> =>
+    /^To apply it, run `(.*)`$/m.exec((await write("", main)).stdout)?.[1];
+
+  it("advises commands that keep the volumes, with -p if the files and the folder don't name the project", async () => {
+    const steps = "COMPOSE --profile '*' stop; docker network rm shop_default; COMPOSE up -d --force-recreate";
+    expect(await applying("name: shop\nservices: { app: {}, db: {} }")).toBe(steps.replaceAll("COMPOSE", "docker compose"));
+    expect(await applying("services: { app: {}, db: {} }")).toBe(steps.replaceAll("COMPOSE", "docker compose -p shop"));
+  });
+
+  it("advises commands that bring the services of profiles back as they were", async () => {
+    services.push(service("shop/admin", { addresses: ["10.1.0.9"] }), service("shop/job", { addresses: [] }));
+    const line = await applying("name: shop\nservices: { app: {}, db: {}, admin: { profiles: [a] }, job: { profiles: [b] } }");
+    expect(line?.split("; ").slice(3)).toEqual([
+      "docker compose up -d --force-recreate --no-deps admin",
+      "docker compose up --no-start --force-recreate --no-deps job",
+    ]);
   });
 
   it("writes no override that Compose wouldn't read", async () => {

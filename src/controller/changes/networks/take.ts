@@ -2,7 +2,7 @@
 // everything it needs; on routed networks each has its own ranges.
 import { alreadyExists } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
-import { recreateLine } from "../../../diagnostics/recreate.ts";
+import { AS_USUAL, recreateLine } from "../../../diagnostics/recreate.ts";
 import { shownNetworkName } from "../../../records/projects.ts";
 import { noteParsed } from "../../../records/read.ts";
 import { differOnlyInPolicies, type NetworkRecord, sharedPart } from "../../../records/records.ts";
@@ -24,7 +24,7 @@ export async function takeNetwork(context: Context, row: NetworkRecord): Promise
   if (kept !== undefined) {
     const [same, lost] = kept.name === row.name ? ["name", ""] : ["subnet", ", so the cluster's published ports aren't open here"];
     throw alreadyExists(
-      `this host can't use network ${row.name} of the cluster yet${lost}: its network ${shownNetworkName(kept)} has the same ${same}. Run \`${recreateLine([shownNetworkName(kept)])}\` in that project`,
+      `this host can't use network ${row.name} of the cluster yet${lost}: its network ${shownNetworkName(kept)} has the same ${same}. Run \`${recreateLine([shownNetworkName(kept)])}\` ${AS_USUAL}`,
     );
   }
   await vacateVnis(context, row);

@@ -8,7 +8,7 @@ import { addressInUse, alreadyExists, forbidden, invalidArgument, unavailable, W
 import { render } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ClaimsView } from "../../../cluster/view.ts";
-import { RENAME_CAUTION, recreateLine, removalLine } from "../../../diagnostics/recreate.ts";
+import { AS_USUAL, RENAME_CAUTION, recreateLine, removalLine } from "../../../diagnostics/recreate.ts";
 import { type Claimant, isProjectNetwork, type NetworkClaim, PROJECT_NETWORK_LABEL } from "../../../records/network-claims.ts";
 import type { PolicyRecord } from "../../../records/policies.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
@@ -169,7 +169,7 @@ function inTermsOfCompose(
   if (overlaps !== undefined) {
     const overlap = `on ${here}, ${address} overlaps ${withComposeNames(context, overlaps)}`;
     return addressInUse(
-      `${overlap}: choose another subnet in ipam.config, or leave it out to get a free one, and run \`${recreateLine([composeName])}\``,
+      `${overlap}: choose another subnet in ipam.config, or leave it out to get a free one, and run \`${recreateLine([composeName])}\` ${AS_USUAL}`,
     );
   }
   if (error.code !== "INVALID_ARGUMENT") return error;

@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { addressInUse } from "../../../base/errors.ts";
-import { recreateLine } from "../../../diagnostics/recreate.ts";
+import { AS_USUAL, recreateLine } from "../../../diagnostics/recreate.ts";
 import type { DoorBinding } from "../../../records/doors.ts";
 import { shownNetworkName } from "../../../records/projects.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
@@ -41,6 +41,6 @@ export async function refuseLeftPorts(context: Context, networks: readonly Netwo
   const names = networks.filter(({ id }) => waiting.includes(id)).map(shownNetworkName);
   if (free.sinceMs === null || names.length === 0) return;
   throw addressInUse(
-    `domains need ports ${place.httpPort} and ${place.httpsPort}: ${LEFT_REASON}. To take them now, run \`${recreateLine(names)}\` in the container's project`,
+    `domains need ports ${place.httpPort} and ${place.httpsPort}: ${LEFT_REASON}. To take them now, run \`${recreateLine(names)}\` ${AS_USUAL}`,
   );
 }

@@ -1,0 +1,45 @@
+// The command line that applies suggested allowlists. It follows how the project runs: with which Compose, profiles, name and hosts.
+import { recreateLine } from "../../diagnostics/recreate.ts";
+import { type Network, type Service, shortName } from "./project.ts";
+
+/** What a suggestion (override.ts) changes. */
+export interface Changed {
+  readonly suggested: readonly { readonly service: Service }[];
+  readonly networks: readonly Network[];
+  /** If other hosts have services that this one lacks: the services here. A plain `up` would start a second database. Otherwise null. */
+  readonly ownPart: readonly Service[] | null;
+}
+
+/** What only the project's folder and files tell. */
+export interface Usage {
+  /** The services with containers that belong to a profile. A plain `up` leaves them out. */
+  readonly profiled: readonly Service[];
+  /** The project's name, if Compose needs it as an option. */
+  readonly givenName?: string | undefined;
+}
+
+export const isOfFirstCompose = ({ suggested }: Changed): boolean =>
+  suggested.some(({ service }) => service.composeVersion.startsWith("1."));
+
+/** Docker's names of the networks that get another driver. */
+export const movedNetworks = ({ networks }: Changed): string[] => networks.flatMap(({ name, driver }) => (driver === "weft" ? [] : name));
+
+const namesOf = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
+
+export function applyLine(suggestion: Changed, { profiled, givenName }: Usage = { profiled: [] }): string {
+  const program = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
+  const compose = givenName === undefined ? program : `${program} -p ${givenName}`;
+  const moved = movedNetworks(suggestion);
+  const whole = moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`;
+  const unprofiled = suggestion.ownPart?.filter((one) => !profiled.includes(one));
+  const named = unprofiled?.length === 0 ? profiled : unprofiled;
+  const lines = [named === undefined ? whole : `${whole} --no-deps ${namesOf(named)}`];
+
+  // Only a running container has addresses. A stopped one would still refer to the removed network.
+  const running = profiled.filter(({ addresses }) => addresses.length > 0);
+  const stopped = profiled.filter(({ addresses, networks }) => addresses.length === 0 && networks.length > 0);
+  const flags = moved.length > 0 ? "--force-recreate --no-deps" : "--no-deps";
+  if (running.length > 0) lines.push(`${compose} up -d ${flags} ${namesOf(running)}`);
+  if (stopped.length > 0) lines.push(`${compose} up --no-start ${flags} ${namesOf(stopped)}`);
+  return lines.join("; ");
+}
