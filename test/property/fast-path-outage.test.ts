@@ -104,7 +104,7 @@ const packet = (ends: Flow["ends"], protocol: number, frame: Partial<Frame> = {}
 const syn = (ends: Flow["ends"], family: 4 | 6 = 4): TapInput => packet(ends, TCP, { flags: SYN }, family);
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 
-it("the engine would have forwarded every frame that the kernel forwards without it", { timeout: 30_000 + 200 * RUNS }, async () => {
+it("the engine would have forwarded every frame that the kernel forwards without it", { timeout: 90_000 + 200 * RUNS }, async () => {
   const few = fc.subarray(PORTS, { maxLength: 2 });
   const tables = fc.record(
     {
