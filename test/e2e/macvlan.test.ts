@@ -169,6 +169,8 @@ test("the host reaches them through a macvlan interface of its own, as docs/macv
 
 test("the LAN reaches a MAC that a program in the sandbox adds", async () => {
   const red = inside.get("red")!;
+  // Answers leave by eth0, so a strict rp_filter, which the sandbox may inherit from the machine, would drop the requests.
+  await red.must(["sysctl", "-q", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0"]);
   await red.ip("link add vrrp link eth0 address 00:00:5e:00:01:33 type macvlan\naddress add 10.71.0.50/32 dev vrrp\nlink set vrrp up");
   await wire.ip("neigh replace 10.71.0.50 lladdr 00:00:5e:00:01:33 dev v100");
   await eventually("it answers", async () => (await answered(wire, "10.71.0.50")) === 1);
