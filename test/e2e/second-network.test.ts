@@ -49,6 +49,8 @@ it("leaves running connections alone, and leads new ones by the new network", as
   await daemon.must("network", "create", ...dual(2), "alpha");
   await daemon.must("sandbox", "create", "--network", "zeta", "-p", "8080:80", "-p", "8080:80/udp", "-p", "8081:81", "web");
   const web = await daemon.enter("web");
+  // The sandbox answers old connections by its new default route. A strict rp_filter, inherited from the machine, would drop them.
+  await web.must(["sh", "-c", "for file in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 > $file; done"]);
   await parrot(web, 80);
   await parrot(outside, 7000);
   await echo(lab, web, 81);
