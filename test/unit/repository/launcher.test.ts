@@ -1,7 +1,9 @@
 // bin/weft: how it starts Node, and one sentence that says what is needed if Node is missing or too old.
-// @needs weft
+// @needs bundle
 import { spawnSync } from "node:child_process";
-import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -19,6 +21,19 @@ it("says that PATH has no Node", () => {
     1,
     `weft needs Node 20.19 or newer, and there is no node in PATH=${folder}; \`sudo env "PATH=$PATH" weft ...\` has sudo keep yours\n`,
   ]);
+});
+
+it("follows links to itself with the readlink of an older macOS, which lacks -f", () => {
+  const place = mkdtempSync(join(folder, "links-"));
+  for (const name of ["old", "a b"]) mkdirSync(join(place, name));
+  writeFileSync(join(place, "old/readlink"), '#!/bin/sh\n[ $# = 1 ] && exec /usr/bin/readlink "$1"\n', { mode: 0o755 });
+  writeFileSync(join(place, "old/node"), '#!/bin/sh\necho "$*"\n', { mode: 0o755 });
+  symlinkSync(ROOT, join(place, "checkout"));
+  symlinkSync("../checkout/bin/weft", join(place, "a b/weft"));
+  symlinkSync(join(place, "a b/weft"), join(place, "weft"));
+  const env = { PATH: `${place}/old:${process.env.PATH}`, WEFT_HOST: "db-1" };
+  const { stdout, stderr } = spawnSync("./weft", ["ps"], { cwd: place, encoding: "utf8", env });
+  expect([stdout, stderr]).toEqual([expect.stringContaining(` -- ${ROOT}/bin/start.cjs ps\n`), ""]);
 });
 
 it.each(["10.24.1", "18.20.8", "20.18.3"])("says that Node %s is too old", (version) => {
@@ -82,6 +97,55 @@ describe("for an ordinary user", () => {
     ["sandbox exec a curl -H a", "rootless"],
   ])("`weft %s` starts %s", (line, program) => {
     expect(started(line.split(" "))).toBe(program);
+  });
+
+  it("starts nothing in namespaces on macOS", () => {
+    const mac = join(folder, "mac");
+    mkdirSync(mac);
+    writeFileSync(join(mac, "uname"), "#!/bin/sh\necho Darwin\n", { mode: 0o755 });
+    const env = { PATH: `${mac}:${installed}/bin:${process.env.PATH}` };
+    expect([["ps"], ["daemon", "--rootless"], ["gvproxy"]].map((line) => started(line, env))).toEqual(["node", "node", "node"]);
+  });
+
+  describe("with a portable daemon", () => {
+    const data = join(folder, "data");
+    const socket = join(data, "weft-portable/weft.sock");
+    const env = { XDG_DATA_HOME: data };
+    const server = createServer();
+
+    beforeAll(async () => {
+      mkdirSync(join(data, "weft-portable"), { recursive: true });
+      mkdirSync(join(data, "weft"));
+      chmodSync(join(data, "weft"), 0o777);
+      await once(server.listen(socket), "listening");
+    });
+    afterAll(() => void server.close());
+
+    it("enters no namespaces, unless the command names another daemon", () => {
+      const lines = ["daemon --portable", "ps", "map", "--socket other ps", "daemon --rootless"];
+      expect(lines.map((line) => started(line.split(" "), env))).toEqual(["node", "node", "node", "rootless", "rootless"]);
+    });
+
+    it("still reaches the user's rootless daemon, unless the command names the portable one", () => {
+      // That daemon leaves this note.
+      spawnSync("touch", [join(data, "weft/runtime")], process.getuid!() === 0 ? { uid: 65_534 } : {});
+      for (const line of ["ps", "daemon", "run -- sh --portable"]) expect(started(line.split(" "), env), line).toBe("rootless");
+      for (const line of ["daemon --portable", "--portable daemon", `--socket ${socket} ps`, `ps --socket=unix://${socket}`])
+        expect(started(line.split(" "), env), line).toBe("node");
+      expect(started(["ps"], { ...env, WEFT_SOCKET: socket })).toBe("node");
+    });
+
+    it("leaves the socket to the CLI while the rootless daemon's namespaces are gone", () => {
+      const self = join(installed, "show-socket");
+      writeFileSync(self, '#!/bin/sh\necho "socket=$WEFT_SOCKET"\n', { mode: 0o755 });
+      // The copy knows none of this machine's own daemons.
+      const script = readFileSync(join(ROOT, "bin/rootless"), "utf8").replaceAll("/run/", `${folder}/run/`);
+      const shown = (): string =>
+        spawnSync("sh", ["-c", script, "sh", self, "ps"], { encoding: "utf8", env: { ...env, PATH: process.env.PATH } }).stdout;
+      expect(shown()).toBe("socket=\n");
+      rmSync(socket);
+      expect(shown()).toBe(`socket=${data}/weft/weft.sock\n`);
+    });
   });
 
   it("WEFT_HOST doesn't count for what a laptop has started", () => {
