@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { buildOnly, optimiseLess } from "./build.mjs";
-import { onPath, provide, setup } from "./setup.mjs";
+import { debianPackages, onPath, provide, setup } from "./setup.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
 import { testFiles } from "./tests/imports.mjs";
 import { needsOf, packagesFor, stagesFor, suiteOf } from "./tests/needs.mjs";
@@ -64,17 +64,21 @@ async function main() {
   const needs = files.flatMap(needsOf);
   await provide({ privileged: true, compilers: false, packages: { git: "git" } });
   await step("git history", () => requireCommit(LATEST_RELEASE));
-  // Only one process at a time can install packages, so this comes before the work in the background.
-  await setup({ packages: { ...packagesFor(needs), ...(onPath("gofmt") ? {} : { "golang-go": "gofmt" }) } });
+  // Only one process at a time can install packages. `npm test` finds its own, so the others can be installed while it builds.
+  const quick = testFiles().filter((file) => suiteOf(file) === "quick");
+  await setup({ packages: packagesFor(quick.flatMap(needsOf)) });
+  const installed = debianPackages({ ...packagesFor(needs), ...(onPath("gofmt") ? {} : { "golang-go": "gofmt" }) });
 
   const preparing = (/** @type {string} */ kind) => [process.execPath, "scripts/tests/prepare.mjs", kind, ...files];
-  const [downloaded] = inSpareTime([preparing("downloads")]);
+  const downloaded = installed.then(() => inSpareTime([preparing("downloads")])[0]);
+  downloaded.catch(() => {}); // the steps below report a failure
   await npmTest();
+  await step("Debian packages for the other tests", () => installed);
   await buildOnly(stagesFor(needs));
   // Earlier versions copy cargo's folder, so clippy must wait for them.
   await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
-  await step("downloads for the tests", () => downloaded?.then(() => "ready"));
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
+  await step("downloads for the tests", () => downloaded.then(() => "ready"));
   await runFiles(tally, "gate", files, { env: SHORT, isConfined: true });
   for (const [at, name] of Object.keys(LINTS).entries()) await tally.check(`lint: ${name}`, async () => linted[at]);
 }
