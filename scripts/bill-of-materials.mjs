@@ -1,11 +1,12 @@
 // The list of other people's packages in the product, in the form of CycloneDX 1.6, for programs that look for known vulnerabilities:
 // bundled and linked packages have no folder by which these could recognise them. trivy and syft read each file that is called *.cdx.json.
 //
-// It has no time and no serial number, so that each build of a commit gives the same bytes.
+// It has no time and no serial number, so that each build of a commit gives the same bytes. As a program, this file writes the product's
+// list to build/weft.cdx.json.
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { join, relative } from "node:path";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { ROOT } from "./steps.mjs";
 
 /**
@@ -16,11 +17,11 @@ import { ROOT } from "./steps.mjs";
 
 const FORMAT = { $schema: "http://cyclonedx.org/schema/bom-1.6.schema.json", bomFormat: "CycloneDX", specVersion: "1.6", version: 1 };
 
-/** Adds the hashes from package-lock.json. @param {Package[]} packages @returns {Part[]} */
+/** Adds the hashes from package-lock.json. @param {Package[]} packages their folders are below ROOT @returns {Part[]} */
 function npmParts(packages) {
   const { packages: locked } = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8"));
   return packages.map(({ name, version, license, folder }) => {
-    const [algorithm, base64] = (locked[relative(ROOT, folder)]?.integrity ?? "").split("-");
+    const [algorithm, base64] = (locked[folder]?.integrity ?? "").split("-");
     /** @type {Hash[]} */
     const hashes = algorithm === "sha512" ? [{ alg: "SHA-512", content: Buffer.from(base64, "base64").toString("hex") }] : [];
     return { kind: "npm", name, version, license, hashes };
@@ -64,7 +65,7 @@ function component({ kind, name, version, license, hashes }) {
 }
 
 /** Returns the text of the file. @param {Package[]} bundled packages of npm */
-export function billOfMaterials(bundled) {
+function billOfMaterials(bundled) {
   const { name, version, license } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
   // Several packages may contain a copy of the same package.
   const components = new Map([...npmParts(bundled), ...crates()].map(component).map((one) => [one.purl, one]));
@@ -80,8 +81,8 @@ export function billForArm64(text) {
   const list = JSON.parse(text);
   const { packages: locked } = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8"));
   const name = "@lmdb/lmdb-linux-arm64";
-  const folder = join(ROOT, "node_modules", name);
-  const addon = npmParts([{ name, folder, ...locked[`node_modules/${name}`] }]);
+  const folder = `node_modules/${name}`;
+  const addon = npmParts([{ name, folder, ...locked[folder] }]);
   /** @type {{ purl: string }[]} */
   const bundled = list.components.filter((/** @type {{ purl: string }} */ { purl }) => /^pkg:npm\/(?!%40lmdb\/)/.test(purl));
   const others = [...addon, ...crates(["--target", "aarch64-unknown-linux-gnu"])].map(component);
@@ -130,3 +131,8 @@ const textOf = (list) => `${JSON.stringify(list, null, 2)}\n`;
 
 /** @param {Map<string, object>} components by their purl */
 const inOrder = (components) => [...components.keys()].sort().map((purl) => components.get(purl));
+
+if (process.argv[1] === import.meta.filename) {
+  const bundled = JSON.parse(readFileSync(join(ROOT, "build/bundled.json"), "utf8"));
+  writeFileSync(join(ROOT, "build/weft.cdx.json"), billOfMaterials(bundled));
+}

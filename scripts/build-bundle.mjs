@@ -2,6 +2,7 @@
 //
 //   weft.cjs           the command line, with V8's compiled code beside it
 //   weft-daemon.cjs    the same with the daemon
+//   library.cjs        what programs import from the package weft, which has a daemon too; with its other entry and its types
 //   worker.cjs         the datapath's thread
 //   store-worker.cjs   the store's thread
 //   forwarder.cjs      the program in a laptop's sandbox
@@ -9,7 +10,7 @@
 //   client/            the client library of the package weft-cli, its types, and the licences of that package
 //   modules/           files that bundled packages read while they run
 //   LICENSES           the licences of all bundled packages
-//   weft.cdx.json      a list of these and of the addon's crates, for scanners
+//   bundled.json       a list of these, for the bill of materials
 //
 // Node needs longer to find and compile 400 modules than a daemon needs to forward again. The command line has a bundle without the daemon,
 // so V8 reads half as much code for each command. Packages are a tenth of the size, install without a network, and are the same for Debian,
@@ -19,20 +20,21 @@ import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, 
 import { dirname, join, relative, sep } from "node:path";
 import { compileFunction } from "node:vm";
 import { rolldown } from "rolldown";
-import { billOfMaterials } from "./bill-of-materials.mjs";
-import { writeClientEntries } from "./build-client.mjs";
+import { writeClientEntries, writeLibraryEntries } from "./build-client.mjs";
 import { licenseTexts } from "./licenses.mjs";
+import { lmdbTarget } from "./lmdb-addons.mjs";
 import { ROOT, StepError } from "./steps.mjs";
 
 const OUTPUT = join(ROOT, "build");
 const MODULES = join(ROOT, "node_modules");
 const ENTRIES = {
-  "weft.cjs": "build/dist/src/main.js",
-  "weft-daemon.cjs": "build/dist/src/main.js",
-  "client/index.cjs": "build/dist/src/api/library.js",
-  "worker.cjs": "build/dist/src/datapath/shard/worker.js",
-  "store-worker.cjs": "build/dist/src/store/lmdb-worker.js",
-  "forwarder.cjs": "build/dist/src/forward/forwarder/main.js",
+  "weft.cjs": "src/main.ts",
+  "weft-daemon.cjs": "src/main.ts",
+  "client/index.cjs": "src/api/library.ts",
+  "library.cjs": "src/portable/library.ts",
+  "worker.cjs": "src/datapath/shard/worker.ts",
+  "store-worker.cjs": "src/store/lmdb-worker.ts",
+  "forwarder.cjs": "src/forward/forwarder/main.ts",
   "lmdb.cjs": "node_modules/lmdb/dist/index.cjs",
 };
 /** The bundles of weft-cli. */
@@ -51,11 +53,7 @@ const ownFolders = {
   },
 };
 
-/** Works like src/base/paths.ts, which finds the other addon. */
-const LOAD_LMDB = `(({ join }, { existsSync }) => {
-  const own = join(__dirname, process.arch, "lmdb.node");
-  return require(existsSync(own) ? own : join(__dirname, "lmdb.node"));
-})(require("node:path"), require("node:fs"))`;
+const LOAD_LMDB = `require(require(${JSON.stringify(join(ROOT, "src/base/paths.ts"))}).lmdbAddonPath(__dirname))`;
 
 /** LMDB would otherwise search node_modules for this platform's addon. */
 const lmdbAddon = {
@@ -65,7 +63,7 @@ const lmdbAddon = {
     if (id !== join(ROOT, ENTRIES["lmdb.cjs"])) return null;
     const search = /loadNAPI__default\["default"\]\(dirName\)/;
     if (!search.test(code)) throw new StepError("lmdb loads its addon in another way than scripts/build-bundle.mjs expects: compare them");
-    return code.replace(search, LOAD_LMDB);
+    return code.replace(search, () => LOAD_LMDB);
   },
 };
 
@@ -89,16 +87,17 @@ const lateModules = (code) => code.replaceAll(/(__commonJSMin\()\((\([\w$, ]*\) 
 /** V8 reads an ASCII file in half the time. @param {string} code */
 const toAscii = (code) => code.replaceAll(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
-/** Returns the files of each bundle's modules. */
+/** Returns the files of each bundle's modules, and the names that it exports. */
 async function bundle() {
-  /** @type {Map<string, string[]>} */
-  const files = new Map();
+  /** @type {Map<string, { files: string[], exports: string[] }>} */
+  const bundles = new Map();
   mkdirSync(join(OUTPUT, "client"), { recursive: true });
   for (const [file, entry] of Object.entries(ENTRIES)) {
     const modules = await rolldown({
       input: join(ROOT, entry),
       platform: "node",
-      external: ["lmdb", /\.node$/, ...(file === "weft.cjs" ? [/daemon\/daemon\.js$/] : [])],
+      transform: { target: "es2023" },
+      external: ["lmdb", /\.node$/, ...(file === "weft.cjs" ? [/daemon\/daemon\.ts$/] : [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },
       plugins: [ownFolders, lmdbAddon, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],
@@ -112,23 +111,23 @@ async function bundle() {
       comments: { jsdoc: false },
       paths: { lmdb: "./lmdb.cjs" },
     });
-    files.set(file, output[0].moduleIds);
+    bundles.set(file, { files: output[0].moduleIds, exports: output[0].exports });
     const code = toAscii(lateModules(output[0].code));
     compileFunction(code.replace(/^#!.*/, ""), [], { filename: file }); // throws if the replacements have broken the syntax
     // A running daemon has the old file mapped (bin/start.cjs).
     writeFileSync(join(OUTPUT, `${file}.new`), code);
     renameSync(join(OUTPUT, `${file}.new`), join(OUTPUT, file));
   }
-  return files;
+  return bundles;
 }
 
 /** Copies LMDB's addon for this platform, and returns its package's folder. The Node-API addon works with every version of Node. */
 function copyAddon() {
   const report = /** @type {{ header: { glibcVersionRuntime?: string } }} */ (/** @type {unknown} */ (process.report.getReport()));
-  const library = report.header.glibcVersionRuntime === undefined ? "musl" : "glibc";
-  const name = `@lmdb/lmdb-linux-${process.arch}`;
+  const isMusl = process.platform === "linux" && report.header.glibcVersionRuntime === undefined;
+  const { name, file } = lmdbTarget(`${process.platform}-${process.arch}${isMusl ? "-musl" : ""}`);
   const folder = join(MODULES, name);
-  const addon = join(folder, `node.napi.${library}.node`);
+  const addon = join(folder, file);
   if (!existsSync(addon)) {
     throw new StepError(`${addon} is missing: install the optional package ${name} by \`npm ci --include=optional\``);
   }
@@ -156,8 +155,11 @@ const addon = copyAddon();
 copyPackageFiles();
 const bundled = await bundle();
 writeClientEntries(join(OUTPUT, "client"));
-writeFileSync(join(OUTPUT, "client/LICENSES"), licenseTexts(packagesOf(CLIENTS.flatMap((file) => bundled.get(file) ?? []))));
-const packages = packagesOf([...[...bundled.values()].flat(), join(addon, "package.json")]);
+writeLibraryEntries(OUTPUT, bundled.get("library.cjs")?.exports ?? []);
+const filesOf = (/** @type {string[]} */ bundles) => bundles.flatMap((name) => bundled.get(name)?.files ?? []);
+writeFileSync(join(OUTPUT, "client/LICENSES"), licenseTexts(packagesOf(filesOf(CLIENTS))));
+const packages = packagesOf([...filesOf(Object.keys(ENTRIES)), join(addon, "package.json")]);
 writeFileSync(join(OUTPUT, "LICENSES"), licenseTexts(packages));
-writeFileSync(join(OUTPUT, "weft.cdx.json"), billOfMaterials(packages));
+const listed = packages.map(({ name, version, license, folder }) => ({ name, version, license, folder: relative(ROOT, folder) }));
+writeFileSync(join(OUTPUT, "bundled.json"), JSON.stringify(listed));
 execFileSync(process.execPath, [join(ROOT, "bin/code-cache.cjs")], { stdio: "inherit" });

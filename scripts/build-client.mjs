@@ -1,24 +1,33 @@
-// Writes what programs need besides build/client/index.cjs, the bundle of the client library: an entry for `import`, and the types for both
-// entries. Both entries load the same bundle, so a process has only one class WeftError.
-import { readFileSync, writeFileSync } from "node:fs";
+// Writes what programs need besides the bundle of a library: an entry for `import`, and the types for both entries. Both entries load the
+// same bundle, so a process has only one class WeftError. weft-cli's library is build/client/index.cjs, and weft's is build/library.cjs.
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, StepError } from "./steps.mjs";
 
+const INTERFACES = /^(?:\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n)?export interface (?:.*\{\}$|[\s\S]*?^\})/gm;
+const NODE_TYPES = /^import type \{.*\} from "node:.*";$/gm;
+
+/** Returns what `pattern` finds in a source file. @param {string} path @param {RegExp} pattern */
+const matches = (path, pattern) => [...readFileSync(join(ROOT, path), "utf8").matchAll(pattern)].map(([text]) => text);
+
 /** Returns the declarations with their comments that `pattern` finds in a source file. @param {string} path @param {RegExp} pattern */
 function declarations(path, pattern) {
-  const found = [...readFileSync(join(ROOT, path), "utf8").matchAll(pattern)].map(([text]) => text);
+  const found = matches(path, pattern);
   if (found.length === 0) throw new StepError(`${path} has nothing like ${pattern}: compare it with scripts/build-client.mjs`);
   return found;
 }
 
-function types() {
-  const [connect = ""] = declarations("src/api/library.ts", /^\/\*\*.*\nexport async function connect.*(?= \{$)/gm);
+/** Declares a function whose only parameter is optional. @param {string} path @param {string} name */
+function declaredFunction(path, name) {
+  const [head = ""] = declarations(path, new RegExp(`^/\\*\\*.*\\nexport async function ${name}\\(.*(?= \\{$)`, "gm"));
+  return `${head.replace("export async function", "export declare function").replace(/: (\w+) = \{\}/, "?: $1")};`;
+}
+
+function clientTypes() {
   const codes = declarations("src/base/errors.ts", /(?<=^ {2})"[A-Z_]+"(?=, \/\/)/gm);
   return [
-    `${connect.replace("async function", "declare function").replace(/: ConnectOptions = \{\}/, "?: ConnectOptions")};`,
-    ...["library.ts", "library/faults.ts", "library/events.ts"].flatMap((name) =>
-      declarations(`src/api/${name}`, /^(?:\/\*\*.*\n)?export interface (?:.*\{\}$|[\s\S]*?^\})/gm),
-    ),
+    declaredFunction("src/api/library.ts", "connect"),
+    ...["library.ts", "library/faults.ts", "library/events.ts"].flatMap((name) => declarations(`src/api/${name}`, INTERFACES)),
     // Node 20 has the symbol, but a project's `lib` may not declare it.
     "declare global {\n  interface SymbolConstructor {\n    readonly asyncDispose: unique symbol;\n  }\n}",
     `/** proto/weft/v1/network.proto explains them. */\nexport type ErrorCode =\n${codes.map((code) => `  | ${code}`).join("\n")};`,
@@ -27,9 +36,33 @@ function types() {
   ].join("\n\n");
 }
 
-/** @param {string} folder that of the bundle */
-export function writeClientEntries(folder) {
-  writeFileSync(join(folder, "index.mjs"), 'import client from "./index.cjs";\n\nexport const { connect, WeftError } = client;\n');
-  writeFileSync(join(folder, "index.d.cts"), types());
-  writeFileSync(join(folder, "index.d.mts"), 'export * from "./index.cjs";\n');
+/** Returns the client's types, and the interfaces of src/portable/library.ts and library/, which may use Node's types. */
+function libraryTypes() {
+  const entry = "src/portable/library.ts";
+  const folder = "src/portable/library";
+  const others = existsSync(join(ROOT, folder)) ? readdirSync(join(ROOT, folder)).filter((name) => name.endsWith(".ts")) : [];
+  const paths = [entry, ...others.sort().map((name) => `${folder}/${name}`)];
+  const interfaces = paths.flatMap((path) => matches(path, INTERFACES));
+  // A project needs @types/node only for the names that the interfaces use.
+  const imports = paths
+    .flatMap((path) => matches(path, NODE_TYPES))
+    .flatMap((line) => {
+      const [, names = "", module] = /\{ (.*) \} from (.*);/.exec(line) ?? [];
+      const used = names.split(", ").filter((name) => new RegExp(`\\b${name.split(" ").at(-1)}\\b`).test(interfaces.join()));
+      return used.map((name) => `import type { ${name} } from ${module};`);
+    });
+  return [...new Set(imports), declaredFunction(entry, "startHost"), ...interfaces, clientTypes()].join("\n\n");
 }
+
+/** @param {string} folder @param {string} name of the bundle @param {readonly string[]} exported @param {string} types */
+function writeEntries(folder, name, exported, types) {
+  writeFileSync(join(folder, `${name}.mjs`), `import bundle from "./${name}.cjs";\n\nexport const { ${exported.join(", ")} } = bundle;\n`);
+  writeFileSync(join(folder, `${name}.d.cts`), types);
+  writeFileSync(join(folder, `${name}.d.mts`), `export * from "./${name}.cjs";\n`);
+}
+
+/** Writes the files of weft-cli. @param {string} folder that of the bundle */
+export const writeClientEntries = (folder) => writeEntries(folder, "index", ["connect", "WeftError"], clientTypes());
+
+/** Writes the files of the package weft. @param {string} folder that of the bundle @param {readonly string[]} exported by the bundle */
+export const writeLibraryEntries = (folder, exported) => writeEntries(folder, "library", exported, libraryTypes());

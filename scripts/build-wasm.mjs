@@ -1,41 +1,32 @@
-// Builds the engine, AssemblyScript to WebAssembly, into build/wasm/.
+// Builds the engine, AssemblyScript to WebAssembly, into build/wasm/. The argument chooses the modules:
 //
-//   engine.release.wasm   what the daemon runs
-//   engine.debug.wasm     the same with assertions, names and a source map; engine tests run on both
-//   testing.*.wasm        wasm/testing/index.ts: internals for unit tests
+//   release   engine.release.wasm, which the daemon runs
+//   quick     the same file without optimisation, for demos. That takes a tenth of the time
+//   tests     engine.debug.wasm, with assertions, names and a source map; engine tests run on it too
+//             testing.*.wasm, of wasm/testing/index.ts: internals for unit tests
 //
-// Afterwards it checks that the packet path has no garbage collector, which would cause pauses. A single `new` of a managed object would
-// link it in.
+// With `tests`, it also checks that the packet path has no garbage collector, which would cause pauses. A single `new` of a managed object
+// would link it in.
 //
-// Nothing is done if the sources and the compiler are the same as at the last success. This script uses only modules of Node.
+// scripts/build.mjs decides when this runs. This script uses only modules of Node.
 import { spawn } from "node:child_process";
-import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { ROOT } from "./steps.mjs";
 
-const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
 const OUT = "build/wasm";
 const ASC = "node_modules/assemblyscript/bin/asc.js";
-const STAMP = join(ROOT, OUT, ".stamp");
-const SOURCES = ["wasm", "asconfig.json", "scripts/build-wasm.mjs", "node_modules/assemblyscript/package.json"];
 
-const BUILDS = [
-  { name: "engine.release", argv: ["--target", "release"] },
-  { name: "engine.debug", argv: ["--target", "debug"] },
-  { name: "testing.release", argv: ["--config", "wasm/testing/asconfig.json", "--target", "release"] },
-  { name: "testing.debug", argv: ["--config", "wasm/testing/asconfig.json", "--target", "debug"] },
-];
-
-/** @param {import("node:crypto").Hash} hash @param {string} path below ROOT */
-function addToHash(hash, path) {
-  const full = join(ROOT, path);
-  if (statSync(full).isDirectory()) {
-    for (const name of readdirSync(full).sort()) addToHash(hash, join(path, name));
-  } else {
-    hash.update(`${path}\0`).update(readFileSync(full)).update("\0");
-  }
-}
+/** @type {Readonly<Record<string, readonly { name: string, argv: string[] }[]>>} */
+const BUILDS = {
+  release: [{ name: "engine.release", argv: ["--target", "release"] }],
+  quick: [{ name: "engine.release", argv: ["--target", "quick"] }],
+  tests: [
+    { name: "engine.debug", argv: ["--target", "debug"] },
+    { name: "testing.release", argv: ["--config", "wasm/testing/asconfig.json", "--target", "release"] },
+    { name: "testing.debug", argv: ["--config", "wasm/testing/asconfig.json", "--target", "debug"] },
+  ],
+};
 
 /** @param {string[]} argv @returns {Promise<string>} the compiler's output */
 function compile(argv) {
@@ -62,33 +53,25 @@ function refuseRuntime(wat) {
   );
 }
 
-async function build() {
-  for (const path of SOURCES) {
-    if (!existsSync(join(ROOT, path))) throw new Error(`${path} doesn't exist: run \`npm ci\` first (or \`npm run build\`, which does)`);
-  }
-  const hash = createHash("sha256");
-  for (const path of SOURCES) addToHash(hash, path);
-  const digest = hash.digest("hex");
-  const complete = BUILDS.every(({ name }) => existsSync(join(ROOT, OUT, `${name}.wasm`)));
-  if (complete && existsSync(STAMP) && readFileSync(STAMP, "utf8") === digest) {
-    console.log("engine: up to date");
-    return;
-  }
+/** @param {string} choice */
+async function build(choice) {
+  const builds = BUILDS[choice];
+  if (builds === undefined) throw new Error(`"${choice}" names no modules: choose from ${Object.keys(BUILDS).join(", ")}`);
+  if (!existsSync(join(ROOT, ASC))) throw new Error(`${ASC} doesn't exist: run \`npm ci\` first (or \`npm run build\`, which does)`);
   mkdirSync(join(ROOT, OUT), { recursive: true });
-  rmSync(STAMP, { force: true });
-  for (const { name, argv } of BUILDS) {
+  for (const { name, argv } of builds) {
     const started = performance.now();
     await compile(argv);
     const bytes = statSync(join(ROOT, OUT, `${name}.wasm`)).size;
     console.log(`${name.padEnd(16)} ${(bytes / 1024).toFixed(0).padStart(5)} KiB  ${((performance.now() - started) / 1000).toFixed(1)} s`);
   }
+  if (choice !== "tests") return;
   refuseRuntime(readFileSync(join(ROOT, OUT, "engine.debug.wat"), "utf8"));
   console.log("engine.debug.wat: no managed runtime on the packet path");
-  writeFileSync(STAMP, digest);
 }
 
 try {
-  await build();
+  await build(process.argv[2] ?? "");
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);
   process.exit(1);

@@ -16,6 +16,7 @@ function names(path) {
 
 /** Lists everything on the host that tests could leave behind. */
 function standing() {
+  if (process.platform !== "linux") return [];
   const mounts = readFileSync("/proc/self/mountinfo", "utf8")
     .split("\n")
     .filter((line) => line.includes(" - nsfs "))

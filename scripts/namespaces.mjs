@@ -8,6 +8,7 @@ import { ROOT, run, StepError } from "./steps.mjs";
 const TUN = "/dev/net/tun";
 const IN_CONTAINER = "start the container with `docker run --privileged`";
 const AS_ROOT = "run the command as root, which in a container also needs `docker run --privileged`";
+const NOT_LINUX = "only Linux has network namespaces: use a Linux VM";
 const CAP_NET_ADMIN = 12n;
 
 /**
@@ -42,6 +43,7 @@ function tunProblem() {
 
 /** Returns why this process can't create namespaces and TAPs as root, with the remedy, or null. */
 export async function rootProblem() {
+  if (process.platform !== "linux") return NOT_LINUX;
   if (process.getuid?.() !== 0) return "this user isn't root: run the command as root";
   const capabilities = BigInt(`0x${/^CapEff:\s*(\w+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? 0}`);
   const failure = (capabilities >> CAP_NET_ADMIN) & 1n ? await failureOf(["unshare", "--net", "--mount", "true"]) : "no CAP_NET_ADMIN";
@@ -54,6 +56,7 @@ export async function rootProblem() {
  * @returns {Promise<{ prefix: string[], problem: string | null }>}
  */
 export async function namespaceAccess() {
+  if (process.platform !== "linux") return { prefix: [], problem: NOT_LINUX };
   const asRoot = await rootProblem();
   if (asRoot === null) return { prefix: [], problem: null };
   // `ls` fails if the new /run hides the checkout or Node.

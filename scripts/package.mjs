@@ -23,11 +23,12 @@ import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { billWithNode } from "./bill-of-materials.mjs";
 import { build } from "./build.mjs";
+import { addLmdbAddons } from "./lmdb-addons.mjs";
 import { makeCaddyDeb } from "./package-caddy.mjs";
 import { makeClientTarball } from "./package-client.mjs";
 import { makeImage, thisSystem } from "./package-image.mjs";
 import { caddyFor } from "./release/caddy.mjs";
-import { nodeFor } from "./release/inputs.mjs";
+import { lmdbAddons, nodeFor } from "./release/inputs.mjs";
 import { debianPackages, setup } from "./setup.mjs";
 import { bold, elapsed, ROOT, report, run, StepError, step } from "./steps.mjs";
 
@@ -55,8 +56,11 @@ const PLUGINS = ["opt/cni/bin/weft", "usr/lib/cni/weft", "usr/lib/netavark/weft"
 /** @type {{ version: string, description: string }} */
 const { version, description } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 
-/** Returns the name of the tarball in `output`. */
-export async function makeTarball(output = OUTPUT) {
+/**
+ * Returns the name of the tarball in `output`. Without `lmdb`, it only runs on systems like this one, which is enough to make the others.
+ * @param {string} [output] @param {string} [lmdb] the folder of `lmdbAddons`
+ */
+export async function makeTarball(output = OUTPUT, lmdb = undefined) {
   // Scripts would build again. Their output is in `files`.
   const pack = (/** @type {string[]} */ ...from) => run(["npm", "pack", "--ignore-scripts", "--pack-destination", output, ...from]);
   const tarball = `weft-${version}.tgz`;
@@ -66,6 +70,7 @@ export async function makeTarball(output = OUTPUT) {
   await run(["tar", "-xzf", join(output, tarball), "-C", output]);
   const { scripts: _, ...description } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
   write(join(folder, "package.json"), `${JSON.stringify(description, null, 2)}\n`);
+  if (lmdb !== undefined) addLmdbAddons(join(folder, "build"), lmdb);
   await pack(folder);
   rmSync(folder, { recursive: true });
   return tarball;
@@ -121,7 +126,9 @@ async function unpack(tarball, root, architecture) {
   await run(["tar", "-xzf", tarball, "--strip-components=1", "-C", folder]);
   const other = join(folder, "build/arm64");
   if (architecture === "arm64" && existsSync(other)) cpSync(other, join(folder, "build"), { recursive: true });
-  rmSync(other, { recursive: true, force: true });
+  // Programs import the library only from npm's package.
+  const forNpm = readdirSync(join(folder, "build")).filter((name) => /^(arm64|lmdb-addons|library\..*)$/.test(name));
+  for (const name of forNpm) rmSync(join(folder, "build", name), { recursive: true });
   return folder;
 }
 
@@ -227,10 +234,11 @@ async function main(wanted) {
   const node = has("deb", "image") ? nodeFor(architecture) : null;
   const caddy = has("caddy", "image") ? caddyFor(architecture) : null;
   const caddyDeb = has("caddy") ? caddy?.then((folder) => makeCaddyDeb(architecture, folder, OUTPUT)) : null;
-  void Promise.allSettled([node, caddy, caddyDeb]);
+  const lmdb = has("npm") ? lmdbAddons() : undefined;
+  void Promise.allSettled([node, caddy, caddyDeb, lmdb]);
   await build();
   // The others are made from it.
-  const tarball = await step("npm tarball", makeTarball);
+  const tarball = await step("npm tarball", async () => makeTarball(OUTPUT, await lmdb));
   if (has("cli")) await step("npm tarball of weft-cli", () => makeClientTarball(OUTPUT));
   if (has("deb")) await step("Debian package, with Node", async () => await makeDeb(tarball, architecture, (await node) ?? ""));
   if (has("caddy")) await step("Debian package of Caddy (Go)", () => caddyDeb);

@@ -1,28 +1,25 @@
 // npm runs this when it installs Weft from git, to build it, and also after `npm ci` in a checkout, where scripts/setup.mjs prevents it. It
-// installs nothing on the host.
-import { spawnSync } from "node:child_process";
-import { build } from "./build.mjs";
-import { report } from "./steps.mjs";
+// installs nothing on the host. Without the compilers, the package gets the portable daemon, the CLI and the library.
+import { build, buildWithoutAddon } from "./build.mjs";
+import { BUILD_PACKAGES, missingPackages, whyNoAddon } from "./setup.mjs";
+import { report, StepError } from "./steps.mjs";
 
-/** Returns why the build can't start, and the remedy. */
-function whyUnbuildable() {
-  // npm passes --global on to the npm that prepares the package. That npm then links the temporary folder instead of installing into it.
-  if (process.env.npm_config_global === "true") {
-    return "npm can't install from git with --global: in a clone, run `npm run package` and `npm install --global build/packages/weft-[0-9]*.tgz`";
-  }
-  const missing = ["cargo", "cc", "clang"].filter((program) => spawnSync(program, ["--version"], { stdio: "ignore" }).error !== undefined);
-  if (missing.length === 0) return null;
-  return `weft is built from its sources here, for which ${missing.join(" and ")} must be installed: cargo 1.88 or newer from https://rustup.rs, the others by \`apt-get install gcc libc6-dev clang\``;
+/** Returns which compilers are missing, and the remedy, or null. */
+async function whyNoCompilers() {
+  const missing = await missingPackages(BUILD_PACKAGES);
+  return missing.length === 0 ? null : `packages are missing: on Debian, run \`apt-get install ${missing.join(" ")}\``;
 }
 
 if (process.env.WEFT_SETUP === undefined) {
-  const reason = whyUnbuildable();
-  if (reason !== null) {
-    console.error(reason);
-    process.exit(1);
-  }
   try {
-    await build();
+    // npm passes --global on to the npm that prepares the package. That npm then links the temporary folder instead of installing into it.
+    if (process.env.npm_config_global === "true") {
+      throw new StepError(
+        "npm can't install from git with --global: in a clone, run `npm run package` and `npm install --global build/packages/weft-[0-9]*.tgz`",
+      );
+    }
+    const reason = (await whyNoAddon()) ?? (await whyNoCompilers());
+    await (reason === null ? build() : buildWithoutAddon(reason));
   } catch (error) {
     report(error);
     process.exit(1);

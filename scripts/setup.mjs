@@ -13,7 +13,7 @@ const CARGO_MIN = [1, 88];
 
 // For each package, a program that proves it is installed; null: ask dpkg.
 /** @type {Record<string, string | null>} */
-const BUILD_PACKAGES = {
+export const BUILD_PACKAGES = {
   gcc: "cc", // cargo uses it to link
   "libc6-dev": null,
   clang: "clang", // compiles the programs for the kernel
@@ -139,7 +139,8 @@ async function installed(name) {
 /** A WebAssembly module with one SIMD instruction. */
 const WITH_SIMD = "0061736d010000000105016000017b030201000a080106004100fd0f0b";
 
-function checkNode() {
+/** Returns Node's version. Throws if it or the CPU is too old. */
+export function checkNode() {
   const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   const [wantMajor = 0, wantMinor = 0] = NODE_MIN;
   if (major < wantMajor || (major === wantMajor && minor < wantMinor)) {
@@ -186,13 +187,37 @@ export async function missingPackages(packages) {
   return missing;
 }
 
+/** Returns why this process can't install packages, with the remedy, or null. @param {readonly string[]} missing */
+function whyUninstallable(missing) {
+  if (missing.length === 0) return null;
+  const wanted = missing.join(" ");
+  if (!onPath("apt-get")) return `these Debian packages, or your system's equivalents, are missing: ${wanted}`;
+  return process.getuid?.() === 0 ? null : `these packages are missing: install them with \`sudo apt-get install ${wanted}\``;
+}
+
+/**
+ * Returns why the addon can't be built here, in one line, or null. Packages that `provide` can install are no reason.
+ * @param {Record<string, string | null>} [packages] what the caller needs besides the compilers
+ * @returns {Promise<string | null>}
+ */
+export async function whyNoAddon(packages = {}) {
+  if (process.platform !== "linux") return `the native addon is only for Linux, and this system is ${process.platform}`;
+  try {
+    await checkCargo();
+  } catch (error) {
+    if (!(error instanceof StepError)) throw error;
+    return error.message;
+  }
+  return whyUninstallable(await missingPackages({ ...BUILD_PACKAGES, ...packages }));
+}
+
 /** Installs the missing packages, if allowed. @param {Record<string, string | null>} packages */
 export async function debianPackages(packages) {
   const missing = await missingPackages(packages);
   if (missing.length === 0) return null;
   const wanted = missing.join(" ");
-  if (!onPath("apt-get")) throw new StepError(`these Debian packages, or your system's equivalents, are missing: ${wanted}`);
-  if (process.getuid?.() !== 0) throw new StepError(`these packages are missing: install them with \`sudo apt-get install ${wanted}\``);
+  const problem = whyUninstallable(missing);
+  if (problem !== null) throw new StepError(problem);
   const env = { DEBIAN_FRONTEND: "noninteractive" };
   try {
     await run(["apt-get", "-q", "update"], { env });

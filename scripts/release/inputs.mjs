@@ -16,8 +16,9 @@ import {
 } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { lmdbPackages } from "../lmdb-addons.mjs";
 import { makeOnce } from "../make-once.mjs";
-import { ROOT, run, StepError } from "../steps.mjs";
+import { run, StepError } from "../steps.mjs";
 
 const LOCK = join(import.meta.dirname, "lock.json");
 export const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "weft-release");
@@ -145,12 +146,8 @@ async function fetchFiles(wanted, hash, download, remedy = "Is the network reach
   }
 }
 
-/** The addon for the architecture that npm doesn't install here. */
-function lmdbForArm64() {
-  const { packages } = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8"));
-  const { version, integrity } = packages["node_modules/@lmdb/lmdb-linux-arm64"];
-  return { name: `@lmdb/lmdb-linux-arm64@${version}`, integrity };
-}
+/** Returns the hashes of LMDB's addons, by their packages' names and versions. npm installs only this machine's. */
+const lmdbHashes = () => Object.fromEntries(lmdbPackages().map(({ name, version, integrity }) => [`${name}@${version}`, integrity]));
 
 const DEBIAN_REMEDY =
   "Is the network reachable, and is this Debian 12? If Debian has replaced them by newer ones, `npm run release -- lock` takes those";
@@ -173,8 +170,7 @@ export async function fetchPackages() {
     (names, folder) => withApt(async (apt) => void (await run(["apt-get", ...apt, "-q", "download", ...names], { cwd: folder }))),
     DEBIAN_REMEDY,
   );
-  const lmdb = lmdbForArm64();
-  await fetchNpm({ ...npm, [lmdb.name]: lmdb.integrity });
+  await fetchNpm({ ...npm, ...lmdbHashes() });
 }
 
 /** @param {Record<string, string>} packages @param {string} root */
@@ -204,6 +200,17 @@ export async function nodeFor(architecture) {
   return await makeOnce(join(CACHE, name), (made) => unpackNpm(hash, made));
 }
 
+/** @param {string} folder */
+async function unpackLmdb(folder) {
+  for (const { name, integrity } of lmdbPackages()) await unpackNpm(integrity, join(folder, name));
+}
+
+/** Returns the folder with the packages of LMDB's addons, and fetches them unless that was done. */
+export async function lmdbAddons() {
+  await fetchNpm(lmdbHashes());
+  return await makeOnce(join(CACHE, `lmdb-${hashOf("sha256", JSON.stringify(lmdbHashes())).slice(0, 16)}`), unpackLmdb);
+}
+
 /** Where the builder has what it gets from outside. */
 export const MOUNTS = {
   source: "/weft",
@@ -222,12 +229,11 @@ export const mountedCaddy = (architecture) => (architecture === "amd64" ? MOUNTS
 
 /**
  * Unpacks all, unless that has been done, and returns the folders. `root`: a Debian with the compilers. `systems`: for each architecture,
- * Node and the libraries for images, and LMDB's addon for arm64. `source`: the files of the commit.
+ * Node and the libraries for images, and LMDB's addons. `source`: the files of the commit.
  * @param {string} source
  */
 export async function unpackInputs(source) {
   const { debian, npm } = readLock();
-  const lmdb = lmdbForArm64();
   const key = (/** @type {string[]} */ ...texts) => hashOf("sha256", texts.join("\0")).slice(0, 16);
   const hashFor = (/** @type {string} */ name) => lockedNpm(npm, name)[1];
 
@@ -241,12 +247,12 @@ export async function unpackInputs(source) {
     for (const path of ["proc", "tmp", "dev", ...Object.values(MOUNTS)]) mkdirSync(join(made, path), { recursive: true });
     for (const name of ["null", "urandom", "zero"]) writeFileSync(join(made, "dev", name), "");
   });
-  const systems = await makeOnce(join(CACHE, `systems-${key(recipe, JSON.stringify([debian, npm, lmdb]))}`), async (made) => {
+  const systems = await makeOnce(join(CACHE, `systems-${key(recipe, JSON.stringify([debian, npm, lmdbHashes()]))}`), async (made) => {
     for (const architecture of /** @type {const} */ (["amd64", "arm64"])) {
       await unpackDebian(debian[architecture], join(made, architecture));
       await unpackNpm(hashFor(NODE[architecture]), join(made, architecture, "node"));
     }
-    await unpackNpm(lmdb.integrity, join(made, "arm64/lmdb"));
+    await unpackLmdb(made);
   });
   const crates = await makeOnce(join(CACHE, `crates-${key(readFileSync(join(source, "native/Cargo.lock"), "utf8"))}`), (made) =>
     run(["cargo", "vendor", "--locked", "--versioned-dirs", "--manifest-path", join(source, "native/Cargo.toml"), made]),

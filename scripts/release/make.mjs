@@ -6,6 +6,7 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } fro
 import { join } from "node:path";
 import { billForArm64 } from "../bill-of-materials.mjs";
 import { build } from "../build.mjs";
+import { lmdbTarget } from "../lmdb-addons.mjs";
 import { makeDeb, makeTarball, OUTPUT, packImage } from "../package.mjs";
 import { makeCaddyDeb } from "../package-caddy.mjs";
 import { makeClientTarball } from "../package-client.mjs";
@@ -41,7 +42,8 @@ function releaseNotes() {
 
 async function buildForArm64() {
   await run(["node", join(ROOT, "scripts/build-native.mjs"), "arm64"]);
-  copyFileSync(join(MOUNTS.systems, "arm64/lmdb/node.napi.glibc.node"), join(ARM64, "lmdb.node"));
+  const { name, file } = lmdbTarget("linux-arm64");
+  copyFileSync(join(MOUNTS.systems, name, file), join(ARM64, "lmdb.node"));
   writeFileSync(join(ARM64, "weft.cdx.json"), billForArm64(readFileSync(join(ROOT, "build/weft.cdx.json"), "utf8")));
 }
 
@@ -68,7 +70,7 @@ try {
   await step("native addon for arm64 (cargo)", buildForArm64);
   mkdirSync(OUTPUT, { recursive: true });
   writeFileSync(join(OUTPUT, `release-notes-${version}.md`), notes);
-  const tarball = await step("npm tarball", makeTarball);
+  const tarball = await step("npm tarball", () => makeTarball(OUTPUT, MOUNTS.systems));
   await step("npm tarball of weft-cli", () => makeClientTarball(OUTPUT));
   for (const architecture of ARCHITECTURES) {
     await step(`Debian package for ${architecture}`, () => makeDeb(tarball, architecture, mountedNode(architecture)));

@@ -23,13 +23,17 @@ const NAMED = {
   /** The address ::1, and sockets of that family. */
   ipv6: {},
   cargo: {},
-  engine: { stages: ["wasm"] },
+  engine: { stages: ["wasm", "wasm-tests"] },
   addon: { also: ["cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
-  /** The bundled JavaScript. Its bill of materials lists the crates, too. */
-  bundle: { also: ["cargo"], stages: ["dist", "bundle"] },
+  /** The bundled JavaScript. */
+  bundle: { stages: ["bundle"] },
+  /** The modules in build/dist, for scripts that a test starts. */
+  dist: { stages: ["dist"] },
   "map-page": { stages: ["map"] },
+  /** The portable daemon, the CLI and the library. */
+  portable: { also: ["engine", "bundle", "map-page"] },
   /** The whole product. */
-  weft: { also: ["engine", "addon", "bundle", "map-page"], stages: ["man"] },
+  weft: { also: ["portable", "addon", "dist"], stages: ["bill", "man"] },
   sender: { also: ["cargo", "gcc", "libc6-dev"], stages: ["sender"] },
   vectors: { also: ["cargo"], stages: ["vectors"] },
 };
@@ -38,6 +42,7 @@ const NAMED = {
 function ofFolder(file, own) {
   const host = ["root", "weft", "sender", ...Object.keys(TEST_PACKAGES).filter((name) => !LARGE.includes(name))];
   if (file.startsWith("test/kernel/")) return ["root", "addon"];
+  if (file.startsWith("test/portable/")) return ["portable"];
   if (file.startsWith("test/nightly/")) return [...host, ...LARGE];
   if (file.startsWith("test/e2e/") || file.startsWith("test/interop/")) return own.includes("namespaces") ? ["weft"] : host;
   return [];

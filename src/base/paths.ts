@@ -1,5 +1,5 @@
 // The files of this installation, whether it runs from a package, from a checkout (bin/weft), or from the sources (tests).
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -37,6 +37,29 @@ export const DATAPATH_WORKER_PATH = join(ROOT, "build", "worker.cjs");
 export const STORE_WORKER_PATH = join(ROOT, "build", "store-worker.cjs");
 /** The program in the sandbox of a laptop. */
 export const FORWARDER_PATH = join(ROOT, "build", "forwarder.cjs");
+
+/** Reports whether this process uses musl, the C library of Alpine. Systems with glibc may have that library installed as well. */
+function usesMusl(): boolean {
+  try {
+    return readFileSync("/proc/self/maps", "latin1").includes("/ld-musl-");
+  } catch {
+    return false; // macOS has no /proc
+  }
+}
+
+/**
+ * Returns the addon that LMDB_PATH loads. A build has the one for its own system, and the npm tarball also those for others
+ * (scripts/lmdb-addons.mjs). `build` is the folder of the bundles.
+ */
+export function lmdbAddonPath(
+  build: string,
+  platform: string = process.platform,
+  arch: string = process.arch,
+  isMusl = usesMusl(),
+): string {
+  const others = [join(build, "lmdb-addons", `${platform}-${arch}${isMusl ? "-musl" : ""}.node`), join(build, arch, "lmdb.node")];
+  return others.find((path) => existsSync(path)) ?? join(build, "lmdb.node");
+}
 
 /**
  * The network namespace of the process that opens this path. In records it means the daemon's; other processes reach that namespace through

@@ -1,5 +1,5 @@
 // The daemon's log if stderr can't be written. Each case is a process whose stderr is what a daemon may get.
-// @needs addon bundle util-linux
+// @needs addon dist util-linux
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -29,8 +29,17 @@ it("sets up nothing for a test that only reads sources", () => {
 });
 
 it("builds no addon for a test of the engine, and installs only the programs that a test runs", () => {
-  expect(stagesFor(needsOf("test/datapath/flood.test.ts"))).toEqual(new Set(["proto", "wasm"]));
+  expect(stagesFor(needsOf("test/datapath/flood.test.ts"))).toEqual(new Set(["proto", "wasm", "wasm-tests"]));
   expect(packagesFor(needsOf("test/unit/trust/authority.test.ts"))).toEqual({ openssl: "openssl" });
+});
+
+it("needs nothing but Node for the portable daemon's tests", () => {
+  const needs = needsOf("test/portable/any.test.ts");
+  expect(stagesFor(needs)).toEqual(new Set(["proto", "wasm", "wasm-tests", "bundle", "map"]));
+  const outside = (file: string): string[] => needsOf(file).filter((word) => word !== "ipv6" && !needs.includes(word));
+  expect([packagesFor(needs), needs.includes("cargo")]).toEqual([{}, false]);
+  const files = testFiles().filter((file) => file.startsWith("test/portable/"));
+  expect(files.flatMap((file) => outside(file).map((word) => `${file}: ${word}`))).toEqual([]);
 });
 
 it("makes only the stock systems that a test boots", () => {
