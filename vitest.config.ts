@@ -1,7 +1,7 @@
 // The tests of the project "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
 // (test/support/hosts.ts), which other files don't see. The others run Weft's code in vitest's own processes: "kernel" as root, and "unit"
-// and "unit-ipv6" without privileges (scripts/tests/confinement.mjs). More files run at a time than two cores could, because tests also
-// wait, and host tests most of all. `--no-file-parallelism` runs one.
+// and "unit-ipv6" without privileges (scripts/tests/confinement.mjs), as are those of test/portable. More files run at a time than two
+// cores could, because tests also wait, and host tests most of all. `--no-file-parallelism` runs one.
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { CONFINED, confinement } from "./scripts/tests/confinement.mjs";
 import { testFiles } from "./scripts/tests/imports.mjs";

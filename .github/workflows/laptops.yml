@@ -1,4 +1,4 @@
-# The unit tests of the command line and the client library, on the systems that only run those.
+# The unit tests of the command line and the client library on macOS and Windows, and the portable daemon with its demo on macOS.
 name: laptops
 
 on:
@@ -22,7 +22,7 @@ jobs:
         os: [macos-latest, windows-latest]
         node: [20, 24]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 20
+    timeout-minutes: 30
     steps:
       - name: Keep the line endings, because tests read the documentation
         run: git config --global core.autocrlf false
@@ -32,7 +32,15 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: ${{ matrix.node }}
-      # The package is for Linux, and its script would build the addon.
-      - run: npm ci --force --ignore-scripts
-      - run: node scripts/build-proto.mjs
+      - name: The demo, from a fresh clone
+        if: runner.os == 'macOS'
+        run: npm run demo -- --portable
+      - name: The optimised build, without the addon
+        if: runner.os == 'macOS'
+        run: npm run build
+      # The package isn't for Windows, and its script would build the daemon.
+      - if: runner.os == 'Windows'
+        run: npm ci --force --ignore-scripts
+      - if: runner.os == 'Windows'
+        run: node scripts/build-proto.mjs
       - run: npx vitest run --config vitest.laptop.config.ts
