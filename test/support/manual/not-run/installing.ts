@@ -14,6 +14,10 @@ export const INSTALLING: Omissions = {
         ],
       },
       {
+        reason: "test/nightly/installed-library.test.ts installs both",
+        commands: ["npm install ./weft-[0-9]*.tgz", "npm install git+URL"],
+      },
+      {
         reason: "test/nightly/installed-repository.test.ts runs them",
         commands: [
           "apt purge weft weft-caddy",
