@@ -70,6 +70,7 @@ export const TEST_PACKAGES = {
   e2fsprogs: "mkfs.ext4", // creates the disk of such a machine
   zsh: "zsh", // completes commands
   fish: "fish",
+  gzip: "zcat", // reads the history's file
   netbase: null, // has /etc/services and /etc/protocols
   git: "git", // has the earlier releases
   chromium: "chromium", // shows the map

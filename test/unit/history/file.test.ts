@@ -1,4 +1,5 @@
 // The history's file: what is in it, what happens if it is damaged, and how often it is written.
+// @needs gzip
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
