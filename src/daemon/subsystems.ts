@@ -22,7 +22,7 @@ import { EGRESS_NETWORK } from "../records/roles.ts";
 import type { Store } from "../store/store.ts";
 import { outside, ROOTLESS } from "./outside.ts";
 import { hasPasta, hostAddresses } from "./rootless.ts";
-import { logTo, type Startup } from "./startup.ts";
+import { type Common, logTo, type Startup } from "./startup.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
 const KEY_TICK_MS = 1000;
@@ -81,7 +81,7 @@ export async function openNat({ config, log, teardown }: Startup, keepsForwardin
 }
 
 export async function startKeys(
-  { config, log, teardown }: Startup,
+  { config, log, teardown }: Common,
   store: Store,
   datapath: WeftDatapath,
   underlay: HostUnderlay,

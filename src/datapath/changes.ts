@@ -170,7 +170,7 @@ export class Changes {
       const failure = asWeftError(error);
       if (declarations.size > 1 && failure.code !== "UNAVAILABLE") {
         // A TAP has one descriptor at a time, so the owners open their own again.
-        await closePorts([...fresh.values()], true, this.#log);
+        await closePorts(state.io, [...fresh.values()], true, this.#log);
         fresh.clear();
         return await this.#oneByOne(declarations, adopting);
       }
@@ -181,8 +181,8 @@ export class Changes {
       // If a declared port was lost and opened again, its interface must not be deleted.
       if (fresh.size > 0) {
         const [declared, added] = partition([...fresh.values()], (port) => openPorts.has(port));
-        await closePorts(declared, true, this.#log);
-        await closePorts(added, adopting, this.#log);
+        await closePorts(state.io, declared, true, this.#log);
+        await closePorts(state.io, added, adopting, this.#log);
       }
     }
   }

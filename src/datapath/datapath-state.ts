@@ -8,6 +8,7 @@ import type { Delta } from "./desired/delta.ts";
 import { DesiredState } from "./desired/desired-state.ts";
 import { FastPath } from "./fast-path/fast-path.ts";
 import type { LoadedFastPath } from "./fast-path/load.ts";
+import type { DatapathIo } from "./io.ts";
 import { ParentFilters } from "./macvlan-parents.ts";
 import type { PortHandover } from "./messages.ts";
 import { handoverOf, LOST, type OpenPort, OpenPorts } from "./open-ports.ts";
@@ -73,6 +74,10 @@ export class DatapathState {
   readonly parentLinks = new ParentLinks(this);
   readonly #parentFilters = new ParentFilters();
   readonly #queue = new SerialQueue();
+
+  get io(): DatapathIo {
+    return this.openPorts.io;
+  }
 
   serially<T>(work: () => Promise<T>): Promise<T> {
     return this.#queue.run(work);

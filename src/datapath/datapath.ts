@@ -16,13 +16,11 @@ import { FDB_SLOTS_DEFAULT, FDB_SLOTS_MAX, RULE_MAX } from "../../wasm/shared/li
 import { VXLAN_PORT } from "../../wasm/shared/protocol.ts";
 import { systemClock, systemTimers } from "../base/clock.ts";
 import { forbidden, invalidArgument } from "../base/errors.ts";
-import { COMPILED_ENGINE_PATH, ENGINE_RELEASE_PATH } from "../base/paths.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { SPIN_US_DEFAULT, SPIN_US_MAX, WORKERS_MAX } from "../config/defaults.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { AdoptedTaps } from "../ports/adopted-taps.ts";
-import { closeFds, requireAddon } from "../ports/port.ts";
 import { isOfHost } from "../ports/tap.ts";
 import { addressBytes } from "./address-codec.ts";
 import { Calls } from "./calls.ts";
@@ -56,10 +54,11 @@ import { dumpAssociations, dumpBackends, dumpFdb, dumpNeighbors, dumpRelays, lis
 import { Esp } from "./esp.ts";
 import { Attachments } from "./fast-path/attachments.ts";
 import { fastPathExceptions } from "./fast-path/exceptions.ts";
-import { loadFastPath } from "./fast-path/load.ts";
+import { byEngine, loadFastPath } from "./fast-path/load.ts";
+import type { DatapathIo } from "./io.ts";
+import { KERNEL_IO } from "./kernel-io.ts";
 import { missingText } from "./macvlan-parents.ts";
 import type { Notice } from "./messages.ts";
-import { compileEngine } from "./module.ts";
 import { joinedOf } from "./multicast/joined.ts";
 import { Snooping } from "./multicast/snooping.ts";
 import { closePorts, type OpenPort } from "./open-ports.ts";
@@ -119,6 +118,10 @@ export class WeftDatapath implements DatapathService {
   #audits = 0;
   #mended = 0;
 
+  constructor(io: DatapathIo = KERNEL_IO) {
+    this.#state.openPorts.io = io;
+  }
+
   // ── life cycle ──
 
   /**
@@ -138,11 +141,9 @@ export class WeftDatapath implements DatapathService {
     const addresses = options.underlayAddresses ?? [];
     const workers = options.workers ?? 1;
     checkOptions(addresses, vxlanPort, fdbSlots, spinUs, workers);
-    requireAddon();
-    const [module, fastPath] = await Promise.all([
-      compileEngine(ENGINE_RELEASE_PATH, COMPILED_ENGINE_PATH),
-      loadFastPath(options, this.#state.log),
-    ]);
+    const { io, log } = this.#state;
+    const module = await io.compileEngine();
+    const fastPath = io.hasFastPath ? await loadFastPath(options, log) : byEngine("a portable daemon loads no BPF programs");
     const settings = { module, options, addresses, vxlanPort, fdbSlots, spinUs, workers, fastPath };
     return { settings, clients: await this.#supervisor.startClients(settings) };
   }
@@ -266,8 +267,8 @@ export class WeftDatapath implements DatapathService {
       const goesOn = state.fastPath.stop(keepInterfaces);
       await this.#supervisor.stop();
       this.waiting.close();
-      await closeFds(this.#esp.forgetPorts());
-      await closePorts(state.openPorts.clear(), keepInterfaces, state.log);
+      await state.io.close(this.#esp.forgetPorts());
+      await closePorts(state.io, state.openPorts.clear(), keepInterfaces, state.log);
       await state.openPorts.closed();
       if (veths !== null)
         await this.#attachments.leave(veths.namespacePath, goesOn).catch((error: Error) => state.log("warn", error.message));

@@ -9,8 +9,6 @@ import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { unavailable } from "../base/errors.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
-import { openEsp } from "../ports/esp.ts";
-import { closeFds } from "../ports/port.ts";
 import { addressBytes, addressText, readAddress } from "./address-codec.ts";
 import type { Captures } from "./capture/captures.ts";
 import type { EspEvent, EspListener } from "./datapath-api.ts";
@@ -71,11 +69,11 @@ export class Esp {
         const port = this.#portFor(user);
         if (this.#ports.has(port.name) || opened.some(({ name }) => name === port.name)) continue;
         const namespace = this.#state.requireSettings().options.underlayNamespacePath ?? null;
-        opened.push({ ...port, fd: await openEsp(namespace, port.address, port.framing === "raw-esp" ? "raw" : "udp") });
+        opened.push({ ...port, fd: await this.#state.io.openEsp(namespace, port.address, port.framing === "raw-esp" ? "raw" : "udp") });
       }
       if (opened.length > 0) await this.#attach(opened);
     } catch (error) {
-      await closeFds(opened.filter(({ name }) => !this.#ports.has(name)).map(({ fd }) => fd));
+      await this.#state.io.close(opened.filter(({ name }) => !this.#ports.has(name)).map(({ fd }) => fd));
       throw error;
     }
   }

@@ -6,14 +6,14 @@
 
 import type { AdoptedTaps } from "../ports/adopted-taps.ts";
 import { areGatewaysConnected } from "../ports/fast-path.ts";
-import { closeMachinePort, openMachinePort } from "../ports/machine.ts";
-import { openPacketPort } from "../ports/packet.ts";
-import { closeFds, settleAll } from "../ports/port.ts";
-import { configureTapPort, deleteTapPort, isOfHost, type OpenTap, openTapPort, openTapPorts } from "../ports/tap.ts";
+import { settleAll } from "../ports/port.ts";
+import { isOfHost, type OpenTap } from "../ports/tap.ts";
 import { connectGateway, type Veths } from "../ports/veths.ts";
 import type { DatapathLog } from "./datapath-api.ts";
 import type { OpenPortDeclaration, PortDeclaration, TapPortDeclaration } from "./declarations.ts";
 import type { Delta } from "./desired/delta.ts";
+import type { DatapathIo } from "./io.ts";
+import { KERNEL_IO } from "./kernel-io.ts";
 import type { PortHandover } from "./messages.ts";
 import { Placement } from "./placement.ts";
 import type { Indexes } from "./sync/indexes.ts";
@@ -60,6 +60,8 @@ const hasDescriptor = (port: PortDeclaration | undefined): port is OpenPortDecla
 
 export class OpenPorts {
   readonly placement = new Placement();
+  /** What opens and closes the ports. */
+  io: DatapathIo = KERNEL_IO;
   /** The TAPs of the daemon that this one replaces, during the start. */
   adopted: AdoptedTaps | null = null;
   /** Null: the kernel forwards nothing by itself, and there are no veths. */
@@ -93,16 +95,15 @@ export class OpenPorts {
     const isReady = (port: OpenPortDeclaration): port is TapPortDeclaration =>
       port.kind === "tap" && !this.#closing.has(interfaceKey(port));
     const taps = this.adopted === null ? wanted.filter(isReady) : [];
-    const opened = taps.length > 1 ? await openTapPorts(taps, this.veths) : [];
+    const opened = taps.length > 1 ? ((await this.io.openTaps?.(taps, this.veths)) ?? []) : [];
     return new Map(opened.flatMap((tap, i) => (tap === null ? [] : [[taps[i]!, tap]])));
   }
 
   async #openPort(port: OpenPortDeclaration, worker: number, opened?: OpenTap): Promise<OpenPort> {
     const open = async (): Promise<OpenTap> => {
       if (opened !== undefined) return opened;
-      if (port.kind === "packet") return { fd: await openPacketPort(port.interfaceName), veth: 0 };
-      if (port.kind === "machine") return { fd: await openMachinePort(port), veth: 0 };
-      return (await this.adopted?.take(port, this.veths)) ?? (await openTapPort(port, this.veths));
+      const adopted = port.kind === "tap" ? await this.adopted?.take(port, this.veths) : null;
+      return adopted ?? (await this.io.openPort(port, this.veths));
     };
     return { port, ...(await open()), opening: ++openings, worker };
   }
@@ -173,7 +174,7 @@ export class OpenPorts {
         fresh.set(key, { port, fd: LOST, veth: 0, opening: ++openings, worker });
       }
     });
-    const configured = await settleAll(plan.configure, IN_PARALLEL, ({ to }) => configureTapPort(to));
+    const configured = await settleAll(plan.configure, IN_PARALLEL, ({ to }) => this.io.configureTap(to));
     opened.forEach((result, i) => {
       if (result.status === "rejected") failures.set(missing[i]!.id, result.reason);
     });
@@ -214,13 +215,13 @@ export class OpenPorts {
 
   /** Restores MACs and MTUs after a failed plan. */
   async revert(plan: PortPlan): Promise<void> {
-    await settleAll(plan.configure, IN_PARALLEL, ({ from }) => configureTapPort(from));
+    await settleAll(plan.configure, IN_PARALLEL, ({ from }) => this.io.configureTap(from));
   }
 
   /** Closes the ports and deletes their interfaces. Only a change that opens one of the same interfaces has to wait for it. */
   close(closing: readonly OpenPort[], log: DatapathLog): Promise<void> {
     if (closing.length === 0) return Promise.resolve();
-    const closed = closePorts(closing, false, log).finally(() => {
+    const closed = closePorts(this.io, closing, false, log).finally(() => {
       for (const { port } of closing) this.#closing.delete(interfaceKey(port));
     });
     for (const { port } of closing) this.#closing.set(interfaceKey(port), closed);
@@ -304,17 +305,15 @@ export const descriptorsOf = (open: readonly OpenPort[]): number[] =>
   open.flatMap(({ fd, sender }) => (fd === LOST ? [] : sender === undefined ? [fd] : [fd, sender]));
 
 /** Closes descriptors, and deletes TAPs unless they are kept. Failures are only logged, because nothing depends on them. */
-export async function closePorts(open: readonly OpenPort[], keepInterfaces: boolean, log: DatapathLog): Promise<void> {
+export async function closePorts(io: DatapathIo, open: readonly OpenPort[], keepInterfaces: boolean, log: DatapathLog): Promise<void> {
   if (open.length === 0) return;
   const isKept = ({ port }: OpenPort): boolean => keepInterfaces || port.kind === "packet";
-  const closed = Promise.allSettled([closeFds(descriptorsOf(open.filter(isKept)))]);
+  const closed = Promise.allSettled([io.close(descriptorsOf(open.filter(isKept)))]);
   const deleted = await settleAll(
     open.filter((one) => !isKept(one)),
     IN_PARALLEL,
     async (one) => {
-      if (one.port.kind === "machine") return await closeMachinePort(one.port, descriptorsOf([one]));
-      const { namespacePath, interfaceName } = one.port as TapPortDeclaration;
-      await deleteTapPort(namespacePath, interfaceName, descriptorsOf([one]));
+      if (one.port.kind !== "packet") await io.deletePort(one.port, descriptorsOf([one]));
     },
   );
   const results = [...(await closed), ...deleted];

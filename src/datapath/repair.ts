@@ -4,7 +4,6 @@
 // The parents of macvlan networks belong to the host. Once a second, the data path checks whether a missing parent exists again, which
 // costs one system call per parent.
 import { type Job, job } from "../base/jobs.ts";
-import { closeFds } from "../ports/port.ts";
 import type { DatapathState } from "./datapath-state.ts";
 import { interfaceOf, isWithoutParent } from "./macvlan-parents.ts";
 import { descriptorsOf, handoverOf, LOST, type OpenPort } from "./open-ports.ts";
@@ -81,12 +80,12 @@ export class Repair {
       const concerned = ports.flatMap(({ port }) => domainOf(port) ?? []);
       await fastPath.reconnect(concerned, { release, attach }, () => this.#state.apply(new Map(), { release, attach }));
     } catch (error) {
-      await closeFds(descriptorsOf(opened));
+      await this.#state.io.close(descriptorsOf(opened));
       throw error;
     }
     for (const port of failed) openPorts.set({ ...port, fd: LOST });
     for (const port of opened) openPorts.set(port);
-    await closeFds(descriptorsOf(failed));
+    await this.#state.io.close(descriptorsOf(failed));
     this.#state.updateParentFilters();
     for (const { port } of opened) {
       if (port.kind === "packet") {

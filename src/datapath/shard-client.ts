@@ -2,15 +2,11 @@
 // is followed by a write to its eventfd.
 //
 // When the worker dies, all pending and later requests are rejected. shard-supervisor.ts starts the next one.
-import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
+import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import { threadsOriginMs } from "../base/clock.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
-import { DATAPATH_WORKER_PATH } from "../base/paths.ts";
-import { wakePoller } from "../ports/port.ts";
+import type { DatapathIo, ShardLoop } from "./io.ts";
 import type { CipherInfo, FromWorker, Kind, Notice, Protocol, Request, ToWorker, WorkerStart } from "./messages.ts";
-
-/** The worker creates little garbage, and there may be many workers. */
-const YOUNG_MB = 4;
 
 export interface ClientOptions extends Omit<WorkerStart, "clockOriginMs" | "bell"> {
   readonly onNotice: (notice: Notice) => void;
@@ -24,7 +20,7 @@ interface Waiting {
 }
 
 export class ShardClient {
-  readonly #worker: Worker;
+  readonly #loop: ShardLoop;
   readonly #port: MessagePort;
   readonly #bell: Int32Array;
   readonly #options: ClientOptions;
@@ -37,7 +33,7 @@ export class ShardClient {
   #ready: { resolve: () => void; reject: (error: Error) => void } | null = null;
   readonly #exited: Promise<void>;
 
-  private constructor(options: ClientOptions) {
+  private constructor(io: DatapathIo, options: ClientOptions) {
     this.#options = options;
     const { port1, port2 } = new MessageChannel();
     const bell = new SharedArrayBuffer(4);
@@ -45,29 +41,14 @@ export class ShardClient {
     const start: WorkerStart = { ...settings, clockOriginMs: threadsOriginMs(), bell };
     this.#port = port1;
     this.#bell = new Int32Array(bell);
-    this.#worker = new Worker(DATAPATH_WORKER_PATH, {
-      name: "weft-datapath",
-      execArgv: [],
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
-      workerData: { port: port2, start },
-      transferList: [port2],
-    });
+    this.#loop = io.startShard(start, port2);
     this.#port.on("message", (message: FromWorker) => this.#receive(message));
-    let failure: unknown;
-    this.#worker.on("error", (error) => {
-      failure = error;
-    });
-    this.#exited = new Promise((resolve) => {
-      this.#worker.on("exit", (code) => {
-        this.#ended(failure, code);
-        resolve();
-      });
-    });
+    this.#exited = this.#loop.ended.then((reason) => this.#ended(reason));
   }
 
   /** Starts a worker. Resolves when its loop runs. */
-  static async start(options: ClientOptions): Promise<ShardClient> {
-    const client = new ShardClient(options);
+  static async start(io: DatapathIo, options: ClientOptions): Promise<ShardClient> {
+    const client = new ShardClient(io, options);
     await new Promise<void>((resolve, reject) => {
       client.#ready = { resolve, reject };
     });
@@ -102,9 +83,10 @@ export class ShardClient {
 
   /** Ends the thread at any point, as a bug might, to test the recovery. */
   async kill(): Promise<void> {
-    const ended = this.#worker.terminate();
-    this.#wake(); // a thread can't be ended while it sleeps in the kernel
+    const ended = this.#loop.terminate();
+    this.#loop.wake(this.#wakeFd); // a thread can't be ended while it sleeps in the kernel
     await ended;
+    await this.#exited;
   }
 
   /** Ends the loop. Resolves when the thread has ended and the poller's descriptors are closed. */
@@ -120,15 +102,7 @@ export class ShardClient {
     this.#port.postMessage(message, [...transfer]);
     Atomics.add(this.#bell, 0, 1);
     Atomics.notify(this.#bell, 0);
-    this.#wake();
-  }
-
-  #wake(): void {
-    try {
-      wakePoller(this.#wakeFd);
-    } catch {
-      // The worker has ended with its eventfd. Its exit event rejects the waiting requests.
-    }
+    this.#loop.wake(this.#wakeFd);
   }
 
   #receive(message: FromWorker): void {
@@ -150,8 +124,7 @@ export class ShardClient {
     else waiting.resolve(message.reply as never);
   }
 
-  #ended(failure: unknown, code: number): void {
-    const reason = failure instanceof Error ? failure.message : `exit code ${code}`;
+  #ended(reason: string): void {
     this.#death = unavailable(this.#stopping ? "the datapath has been stopped" : `the datapath worker died: ${reason}`);
     for (let rest = receiveMessageOnPort(this.#port); rest !== undefined; rest = receiveMessageOnPort(this.#port))
       this.#receive(rest.message);

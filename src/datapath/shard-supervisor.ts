@@ -4,8 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { WeftError } from "../base/errors.ts";
 import { FAULTS_MIB } from "../config/defaults.ts";
-import { closeFds } from "../ports/port.ts";
-import { descriptorsOf, openHandover, openUnderlay, socketsOf, type UnderlaySockets } from "../ports/underlay.ts";
+import { descriptorsOf, openHandover, socketsOf, type UnderlaySockets } from "../ports/underlay.ts";
 import type { Captures } from "./capture/captures.ts";
 import type { Changes } from "./changes.ts";
 import type { DatapathState, Settings, ShardHandle } from "./datapath-state.ts";
@@ -72,7 +71,7 @@ export class ShardSupervisor {
   async #startClient(settings: Omit<Settings, "startedAt">, number: number): Promise<ShardClient> {
     const { stateDir, wholeFrames = true, relayMbit = 0, delayedMib = FAULTS_MIB, crypto = "auto", flowsPath = null } = settings.options;
     let client: ShardClient | null = null;
-    client = await ShardClient.start({
+    client = await ShardClient.start(this.#state.io, {
       module: settings.module,
       fdbSlots: settings.fdbSlots,
       spinUs: settings.spinUs,
@@ -119,7 +118,9 @@ export class ShardSupervisor {
     const warn = (message: string): void => this.#state.log("warn", message);
     try {
       for (const address of addresses) {
-        opened.push(await openUnderlay(options.underlayNamespacePath ?? null, address, vxlanPort, process.pid, warn, workers));
+        opened.push(
+          await this.#state.io.openUnderlay(options.underlayNamespacePath ?? null, address, vxlanPort, process.pid, warn, workers),
+        );
       }
       if (workers > 1) this.#handover = openHandover();
     } finally {
@@ -131,7 +132,7 @@ export class ShardSupervisor {
     const fds = [...this.#state.underlays.flatMap(descriptorsOf), ...this.#handover];
     this.#state.underlays = [];
     this.#handover = [];
-    await closeFds(fds);
+    await this.#state.io.close(fds);
   }
 
   /**
@@ -145,7 +146,7 @@ export class ShardSupervisor {
     // Known flows to other hosts have the former address as their source.
     await this.#state.fastPath.judgeAnew(null, async () => {
       await this.stop();
-      await closeFds(this.#loseKeys());
+      await this.#state.io.close(this.#loseKeys());
       try {
         await this.start(settings, clients);
       } catch (error) {
@@ -213,7 +214,7 @@ export class ShardSupervisor {
     if (state.settings === null || shard === undefined) return; // the function that was starting it gets the error
     const orphaned = shard.number === 0 ? this.#loseKeys() : [];
     state.serially(async () => {
-      await closeFds(orphaned);
+      await this.#state.io.close(orphaned);
       if (!state.shards.includes(shard)) return; // `replace` was about to replace it
       for (let attempt = 1; state.settings !== null; attempt++) {
         try {

@@ -6,6 +6,8 @@
 //
 // Calls that enter another namespace run on separate threads, because setns applies to a thread and must not affect Node's. They return
 // promises. A namespace is the path of an nsfs file, or null for the daemon's own.
+
+import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { unavailable } from "../base/errors.ts";
 import { ADDON_PATH } from "../base/paths.ts";
@@ -679,13 +681,17 @@ export interface Native extends Observing {
 const require = createRequire(import.meta.url);
 let loaded: Native | undefined;
 
+/** Reports whether this installation has the addon. weft-cli doesn't, nor does a build with Node alone, and it only runs on Linux. */
+export const hasAddon = (): boolean => process.platform === "linux" && existsSync(process.env.WEFT_NATIVE ?? ADDON_PATH);
+
 /** Returns the addon, which is loaded at the first call. WEFT_NATIVE sets another file, for tests. */
 export function native(): Native {
   const path = process.env.WEFT_NATIVE ?? ADDON_PATH;
   try {
     loaded ??= require(path) as Native;
   } catch (error) {
-    throw unavailable(`cannot load the native addon ${path} (${(error as Error).message.split("\n")[0]}): build it with \`npm run build\``);
+    const reason = `cannot load the native addon ${path} (${(error as Error).message.split("\n")[0]})`;
+    throw unavailable(`${reason}: build it with \`npm run build\`, which needs cargo, or use \`weft daemon --portable\`, which doesn't`);
   }
   return loaded;
 }

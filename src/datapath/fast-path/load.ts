@@ -50,7 +50,8 @@ const HOST: KernelAccess = {
 const mountOnHost = (path: string): Promise<unknown> =>
   promisify(execFile)("nsenter", ["-t", "1", "-m", `-n${path}`, "mount", "--bind", "/proc/self/ns/net", path]);
 
-const byEngine = (reason: string): LoadedFastPath => ({
+/** Without a fast path, for this reason. */
+export const byEngine = (reason: string): LoadedFastPath => ({
   flows: null,
   veths: null,
   info: { by: "engine", reason },
