@@ -2,7 +2,8 @@
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import type { SandboxEndpoint__Output } from "../api/generated/weft/v1/SandboxEndpoint.ts";
-import { monitorWords } from "../net/machine-sockets.ts";
+import { shellWord } from "../base/shell-word.ts";
+import { monitorWords, qemuPath } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
@@ -128,18 +129,26 @@ const each = (cards: readonly Card[], line: (card: Card, id: string) => string):
 const device = ({ MacAddress, MTU }: Card, id: string): string =>
   `-device virtio-net-pci,netdev=${id},mac=${MacAddress}${MTU === USUAL_MTU_BYTES ? "" : `,host_mtu=${MTU}`}`;
 
-/** Both find the daemon again after it restarts, except QEMU 7, whose streams end with the daemon. */
+/** All find the daemon again after it restarts, except QEMU 7 over a stream. QEMU 9.2 has renamed its option for that. */
 function socketUsages(cards: readonly Card[]): [string, string][] {
   const datagram = (card: Card, id: string): string =>
-    `-netdev dgram,id=${id},local.type=unix,local.path=${card.Machine},remote.type=unix,remote.path=${card.Datagram} \\\n  ${device(card, id)}`;
-  const stream = (card: Card, id: string): string =>
-    `-netdev stream,id=${id},server=off,reconnect=1,addr.type=unix,addr.path=${card.Stream} \\\n  ${device(card, id)}`;
-  const krun = (card: Card): string => `--device virtio-net,type=unixgram,path=${card.Datagram},mac=${card.MacAddress}`;
-  return [
-    ["QEMU 7.2 or newer", each(cards, datagram)],
-    ["QEMU 8.0 or newer, over a stream socket", each(cards, stream)],
-    ["Programs with libkrun", each(cards, krun)],
+    `-netdev dgram,id=${id},local.type=unix,local.path=${qemuPath(card.Machine)},remote.type=unix,remote.path=${qemuPath(card.Datagram)} \\\n  ${device(card, id)}`;
+  const stream = (reconnect: string): string =>
+    each(cards, (card, id) => {
+      return `-netdev stream,id=${id},server=off,${reconnect}addr.type=unix,addr.path=${qemuPath(card.Stream)} \\\n  ${device(card, id)}`;
+    });
+  const krun = (type: string, path: "Datagram" | "Stream"): [string, string] => [
+    "Programs with libkrun",
+    each(cards, (card) => `--device virtio-net,type=${type},path=${shellWord(card[path])},mac=${card.MacAddress}`),
   ];
+  const streams: [string, string][] = [
+    ["QEMU 9.2 or newer, over a stream socket", stream("reconnect-ms=1000,")],
+    ["QEMU 8.0 to 9.1, over a stream socket", stream("reconnect=1,")],
+  ];
+  // A portable daemon has no datagram sockets.
+  if (cards.every(({ Datagram }) => Datagram === ""))
+    return [...streams, ["QEMU 7.2, which doesn't reconnect after a restart of the daemon", stream("")], krun("unixstream", "Stream")];
+  return [["QEMU 7.2 or newer", each(cards, datagram)], ...streams, krun("unixgram", "Datagram")];
 }
 
 function tapUsages(cards: readonly Card[]): [string, string][] {

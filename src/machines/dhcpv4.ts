@@ -121,6 +121,8 @@ function configurationFor({ options }: Request, lease: Lease, { mask, router }: 
     [ROUTES, Buffer.concat([Buffer.of(32), SERVICE.ipv4, NOWHERE, ...(router === null ? [] : [Buffer.of(0), router])])],
   ]);
   const asked = new Set([SUBNET_MASK, ...(options.get(REQUESTED_OPTIONS) ?? USUAL)]);
+  // Without a router, only this route leads to the DNS server. udhcpc doesn't ask for routes, but passes them to its script.
+  if (router === null) asked.add(ROUTES);
   const wanted = [...asked].map((code): Option => [code, known.get(code) ?? NOTHING]);
   return { options: wanted.filter(([, data]) => data.length > 0), search: asked.has(SEARCH) ? lease.search : [] };
 }

@@ -1,4 +1,5 @@
 // The names of the sockets of NICs, and of QEMU's monitor. Each virtual machine has one folder for them.
+import { shellWord } from "../base/shell-word.ts";
 
 const EXTENSION = ".datagram";
 
@@ -21,4 +22,7 @@ export function machineSockets(path: string): MachineSockets {
 export const monitorPath = (folder: string): string => `${folder}/qmp`;
 
 /** QEMU's options for that. */
-export const monitorWords = (path: string): string => `-qmp unix:${path},server=on,wait=off`;
+export const monitorWords = (path: string): string => `-qmp unix:${qemuPath(path)},server=on,wait=off`;
+
+/** Returns a path as a part of QEMU's options on a shell's command line. There, a comma in a value is written twice. */
+export const qemuPath = (path: string): string => shellWord(path.replaceAll(",", ",,"));

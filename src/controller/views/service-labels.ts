@@ -3,6 +3,7 @@
 // A service that labels made has the label `weft.settings-from-labels`, with the texts that it last took from them. A setting only changes
 // when its text does, so what a user has set by hand stays.
 import { isDeepStrictEqual } from "node:util";
+import { shellWord } from "../../base/shell-word.ts";
 import type { PortSpec } from "../../net/port-spec.ts";
 import {
   AFFINITY,
@@ -104,9 +105,6 @@ export function unmetOptions(service: ServiceRecord, texts: OptionTexts): Option
 /** The labels that only count with `weft.sleep`, if that is missing. */
 export const optionsWithoutSleep = (texts: OptionTexts, service: ServiceRecord | undefined): string[] =>
   texts[SLEEP] === undefined && service?.sleep === undefined ? [WAKE_BY, WAKE_TIMEOUT].filter((label) => label in texts) : [];
-
-/** One word for a shell. */
-export const shellWord = (text: string): string => (/^[\w.,:/=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 /** The same as options of `weft service create` or `update`. */
 export const optionFlags = (texts: OptionTexts, command: "create" | "update"): string[] =>

@@ -42,10 +42,15 @@ export interface MachineDocument {
 }
 
 /** The headings in `weft vm show` for the different ways to connect QEMU's cards. */
-const HEADINGS = { datagram: "QEMU 7.2 or newer", stream: "QEMU 8.0 or newer, over a stream socket", tap: "QEMU" } as const;
+const HEADINGS = { datagram: "QEMU 7.2 or newer", stream: "QEMU 8.0 to 9.1, over a stream socket", tap: "QEMU" } as const;
 
 /** Starts a machine with the arguments printed by `weft vm show`. */
-export async function bootMachine(lab: Lab, daemon: Daemon, name: string, by: keyof typeof HEADINGS): Promise<KernelGuest> {
+export async function bootMachine(
+  lab: Lab,
+  daemon: Pick<Daemon, "must" | "host">,
+  name: string,
+  by: keyof typeof HEADINGS,
+): Promise<KernelGuest> {
   const shown = `\n${await daemon.must("vm", "show", name)}`;
   const under = (heading: string): string => shown.split(`\n${heading}:\n`)[1]?.split(/\n(?=\S)/)[0] ?? "";
   const printed = `${under(HEADINGS[by])} ${under("QEMU also needs this if the service has --sleep")}`;
