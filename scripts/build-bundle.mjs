@@ -97,7 +97,7 @@ async function bundle() {
       input: join(ROOT, entry),
       platform: "node",
       transform: { target: "es2023" },
-      external: ["lmdb", /\.node$/, ...(file === "weft.cjs" ? [/daemon\/daemon\.ts$/] : [])],
+      external: ["lmdb", /\.node$/, ...(file === "weft.cjs" ? [/(daemon|portable)\/daemon\.ts$/] : [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },
       plugins: [ownFolders, lmdbAddon, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],

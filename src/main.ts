@@ -4,9 +4,8 @@ import { Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { consumeUpTo } from "./base/limited-input.ts";
 import { type CliHost, runCli } from "./cli/index.ts";
-import { requireWholeWeft } from "./cli/remote.ts";
-import { IS_CLIENT_PACKAGE } from "./config/defaults.ts";
-import { native } from "./ports/native.ts";
+import { requireDaemon, requireWholeWeft } from "./cli/remote.ts";
+import { hasAddon, native } from "./ports/native.ts";
 
 // `weft network ls | head -1` closes the pipe early, which isn't a failure.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
@@ -71,16 +70,21 @@ const host: CliHost = {
   inputClosed() {
     const controller = new AbortController();
     // Reading consumes the rest of a script that arrives on the same input, but only the addon can watch without it.
-    if (IS_CLIENT_PACKAGE) watchByReading(() => controller.abort());
+    if (!hasAddon()) watchByReading(() => controller.abort());
     else if (canClose(0) && !native().watchInput(0, () => controller.abort())) controller.abort();
     return controller.signal;
   },
   outputClosed() {
     const controller = new AbortController();
-    if (canClose(1)) native().watchInput(1, () => controller.abort());
+    if (hasAddon() && canClose(1)) native().watchInput(1, () => controller.abort());
     return controller.signal;
   },
   async runDaemon(flags) {
+    if (flags.portable) {
+      requireDaemon();
+      const { runPortableDaemon } = await import("./portable/daemon.ts");
+      return runPortableDaemon(flags);
+    }
     const { runDaemon } = await loadDaemon();
     return runDaemon(flags);
   },

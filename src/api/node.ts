@@ -1,5 +1,4 @@
 // NodeService: the state, versions and settings of the daemon.
-import { readlinkSync } from "node:fs";
 import { arch, release } from "node:os";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
@@ -9,6 +8,7 @@ import type { History } from "../history/history.ts";
 import type { KeyService, RelayedPair } from "../keys/key-service.ts";
 import { clusterStatusMessage } from "./cluster.ts";
 import type { Observation } from "./connections/observed.ts";
+import type { InfoResponse } from "./generated/weft/v1/InfoResponse.ts";
 import type { Relaying } from "./generated/weft/v1/Relaying.ts";
 import type { StatusResponse } from "./generated/weft/v1/StatusResponse.ts";
 import type { VersionResponse } from "./generated/weft/v1/VersionResponse.ts";
@@ -29,7 +29,7 @@ export interface NodeFacts {
   /** The file that the settings come from; null: none. */
   readonly configFile: string | null;
   /** What clients need to examine the host as the daemon sees it. */
-  readonly host?: { readonly bootId: string; readonly resolvConf: string; readonly dockerApi: string; readonly dockerPlugin: string };
+  readonly host?: Pick<InfoResponse, "bootId" | "networkNamespace" | "resolvConf" | "dockerApi" | "dockerPlugin" | "portable">;
   /** "host:port"; null: metrics are disabled. */
   readonly metrics: string | null;
   readonly startedAt: string;
@@ -140,7 +140,6 @@ export function nodeHandlers(
         ...facts.host,
         metrics: facts.metrics ?? "",
         ...datapathMessage(datapath.info()),
-        networkNamespace: readlinkSync("/proc/self/ns/net"),
       };
     },
     async StartSession(request) {

@@ -7,12 +7,11 @@ import { once } from "node:events";
 import { chmodSync, existsSync, renameSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
-import { setTimeout as wait } from "node:timers/promises";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
-import { race } from "../base/waiting.ts";
+import { endsWithin } from "../base/waiting.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "./calls.ts";
 import { addLateServices } from "./late-services.ts";
 import { SERVICES, type Services } from "./proto.ts";
@@ -27,6 +26,8 @@ export type AllHandlers = { readonly [S in keyof Services]: Handlers<Services[S]
 
 export interface ApiOptions {
   readonly socketPath: string;
+  /** Default: its owner and its group can use it. */
+  readonly mode?: number | undefined;
   /** A socket at this path that systemd opened and keeps. */
   readonly inheritedFd?: number | null;
   readonly handlers: AllHandlers;
@@ -47,12 +48,12 @@ function bind(server: Server, path: string): Promise<void> {
 }
 
 /** Creates the socket. Returns a function that removes it. */
-async function listen(server: Server, path: string): Promise<() => void> {
+async function listen(server: Server, path: string, mode = SOCKET_MODE): Promise<() => void> {
   const temporaryPath = temporarySocketPath(path);
   try {
     makeFolders(dirname(path), 0o755);
     await bind(server, temporaryPath);
-    chmodSync(temporaryPath, SOCKET_MODE);
+    chmodSync(temporaryPath, mode);
     renameSync(temporaryPath, path);
   } catch (error) {
     if (existsSync(temporaryPath)) rmSync(temporaryPath);
@@ -88,7 +89,7 @@ export async function startApi(options: ApiOptions): Promise<ApiServer> {
 
   let stopListening: () => void;
   try {
-    stopListening = await (inheritedFd === null ? listen(server, path) : inherit(server, inheritedFd));
+    stopListening = await (inheritedFd === null ? listen(server, path, options.mode) : inherit(server, inheritedFd));
   } catch (error) {
     server.forceShutdown();
     if (error instanceof WeftError) throw error;
@@ -103,8 +104,8 @@ export async function startApi(options: ApiOptions): Promise<ApiServer> {
       closing.abort();
       stopListening();
       const drained = new Promise<void>((done) => server.tryShutdown(() => done()));
-      await race([Promise.all(calls.active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
-      await race([drained, wait(FLUSH_MS)]);
+      await endsWithin(CLOSE_GRACE_MS, () => Promise.all(calls.active));
+      await endsWithin(FLUSH_MS, () => drained);
       // Only clients that watch health or use reflection are left, and these would never end.
       server.forceShutdown();
       await drained;

@@ -6,10 +6,12 @@ import { dirname, join, resolve } from "node:path";
 import { alreadyExists, invalidArgument } from "../base/errors.ts";
 
 /** The length of sun_path in struct sockaddr_un, without the final zero byte. */
-const SOCKET_PATH_MAX = 107;
+export const SOCKET_PATH_MAX = process.platform === "linux" ? 107 : 103;
+
+const REPLACE_IT = "replace that daemon with `weft daemon --replace` and its state directory, stop the program";
 
 /** Reports whether a program listens on the socket. */
-function isAlive(path: string): Promise<boolean> {
+export function isAlive(path: string): Promise<boolean> {
   return new Promise((done) => {
     const socket = connect(path);
     socket.once("connect", () => {
@@ -21,7 +23,7 @@ function isAlive(path: string): Promise<boolean> {
 }
 
 /** Throws if the path is too long for a socket, if a program is listening there, or if another kind of file exists there. */
-export async function checkSocketPath(socketPath: string): Promise<void> {
+export async function checkSocketPath(socketPath: string, toFreeIt = REPLACE_IT): Promise<void> {
   const path = resolve(socketPath);
   if (Math.max(Buffer.byteLength(path), Buffer.byteLength(temporarySocketPath(path))) > SOCKET_PATH_MAX) {
     throw invalidArgument(
@@ -33,9 +35,7 @@ export async function checkSocketPath(socketPath: string): Promise<void> {
   if (existing === undefined) return;
   if (!existing.isSocket()) throw alreadyExists(`${path} exists and isn't a socket: move it away, or use another --socket`);
   if (await isAlive(path))
-    throw alreadyExists(
-      `another daemon serves on ${path}, or another program listens there: replace that daemon with \`weft daemon --replace\` and its state directory, stop the program, or use another --socket`,
-    );
+    throw alreadyExists(`another daemon serves on ${path}, or another program listens there: ${toFreeIt}, or use another --socket`);
 }
 
 /** The path where the server creates the socket before renaming it. */

@@ -1,7 +1,7 @@
 // The command that starts a daemon on this host, for remedies: systemd's if a package's service is installed, or else the program itself.
 import { existsSync } from "node:fs";
 import { IN_IMAGE, IS_ROOTLESS } from "../base/platform.ts";
-import { DEFAULT_SOCKET } from "../config/socket.ts";
+import { DEFAULT_SOCKET, portableSocket } from "../config/socket.ts";
 
 /** This folder exists if systemd is running (sd_booted(3)). */
 const SYSTEMD = "/run/systemd/system";
@@ -15,6 +15,7 @@ export function isService(socketPath: string, exists: (path: string) => boolean 
 /** `isRootless`: whether bin/rootless started this command for an ordinary user. */
 export function startCommand(socketPath: string, exists?: (path: string) => boolean, isRootless = IS_ROOTLESS): string {
   if (isService(socketPath, exists)) return "systemctl start weft";
+  if (socketPath === portableSocket(process.env)) return "weft daemon --portable";
   if (IN_IMAGE) return "docker restart weft";
   return isRootless && socketPath !== DEFAULT_SOCKET ? "weft daemon --rootless" : "weft daemon";
 }

@@ -2,6 +2,8 @@
 //
 // Each run is reported on a channel, so a job needs no logger. The daemon listens (src/diagnostics/failing-jobs.ts): it logs failures,
 // exports durations, and shows a diagnostic while a job keeps failing.
+
+import { AsyncLocalStorage } from "node:async_hooks";
 import { channel } from "node:diagnostics_channel";
 import { systemTimers, type Timers } from "./clock.ts";
 
@@ -33,9 +35,13 @@ export interface JobReport {
   readonly name: string;
   readonly ms?: number;
   readonly error?: Error | undefined;
+  readonly owner?: object | undefined;
 }
 
 export const jobReports = channel("weft:job");
+
+/** Which host starts a job, if a process has several. Otherwise it is never set, and costs nothing. */
+export const jobOwner = new AsyncLocalStorage<object>();
 
 /** Pass this as `failed` if the next run retries, and users have nothing to do. */
 export const ignore = (): void => {};
@@ -59,6 +65,7 @@ function toWholeSecond(waitMs: number): number {
 /** `name` is shown to users, and is a label of metrics: "key-renewal". */
 export function job(name: string, work: () => unknown, options: JobOptions = {}): Job {
   const { everyMs, pauseMs, backsOff = false, failed, timers = systemTimers } = options;
+  const owner = jobOwner.getStore();
   let backoffMs = 0;
   let [isDue, isEnded] = [false, false];
   let busy: Promise<void> | null = null;
@@ -99,7 +106,7 @@ export function job(name: string, work: () => unknown, options: JobOptions = {})
     }
     const ms = performance.now() - startedMs;
     if (isEnded) return;
-    jobReports.publish({ name, ms, error } satisfies JobReport);
+    jobReports.publish({ name, ms, error, owner } satisfies JobReport);
     if (everyMs === undefined) {
       cancelTick();
       if (error !== undefined) cancelTick = timers.after(RETRY_MS, cause);
@@ -132,7 +139,7 @@ export function job(name: string, work: () => unknown, options: JobOptions = {})
       isEnded = true;
       cancelTick();
       cancelPause?.();
-      jobReports.publish({ name } satisfies JobReport);
+      jobReports.publish({ name, owner } satisfies JobReport);
       await busy;
     },
   };

@@ -98,3 +98,16 @@ export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | u
 export function untilAborted(...signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => void onAbort(linkedController(...signals).signal, resolve));
 }
+
+/** Reports whether the step ends in time. The timer also keeps a process alive that has nothing else to wait for. */
+export async function endsWithin(limitMs: number, step: () => unknown): Promise<boolean> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<boolean>((resolve) => {
+    timer = setTimeout(resolve, limitMs, false);
+  });
+  try {
+    return await race([Promise.resolve(step()).then(() => true), late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}

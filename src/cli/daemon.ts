@@ -28,6 +28,22 @@ interface Flags {
   readonly removal?: DaemonFlags["removal"];
   readonly yes?: boolean;
   readonly rootless?: boolean;
+  readonly portable?: boolean;
+}
+
+/** What only the Linux daemon does, with the portable daemon's alternative. */
+const NOT_PORTABLE = {
+  rootless: "--portable needs no root either",
+  replace: "stop the running daemon first",
+  purge: "stop the daemon, and delete its state directory, which is all that it leaves",
+  install: "start it from a service of your own user",
+  uninstall: "it has no service",
+} as const;
+
+function refuseBesidePortable(flags: Flags): void {
+  for (const [flag, alternative] of Object.entries(NOT_PORTABLE)) {
+    if (flag in flags) throw new UsageError(`--${flag} can't be combined with --portable: ${alternative}`);
+  }
 }
 
 async function purge(session: CliSession, host: CliRun, flags: DaemonFlags, yes = false): Promise<void> {
@@ -49,6 +65,7 @@ export function register(program: Command, host: CliRun): void {
       "weft daemon --underlay-address 192.0.2.1",
       "weft daemon --config /etc/weft/weft.json --log-level debug",
       "weft daemon --rootless                   # as an ordinary user, without root",
+      "weft daemon --portable                   # with Node alone, for virtual machines and programs",
       "weft daemon --install                    # as a systemd service, if you have no Debian package",
       "weft daemon --purge                      # removes all networks, sandboxes and state",
       "weft daemon --settings                   # lists all settings with their defaults",
@@ -57,6 +74,7 @@ export function register(program: Command, host: CliRun): void {
     isLocal: true,
     remote: "refused",
     async run(session, _, flags) {
+      if (flags.portable) refuseBesidePortable(flags);
       if (flags.install || flags.uninstall) {
         const { install, uninstall, ...others } = flags;
         if ((install && uninstall) || Object.keys(others).length > 0)
@@ -67,7 +85,7 @@ export function register(program: Command, host: CliRun): void {
       }
       if (flags.yes && !flags.purge) throw new UsageError("-y only works with --purge: use both, or neither");
       const {
-        config = hostsConfig(flags, session.host.env),
+        config = flags.portable ? undefined : hostsConfig(flags, session.host.env),
         stateDir,
         nodeName,
         underlayAddress,
@@ -79,10 +97,12 @@ export function register(program: Command, host: CliRun): void {
       } = flags;
       const given = { stateDir, nodeName, underlayAddress, vxlanPort, metrics, logLevel, logFormat, set, socket: session.options.socket };
       const settings = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
-      const daemon = { ...(config === undefined ? {} : { config }), settings };
+      const daemon = { ...(config === undefined ? {} : { config }), settings, ...(flags.portable && { portable: true }) };
       if (flags.settings) {
-        const [{ describeSettings }, { loadConfig }] = await Promise.all([import("../config/schema.ts"), import("../config/load.ts")]);
-        const loaded = loadConfig(config, settings, session.host.env);
+        const { describeSettings } = await import("../config/schema.ts");
+        const { loadConfig } = await import("../config/load.ts");
+        const { portableConfig } = await import("../config/portable.ts");
+        const loaded = flags.portable ? portableConfig(daemon, session.host.env) : loadConfig(config, settings, session.host.env);
         session.reportWarnings(loaded.warnings.map(({ phrase }) => render(phrase)));
         return session.print(describeSettings(loaded));
       }
@@ -98,7 +118,10 @@ export function register(program: Command, host: CliRun): void {
       "--config <file>",
       `JSON file with settings; options override it (default: ${DEFAULT_CONFIG}, if it exists and --state-dir isn't given)`,
     )
-    .option("--state-dir <folder>", "directory for persistent state (default: /var/lib/weft)")
+    .option(
+      "--state-dir <folder>",
+      "directory for persistent state (default: /var/lib/weft; with --portable, ~/.local/share/weft-portable)",
+    )
     .option("--node-name <name>", "name of this node (default: the host name)")
     .option(
       "--underlay-address <address>",
@@ -111,6 +134,7 @@ export function register(program: Command, host: CliRun): void {
     .option("--log-format <format>", "json or text (default: text on a terminal and in the journal)")
     .option("--set <key=value>", "any other setting, such as datapath.spinUs=0; repeatable", collect)
     .option("--rootless", "run as an ordinary user, in namespaces that this user's other weft commands enter automatically")
+    .option("--portable", "run on Node's sockets, without root or Linux; for virtual machines and programs, but not containers")
     .option("--replace", "replace the running daemon, for an upgrade: stop it as soon as this one is ready to forward packets")
     .option("--install", "install or upgrade this version as a systemd service, with Docker's driver, then exit")
     .option("--uninstall", "remove that service, but keep its state, then exit")

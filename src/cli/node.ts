@@ -84,6 +84,7 @@ const versionDocument = (version: VersionResponse__Output) => ({
 const infoDocument = (info: InfoResponse__Output) => ({
   ...statusDocument(info.status!),
   ...versionDocument(info.version!),
+  Portable: info.portable,
   ConfigFile: info.configFile ?? "",
   StateDir: info.stateDir,
   Socket: info.socket,
@@ -173,6 +174,8 @@ async function waitUntilServing(session: CliSession, waitMs: number, cluster: bo
     } catch (error) {
       const mayPass = error instanceof WeftError && error.code === "UNAVAILABLE" && error.facts.missing !== "simd";
       if (!mayPass || performance.now() >= deadline) throw error;
+      // A user's first portable daemon may be about to create the folder by which it is found.
+      if (session.remote === null) session.close();
     }
   }
 }
@@ -254,7 +257,7 @@ function infoLines(info: InfoResponse__Output): [string, string][] {
   return [
     ...statusLines(info.status!),
     ["version", `${version} (API ${apiVersion}, engine ABI ${engineAbi})`],
-    ["host", `Linux ${kernel} ${architecture}, Node ${nodeVersion}`],
+    ["host", `${info.portable ? "portable, kernel" : "Linux"} ${kernel} ${architecture}, Node ${nodeVersion}`],
     ["settings", info.configFile || "no file"],
     ["state dir", info.stateDir],
     ["socket", `unix://${info.socket}`],

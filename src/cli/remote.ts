@@ -39,6 +39,12 @@ export function remoteOf(
 /** Throws unless this installation can run the daemon and programs in sandboxes. */
 export function requireWholeWeft(): void {
   if (process.platform !== "linux") throw noHostError();
+  requireDaemon();
+}
+
+/** Throws unless this installation can run a portable daemon. */
+export function requireDaemon(): void {
+  if (process.platform === "win32") throw noHostError();
   if (IS_CLIENT_PACKAGE)
     throw unavailable(
       "the package weft-cli has no daemon and starts no programs: install the package weft, or name a host that has it, with -H or WEFT_HOST",
@@ -60,7 +66,9 @@ export async function runElsewhere(
     const { runThere } = await import("../remote/run-there.ts");
     return await runThere(remote, words, streams, session.sshOptions);
   }
-  requireWholeWeft();
+  // Other commands also work with a portable daemon.
+  if (root === undefined) requireDaemon();
+  else requireWholeWeft();
   const isLacking = root !== undefined && lacksRoot(root.need, session.socketPath);
   if (!session.options.overSsh) {
     if (!isLacking) return null;

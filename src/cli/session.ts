@@ -116,8 +116,10 @@ export class CliSession {
     return this.#client;
   }
 
+  /** A later call connects again, to the daemon that is there by then. */
   close(): void {
     this.#client?.close();
+    this.#client = undefined;
   }
 
   print(text: string): void {

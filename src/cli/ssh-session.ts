@@ -110,6 +110,9 @@ async function aboutServing(
   };
 }
 
+const NOT_PORTABLE =
+  "a portable daemon can't serve `weft forward`, because the forwarder needs a network namespace: name a Linux host of its cluster with -H";
+
 interface Circumstances {
   readonly isGrant: boolean;
   /** See `ORIGIN_LABEL`. */
@@ -123,7 +126,8 @@ const originOf = (env: CliRun["env"]): string => `${env.LOGNAME ?? process.getui
 
 async function serve(session: CliSession, asked: SessionRequest, { isGrant, origin, waits }: Circumstances): Promise<void> {
   const { client } = session;
-  const { stateDir } = await client.call("node", "Info", {});
+  const { stateDir, portable } = await client.call("node", "Info", {});
+  if (portable) throw new SshError("refused", NOT_PORTABLE);
   const checkLogin = (): void => {
     if (isGrant && isLoginEnded(stateDir, asked.user))
       throw new SshError(
@@ -176,6 +180,7 @@ async function runAsRoot({ client, socketPath }: CliSession, words: readonly str
     try {
       return await lendStreams((path) => client.call("node", "StartSession", { socketPath: path, words: [...words] }));
     } catch {
+      if ((await client.call("node", "Info", {})).portable) throw new SshError("refused", NOT_PORTABLE);
       // The running daemon is older than this command, or doesn't see this login's /tmp.
     }
   }

@@ -521,7 +521,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
   removeToken: ClusterAdmin["removeToken"] = (reference) => this.#operators.removeToken(reference);
   nodes: ClusterAdmin["nodes"] = () => this.#operators.nodes();
   countedNodes: ClusterAdmin["countedNodes"] = () => this.#operators.countedNodes();
-  calledHosts: ClusterAdmin["calledHosts"] = () => this.#operators.calledHosts();
+  calledHosts: ClusterAdmin["calledHosts"] = () =>
+    this.#operators.calledHosts().map((host) => ({ ...host, place: host.place && (this.#options.wire.route?.(host.place) ?? host.place) }));
   updateNode: ClusterAdmin["updateNode"] = (id, update) => this.#operators.updateNode(id, update);
   removeNode: ClusterAdmin["removeNode"] = (id, force) => this.#operators.removeNode(id, force);
 

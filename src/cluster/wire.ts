@@ -202,6 +202,8 @@ export interface LengthsRequest extends Omit<PortsRequest, "needs"> {
 export type FindShutHere = (address: string, plain?: readonly string[]) => Promise<Diagnostic[]>;
 
 export interface ClusterWire {
+  /** Returns where to connect for a place, for callers that open their own connections. Absent: to the place itself. */
+  readonly route?: (place: string) => string;
   readonly findShutHere?: FindShutHere;
   /**
    * Returns in sentences which ports for overlays are closed between this host and another. Null: the other host can't tell. Absent:

@@ -38,6 +38,8 @@ export interface DaemonFlags {
   readonly settings: Readonly<Record<string, unknown>>;
   /** Stops the daemon that uses the state directory, and replaces it. */
   readonly replace?: boolean;
+  /** Whether it runs on Node's sockets, without privileges (src/portable). */
+  readonly portable?: boolean;
   /** Why the options of systemd's unit were refused. The daemon then only starts with the last ones that worked. */
   readonly refusal?: string;
 }

@@ -161,9 +161,11 @@ export function loadConfig(
   flags: Readonly<Plain>,
   env: Readonly<Record<string, string | undefined>> = {},
   copy?: { readonly path: string; readonly warning: Diagnostic },
+  /** What errors call the origin of `flags`. */
+  origin: string = COMMAND_LINE,
 ): Config {
   const merged: Plain = {};
-  let source: string = COMMAND_LINE;
+  let source = origin;
   const path = copy?.path ?? file;
   const { content, warnings } = path === undefined ? { content: {}, warnings: [] } : readFile(path);
   if (path !== undefined) {
@@ -175,7 +177,7 @@ export function loadConfig(
   if (merged.stateDir === undefined && env[STATE_VARIABLE]) merged.stateDir = env[STATE_VARIABLE];
   const { set, ...named } = flags;
   for (const [flag, text] of Object.entries(named)) {
-    source = COMMAND_LINE;
+    source = origin;
     const path = FLAG_PATHS[flag] ?? flag;
     put(merged, path, TEXTS.includes(path) ? text : meant(text));
   }

@@ -329,6 +329,16 @@ export const schema = z.strictObject({
       mib: z.int().min(1).max(1024).default(FAULTS_MIB).describe("MiB of buffer for packets delayed by `weft fault`"),
     })
     .prefault({}),
+  portable: z
+    .strictObject({
+      mtuBytes: z
+        .int()
+        .min(1280)
+        .max(MTU_MAX)
+        .default(1500)
+        .describe("for `--portable`: the MTU of this machine's link to other hosts, which Node can't read"),
+    })
+    .prefault({}),
   plugins: z
     .strictObject({
       sockets: z.array(folder).default(["/run/docker/plugins"]).describe("directories with plugin sockets: NAME.sock"),

@@ -1,5 +1,8 @@
 // Where the daemon's socket is. This is apart from defaults.ts, which reads files of the installation: programs may bundle the client
 // library.
+import { existsSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
 import { unavailable, type WeftError } from "../base/errors.ts";
 
 export const DEFAULT_SOCKET = "/run/weft/weft.sock";
@@ -12,14 +15,29 @@ export function socketPath(given: string | undefined, env: Environment): string 
   return (given || env[SOCKET_VARIABLE] || DEFAULT_SOCKET).replace(/^unix:(\/\/)?/, "");
 }
 
+/** The default state directory of this user's portable daemon. */
+export const portableFolder = (env: Environment): string =>
+  join(env.XDG_DATA_HOME || join(env.HOME || homedir(), ".local", "share"), "weft-portable");
+
+/** The default socket of that daemon. */
+export const portableSocket = (env: Environment): string => join(portableFolder(env), "weft.sock");
+
 /** For macOS and Windows. */
-export const noHostError = (): WeftError => unavailable("the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST");
+export function noHostError(): WeftError {
+  const portable =
+    process.platform === "darwin" ? ". For virtual machines and programs, the package weft has `weft daemon --portable`" : "";
+  return unavailable(`the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST${portable}`);
+}
 
 /**
- * The same as `socketPath` for clients. Throws on systems without a daemon, unless the user has named a socket, such as a forwarded one.
+ * The same as `socketPath` for clients. If the user names no socket, and the host has no daemon, it is that of the user's portable daemon.
+ * Without that either, it throws on systems that can't have the host's.
  */
 export function localSocketPath(given: string | undefined, env: Environment): string {
   const path = socketPath(given, env);
+  // bin/rootless sets the socket's variable, and this one if that is only a guess.
+  const isNamed = Boolean(given || (env[SOCKET_VARIABLE] && !env.WEFT_OR_PORTABLE));
+  if (!isNamed && !existsSync(path) && existsSync(portableFolder(env))) return portableSocket(env);
   if (path === DEFAULT_SOCKET && process.platform !== "linux") throw noHostError();
   return path;
 }

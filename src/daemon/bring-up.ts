@@ -3,10 +3,15 @@
 //   host checks ─> lock ─> store ─> datapath ─> names, nat, keys ─> controller: restore ─> upkeep ─> API and metrics
 //
 // Each step tells the teardown how to undo it. So when a step fails or a signal arrives, the caller can undo all steps in reverse order.
+
+import { readlinkSync } from "node:fs";
+import { resolve } from "node:path";
 import type { ApiServer } from "../api/server.ts";
 import { systemClock } from "../base/clock.ts";
 import { unavailable } from "../base/errors.ts";
 import { job } from "../base/jobs.ts";
+import { bootId } from "../base/lifetime.ts";
+import { OWN_NAMESPACE } from "../base/paths.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PodLabels } from "../cni/cni.ts";
 import { DOCKER_PLUGIN, OUTAGE_S_IN_CLUSTER, OUTAGE_S_UNLIMITED } from "../config/defaults.ts";
@@ -23,7 +28,6 @@ import type { DockerPlugin } from "../docker/plugin.ts";
 import type { Doors } from "../doors/doors.ts";
 import { Faults } from "../faults/faults.ts";
 import { ForeignFaults } from "../faults/foreign-faults.ts";
-import type { HostWatch } from "../host/host-watch.ts";
 import { thisMachine } from "../host/this-machine.ts";
 import type { PodHost } from "../kubernetes/node.ts";
 import { Observer } from "../observe/observer.ts";
@@ -32,11 +36,13 @@ import { native } from "../ports/native.ts";
 import { DOCKER_PREFIX } from "../store/keys.ts";
 import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
-import { createCluster, managerPlaces } from "./cluster.ts";
-import { startController, startUpkeep } from "./controller.ts";
+import { createCluster, kernelClusterIo, managerPlaces } from "./cluster.ts";
+import { kernelParts, startController, startRuleAudits, startUpkeep } from "./controller.ts";
 import { followDockerGroup } from "./docker-group.ts";
 import { sandboxesOf } from "./fault-hosts.ts";
+import { followHost } from "./follow-host.ts";
 import { openHistory } from "./history.ts";
+import { hiddenSandboxes } from "./host-warnings.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { startLan } from "./lan.ts";
 import { startNotices } from "./notices.ts";
@@ -90,7 +96,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   let diagnostics = (): Promise<Shown[]> => Promise.reject(unavailable("its daemon is still starting"));
   const machine = await thisMachine();
   // Other hosts connect once the controller exists.
-  const cluster: Cluster = createCluster(config, log, store, underlay, datapath, machine, {
+  const cluster: Cluster = createCluster(config, log, store, underlay, datapath, kernelClusterIo(config, machine), {
     async *watch(selection, signal) {
       const { hostWatch } = await import("../api/connections/watch.ts");
       yield* hostWatch(controller, datapath, observation)(selection, signal);
@@ -105,9 +111,11 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   if (config.datapath.outageS === null && kubernetes === null) followMembership(cluster, [datapath, names]);
   const view = kubernetes?.view ?? cluster;
   const rights = containerRights(config, kubernetes?.node, mirror.capabilities, docker);
-  const controller = await startController(startup, { host, store, datapath, faults, names, nat, keys, cluster: view, underlay, rights });
+  const parts = kernelParts(startup, store, { names, nat, rights });
+  const controller = await startController(startup, { host, store, datapath, faults, keys, cluster: view, underlay }, parts);
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
-  await startUpkeep(startup, controller, nat, host, datapath);
+  startRuleAudits(startup, nat, host, datapath);
+  await startUpkeep(startup, controller, host);
   teardown.push("sleeping services", startSleep(config.stateDir, log, store, controller, datapath));
   teardown.push("leases, discovery and bandwidths", startLan(store, host, controller));
   teardown.push("further MACs and addresses", startSecondaries(store, controller));
@@ -144,7 +152,14 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   }
   followHost(startup, host, { store, datapath, cluster, underlay, controller });
   const refreshWarnings = (): Promise<void> => nat.refreshWarnings();
-  const facts = { startedAt, stopping, flushDns, refreshWarnings, history, observation, observe };
+  const ofHost = {
+    bootId: bootId(),
+    networkNamespace: readlinkSync(OWN_NAMESPACE),
+    resolvConf: resolve(config.resolvConf),
+    dockerApi: config.docker.api,
+    dockerPlugin: config.docker.plugin ?? "",
+  };
+  const facts = { host: ofHost, startedAt, stopping, flushDns, refreshWarnings, history, observation, observe };
   reconciler.start();
   teardown.push("front door", () => reconciler.end());
   followLabels(startup, controller);
@@ -165,7 +180,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     facts,
   };
   let noticeWarnings = (): Diagnostic[] => [];
-  const ownWarnings = (): Diagnostic[] => [...startup.warnings(), ...noticeWarnings()];
+  const ownWarnings = (): Diagnostic[] => [...startup.warnings(), ...noticeWarnings(), ...hiddenSandboxes(controller)];
   const { api, current, monitor } = await serve({ ...served, ownWarnings, inheritedFd: inherited.api, kubernetes: kubernetes?.node });
   diagnostics = current;
   noticeWarnings = await startNotices(startup, { history, store, monitor, cluster });
@@ -183,27 +198,6 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   if (config.datapath.trapOnSignal) process.on("SIGUSR2", () => void datapath.trapEngine().catch(() => {}));
   openCni(startup, controller, kubernetes?.node);
   return { api, datapath };
-}
-
-interface HostFollowers {
-  readonly store: Store;
-  readonly datapath: WeftDatapath;
-  readonly cluster: Cluster;
-  readonly underlay: HostUnderlay;
-  readonly controller: CnmController;
-}
-
-/** Passes on changes of the host's addresses, interfaces and name. */
-function followHost({ log, teardown }: Startup, host: HostWatch, { store, datapath, cluster, underlay, controller }: HostFollowers): void {
-  const moves = underlay.follow(host, { store, datapath, cluster, log }, async (isMtuNew) => {
-    if (isMtuNew) await controller.followMtu();
-    cluster.hostChanged();
-  });
-  teardown.push("this host's addresses", () => moves.end());
-  const links = host.follow(["links"], "fast-path-interfaces", () => datapath.linksChanged());
-  teardown.push("interfaces of known flows", () => links.end());
-  const renames = host.follow(["name"], "host-name", async () => cluster.hostChanged());
-  teardown.push("this host's name", () => renames.end());
 }
 
 /** Only a cluster can change policies while the daemon is down, so only there does traffic end after a while. */

@@ -13,6 +13,7 @@ import type { Logger } from "../base/log.ts";
 import type { Machine } from "../base/machine.ts";
 import { parted } from "../base/phrase.ts";
 import { Cluster } from "../cluster/cluster.ts";
+import { FEATURES, type Feature } from "../cluster/features.ts";
 import { EtcdReconciler } from "../cluster/managed-etcd/reconciler.ts";
 import { managerAt, textOf } from "../cluster/manager-place.ts";
 import type { SharedStore } from "../cluster/rows.ts";
@@ -40,6 +41,30 @@ const OF_KUBERNETES =
 export const managerPlaces = ({ cluster: { managers, port } }: Pick<Config, "cluster">): string[] =>
   managers.map((text) => textOf(managerAt(text, port)));
 
+/** What differs between the Linux daemon and a portable one. */
+export interface ClusterIo extends Pick<OverlayProbing, "probeUdpPorts">, Pick<ListenOptions, "limitSegments"> {
+  readonly machine: Machine;
+  /** What this host supports. */
+  readonly features: readonly Feature[];
+  isOwnAddress(address: string): boolean;
+  whereIs(address: string): ReturnType<typeof whereIs>;
+  /** Returns the addresses that others could use instead of the chosen ones. */
+  otherAddresses(chosen: readonly string[]): readonly string[];
+  /** Returns the wire, given the part that only needs Node. */
+  completeWire(common: ClusterWire): ClusterWire;
+}
+
+export const kernelClusterIo = (config: Config, machine: Machine): ClusterIo => ({
+  machine,
+  features: FEATURES,
+  probeUdpPorts: (options) => native().probeUdpPorts(options),
+  limitSegments: (fd, bytes) => native().limitSegments(fd, bytes),
+  isOwnAddress,
+  whereIs,
+  otherAddresses: addressesBeside,
+  completeWire: (common) => ({ ...common, findShutHere: shutPortFinder(new Nft(native()), config.cluster.port, config.vxlanPort) }),
+});
+
 /** `served`: what managers learn about this host, and ask of it. */
 export function createCluster(
   config: Config,
@@ -47,7 +72,7 @@ export function createCluster(
   store: Store,
   underlay: HostUnderlay,
   datapath: WeftDatapath,
-  machine: Machine,
+  io: ClusterIo,
   { caddy, ...served }: Pick<ListenOptions, "faults" | "watch" | "diagnostics"> & { readonly caddy: () => string },
 ): Cluster {
   const common = { log, clock: systemClock, timers: systemTimers, randomBytes: (count: number) => randomBytes(count) };
@@ -55,20 +80,24 @@ export function createCluster(
   const { etcdPeerPort: peer, etcdClientPort: client } = config.cluster;
   const etcd = new EtcdReconciler({ ...common, server, ports: { peer, client }, view: () => cluster.etcdView() });
   const probing: OverlayProbing = {
-    probeUdpPorts: (one) => native().probeUdpPorts(one),
+    probeUdpPorts: io.probeUdpPorts,
     vxlanPort: config.vxlanPort,
     espPort: ESP_UDP_PORT,
   };
   const cluster: Cluster = new Cluster({
-    ...{ ...common, store, machine, random: Math.random },
-    wire: { ...wireTo(log, probing, served), findShutHere: shutPortFinder(new Nft(native()), config.cluster.port, config.vxlanPort) },
+    ...common,
+    store,
+    machine: io.machine,
+    features: io.features,
+    random: Math.random,
+    wire: io.completeWire(wireTo(log, probing, { ...served, limitSegments: io.limitSegments })),
     get nodeName() {
       return config.nodeName;
     },
     ...{ underlayAddresses: underlay.addresses, vxlanPort: config.vxlanPort },
-    isOwnAddress,
-    whereIs,
-    otherAddresses: config.underlayAddresses.length > 0 ? () => [] : addressesBeside,
+    isOwnAddress: io.isOwnAddress,
+    whereIs: io.whereIs,
+    otherAddresses: config.underlayAddresses.length > 0 ? () => [] : io.otherAddresses,
     chooseUnderlay: (advertised, towards) => underlay.choose(datapath, advertised, towards),
     ...{ clusterPort: config.cluster.port, version: VERSION, relayMbit: config.relay.mbit, caddy },
     ...(config.kubernetes.config === null ? {} : { whyUnavailable: OF_KUBERNETES }),
@@ -111,7 +140,11 @@ const GREETING_MS = 5000;
 /** Long enough for the other host to call back in vain. */
 const LOCATE_MS = 5000;
 
-function wireTo(log: Logger, probing: OverlayProbing, served: Pick<ListenOptions, "faults" | "watch" | "diagnostics">): ClusterWire {
+function wireTo(
+  log: Logger,
+  probing: OverlayProbing,
+  served: Pick<ListenOptions, "faults" | "watch" | "diagnostics" | "limitSegments">,
+): ClusterWire {
   const client = () => import("../api/hosts/client.ts");
   return {
     probes: probeWire,
@@ -145,7 +178,7 @@ function wireTo(log: Logger, probing: OverlayProbing, served: Pick<ListenOptions
     askUses: async (place, identity) => (await client()).connectPeer(place, identity),
     async listen(options) {
       const { listenBetween } = await import("../api/hosts/server.ts");
-      return await listenBetween({ ...options, probing, ...served, limitSegments: (fd, bytes) => native().limitSegments(fd, bytes) }, log);
+      return await listenBetween({ ...options, probing, ...served }, log);
     },
     async connect(manager, identity, session) {
       return (await client()).connectManager(manager, identity, session);

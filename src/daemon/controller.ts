@@ -6,20 +6,21 @@ import { systemClock } from "../base/clock.ts";
 import { ignore, job } from "../base/jobs.ts";
 import type { ClusterView } from "../cluster/view.ts";
 import { DOCKER_PLUGIN, openNamesPath } from "../config/defaults.ts";
+import type { Config } from "../config/load.ts";
 import { REVIEW_RESERVATIONS_MS } from "../controller/changes/endpoints/spares.ts";
-import { type CnmController, openController } from "../controller/controller.ts";
-import type { ContainerRights } from "../controller/state/rights.ts";
+import { type CnmController, type ControllerOptions, openController } from "../controller/controller.ts";
 import { RECONCILE_INTERVAL_MS } from "../controller/upkeep/pools.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
 import { LanDhcp } from "../dhcp/client.ts";
 import type { EmbeddedDns } from "../dns/dns.ts";
+import type { NameRecords, NameService } from "../dns/names.ts";
 import { hostNameServers } from "../dns/resolv-conf.ts";
 import { builtinDrivers, DriverRegistry } from "../drivers/registry.ts";
 import type { Faults } from "../faults/faults.ts";
-import type { HostWatch } from "../host/host-watch.ts";
+import type { ChangingHost, HostWatch } from "../host/host-watch.ts";
 import { EmbeddedIpam } from "../ipam/embedded.ts";
 import { NullIpam } from "../ipam/null.ts";
-import { IpamRegistry } from "../ipam/registry.ts";
+import { type IpamPlugins, IpamRegistry } from "../ipam/registry.ts";
 import { PluginIpams } from "../ipam/remote/plugins.ts";
 import type { Keys } from "../keys/service.ts";
 import { ServedMachines } from "../machines/host.ts";
@@ -33,7 +34,7 @@ import { native } from "../ports/native.ts";
 import type { Store } from "../store/store.ts";
 import { removeAbandoned, removeOldLogs } from "./abandoned.ts";
 import { noteBoot } from "./boot.ts";
-import { logTo, type Startup } from "./startup.ts";
+import { type Common, logTo, type Startup } from "./startup.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
 /** Time between two audits of the host's interfaces. */
@@ -41,39 +42,60 @@ const AUDIT_PAUSE_MS = 1000;
 /** Time between two checks of the addresses that names have opened for sandboxes. */
 const CLOSING_INTERVAL_MS = 5000;
 
+/** What the controller gets from its host, and what differs between the Linux daemon and a portable one. */
+export interface HostParts
+  extends Pick<ControllerOptions, "namespaces" | "machines" | "programs" | "healthProbe" | "dhcp" | "nat" | "rights"> {
+  readonly names: NameService & Pick<EmbeddedDns, "limitBy" | "onFlush" | "addressesOf"> & FollowsRecords;
+  /** Null: it has none. */
+  readonly ipamPlugins: IpamPlugins | null;
+  /** Reports whether all namespaces have ended since the last daemon. */
+  isAfterBoot(): boolean;
+}
+
+interface FollowsRecords {
+  follow(records: NameRecords, host: ChangingHost): void;
+}
+
 interface Subsystems {
-  readonly rights: ContainerRights;
   readonly host: HostWatch;
   readonly store: Store;
   readonly datapath: WeftDatapath;
   readonly faults: Faults;
-  readonly names: EmbeddedDns;
-  readonly nat: KernelNat;
   readonly keys: Keys;
   readonly cluster: ClusterView;
   readonly underlay: HostUnderlay;
 }
 
-/** Creates the controller, which restores the stored networks and sandboxes. */
-export async function startController({ config, log, teardown }: Startup, subsystems: Subsystems): Promise<CnmController> {
-  const { host, store, datapath, names } = subsystems;
+/** The folder for the sockets of virtual machines, next to the API's. */
+export const machinesFolder = ({ socket }: Pick<Config, "socket">): string => join(dirname(socket), "vm");
+
+/** The parts of the Linux daemon. */
+export function kernelParts({ config, log }: Startup, store: Store, given: Pick<HostParts, "names" | "nat" | "rights">): HostParts {
   const { stateDir, plugins, docker } = config;
   const folders = { sockets: plugins.sockets, specs: plugins.specs };
   const pluginHost = { folders, retryMs: plugins.retryS * 1000, monotonicMs: () => systemClock.monotonicMs(), wait };
-  const controller = await openController({
-    ...subsystems,
+  return {
+    ...given,
     programs: new Programs(native(), stateDir),
     namespaces: nativeNamespaces(native()),
     healthProbe: healthProbe(native()),
     dhcp: new LanDhcp(native()),
-    // The sockets of virtual machines are next to the API's.
-    machines: new ServedMachines({ native: native(), folder: join(dirname(config.socket), "vm"), log: logTo(log) }),
+    machines: new ServedMachines({ native: native(), folder: machinesFolder(config), log: logTo(log) }),
+    ipamPlugins: new PluginIpams({ store, host: pluginHost, log: logTo(log), ownName: basename(docker.plugin ?? DOCKER_PLUGIN, ".sock") }),
+    isAfterBoot: () => noteBoot(stateDir),
+  };
+}
+
+/** Creates the controller, which restores the stored networks and sandboxes. */
+export async function startController({ config, log, teardown }: Common, subsystems: Subsystems, parts: HostParts): Promise<CnmController> {
+  const { host, datapath } = subsystems;
+  const { names } = parts;
+  const { stateDir } = config;
+  const controller = await openController({
+    ...subsystems,
+    ...parts,
     drivers: new DriverRegistry(builtinDrivers(subsystems.underlay)),
-    ipam: new IpamRegistry(
-      [new EmbeddedIpam(), new NullIpam()],
-      new PluginIpams({ store, host: pluginHost, log: logTo(log), ownName: basename(docker.plugin ?? DOCKER_PLUGIN, ".sock") }),
-      subsystems.cluster.pools,
-    ),
+    ipam: new IpamRegistry([new EmbeddedIpam(), new NullIpam()], parts.ipamPlugins, subsystems.cluster.pools),
     nameServers: () => hostNameServers(config.resolvConf),
     openNames: new OpenNames(openNamesPath(resolve(config.socket)), systemClock),
     cipher: () => datapath.info().cipher,
@@ -90,7 +112,7 @@ export async function startController({ config, log, teardown }: Startup, subsys
   datapath.onRefused((refused) => controller.allowlists.noteRefused(refused));
   datapath.onInterfaceRecreated((port) => void controller.interfaceRecreated(port));
   teardown.push("health checks", () => controller.endChecks());
-  await controller.restore(noteBoot(stateDir));
+  await controller.restore(parts.isAfterBoot());
   await datapath.takeOver();
   // Separate from the others, because DNS servers may not answer.
   const checks = job("allowlist-lookups", () => controller.allowlists.checkNames(), { everyMs: CLOSING_INTERVAL_MS });
@@ -108,19 +130,17 @@ export async function startController({ config, log, teardown }: Startup, subsys
   return controller;
 }
 
-/** Creates the predefined networks, removes what ended while no daemon was running, and starts everything that follows the host. */
-export async function startUpkeep(
-  { config, log, teardown }: Startup,
-  controller: CnmController,
-  nat: KernelNat,
-  host: HostWatch,
-  datapath: WeftDatapath,
-): Promise<void> {
+/** Repairs what other programs change in the kernel's rules and forwarding. */
+export function startRuleAudits({ config, log, teardown }: Startup, nat: KernelNat, host: HostWatch, datapath: WeftDatapath): void {
   const { auditIntervalS } = config.datapath;
   const onOthers = (): void => datapath.firewallChanged();
   teardown.push("audit of the host's rules", auditRules(nat, { native: native(), intervalS: auditIntervalS, log: logTo(log), onOthers }));
   const uplinks = host.follow(["links"], "forwarding", () => nat.linksChanged());
   teardown.push("forwarding of the host's interfaces", () => uplinks.end());
+}
+
+/** Creates the predefined networks, removes what ended while no daemon was running, and starts everything that follows the host. */
+export async function startUpkeep({ config, log, teardown }: Common, controller: CnmController, host: HostWatch): Promise<void> {
   await controller.ensurePredefined();
   await controller.followPrograms();
   await removeAbandoned(controller, log);

@@ -82,10 +82,10 @@ async function run({ flags, manager, failures, predecessor }: Start, addition?: 
   const config = failures?.load() ?? loadConfig(flags.config, flags.settings, process.env);
   await requireCpu();
   requireAddon();
-  native().forbidCoreFiles(); // because keys may be added at any time
-  native().raisePriority(config.datapath.workers);
   // `ss` and `top` show this name, which is "node" or "MainThread" otherwise. process.title would replace the whole command line.
   writeFileSync("/proc/self/comm", "weft");
+  native().forbidCoreFiles(); // because keys may be added at any time; from here on, only root can write to /proc/self
+  native().raisePriority(config.datapath.workers);
   const inherited = inheritedSockets(process.env, config);
   const log = createLogger({
     level: config.log.level,

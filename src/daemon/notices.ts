@@ -10,7 +10,7 @@ import type { Monitor } from "../diagnostics/monitor.ts";
 import type { Trouble } from "../history/error-notices.ts";
 import type { History } from "../history/history.ts";
 import type { Store } from "../store/store.ts";
-import type { Startup } from "./startup.ts";
+import type { Common } from "./startup.ts";
 
 /** Notices within this time share a message. */
 const CHECK_MS = 5000;
@@ -35,7 +35,7 @@ export function troublesOf({ monitor, cluster }: Pick<Sources, "monitor" | "clus
 }
 
 /** Returns a function that lists what is wrong with the setting. */
-export async function startNotices({ config, teardown }: Startup, sources: Sources): Promise<() => Diagnostic[]> {
+export async function startNotices({ config, teardown }: Common, sources: Sources): Promise<() => Diagnostic[]> {
   const { notify, file } = config;
   if (notify.url === null) return () => [];
   const [{ Notifier, post }, { ErrorNotices }] = await Promise.all([

@@ -1,11 +1,9 @@
 // Starts the API and the metrics, once the daemon forwards packets.
-import { resolve } from "node:path";
 import { allHandlers } from "../api/handlers.ts";
 import type { NodeFacts } from "../api/node.ts";
-import { type ApiServer, startApi } from "../api/server.ts";
+import { type AllHandlers, type ApiServer, startApi } from "../api/server.ts";
 import { folded } from "../api/warnings.ts";
 import { job } from "../base/jobs.ts";
-import { bootId } from "../base/lifetime.ts";
 import { type ClusterFigures, type ServiceFigures, serveMetrics } from "../base/metrics.ts";
 import { SERVES_HOST } from "../base/platform.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
@@ -21,7 +19,7 @@ import type { DoorAdmin } from "../doors/doors.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import { type Diagnosed, monitorDiagnostics } from "./diagnostics.ts";
-import { hiddenSandboxes, missingInterfaces } from "./host-warnings.ts";
+import { missingInterfaces } from "./host-warnings.ts";
 import { memoryWarnings } from "./memory.ts";
 import type { Teardown } from "./teardown.ts";
 import type { HostUnderlay } from "./underlay.ts";
@@ -40,7 +38,14 @@ export interface Served extends Diagnosed {
   /** Undefined: this host isn't a Kubernetes node. */
   readonly kubernetes: Pick<KubernetesNode, "warnings"> | undefined;
   /** Information for clients that isn't available here. */
-  readonly facts: Pick<NodeFacts, "startedAt" | "stopping" | "flushDns" | "refreshWarnings" | "history" | "observation" | "observe">;
+  readonly facts: Pick<
+    NodeFacts,
+    "host" | "startedAt" | "stopping" | "flushDns" | "refreshWarnings" | "history" | "observation" | "observe"
+  >;
+  /** Returns the handlers that clients get. Absent: all of them, as they are. */
+  readonly restrict?: (handlers: AllHandlers) => AllHandlers;
+  /** The mode of the API's socket, if its group mustn't use it. */
+  readonly socketMode?: number;
 }
 
 const serviceFigures = async (controller: CnmController): Promise<ServiceFigures[]> =>
@@ -69,7 +74,6 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
   const monitor = monitorDiagnostics(served, () => [
     ...served.ownWarnings(),
     ...memoryWarnings(),
-    ...hiddenSandboxes(controller),
     ...(underlay.warning === null ? [] : [underlay.warning]),
     ...(kubernetes?.warnings ?? []),
     ...doors.warnings(),
@@ -94,18 +98,18 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
     stateDir: config.stateDir,
     socketPath: config.socket,
     configFile: config.file,
-    host: {
-      bootId: bootId(),
-      resolvConf: resolve(config.resolvConf),
-      dockerApi: config.docker.api,
-      dockerPlugin: config.docker.plugin ?? "",
-    },
     metrics: config.metrics,
     ...served.facts,
     reconciled: () => controller.reconciled,
     diagnostics: () => monitor.current(),
   });
-  const api = await startApi({ socketPath: config.socket, inheritedFd, handlers, log });
+  const api = await startApi({
+    socketPath: config.socket,
+    mode: served.socketMode,
+    inheritedFd,
+    handlers: served.restrict?.(handlers) ?? handlers,
+    log,
+  });
   teardown.push("API", () => api.close());
 
   const listen = async (address: string): Promise<void> => {

@@ -24,6 +24,9 @@ export interface Startup {
   readonly stopping: () => boolean;
 }
 
+/** What the steps need that a portable daemon shares. */
+export type Common = Pick<Startup, "config" | "log" | "teardown">;
+
 export const logTo =
   (log: Logger): DatapathLog =>
   (level, message, fields) =>

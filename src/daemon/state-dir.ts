@@ -1,6 +1,6 @@
 // The state directory, which one daemon uses for as long as its process lives. The kernel holds a lock on a file in it, and releases it
 // however the process ends. The file contains the owner's pid, for the message of a second daemon.
-import { readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { systemClock } from "../base/clock.ts";
@@ -18,6 +18,15 @@ const STATE_DIR_MODE = 0o700;
 /** How long a running daemon may take to end. After stopping everything, its process needs another moment. */
 const END_MS = STOP_MS + 5000;
 const CHECK_MS = 2;
+
+/** A file that marks the state directory of a portable daemon, which has another kind of lock. */
+export const PORTABLE_MARK = "portable";
+
+/** Throws if the directory is that of a portable daemon. */
+export function refusePortableState(stateDir: string): void {
+  if (existsSync(join(stateDir, PORTABLE_MARK)))
+    throw forbidden(`state directory ${stateDir} belongs to a portable daemon: add --portable, or use another --state-dir`);
+}
 
 /** Creates the directory if it doesn't exist. */
 export function makeStateDir(path: string): void {

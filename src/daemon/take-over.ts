@@ -15,8 +15,17 @@ import { removeOrphanedGateways } from "../purge/purge.ts";
 import { openLmdbStore, readAhead, STORE_FILE, type StoreAhead } from "../store/lmdb.ts";
 import { markClosed } from "../store/lmdb-probe.ts";
 import type { Store } from "../store/store.ts";
-import { lateModules, logTo, type Startup } from "./startup.ts";
-import { isLockSigned, lockStateDir, makeStateDir, requireWritable, signLock, takeStateDir, waitForKilledOwner } from "./state-dir.ts";
+import { type Common, lateModules, logTo, type Startup } from "./startup.ts";
+import {
+  isLockSigned,
+  lockStateDir,
+  makeStateDir,
+  refusePortableState,
+  requireWritable,
+  signLock,
+  takeStateDir,
+  waitForKilledOwner,
+} from "./state-dir.ts";
 import { systemctl } from "./units.ts";
 
 const SOCKET_FOLDER_MODE = 0o755;
@@ -25,6 +34,7 @@ const WRITABLE_MS = 3000;
 
 /** Returns the MTU of the underlay. */
 export async function checkHost({ config, log, replace, inherited }: Startup): Promise<number> {
+  refusePortableState(config.stateDir);
   checkPrivileges();
   checkTun();
   await waitForKilledOwner(config.stateDir, log);
@@ -106,12 +116,18 @@ export function restartWhenWritable({ config: { stateDir }, isService, log, tear
   teardown.push("wait for a writable disk", () => checks.end());
 }
 
-export async function openStore({ config, log, teardown }: Startup, ahead: StoreAhead | null): Promise<Store> {
-  const removed = await removeOrphanedGateways(config.stateDir, native());
-  if (removed.length > 0) log.warn({ interfaces: removed }, "the store is gone: removed the interfaces of its networks");
-  const path = join(config.stateDir, STORE_FILE);
+export async function openStore(startup: Startup, ahead: StoreAhead | null): Promise<Store> {
+  const removed = await removeOrphanedGateways(startup.config.stateDir, native());
+  if (removed.length > 0) startup.log.warn({ interfaces: removed }, "the store is gone: removed the interfaces of its networks");
   // The main thread would only wait for the store's thread. Loading the API's modules takes about as long.
-  const [store] = await Promise.all([openLmdbStore(path, { ahead }), lateModules()]);
+  const [store] = await Promise.all([openStoreFile(startup, ahead), lateModules()]);
+  return store;
+}
+
+/** Opens the store in the state directory, whose lock the caller has. */
+export async function openStoreFile({ config, teardown }: Common, ahead: StoreAhead | null): Promise<Store> {
+  const path = join(config.stateDir, STORE_FILE);
+  const store = await openLmdbStore(path, { ahead });
   teardown.push("store", async () => {
     await store.close();
     markClosed(path);

@@ -1,25 +1,12 @@
 // How to stop everything that the daemon has started so far.
 import { systemClock } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
-import { race } from "../base/waiting.ts";
+import { endsWithin } from "../base/waiting.ts";
 
 /** How long a step may take. */
 const STEP_MS = 10_000;
 /** How long all steps together may take. `weft daemon --replace` and systemd (TimeoutStopSec) wait longer. */
 export const STOP_MS = 30_000;
-
-/** Reports whether the step ends in time. The timer also keeps a process alive that has nothing else to wait for. */
-async function endsWithin(limitMs: number, stop: () => unknown): Promise<boolean> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<boolean>((resolve) => {
-    timer = setTimeout(resolve, limitMs, false);
-  });
-  try {
-    return await race([Promise.resolve(stop()).then(() => true), late]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
 
 /** Steps are undone in reverse order. */
 export class Teardown {

@@ -1,6 +1,6 @@
 // Listens to the daemon's jobs (src/base/jobs.ts), for the log, the metrics and the diagnostic `job-failing`.
 import { WeftError } from "../base/errors.ts";
-import { type JobReport, jobReports } from "../base/jobs.ts";
+import { type JobReport, jobOwner, jobReports } from "../base/jobs.ts";
 import type { Logger } from "../base/log.ts";
 import type { JobFigures } from "../base/metrics.ts";
 import { type Diagnostic, diagnostic } from "./diagnostic.ts";
@@ -12,13 +12,24 @@ export class JobWatch {
   readonly figures = new Map<string, JobFigures>();
   readonly #failing = new Map<string, { readonly count: number; readonly error: Error }>();
   readonly #log: Pick<Logger, "warn" | "error">;
+  readonly #listener: (message: unknown) => void;
   /** Called when a job begins or stops to keep failing. */
   changed = (): void => {};
 
   /** Failures don't count once `isOver`, because subsystems then end beneath their jobs. */
   constructor(log: Pick<Logger, "warn" | "error">, isOver: () => boolean) {
     this.#log = log;
-    jobReports.subscribe((report) => isOver() || this.#heard(report as JobReport));
+    const own = jobOwner.getStore();
+    this.#listener = (message) => {
+      const report = message as JobReport;
+      if (!isOver() && (report.owner ?? own) === own) this.#heard(report);
+    };
+    jobReports.subscribe(this.#listener);
+  }
+
+  /** Stops listening. */
+  end(): void {
+    jobReports.unsubscribe(this.#listener);
   }
 
   #heard({ name, ms, error }: JobReport): void {

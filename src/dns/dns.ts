@@ -16,7 +16,6 @@ import type { EngineNames, EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import { ownFiles } from "../records/own-files.ts";
 import { type ExtraHost, type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
-import { addressText } from "./allowlists.ts";
 import { afterNeighbours, beforeDocker, withoutDenial } from "./before-docker.ts";
 import type { DockerResolver } from "./docker-resolver.ts";
 import { hostResolvConf, plainResolvConf, resolvedHosts, SandboxFiles, sandboxHosts, sandboxResolvConf } from "./files.ts";
@@ -25,15 +24,13 @@ import { type FrontKind, type FrontNative, Fronts } from "./fronts.ts";
 import { DnsHelper, type DnsHelperOptions } from "./helper/helper.ts";
 import { namesBeyondDocker } from "./helper/snapshot.ts";
 import { DNS_TABLE, Listeners, type Service, SILENT } from "./listeners.ts";
-import { TYPE } from "./message.ts";
 import { HOST_GATEWAY, type LookupLimits, type NameRecords, type NameService, type WhereTo } from "./names.ts";
 import { HostConf } from "./resolv-conf.ts";
 import { LOCAL_TTL_S } from "./resolver.ts";
 import { ownAddresses, Resolvers } from "./resolvers.ts";
 import type { Answering, Serving } from "./server.ts";
 import { type Connect, type SocketSource, socketExchange } from "./transport.ts";
-import { answerTo, whereTo } from "./where-to.ts";
-import { addressesOf, findHosts, type NetworkNames } from "./zone.ts";
+import type { NetworkNames } from "./zone.ts";
 
 /** Unused addresses, for the host's default routes: a server on its loopback may query any other server. */
 const ANYWHERE = ["203.0.113.1", "2001:db8::1"];
@@ -231,25 +228,20 @@ export class EmbeddedDns implements NameService {
 
   /** The addresses that a name leads to in the sandbox, if it is one of Weft's. */
   addressesOf(id: Id, name: string): string[] {
-    const found = this.#followed.sandbox(id) === undefined ? null : findHosts(this.#resolvers.view(id).networks, name);
-    return (["ipv4", "ipv6"] as const).flatMap((family) => (found === null ? [] : addressesOf(found, family).map(addressText)));
+    return this.#resolvers.addressesOf(id, name);
   }
 
-  async lookUp(id: Id, names: readonly string[]): Promise<void> {
-    const resolver = this.#resolvers.of(id);
-    await Promise.all(names.flatMap((name) => [TYPE.A, TYPE.AAAA].map((type) => answerTo(resolver, name, type))));
+  lookUp(id: Id, names: readonly string[]): Promise<void> {
+    return this.#resolvers.lookUp(id, names);
   }
 
-  async whereTo(id: Id, question: WhereTo): ReturnType<typeof whereTo> {
+  async whereTo(id: Id, question: WhereTo): ReturnType<Resolvers["whereTo"]> {
     await this.#learn(id);
-    if (this.#followed.sandbox(id) === undefined) return null;
-    // Answers from these open nothing, and keep nothing open.
-    if (this.isForgeable(id)) return { addresses: [], ttlS: 0 };
-    return await whereTo(this.#resolvers.of(id, null), question);
+    return await this.#resolvers.whereTo(id, question);
   }
 
   isForgeable(id: Id): boolean {
-    return this.#resolvers.upstreamServers(id).some(({ isForgeable }) => isForgeable);
+    return this.#resolvers.isForgeable(id);
   }
 
   searchOf(id: Id): readonly string[] {

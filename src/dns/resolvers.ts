@@ -11,11 +11,13 @@ import type { EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import { composeNamesOf } from "../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
+import { addressText } from "./allowlists.ts";
 import { AnswerCache } from "./cache.ts";
 import { withEngineDns, withEngineNames, withoutContainer } from "./engine-view.ts";
 import type { Outlook } from "./helper/snapshot.ts";
 import { LookedUpNames } from "./looked-up.ts";
-import type { LookupLimits, NamedAttachment, NameRecords } from "./names.ts";
+import { TYPE } from "./message.ts";
+import type { LookupLimits, NamedAttachment, NameRecords, WhereTo } from "./names.ts";
 import {
   type ProjectNames,
   type ProjectParts,
@@ -31,7 +33,8 @@ import { hasNdots, Resolver, type ResolverOptions, type View } from "./resolver.
 import type { socketExchange } from "./transport.ts";
 import { type Server, upstreamServers } from "./upstream.ts";
 import { IO_TIMEOUT_MS, UpstreamQueries } from "./upstream-queries.ts";
-import { findHosts, type Host, hostAt, type NetworkNames, networkNames, seenFrom, withLinks, type Zone } from "./zone.ts";
+import { answerTo, whereTo } from "./where-to.ts";
+import { addressesOf, findHosts, type Host, hostAt, type NetworkNames, networkNames, seenFrom, withLinks, type Zone } from "./zone.ts";
 
 export interface ResolversOptions {
   readonly exchange: ReturnType<typeof socketExchange>;
@@ -212,6 +215,29 @@ export class Resolvers {
     // The service may run on a network of another driver, which Docker knows best.
     const isReserved = (name: string): boolean => (sandbox.foreign?.length ? project.isContested(name) : project.isDeclared(name));
     return { ...view, networks: withProject(view.networks, ofProject, project), isReserved, project };
+  }
+
+  /** The addresses that a name leads to in the sandbox, if it is one of Weft's. */
+  addressesOf(id: Id, name: string): string[] {
+    const found = this.#options.records().sandbox(id) === undefined ? null : findHosts(this.view(id).networks, name);
+    return (["ipv4", "ipv6"] as const).flatMap((family) => (found === null ? [] : addressesOf(found, family).map(addressText)));
+  }
+
+  /** As in NameService, like the next two. */
+  async lookUp(id: Id, names: readonly string[]): Promise<void> {
+    const resolver = this.of(id);
+    await Promise.all(names.flatMap((name) => [TYPE.A, TYPE.AAAA].map((type) => answerTo(resolver, name, type))));
+  }
+
+  async whereTo(id: Id, question: WhereTo): ReturnType<typeof whereTo> {
+    if (this.#options.records().sandbox(id) === undefined) return null;
+    // Answers from these open nothing, and keep nothing open.
+    if (this.isForgeable(id)) return { addresses: [], ttlS: 0 };
+    return await whereTo(this.of(id, null), question);
+  }
+
+  isForgeable(id: Id): boolean {
+    return this.upstreamServers(id).some(({ isForgeable }) => isForgeable);
   }
 
   /** Reports whether a list may refuse the sandbox's lookups. */

@@ -16,6 +16,10 @@ export type SocketSource = Pick<Native, "openUdp" | "connectTcp" | "closeFd">;
 /** Returns a socket that connects over TCP, or can connect over UDP. */
 export type Connect = (protocol: "tcp" | "udp", address: string, port: number) => Promise<number>;
 
+/** Asks from the daemon's own namespace, with Node's sockets. */
+export const hostExchange: Exchange = ({ address }, bytes, overTcp, ...rest) =>
+  (overTcp ? exchangeTcp : exchangeUdp)(withNamedZone(address), null, bytes, ...rest);
+
 /** `fromHost` connects from the host's namespace, if the daemon has a different one. */
 export function socketExchange(sockets: SocketSource, fromHost: Connect | null = null): Exchange {
   return async ({ address, namespacePath }, bytes, overTcp, timeoutMs, accept, over) => {
@@ -26,7 +30,7 @@ export function socketExchange(sockets: SocketSource, fromHost: Connect | null =
         : await openInside(sockets, namespacePath, isIPv6(address) ? "::" : "0.0.0.0");
       return await exchange(address, opened, bytes, timeoutMs, accept, over);
     }
-    if (fromHost === null) return await exchange(withNamedZone(address), null, bytes, timeoutMs, accept, over);
+    if (fromHost === null) return await hostExchange({ address, namespacePath }, bytes, overTcp, timeoutMs, accept, over);
     const connected = await fromHost(overTcp ? "tcp" : "udp", address, DNS_PORT);
     // The socket is bound to the zone's interface, which this namespace doesn't have.
     return await exchange(address.replace(/%.*$/, ""), connected, bytes, timeoutMs, accept, over);

@@ -7,6 +7,11 @@ import { containsAddress, prefixOf } from "../net/prefix.ts";
 import { isIpv6 } from "../net/text.ts";
 import { type AddressInfo, native } from "../ports/native.ts";
 
+/** Returns the addresses of all interfaces. */
+type Reader = () => Promise<readonly AddressInfo[]>;
+
+const fromKernel: Reader = () => native().addresses(null);
+
 const DISCARD_PORT = 9;
 /** By address family. A name, which has none, may lead to both. */
 const SOCKETS: Readonly<Record<number, readonly ("udp4" | "udp6")[]>> = { 0: ["udp4", "udp6"], 4: ["udp4"], 6: ["udp6"] };
@@ -15,13 +20,13 @@ const SOCKETS: Readonly<Record<number, readonly ("udp4" | "udp6")[]>> = { 0: ["u
  * Returns the address that this host would use to talk to the first of the others that it has a route to, or the permanent address next to
  * it. Null: there is none. Nothing is sent.
  */
-export async function sourceTowards(destinations: readonly string[]): Promise<string | null> {
+export async function sourceTowards(destinations: readonly string[], read = fromKernel): Promise<string | null> {
   for (const [destination, type] of destinations.flatMap((one) => SOCKETS[isIP(one)]!.map((type) => [one, type] as const))) {
     const socket = createSocket(type);
     try {
       socket.connect(DISCARD_PORT, destination);
       await once(socket, "connect");
-      return lastingBeside(canonicalAddress(socket.address().address), await native().addresses(null));
+      return lastingBeside(canonicalAddress(socket.address().address), await read());
     } catch {
       // There is no route, or the name can't be resolved.
     } finally {
@@ -32,8 +37,8 @@ export async function sourceTowards(destinations: readonly string[]): Promise<st
 }
 
 /** Returns those of the addresses that this host has. */
-export async function present(addresses: readonly string[]): Promise<string[]> {
-  const own = new Set((await native().addresses(null)).map(({ address }) => address));
+export async function present(addresses: readonly string[], read = fromKernel): Promise<string[]> {
+  const own = new Set((await read()).map(({ address }) => address));
   return addresses.filter((address) => own.has(address));
 }
 
@@ -55,8 +60,8 @@ export function lastingBeside(address: string, all: readonly AddressInfo[]): str
  * Adds the same interface's address of the other family, if there is one. This lets hosts with both families share a cluster with hosts
  * that only have one.
  */
-export async function withOtherFamily(address: string): Promise<string[]> {
-  const all = await native().addresses(null);
+export async function withOtherFamily(address: string, read = fromKernel): Promise<string[]> {
+  const all = await read();
   const link = all.find((one) => one.address === address)?.interfaceName;
   const other = all.find(
     (one) => one.lasting && one.interfaceName === link && isIpv6(one.address) !== isIpv6(address) && !one.address.startsWith("169.254."),
@@ -65,8 +70,8 @@ export async function withOtherFamily(address: string): Promise<string[]> {
 }
 
 /** Finds out whether this host has the address, or is attached to its subnet. */
-export async function whereIs(address: string): Promise<"here" | "subnet" | "elsewhere"> {
-  const own = await native().addresses(null);
+export async function whereIs(address: string, read = fromKernel): Promise<"here" | "subnet" | "elsewhere"> {
+  const own = await read();
   if (own.some((one) => one.address === address)) return "here";
   const isBeside = (one: AddressInfo): boolean =>
     containsAddress(prefixOf(parseAddress(one.address), one.prefixLength), parseAddress(address));

@@ -24,7 +24,11 @@ export const macsOf = (links: readonly Pick<LinkInfo, "name" | "kind" | "mac">[]
     ["", "veth"].includes(kind) && !isVirtualInterface(name) && !name.startsWith("wl") && !NO_MAC.test(mac) ? mac : [],
   );
 
-export async function thisMachine(): Promise<Machine> {
-  const macs = macsOf(await native().links(null));
-  return { id: hashOf(hostPath("/etc/machine-id")), firmware: hashOf("/sys/class/dmi/id/product_uuid"), macs };
-}
+/** Describes this machine, which has these interfaces. */
+export const machineWith = (links: Parameters<typeof macsOf>[0]): Machine => ({
+  id: hashOf(hostPath("/etc/machine-id")),
+  firmware: hashOf("/sys/class/dmi/id/product_uuid"),
+  macs: macsOf(links),
+});
+
+export const thisMachine = async (): Promise<Machine> => machineWith(await native().links(null));

@@ -10,6 +10,7 @@ const ETHERTYPE_IPV6 = 0x86dd;
 const IPV4_BYTES = 20;
 const IPV6_BYTES = 40;
 const UDP_BYTES = 8;
+export const ICMP = 1;
 export const UDP = 17;
 export const ICMPV6 = 58;
 
@@ -30,6 +31,12 @@ export function readPacket(frame: Buffer, sender: Buffer): Packet | null {
   if (frame.length < ETHERNET_BYTES || !frame.subarray(6, 12).equals(sender)) return null;
   const isForGroup = (frame[0]! & 1) !== 0;
   if (!isForGroup && !frame.subarray(0, 6).equals(SERVICE.mac)) return null;
+  return readIp(frame);
+}
+
+/** Returns the packet of any frame; null if it is malformed, a fragment of IPv4, or not IP. */
+export function readIp(frame: Buffer): Packet | null {
+  if (frame.length < ETHERNET_BYTES) return null;
   const packet = frame.subarray(ETHERNET_BYTES);
   const type = frame.readUInt16BE(12);
   return type === ETHERTYPE_IPV4 ? readIpv4(packet) : type === ETHERTYPE_IPV6 ? readIpv6(packet) : null;
@@ -64,9 +71,11 @@ export function readDatagram({ protocol, content }: Packet, port: number): Buffe
   return end < UDP_BYTES || end > content.length ? null : content.subarray(UDP_BYTES, end);
 }
 
-/** Where an answer goes. The frame's source is always the service interface's MAC. */
+/** Where an answer goes. */
 export interface Addressing {
   readonly mac: Uint8Array;
+  /** Absent: the service interface's. */
+  readonly sourceMac?: Uint8Array;
   readonly source: Uint8Array;
   readonly destination: Uint8Array;
 }
@@ -82,19 +91,28 @@ export function icmpv6Frame(addressing: Addressing, message: Buffer): Buffer {
   return packetFrame(addressing, ICMPV6, 255, message, 2);
 }
 
-function packetFrame(
-  { mac, source, destination }: Addressing,
+/** The same for IPv4, whose checksum has no pseudo-header. */
+export function icmpFrame(addressing: Addressing, message: Buffer): Buffer {
+  message.writeUInt16BE(complement(sum(message)), 2);
+  return ipFrame(addressing, ICMP, 64, message);
+}
+
+function packetFrame(addressing: Addressing, protocol: number, hopLimit: number, content: Buffer, checksumAt: number): Buffer {
+  // The pseudo-headers of both families have the same sum.
+  const total = sum(addressing.source) + sum(addressing.destination) + content.length + protocol + sum(content);
+  // 0 would mean that there is no checksum. 0xffff is equivalent.
+  content.writeUInt16BE(complement(total) || 0xffff, checksumAt);
+  return ipFrame(addressing, protocol, hopLimit, content);
+}
+
+function ipFrame(
+  { mac, sourceMac = SERVICE.mac, source, destination }: Addressing,
   protocol: number,
   hopLimit: number,
   content: Buffer,
-  checksumAt: number,
 ): Buffer {
-  // The pseudo-headers of both families have the same sum.
-  const total = sum(source) + sum(destination) + content.length + protocol + sum(content);
-  // 0 would mean that there is no checksum. 0xffff is equivalent.
-  content.writeUInt16BE(complement(total) || 0xffff, checksumAt);
   const isIpv4 = source.length === 4;
-  const ethernet = [mac, SERVICE.mac, u16(isIpv4 ? ETHERTYPE_IPV4 : ETHERTYPE_IPV6)];
+  const ethernet = [mac, sourceMac, u16(isIpv4 ? ETHERTYPE_IPV4 : ETHERTYPE_IPV6)];
   if (!isIpv4) {
     return Buffer.concat([...ethernet, u32(0x60000000), u16(content.length), Buffer.of(protocol, hopLimit), source, destination, content]);
   }

@@ -6,41 +6,34 @@
 //
 // On an overlay the machine's namespace is its router. The machine has the address of the egress interface there, so the host treats it
 // like any sandbox.
-import { readFileSync, rmdirSync, rmSync } from "node:fs";
-import type { Diagnostic } from "../diagnostics/diagnostic.ts";
-import { monitorPath } from "../net/machine-sockets.ts";
+import { readFileSync } from "node:fs";
 import type { Native } from "../ports/native.ts";
 import type { Id } from "../records/records.ts";
-import { MachineServices, type MachineServicesOptions } from "./machines.ts";
+import { LeasedMachines, type LeasedMachinesOptions } from "./leased.ts";
 import { innerUid } from "./owner.ts";
-import type { MachineHost, MachineService } from "./served.ts";
+import type { MachineService } from "./served.ts";
 
 /** The nftables tables in the machine's namespace. */
 const TABLE = "weft_machine";
 
-export interface ServedMachinesOptions extends MachineServicesOptions {
-  readonly native: MachineServicesOptions["native"] & Pick<Native, "translateMachine" | "writeSysctls">;
-  readonly folder: string;
+export interface ServedMachinesOptions extends LeasedMachinesOptions {
+  readonly native: LeasedMachinesOptions["native"] & Pick<Native, "translateMachine" | "writeSysctls">;
 }
 
-export class ServedMachines implements MachineHost {
-  readonly folder: string;
+export class ServedMachines extends LeasedMachines {
   readonly #native: ServedMachinesOptions["native"];
-  readonly #services: MachineServices;
-  /** The ids of the services for each machine, one for each NIC. */
-  readonly #served = new Map<Id, readonly string[]>();
 
   constructor(options: ServedMachinesOptions) {
-    this.folder = options.folder;
+    super(options);
     this.#native = options.native;
-    this.#services = new MachineServices(options);
   }
 
   userOf(uid: number): number {
     return innerUid(uid, readFileSync("/proc/self/uid_map", "utf8"));
   }
 
-  async serve(id: Id, namespacePath: string, { leases, egress }: MachineService): Promise<void> {
+  override async serve(id: Id, namespacePath: string, service: MachineService): Promise<void> {
+    const { leases, egress } = service;
     const routes = egress !== null && egress.addresses.length > 0;
     await this.#native.writeSysctls(namespacePath, {
       // The egress interface has addresses that mean something else on the machine's networks.
@@ -56,29 +49,6 @@ export class ServedMachines implements MachineHost {
     }
     const addresses = routes ? [...egress.addresses] : [];
     await this.#native.translateMachine({ namespace: namespacePath, table: TABLE, interfaceName: egress?.interfaceName ?? "", addresses });
-    const ids = [...leases.keys()].map((interfaceName) => `${id}/${interfaceName}`);
-    const before = this.#served.get(id) ?? [];
-    this.#served.set(id, ids);
-    await Promise.all(before.filter((one) => !ids.includes(one)).map((one) => this.#services.close(one)));
-    for (const [interfaceName, lease] of leases) await this.#services.open(`${id}/${interfaceName}`, namespacePath, interfaceName, lease);
-  }
-
-  warning(id: Id, name: string): Diagnostic | null {
-    return (this.#served.get(id) ?? []).flatMap((one) => this.#services.warning(one, name) ?? [])[0] ?? null;
-  }
-
-  removeFolder(folder: string): void {
-    try {
-      rmSync(monitorPath(folder), { force: true });
-      rmdirSync(folder);
-    } catch {
-      // It is gone already, or its owner keeps other files there.
-    }
-  }
-
-  async close(id: Id): Promise<void> {
-    const ids = this.#served.get(id) ?? [];
-    this.#served.delete(id);
-    await Promise.all(ids.map((one) => this.#services.close(one)));
+    await super.serve(id, namespacePath, service);
   }
 }

@@ -8,6 +8,9 @@ import { TO_GET_TUN } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 import { type Native, native } from "../ports/native.ts";
 
+/** The alternative on hosts where the Linux daemon can't run. */
+export const OR_PORTABLE = "Without that, `weft daemon --portable` connects virtual machines and Node programs";
+
 const TUN = "/dev/net/tun";
 
 /** The capabilities' numbers in the sets of /proc/self/status (capabilities(7)). */
@@ -23,7 +26,7 @@ export function checkPrivileges(): void {
   for (const [name, bit, purpose] of NEEDED) {
     if ((effective >> bit) & 1n) continue;
     const who = process.getuid?.() === 0 ? "root lacks it here, as in an unprivileged container: add the capability" : "run it as root";
-    throw new WeftError("PERMISSION_DENIED", say`weft daemon needs ${name} (for ${purpose}): ${remedy`${who}`}`);
+    throw new WeftError("PERMISSION_DENIED", say`weft daemon needs ${name} (for ${purpose}): ${remedy`${who}. ${OR_PORTABLE}`}`);
   }
 }
 
@@ -34,7 +37,7 @@ export function checkTun(): void {
     closeSync(openSync(TUN, "r+"));
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    if (code === "ENOENT") throw unavailable(say`${TUN} is missing: ${remedy`${TO_GET_TUN}`}`);
+    if (code === "ENOENT") throw unavailable(say`${TUN} is missing: ${remedy`${TO_GET_TUN}. ${OR_PORTABLE}`}`);
     if (code === "ENODEV" || code === "ENXIO")
       throw unavailable(say`${TUN} has no driver: ${remedy`load it with \`modprobe tun\` (${message})`}`);
     throw new WeftError("PERMISSION_DENIED", say`cannot open ${TUN}: ${message}; ${remedy`run as root, or \`chmod 0666 ${TUN}\``}`);

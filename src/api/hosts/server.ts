@@ -2,11 +2,10 @@
 // leaves. Each request is passed on to the manager, if this host is one, with the caller's rights.
 import { once } from "node:events";
 import { createServer, type Server as Listener } from "node:net";
-import { setTimeout as wait } from "node:timers/promises";
 import { Server } from "@grpc/grpc-js";
 import { addressInUse, unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
-import { race } from "../../base/waiting.ts";
+import { endsWithin } from "../../base/waiting.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { type Identity, serverCredentials } from "../../trust/credentials.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "../calls.ts";
@@ -21,7 +20,7 @@ export interface ListenOptions extends PeerOptions {
   /** Read for each new connection. */
   readonly identity: () => Identity;
   /** Sets the MSS of a listening socket. */
-  readonly limitSegments?: (fd: number, bytes: number) => void;
+  readonly limitSegments?: ((fd: number, bytes: number) => void) | undefined;
 }
 
 export interface Listening {
@@ -109,7 +108,7 @@ export async function listenBetween(options: ListenOptions, log: Logger): Promis
     async close() {
       closing.abort();
       stopListening();
-      await race([Promise.all(calls.active), wait(CLOSE_GRACE_MS, undefined, { ref: false })]);
+      await endsWithin(CLOSE_GRACE_MS, () => Promise.all(calls.active));
       injector.destroy();
       server.forceShutdown();
     },

@@ -8,11 +8,13 @@ import { systemTimers, within } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { DEFAULT_CONFIG, hostsConfig } from "../../config/defaults.ts";
 import { loadConfig } from "../../config/load.ts";
+import { portableConfig } from "../../config/portable.ts";
+import { portableSocket } from "../../config/socket.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { addCommand } from "../command.ts";
 import type { CliRun, CliSession } from "../session.ts";
 import { type Answers, type ClusterHost, carryOut, type Examined, type Outcome, type Overlay, type Peer, type Settings } from "./check.ts";
-import { HOST_CHECKS, isElsewhere } from "./host-checks.ts";
+import { HOST_CHECKS, isElsewhere, PORTABLE_CHECKS } from "./host-checks.ts";
 import { PEER_CHECKS } from "./peer-checks.ts";
 import { thisHost } from "./this-host.ts";
 
@@ -40,6 +42,7 @@ export function register(program: Command, host: CliRun): void {
     remote: "there",
     async run(session, _, flags) {
       const outcomes = await examine(session, flags, (examined) => {
+        if (isPortable(examined, session)) return carryOut(PORTABLE_CHECKS, examined, CHECK_MS);
         const checks = isElsewhere(examined) ? HOST_CHECKS.filter(({ isOfNetwork }) => !isOfNetwork) : [...HOST_CHECKS, ...PEER_CHECKS];
         return carryOut(checks, examined, CHECK_MS);
       });
@@ -51,6 +54,10 @@ export function register(program: Command, host: CliRun): void {
     `the daemon's settings file (default: the one that the running daemon uses, or ${DEFAULT_CONFIG}, if it exists)`,
   );
 }
+
+/** Reports whether the daemon is a portable one, or would be if it ran. */
+const isPortable = ({ daemon, settings }: Examined, { host }: CliSession): boolean =>
+  daemon instanceof WeftError ? settings.socket === portableSocket(host.env) : daemon.info.portable;
 
 /** The checks may call the daemon while `check` runs. */
 async function examine(session: CliSession, flags: Flags, check: (examined: Examined) => Promise<Outcome[]>): Promise<Outcome[]> {
@@ -91,7 +98,10 @@ async function testPorts(client: ApiClient): Promise<void> {
   await within(systemTimers, PORTS_MS, client.call("cluster", "TestPorts", {})).catch(() => {});
 }
 
-function settingsOf(file: string | undefined, { options, host }: CliSession): { settings: Settings; settingsError: Error | null } {
+function settingsOf(file: string | undefined, session: CliSession): { settings: Settings; settingsError: Error | null } {
+  const { options, host } = session;
+  const isDefaultPortable = process.platform === "linux" ? session.socketPath === portableSocket(host.env) : options.socket === undefined;
+  if (file === undefined && isDefaultPortable) return { settings: portableConfig({ settings: {} }, host.env), settingsError: null };
   const flags = options.socket === undefined ? {} : { socket: options.socket };
   try {
     return { settings: loadConfig(file, flags, host.env), settingsError: null };

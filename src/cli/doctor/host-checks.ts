@@ -1,12 +1,13 @@
 // Checks of this host. Most of them work without a daemon. What a daemon itself knows (its rules, other firewalls, routes, its store) is in
 // its warnings and notes, which become findings here.
 import { join } from "node:path";
-import { WeftError } from "../../base/errors.ts";
+import { orNull, WeftError } from "../../base/errors.ts";
 import { breaksEqualTrains } from "../../base/kernel.ts";
 import { parted, say } from "../../base/phrase.ts";
 import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { addressBits, type Family, formatAddress } from "../../net/address.ts";
 import { ANYWHERE, bracketed } from "../../net/text.ts";
+import { OR_PORTABLE } from "../../netns/host.ts";
 import { type Check, type Examined, type Finding, note, problem, problemOf } from "./check.ts";
 import { docker } from "./docker-check.ts";
 
@@ -42,6 +43,12 @@ export const HOST_CHECKS: readonly Check[] = [
   { name: "ping", run: ping },
   { name: "clock", run: clock },
   { name: "relay", run: relay },
+];
+
+/** A portable daemon needs nothing of the kernel. It tests its paths to other hosts itself, and its warnings show the result. */
+export const PORTABLE_CHECKS: readonly Check[] = [
+  { name: "portable daemon", run: daemon },
+  ...HOST_CHECKS.filter(({ run }) => [openFiles, stateDirectory, dnsServers, relay].some((one) => one === run)),
 ];
 
 async function settings({ settingsError, unreadFile }: Examined): Promise<Finding[]> {
@@ -92,7 +99,9 @@ async function privileges({ daemon: answers, host }: Examined): Promise<Finding[
     host.checkPrivileges();
     return [];
   } catch (error) {
-    if (!host.isRoot) return [note("some checks need root, and were skipped", "run `sudo weft doctor`")];
+    const mayStart = answers instanceof WeftError && answers.facts.missing === "daemon";
+    const advice = `run \`sudo weft doctor\`${mayStart ? `. ${OR_PORTABLE}` : ""}`;
+    if (!host.isRoot) return [note("some checks need root, and were skipped", advice)];
     return answers instanceof WeftError ? [problemOf(error as Error)] : [];
   }
 }
@@ -107,10 +116,12 @@ async function tunDevice({ host }: Examined): Promise<Finding[] | null> {
   }
 }
 
-async function namespaces({ host }: Examined): Promise<Finding[]> {
+/** Without privileges, it is unknown whether namespaces can be created, unless a daemon runs. The check of privileges says so. */
+async function namespaces({ daemon: answers, host }: Examined): Promise<Finding[] | null> {
   if (!host.names("/proc/self/ns").includes("net"))
     return [problem("the kernel has no network namespaces, which sandboxes need", "use a kernel with CONFIG_NET_NS")];
-  if (host.read("/proc/sys/user/max_net_namespaces")?.trim() !== "0") return [];
+  if (host.read("/proc/sys/user/max_net_namespaces")?.trim() !== "0")
+    return answers instanceof WeftError && orNull(() => host.checkPrivileges()) === null ? null : [];
   const command = "sysctl -w user.max_net_namespaces=65536";
   return [
     problem(

@@ -10,7 +10,7 @@ import { dirname, join } from "node:path";
 import { json } from "node:stream/consumers";
 import { systemTimers, within } from "../../base/clock.ts";
 import { ROOT } from "../../base/paths.ts";
-import { socketExchange } from "../../dns/transport.ts";
+import { hostExchange } from "../../dns/transport.ts";
 import { readOnce } from "../../nat/forwarded-packet.ts";
 import { Nft } from "../../nat/nft.ts";
 import { sampleRulesets } from "../../nat/sample-rules.ts";
@@ -102,13 +102,12 @@ function portFinder(): HostAccess["shutPort"] {
 
 /** Asks for the root servers, which every resolver knows. */
 async function askDns(address: string): Promise<void> {
-  const ask = socketExchange(probes());
   for (let left = DNS_TRIES; ; left--) {
     // Header with "recursion desired" and one question: the root's name, type NS, class IN (RFC 1035 section 4.1).
     const query = Uint8Array.of(...randomBytes(2), 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 1);
     const isAnswer = (bytes: Uint8Array): boolean => bytes[0] === query[0] && bytes[1] === query[1];
     try {
-      await ask({ address, namespacePath: null }, query, false, DNS_TIMEOUT_MS, isAnswer, new AbortController().signal);
+      await hostExchange({ address, namespacePath: null }, query, false, DNS_TIMEOUT_MS, isAnswer, new AbortController().signal);
       return;
     } catch (error) {
       if (left === 1) throw error;

@@ -11,6 +11,7 @@ import { isSigned } from "../../trust/authority.ts";
 import { withDeploy } from "../deploy.ts";
 import { refuseLacking } from "../features.ts";
 import { managerAddresses } from "../node-places.ts";
+import { refusePortableManager } from "../portable-hosts.ts";
 import { type Admission, type JoinRequest, type ManagerSecrets, signedPart } from "../protocol.ts";
 import { newHexId, type RandomBytes } from "../random-id.ts";
 import type { Replica } from "../replica.ts";
@@ -76,6 +77,7 @@ export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOp
     if (request.isRoaming && request.location?.public === undefined && token.role === "manager")
       throw refuseRoaming(request.name, request.clusterPort, "join again. Or let it join as a worker");
     checkFits(replica, request, before, away);
+    refusePortableManager({ ...request, role: token.role }, replica.nodes.values());
     return { before, token, isRepeated };
   };
   const first = place();

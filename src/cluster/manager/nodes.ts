@@ -5,6 +5,7 @@ import { forbidden, notFound, unavailable, WeftError } from "../../base/errors.t
 import { formatPrefix, tryParsePrefix } from "../../net/prefix.ts";
 import type { Holder } from "../../trust/credentials.ts";
 import { mayDeploy, withDeploy } from "../deploy.ts";
+import { refusePortableManager } from "../portable-hosts.ts";
 import type { HostFacts, NodeUpdate } from "../protocol.ts";
 import type { RandomBytes } from "../random-id.ts";
 import {
@@ -91,7 +92,10 @@ export class Nodes {
   async update(id: NodeId, { availability, labelsAdd = {}, labelsRemove = [], role, deploy }: NodeUpdate): Promise<NodeRow> {
     return await this.#ledger.change(() => {
       const before = this.#known(id);
-      if (role === "manager" && before.role !== "manager") this.#refuseUnreachable(before);
+      if (role === "manager" && before.role !== "manager") {
+        refusePortableManager({ ...before, role }, this.#ledger.replica.nodes.values());
+        this.#refuseUnreachable(before);
+      }
       const kept = Object.entries(before.labels).filter(([name]) => !labelsRemove.includes(name));
       const labels = Object.fromEntries([...kept, ...Object.entries(labelsAdd)]);
       const { drain, ...rest } = before;

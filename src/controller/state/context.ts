@@ -190,7 +190,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;
   readonly machines?: Pick<MachineHost, "folder" | "userOf">;
-  readonly members: Pick<MemberWatch, "state" | "since" | "failure" | "sleep" | "generation">;
+  readonly members: Pick<MemberWatch, "state" | "since" | "failure" | "sleep" | "generation" | "canCheck">;
   readonly leases: Pick<AddressLeases, "asked">;
   readonly nameServers?: () => readonly string[];
   readonly egress?: boolean;

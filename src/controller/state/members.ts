@@ -95,6 +95,11 @@ export class MemberWatch {
     this.#options = options;
   }
 
+  /** Reports whether this host can check the health of members. */
+  get canCheck(): boolean {
+    return this.#options.probe !== undefined;
+  }
+
   #touch(id: Id): void {
     this.generation = nextGeneration(this.generation);
     this.#inputs.changed(id);

@@ -19,7 +19,9 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
   const warning = context.names.warning?.(sandbox.id) ?? null;
   const service = serviceOf(context, sandbox);
   const networks = viewEndpoints(context, sandbox).map(({ network }) => network);
-  const ofMember = service === null ? [] : [unseenProgram(service, sandbox), missedEntrance(context, service, sandbox)];
+  // Without health checks, that warning would have no remedy.
+  const unseen = service !== null && context.members.canCheck ? unseenProgram(service, sandbox) : null;
+  const ofMember = service === null ? [] : [unseen, missedEntrance(context, service, sandbox)];
   return [
     ...[warning, ...ofMember].filter((one) => one !== null),
     ...faultsOf(context, sandbox),

@@ -35,5 +35,7 @@ export const HOST = {
   "port-not-listening": ["warning", "sandbox", "The program doesn't listen where its published port, domain or health check leads."],
   "dns-port-shared": ["warning", "sandbox", "Without nf_tables, the resolver and a sandbox's programs can't both use port 53."],
   "dns-not-redirected": ["warning", "sandbox", "The kernel refuses the rules that redirect a container's DNS queries to Weft."],
+  "portable-unsupported": ["warning", "service", "A service of the cluster asks for something that a portable host can't do."],
+  "portable-manager": ["error", "host", "A portable host is a manager of Linux hosts."],
   "vm-wrong-mac": ["warning", "sandbox", "A virtual machine gets no addresses, because its NIC has another MAC than its endpoint."],
 } as const;

@@ -83,7 +83,24 @@ const LEAVES = ["base", "diagnostics", "net", "config"];
 
 const SRC_ROOMS: Record<string, readonly string[]> = {
   // argv, exit codes; the composition root, the only place that constructs and orders subsystems.
-  main: ["daemon", "cli", "ports"],
+  main: ["daemon", "portable", "cli", "ports"],
+  // The same daemon on Node's sockets: a second composition root, and the I/O that it passes to the subsystems.
+  portable: [
+    "daemon",
+    "api",
+    "controller",
+    "cluster",
+    "trust",
+    "records",
+    "dns",
+    "store",
+    "datapath",
+    "ports",
+    "netns",
+    "machines",
+    "host",
+    "faults",
+  ],
   daemon: [
     "api",
     "docker",

@@ -260,7 +260,7 @@ describe("checks of the host", () => {
       check: "privileges",
       what: "a user who isn't root",
       on: examined({ isRoot: false, checkPrivileges: refuse(denied) }),
-      expected: /^note: .*`sudo weft doctor`$/,
+      expected: /^note: .*`sudo weft doctor`\. Without that, `weft daemon --portable` connects/,
     },
     {
       check: "TUN device",

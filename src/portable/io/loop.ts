@@ -1,0 +1,78 @@
+// Runs a shard from Node's event loop. Frames of programs and of Node's sockets arrive in this thread, and passing each of them to a
+// worker would cost more than the engine's work.
+//
+// A round forwards until the queues are empty, or for a few milliseconds. So the API and the embedding program keep their turns.
+import type { MessagePort } from "node:worker_threads";
+import type { ShardLoop } from "../../datapath/io.ts";
+import type { WorkerStart } from "../../datapath/messages.ts";
+import { ServedShard } from "../../datapath/shard/served-shard.ts";
+import type { Channel } from "./channel.ts";
+import { NodeCiphers } from "./ciphers.ts";
+import { ChannelPoller } from "./poller.ts";
+
+/** The longest pause: the engine's tick is due once a second. */
+const SLEEP_MS = 1000;
+const ROUND_MS = 4;
+
+export class EventLoopShard implements ShardLoop {
+  readonly ended: Promise<string>;
+  readonly #messages: MessagePort;
+  readonly #poller: ChannelPoller;
+  readonly #served: ServedShard;
+  #end!: (reason: string) => void;
+  #isEnded = false;
+  #next: NodeJS.Immediate | null = null;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(start: WorkerStart, messages: MessagePort, channels: ReadonlyMap<number, Channel>) {
+    this.ended = new Promise((resolve) => {
+      this.#end = resolve;
+    });
+    this.#messages = messages;
+    this.#poller = new ChannelPoller(channels, () => this.wake());
+    this.#served = new ServedShard(start, messages, this.#poller, () => new NodeCiphers());
+  }
+
+  wake(): void {
+    if (!this.#isEnded) this.#next ??= setImmediate(() => this.#round());
+  }
+
+  async terminate(): Promise<void> {
+    this.#finish("it was terminated");
+  }
+
+  #round(): void {
+    this.#next = null;
+    clearTimeout(this.#timer);
+    try {
+      this.#served.readMessages();
+      if (this.#served.isRunning) this.#sleep(this.#served.replayLeftMs() || this.#forward());
+      else this.#finish("it was stopped");
+    } catch (error) {
+      // The data path starts another shard, as it does after a worker's death.
+      this.#finish((error as Error).message);
+    }
+  }
+
+  #sleep(ms: number): void {
+    if (ms <= 0) this.wake();
+    else this.#timer = setTimeout(() => this.wake(), Math.ceil(ms));
+  }
+
+  /** Returns how long there is nothing to do. */
+  #forward(): number {
+    const endMs = performance.now() + ROUND_MS;
+    do this.#served.shard.turn(SLEEP_MS);
+    while (this.#poller.sleepMs <= 0 && this.#served.replayUntilMs === 0 && performance.now() < endMs);
+    return this.#poller.sleepMs;
+  }
+
+  #finish(reason: string): void {
+    this.#isEnded = true;
+    if (this.#next !== null) clearImmediate(this.#next);
+    clearTimeout(this.#timer);
+    this.#poller.close();
+    this.#messages.close();
+    this.#end(reason);
+  }
+}

@@ -1,0 +1,74 @@
+// What programs import from the package weft: a portable host in their own process, with the typed API of `connect`.
+import type { Duplex } from "node:stream";
+import { connect, type Weft } from "../api/library.ts";
+import { invalidArgument, notFound } from "../base/errors.ts";
+import { jobOwner } from "../base/jobs.ts";
+import { createLogger } from "../base/log.ts";
+import { Teardown } from "../daemon/teardown.ts";
+import { bringUpPortable, type PortableHost } from "./bring-up.ts";
+import { frameStream } from "./library/frames.ts";
+import { checkOptions, configure, type HostOptions } from "./library/options.ts";
+import { temporaryState } from "./library/temporary-state.ts";
+
+export { connect, WeftError } from "../api/library.ts";
+
+export interface Host extends Omit<Weft, "close">, AsyncDisposable {
+  /** The path of its API's socket, for `weft --socket` and for `connect`. */
+  readonly socket: string;
+  /**
+   * Returns the NIC of a virtual machine as a stream, with one Buffer for each Ethernet frame. `network` chooses among several NICs. The
+   * stream replaces whatever was connected to the NIC.
+   */
+  openFrames(sandbox: string, network?: string): Promise<Duplex>;
+  /** Stops the host. Until then, it keeps the process alive. */
+  close(): Promise<void>;
+}
+
+async function openFrames(api: Weft, { io }: PortableHost, reference: string, network?: string): Promise<Duplex> {
+  const { name, endpoints } = (await api.sandbox.inspect({ sandbox: reference })).sandbox!;
+  const nics = endpoints.filter((one) => one.endpoint!.card && [undefined, one.network!.name, one.network!.id].includes(network));
+  const choices = endpoints.map((one) => one.network!.name).join(", ") || "none";
+  if (nics.length > 1) throw invalidArgument(`sandbox ${name} has several NICs: name one of its networks, which are ${choices}`);
+  const channel = io.machineAt(nics[0]?.endpoint?.card?.streamPath ?? "");
+  if (channel === undefined)
+    throw notFound(`sandbox ${name} has no NIC${network ? ` on network ${network}` : ""}: its networks are ${choices}`);
+  return frameStream(channel);
+}
+
+/** Starts a portable host in this process, and resolves when it serves. Throws WeftError. */
+export async function startHost(options: HostOptions = {}): Promise<Host> {
+  checkOptions(options);
+  const state = options.stateDir === undefined ? await temporaryState() : { folder: options.stateDir, remove() {} };
+  let teardown: Teardown | undefined;
+  let closed: Promise<void> | undefined;
+  const stop = async (): Promise<void> => {
+    await teardown?.run();
+    state.remove();
+  };
+  const close = (): Promise<void> => {
+    closed ??= stop();
+    return closed;
+  };
+  try {
+    const config = configure(options, state.folder);
+    // A host whose settings name its addresses is meant to be reached there, so it needs the standard ports.
+    const hasFreePorts = config.underlayAddresses.length === 0;
+    const to = { write: (line: string) => process.stderr.write(line) };
+    const log = createLogger({ level: config.log.level, format: config.log.format ?? undefined, to });
+    teardown = new Teardown(log);
+    const startup = { config, log, teardown, hasFreePorts, stopping: () => closed !== undefined };
+    const host = await jobOwner.run(startup, () => bringUpPortable(startup));
+    const api = await connect({ socket: config.socket });
+    teardown.push("the program's calls", () => api.close());
+    return {
+      ...api,
+      socket: config.socket,
+      openFrames: (sandbox, network) => openFrames(api, host, sandbox, network),
+      close,
+      [Symbol.asyncDispose]: close,
+    };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}

@@ -1,0 +1,69 @@
+// DHCP and router advertisements for the machines of a portable daemon. src/machines answers them, and gets the frames of interfaces in
+// memory where Linux gives it packet sockets.
+import { SOLICITATION } from "../../machines/advertisement.ts";
+import { SERVER_PORT as DHCPV4_PORT } from "../../machines/dhcpv4.ts";
+import { SERVER_PORT as DHCPV6_PORT } from "../../machines/dhcpv6.ts";
+import { ICMPV6, readDatagram, readIp } from "../../machines/frames.ts";
+import { LeasedMachines } from "../../machines/leased.ts";
+import type { MachineServicesOptions } from "../../machines/machines.ts";
+import type { MemoryInterface } from "./interface.ts";
+import type { MemoryNamespaces } from "./namespaces.ts";
+
+/** A client needs about ten answers to start. More requests are dropped, as by a full socket. */
+const WAITING_MAX = 20;
+
+function isRequest(frame: Buffer): boolean {
+  const packet = readIp(frame);
+  if (packet === null) return false;
+  if (packet.protocol === ICMPV6) return packet.content[0] === SOLICITATION;
+  return readDatagram(packet, packet.source.length === 4 ? DHCPV4_PORT : DHCPV6_PORT) !== null;
+}
+
+interface Requests {
+  readonly from: MemoryInterface;
+  readonly waiting: Buffer[];
+  readonly listener: (frame: Buffer) => void;
+  /** Whether the reader has found no request, and waits for a call. */
+  isIdle: boolean;
+}
+
+function requestSockets(namespaces: MemoryNamespaces): MachineServicesOptions["native"] {
+  const open = new Map<number, Requests>();
+  let lastNumber = 0;
+  return {
+    async openRequests(namespace, interfaceName, onRequest) {
+      const listener = (frame: Buffer): void => {
+        if (requests.waiting.length === WAITING_MAX || !isRequest(frame)) return;
+        requests.waiting.push(frame);
+        if (requests.isIdle) queueMicrotask(onRequest);
+        requests.isIdle = false;
+      };
+      const requests: Requests = { from: namespaces.interfaceIn(namespace, interfaceName), waiting: [], listener, isIdle: true };
+      requests.from.listeners.add(listener);
+      open.set(++lastNumber, requests);
+      return lastNumber;
+    },
+    takeRequest(socket) {
+      const requests = open.get(socket)!;
+      requests.isIdle = requests.waiting.length === 0;
+      return requests.waiting.shift() ?? null;
+    },
+    sendFrame: (socket, frame) => open.get(socket)!.from.transmit(frame),
+    async closeRequests(socket) {
+      const requests = open.get(socket);
+      requests?.from.listeners.delete(requests.listener);
+      open.delete(socket);
+    },
+  };
+}
+
+export class PortableMachines extends LeasedMachines {
+  constructor(namespaces: MemoryNamespaces, folder: string, log: MachineServicesOptions["log"]) {
+    super({ native: requestSockets(namespaces), folder, log });
+  }
+
+  /** Only the daemon's user can use its sockets. */
+  userOf(): number {
+    return process.getuid?.() ?? 0;
+  }
+}

@@ -1,0 +1,152 @@
+// DNS for the machines of a portable daemon: the resolvers of src/dns, with queries that arrive as frames on their service interfaces.
+import { systemClock } from "../../base/clock.ts";
+import type { Job } from "../../base/jobs.ts";
+import type { Logger } from "../../base/log.ts";
+import type { LookupLimits, NameRecords, NameService, WhereTo } from "../../dns/names.ts";
+import { HostConf } from "../../dns/resolv-conf.ts";
+import type { Resolver } from "../../dns/resolver.ts";
+import { Resolvers } from "../../dns/resolvers.ts";
+import { hostExchange } from "../../dns/transport.ts";
+import type { ChangingHost } from "../../host/host-watch.ts";
+import { datagramFrame, readDatagram, readIp } from "../../machines/frames.ts";
+import { SERVICE } from "../../machines/lease.ts";
+import type { Id, SandboxRecord } from "../../records/records.ts";
+import { nics } from "../underlay/nics.ts";
+import type { MemoryInterface } from "./interface.ts";
+import type { MemoryNamespaces } from "./namespaces.ts";
+
+const DNS_PORT = 53;
+
+export class PortableNames implements NameService {
+  readonly #namespaces: MemoryNamespaces;
+  readonly #log: Logger;
+  readonly #hostConf: HostConf;
+  readonly #resolvers: Resolvers;
+  /** What ends the service, by sandbox. */
+  readonly #served = new Map<Id, () => void>();
+  #records!: NameRecords;
+  #checks: Job | undefined;
+  #limits: (id: Id) => LookupLimits | null = () => null;
+  #onFlush = (): void => {};
+  #onHostSearch = async (): Promise<void> => {};
+
+  constructor(namespaces: MemoryNamespaces, resolvConf: string, log: Logger) {
+    this.#namespaces = namespaces;
+    this.#log = log;
+    this.#hostConf = new HostConf(resolvConf);
+    this.#resolvers = new Resolvers({
+      // Only a machine on internal networks asks from its own namespace, and no server is reached from there.
+      exchange: (server, ...query) =>
+        server.namespacePath === null ? hostExchange(server, ...query) : Promise.reject(new Error("the network is internal")),
+      clock: systemClock,
+      warn: (message, fields) => log.warn(fields, message),
+      hostConf: this.#hostConf,
+      hostAddresses: () => [],
+      records: () => this.#records,
+      limits: (id) => this.#limits(id),
+      engineView: () => undefined,
+    });
+  }
+
+  /** Call this before the first `open`. Another network may give other answers, even if its server has the same address. */
+  follow(records: NameRecords, host: ChangingHost): void {
+    this.#records = records;
+    const read = (): string => this.#hostConf.text + JSON.stringify(nics());
+    let before = read();
+    this.#checks = host.follow(["resolver", "addresses"], "resolv-conf", async () => {
+      const now = read();
+      if (now === before) return;
+      before = now;
+      this.flush();
+      await this.#onHostSearch();
+    });
+  }
+
+  limitBy(limits: (id: Id) => LookupLimits | null): void {
+    this.#limits = limits;
+  }
+
+  onFlush(flushed: () => void): void {
+    this.#onFlush = flushed;
+  }
+
+  onHostSearch(changed: () => Promise<void>): void {
+    this.#onHostSearch = changed;
+  }
+
+  /** Clears the cache of answers, and returns how many there were. */
+  flush(): number {
+    const count = this.#resolvers.flush();
+    this.#onFlush();
+    return count;
+  }
+
+  async open({ id, namespacePath }: SandboxRecord): Promise<void> {
+    this.#served.get(id)?.();
+    const resolver = this.#resolvers.of(id);
+    const ends = this.#namespaces.interfacesIn(namespacePath).map((service) => {
+      const listener = (frame: Buffer): void => {
+        this.#answer(id, resolver, service, frame).catch((error: Error) => this.#log.debug({ err: error }, "cannot answer a DNS query"));
+      };
+      service.listeners.add(listener);
+      return () => service.listeners.delete(listener);
+    });
+    this.#served.set(id, () => {
+      for (const end of ends) end();
+    });
+  }
+
+  async #answer(id: Id, resolver: Resolver, service: MemoryInterface, frame: Buffer): Promise<void> {
+    const packet = readIp(frame);
+    if (packet === null || ![SERVICE.ipv4, SERVICE.resolverIpv6].some((own) => own.equals(packet.destination))) return;
+    const query = readDatagram(packet, DNS_PORT);
+    if (query === null || this.#records.sandbox(id) === undefined) return;
+    const answer = await resolver.answer(query, false);
+    const back = { mac: frame.subarray(6, 12), source: packet.destination, destination: packet.source };
+    if (answer !== null) service.transmit(datagramFrame(back, DNS_PORT, packet.content.readUInt16BE(0), answer));
+  }
+
+  refresh(sandbox: SandboxRecord): Promise<void> {
+    return this.open(sandbox);
+  }
+
+  async close({ id }: SandboxRecord): Promise<void> {
+    this.#served.get(id)?.();
+    this.#served.delete(id);
+  }
+
+  /** A machine has no files here, so this reports whether it is served. */
+  hasFiles(id: Id): boolean {
+    return this.#served.has(id);
+  }
+
+  async prune(): Promise<void> {}
+
+  addressesOf(id: Id, name: string): string[] {
+    return this.#resolvers.addressesOf(id, name);
+  }
+
+  lookUp(id: Id, names: readonly string[]): Promise<void> {
+    return this.#resolvers.lookUp(id, names);
+  }
+
+  whereTo(id: Id, question: WhereTo): ReturnType<Resolvers["whereTo"]> {
+    return this.#resolvers.whereTo(id, question);
+  }
+
+  namesOf(address: string): readonly string[] {
+    return this.#resolvers.lookedUp.of(address);
+  }
+
+  searchOf(id: Id): readonly string[] {
+    return this.#resolvers.searchOf(id);
+  }
+
+  hostSearch(): readonly string[] {
+    return this.#hostConf.current.search;
+  }
+
+  async stop(): Promise<void> {
+    await this.#checks?.end();
+  }
+}

@@ -1,0 +1,36 @@
+// What a portable host can't do of what its cluster asks. It can't refuse that, because a manager elsewhere has accepted it.
+import type { Cluster } from "../cluster/cluster.ts";
+import { isPortable } from "../cluster/portable-hosts.ts";
+import type { Controller } from "../controller/controller.ts";
+import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import type { ServiceRecord } from "../records/records.ts";
+import { SETTING_LABELS } from "../records/settings.ts";
+
+/** Returns what the service asks of its members in vain. */
+const unsupported = ({ health, sleep, labels }: ServiceRecord): string[] => [
+  ...(health ? ["get no connections, because their health isn't checked"] : []),
+  ...(sleep ? ["never sleep"] : []),
+  ...SETTING_LABELS.flatMap((label) => (label in labels ? `ignore ${label}` : [])),
+];
+
+function serviceWarnings({ services, sandboxes }: Pick<Controller, "services" | "sandboxes">): Diagnostic[] {
+  const withMembers = new Set(sandboxes.list().map(({ sandbox }) => sandbox.service?.id));
+  return services.summarize().flatMap(({ service }) => {
+    const lacks = withMembers.has(service.id) ? unsupported(service) : [];
+    const advice = remedy`change the service, or move these members to a Linux host`;
+    const warn = diagnostic("portable-unsupported", service.name);
+    return lacks.length === 0 ? [] : warn`the members of service ${service.name} on this portable host ${lacks.join(", and ")}: ${advice}`;
+  });
+}
+
+/** A manager of an earlier version doesn't know that it mustn't promote a portable host. */
+function managerWarnings(cluster: Pick<Cluster, "self" | "otherNodes" | "node">): Diagnostic[] {
+  if (!cluster.self?.isManager || cluster.otherNodes().every(isPortable)) return [];
+  const advice = remedy`run ${command(`weft node demote ${cluster.node(cluster.self.id)?.name}`)} on a Linux manager`;
+  return [diagnostic("portable-manager")`this portable host is a manager of Linux hosts, but can't get their certificates: ${advice}`];
+}
+
+export const portableWarnings = (controller: Controller, cluster: Cluster): Diagnostic[] => [
+  ...serviceWarnings(controller),
+  ...managerWarnings(cluster),
+];
