@@ -239,12 +239,17 @@ function lockIsDead(lock) {
  */
 async function withLock(work) {
   const lock = join(ROOT, "build/.lock");
-  mkdirSync(join(ROOT, "build"), { recursive: true });
   for (;;) {
     try {
+      mkdirSync(join(ROOT, "build"), { recursive: true });
       mkdirSync(lock);
       break;
-    } catch {
+    } catch (error) {
+      const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
+      if (code !== "EEXIST")
+        throw new StepError(
+          `cannot build in ${ROOT}: ${message}. If root has built here, run \`sudo chown -R "$USER" .\`, or use a fresh clone`,
+        );
       if (lockIsDead(lock)) rmSync(lock, { recursive: true, force: true });
       else await wait(200);
     }
