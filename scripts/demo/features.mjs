@@ -1,10 +1,11 @@
-// The demo's proofs of encryption, load balancing and allowlists. Each returns a line for the results, or throws.
+// The Linux demo's proofs of encryption, load balancing and allowlists. Each returns a line for the results, or throws.
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { inNamespace } from "../lab.mjs";
 import { run, StepError } from "../steps.mjs";
-import { ask, HOSTS, lab, show, socketOf, type, WEFT, weft } from "./hosts.mjs";
+import { HOSTS, lab } from "./hosts.mjs";
+import { ask, show, type, WEFT, weft } from "./screen.mjs";
 
 const [A, B, C] = HOSTS;
 const SECRET = "top-secret";
@@ -24,7 +25,7 @@ sys.exit(client.returncode)`;
 export async function showEncryption(network) {
   const request = ["run", "--rm", "--network", network, "--", "curl", "-fsSIo", "/dev/null", `http://db/?${SECRET}`];
   type(A, ["weft", ...request]);
-  const output = await run(inNamespace(lab.namespacePath(A.name), ["python3", "-c", SNIFFER, WEFT, "--socket", socketOf(A), ...request]));
+  const output = await run(inNamespace(lab.namespacePath(A.name), ["python3", "-c", SNIFFER, WEFT, "--socket", A.socket, ...request]));
   const [, sealed, readable] = /^(\d+) (\d+)$/m.exec(output) ?? [];
   if (!(Number(sealed) > 0) || readable !== "0") throw new StepError("the traffic on the link isn't encrypted", output);
   const result = `${sealed} ESP packets, and "${SECRET}" in none`;
@@ -59,4 +60,16 @@ export async function showAllowlist(network) {
   const output = await weft(C, "run", "--rm", "--network", network, "--egress", "db:80", "--", "sh", "-c", script);
   if (!output.includes(" 200 ") || !/refused: .*:22/.test(output)) throw new StepError("the allowlist hasn't worked", output);
   return { what: "with the allowlist db:80", result: "port 80 answers, port 22 is refused" };
+}
+
+/** Starts a service and clients that keep asking it, one of them in vain, so that the map has something to show. @param {string} network */
+export async function keepBusy(network) {
+  await ask(A, "service", "create", "--network", network, "--health", "tcp:80", "web");
+  for (const host of [B, C]) {
+    const site = join(lab.folder, host.name, "site");
+    await ask(host, "run", "-d", "--name", `web-${host.name}`, "--service", "web", "--", "python3", "-m", "http.server", "-d", site, "80");
+  }
+  const asking = (/** @type {string} */ urls) => ["--", "sh", "-c", `while sleep 1; do curl -4sI --max-time 2 ${urls}; done >/dev/null`];
+  await ask(A, "run", "-d", "--name", "visitor", "--network", network, ...asking("http://web/"));
+  await ask(C, "run", "-d", "--name", "worker", "--network", network, "--egress", "db:80", ...asking("http://db/ http://db:22/"));
 }

@@ -1,0 +1,61 @@
+// The hosts of the portable demo: three daemons of this user, in a temporary folder. They end with this process, however it ends, unless it
+// is killed.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { dim } from "../steps.mjs";
+import { type, WEFT } from "./screen.mjs";
+
+/** @typedef {import("./screen.mjs").Host} Host */
+
+export const FOLDER = mkdtempSync(join(tmpdir(), "weft-demo-"));
+
+/** @param {string} name @returns {Host} */
+const hostNamed = (name) => ({ name, prompt: `${name}$`, socket: join(FOLDER, name, "weft.sock") });
+
+/** @type {[Host, Host, Host]} */
+export const HOSTS = [hostNamed("a"), hostNamed("b"), hostNamed("c")];
+
+/** @type {Map<Host, import("node:child_process").ChildProcess>} */
+const daemons = new Map();
+const logOf = (/** @type {Host} */ host) => join(FOLDER, `${host.name}.log`);
+
+/** Prints the command that starts a host's daemon, and runs it. @param {Host} host */
+export function startDaemon(host) {
+  const argv = ["daemon", "--portable"];
+  type(host, ["weft", ...argv], " &");
+  argv.push("--socket", host.socket, "--state-dir", join(FOLDER, host.name), "--node-name", host.name);
+  const log = openSync(logOf(host), "a");
+  daemons.set(host, spawn(WEFT, argv, { stdio: ["ignore", log, log] }));
+  closeSync(log);
+}
+
+/** Prints the command that kills a host's daemon, and does so. @param {Host} host */
+export async function killDaemon(host) {
+  const daemon = daemons.get(host);
+  if (daemon === undefined) return;
+  type(host, ["kill", "-9", String(daemon.pid)]);
+  daemon.kill("SIGKILL");
+  await once(daemon, "exit");
+}
+
+/** Nothing of their state is kept, so the daemons needn't stop in order. */
+export function removeHosts() {
+  for (const daemon of daemons.values()) daemon.kill("SIGKILL");
+  daemons.clear();
+  // A daemon may create a last file while the folder is being removed.
+  rmSync(FOLDER, { recursive: true, force: true, maxRetries: 5 });
+}
+
+process.once("exit", removeHosts);
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(signal === "SIGINT" ? 0 : 1));
+
+/** Prints the end of the daemons' logs after a failure. */
+export function showLogs() {
+  for (const host of daemons.keys()) {
+    const lines = readFileSync(logOf(host), "utf8").trimEnd().split("\n").slice(-15);
+    console.error(dim(`last log lines of the daemon on host ${host.name}:\n  ${lines.join("\n  ")}`));
+  }
+}

@@ -1,0 +1,200 @@
+// The demo that needs only Node: three portable daemons form a cluster, and small machines on their stream sockets use an encrypted network.
+// It shows names, ping, the encryption, a service and an allowlist. Then it kills the manager's daemon under traffic, and starts it again.
+// Every result comes from frames that the machines have sent and received (guest.mjs).
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as wait } from "node:timers/promises";
+import { cyan, StepError } from "../steps.mjs";
+import { Guest } from "./guest.mjs";
+import { FOLDER, HOSTS, killDaemon, removeHosts, showLogs, startDaemon } from "./portable-hosts.mjs";
+import { ask, formCluster, heading, seen, serves, show, showMap, showResults, type, WEFT, weft } from "./screen.mjs";
+
+/** @typedef {import("./screen.mjs").Host} Host */
+/** @typedef {Guest & { prompt: string }} Machine */
+
+const NETWORK = "shop";
+const SECRET = "top-secret";
+const ECHO_PORT = 7;
+const [A, B, C] = HOSTS;
+/** How long news may take to reach another host on a busy machine. */
+const NEWS_MS = 30_000;
+
+/** @type {import("./screen.mjs").Result[]} */
+const results = [];
+/** @type {Machine[]} */
+const machines = [];
+
+/** Shows a result, and keeps it for the table. @param {string} what @param {string} result */
+function conclude(what, result) {
+  show(result);
+  results.push({ what, result });
+}
+
+/** Resolves with the first result that isn't empty. @template T @param {string} what @param {() => Promise<T>} look */
+async function awaited(what, look) {
+  for (const startedMs = performance.now(); performance.now() - startedMs < NEWS_MS; await wait(100)) {
+    const found = await look();
+    if (found) return found;
+  }
+  throw new StepError(`${what} within ${NEWS_MS / 1000} s`);
+}
+
+/** Creates a machine, and boots it. It answers UDP with its name. @param {Host} host @param {string} name @param {string[]} flags */
+async function boot(host, name, ...flags) {
+  const argv = ["vm", "create", "--network", NETWORK, ...flags, name];
+  type(host, ["weft", ...argv]);
+  const [card] = JSON.parse(await ask(host, ...argv, "--format", "json")).Cards;
+  const machine = Object.assign(await Guest.connect({ mac: card.MacAddress, path: card.Stream }), { prompt: `${name}>` });
+  machines.push(machine);
+  await machine.boot();
+  machine.serve(ECHO_PORT, () => name);
+  show(`${name} has started, and DHCP has given it ${machine.address}`);
+  return machine;
+}
+
+/** @param {Machine} machine @param {string} name */
+const addressOf = (machine, name) => awaited(`the name ${name} isn't resolved`, async () => (await machine.resolve(name))[0]);
+
+/** @param {Machine} client */
+async function showPing(client) {
+  heading("A machine on host c reaches it by name");
+  type(client, ["ping", "db"]);
+  const db = await addressOf(client, "db");
+  // The first ping may arrive before the news of the machine that sends it.
+  await awaited("db doesn't answer a ping", () => client.ping(db, 500));
+  let totalMs = 0;
+  for (let sent = 0; sent < 3; sent++) {
+    const ms = await client.ping(db);
+    if (ms === null) throw new StepError("a ping from host c to db was lost");
+    show(`reply from ${db}: ${ms.toFixed(1)} ms`);
+    totalMs += ms;
+  }
+  results.push({ what: "ping c -> db on b", result: `3 of 3 answered, ${(totalMs / 3).toFixed(1)} ms on average` });
+  return db;
+}
+
+/** Starts a capture, and returns a function that ends it and returns its bytes. @param {Host} host @param {string} target */
+async function capture(host, target) {
+  const file = join(FOLDER, `${target}.pcapng`);
+  type(host, ["weft", "capture", "-w", `${target}.pcapng`, target], " &");
+  const child = spawn(WEFT, ["--socket", host.socket, "capture", "-w", file, target], { stdio: ["ignore", "ignore", "pipe"] });
+  const ended = once(child, "close");
+  await once(child.stderr, "data");
+  return async () => {
+    child.kill("SIGINT");
+    await ended;
+    return readFileSync(file);
+  };
+}
+
+/** Returns the packets of a capture, which are in pcapng's blocks of type 6. @param {Buffer} file */
+function packetsOf(file) {
+  const packets = [];
+  for (let at = 0; at < file.length; at += file.readUInt32LE(at + 4))
+    if (file.readUInt32LE(at) === 6) packets.push(file.subarray(at + 28, at + 28 + file.readUInt32LE(at + 20)));
+  return packets;
+}
+
+/** @param {Machine} client @param {string} db */
+async function showEncryption(client, db) {
+  heading("The wire only carries ESP");
+  const ends = await Promise.all([capture(C, "client"), capture(C, "underlay")]);
+  type(client, ["send", SECRET, "to", `db:${ECHO_PORT}/udp`]);
+  if ((await client.ask(db, ECHO_PORT, SECRET)) !== "db") throw new StepError("db doesn't answer the datagram");
+  const [atNic = [], onWire = []] = await Promise.all(ends.map(async (end) => packetsOf(await end())));
+  const hasSecret = (/** @type {Buffer} */ packet) => packet.includes(SECRET);
+  if (!atNic.some(hasSecret) || onWire.length === 0 || onWire.some(hasSecret)) throw new StepError("the traffic isn't encrypted");
+  show(`at the client's NIC: ...${atNic.find(hasSecret)?.subarray(-SECRET.length)}`);
+  show(`on the wire:         ...${onWire[0]?.subarray(-24).toString("hex")}`);
+  conclude("a datagram on the wire", `${onWire.length} ESP packets, and "${SECRET}" in none`);
+}
+
+/** @param {Machine} client */
+async function showBalancing(client) {
+  heading("A service balances over two hosts");
+  await weft(A, "service", "create", "--network", NETWORK, "web");
+  for (const host of [B, C]) await boot(host, `web-${host.name}`, "--service", "web");
+  await awaited(
+    "service web doesn't have both members",
+    async () => (await ask(C, "service", "ps", "web")).match(/serving/g)?.length === 2,
+  );
+  type(client, ["send", "30", "datagrams", "to", `web:${ECHO_PORT}/udp`]);
+  const web = await addressOf(client, "web");
+  const answers = await Promise.all(Array.from({ length: 30 }, () => client.ask(web, ECHO_PORT, "who?")));
+  const [onB, onC] = ["web-b", "web-c"].map((name) => answers.filter((answer) => answer === name).length);
+  if (!onB || !onC || onB + onC !== answers.length) throw new StepError("service web hasn't answered from both members", answers.join(" "));
+  conclude("30 requests to a service", `${onB} answered on b, ${onC} on c`);
+  return web;
+}
+
+async function showAllowlist() {
+  heading("An allowlist refuses what it doesn't name");
+  const worker = await boot(C, "worker", "--egress", `db:${ECHO_PORT}/udp`);
+  const db = await addressOf(worker, "db");
+  type(worker, ["send", "to", `db:${ECHO_PORT}/udp`, "and", "db:22/udp"]);
+  await awaited("the allowed port doesn't answer", async () => (await worker.ask(db, ECHO_PORT, "hello", 500)) === "db");
+  const forbidden = await worker.ask(db, 22, "hello");
+  if (forbidden !== "refused") throw new StepError(`the allowlist hasn't refused port 22: the answer was ${forbidden}`);
+  conclude(`with the allowlist db:${ECHO_PORT}/udp`, `port ${ECHO_PORT} answers, port 22 is refused`);
+  return worker;
+}
+
+/** @param {Machine} client @param {string} db */
+async function killManager(client, db) {
+  heading("The manager, host a, is killed while host c pings host b");
+  type(client, ["ping", "db"], " &");
+  /** @type {Promise<number | null>[]} */
+  const pings = [];
+  const pinging = setInterval(() => pings.push(client.ping(db)), 100);
+  await killDaemon(A);
+  results.push({ what: "host b sees that host a is down", result: `after ${(await seen(B, A, "Down")).toFixed(1)} s` });
+  await weft(B, "node", "ls");
+
+  heading("The manager comes back");
+  startDaemon(A);
+  await serves(A);
+  results.push({ what: "host b sees that host a is ready", result: `${(await seen(B, A, "Ready")).toFixed(1)} s after its start` });
+  clearInterval(pinging);
+  if ((await Promise.all(pings)).includes(null)) throw new StepError("ping from host c to db lost packets while host a was down");
+  conclude("ping c -> db on b throughout", `${pings.length} answered, none lost`);
+}
+
+/** Runs it, and cleans up. @param {{ map?: boolean }} options */
+export async function runPortableDemo({ map }) {
+  try {
+    console.log(
+      `\n${HOSTS.map(({ prompt }) => cyan(prompt)).join(", ")} are three portable hosts. Their machines are a few lines of JavaScript in place of QEMU.`,
+    );
+    heading("Three hosts form a cluster");
+    for (const host of HOSTS) startDaemon(host);
+    await Promise.all(HOSTS.map(serves));
+    await formCluster(HOSTS, "127.0.0.1");
+    heading("One encrypted network for all of them, and a machine on host b");
+    await weft(A, "network", "create", "-d", "overlay", "--opt", "encrypted", NETWORK);
+    await boot(B, "db");
+    const client = await boot(C, "client");
+    const db = await showPing(client);
+    await showEncryption(client, db);
+    const web = await showBalancing(client);
+    const worker = await showAllowlist();
+    await killManager(client, db);
+    showResults(results);
+    if (!map) return;
+    const talk = () => [
+      client.ping(db),
+      client.ask(web, ECHO_PORT, "who?"),
+      worker.ask(db, ECHO_PORT, "hello"),
+      worker.ask(db, 22, "hello"),
+    ];
+    setInterval(talk, 500).unref();
+    await showMap(A);
+  } catch (error) {
+    showLogs();
+    throw error;
+  } finally {
+    for (const machine of machines) machine.close();
+    removeHosts();
+  }
+}

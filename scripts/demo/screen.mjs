@@ -1,0 +1,88 @@
+// What both demos print: commands as a user types them on a host, their output, and a table of results. Only the options by which
+// several daemons share this machine are left out of the commands: --socket, --state-dir and --node-name.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { setTimeout as wait } from "node:timers/promises";
+import { bold, cyan, dim, green, ROOT, run, StepError } from "../steps.mjs";
+
+export const WEFT = join(ROOT, "bin/weft");
+/** It takes some seconds until hosts suspect a silent host, and longer on a busy machine. */
+const NOTICE_MS = 60_000;
+
+/** @typedef {{ name: string, prompt: string, socket: string }} Host */
+/** @typedef {{ what: string, result: string }} Result */
+
+/** Quotes a word for the shell. @param {string} text */
+const quote = (text) => (/^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+/** @param {string} text */
+export const heading = (text) => console.log(`\n${bold(text)}`);
+
+/** Prints a command as a user would type it. @param {Pick<Host, "prompt">} host @param {string[]} argv @param {string} [end] */
+export function type(host, argv, end = "") {
+  console.log(`${cyan(host.prompt)} ${bold(argv.map(quote).join(" ") + end)}`);
+}
+
+/** @param {string} text */
+export const show = (text) => console.log(dim(text.trimEnd().replace(/^(?=.)/gm, "  ")));
+
+/** Runs a `weft` command against a host's daemon. @param {Host} host @param {string[]} argv */
+export const ask = (host, ...argv) => run([WEFT, "--socket", host.socket, ...argv]);
+
+/** Prints a `weft` command, runs it, and prints and returns its output. @param {Host} host @param {string[]} argv */
+export async function weft(host, ...argv) {
+  type(host, ["weft", ...argv]);
+  const output = await ask(host, ...argv);
+  show(output);
+  return output;
+}
+
+/** Resolves when a host's daemon is ready. @param {Host} host */
+export const serves = (host) => ask(host, "status", "--wait", "60s");
+
+/**
+ * Waits until one host sees another in a certain state, and returns how many seconds that took.
+ * @param {Host} by
+ * @param {Host} of
+ * @param {string} status
+ */
+export async function seen(by, of, status) {
+  const started = performance.now();
+  for (;;) {
+    const nodes = JSON.parse(await ask(by, "node", "ls", "--format", "json"));
+    const found = nodes.find((/** @type {{ Hostname: string }} */ node) => node.Hostname === of.name)?.Status;
+    const seconds = (performance.now() - started) / 1000;
+    if (found === status) return seconds;
+    if (seconds * 1000 > NOTICE_MS) throw new StepError(`host ${by.name} still sees host ${of.name} as ${found}, not as ${status}`);
+    await wait(250);
+  }
+}
+
+/** Makes the first host the manager of a cluster, and lets the others join. @param {[Host, Host, Host]} hosts @param {string} address */
+export async function formCluster([manager, ...workers], address) {
+  const invitation = await weft(manager, "cluster", "init", "--advertise-address", address);
+  const words = /weft (cluster join .*)/.exec(invitation)?.[1]?.split(" ");
+  if (words === undefined) throw new StepError("`weft cluster init` printed no command for other hosts", invitation);
+  for (const host of workers) await weft(host, ...words);
+  await seen(workers[0], manager, "Ready");
+  await weft(workers[0], "node", "ls");
+}
+
+/** @param {readonly Result[]} results */
+export function showResults(results) {
+  heading("Results");
+  const width = Math.max(...results.map(({ what }) => what.length));
+  for (const { what, result } of results) console.log(`  ${what.padEnd(width)}   ${green(result)}`);
+}
+
+/** Opens the map of the whole cluster. It ends with this process, or rejects. @param {Host} manager */
+export async function showMap(manager) {
+  heading("The hosts keep running, with traffic. Press Ctrl-C to remove them");
+  const argv = ["map", "--cluster", "--port", "0"];
+  type(manager, ["weft", ...argv]);
+  const map = spawn(WEFT, ["--socket", manager.socket, ...argv], { stdio: ["ignore", "inherit", "inherit"] });
+  process.once("exit", () => map.kill());
+  const [code] = await once(map, "exit");
+  if (code !== 0 && code !== null) throw new StepError(`\`weft map\` ended with exit code ${code}`);
+}
