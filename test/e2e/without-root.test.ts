@@ -49,9 +49,12 @@ it.each([
   const { lacks }: Examined = JSON.parse(await host.must([...limit, ...examine(ROOT)]));
   expect(lacks).toEqual({ root: expect.stringMatching(reason), namespaces: expect.stringMatching(reason) });
 
-  const { code, stderr } = await host.execute([...limit, "node", join(ROOT, "scripts/demo.mjs")]);
-  expect([code, stderr]).toEqual([1, expect.stringMatching(reason)]);
-  expect(stderr).toContain("`docker run --privileged`");
+  // test/portable/demo.test.ts runs it to its end.
+  const demo = lab.background(host, [...limit, "node", join(ROOT, "scripts/demo.mjs")]);
+  const [line] = await demo.until(/^Using portable hosts.*\n/m);
+  await demo.end();
+  expect(line).toMatch(reason);
+  expect(line).toContain("`docker run --privileged`");
 });
 
 it("leaves out the tests that need IPv6 if it is turned off, unless root can give them their own loopback", async () => {

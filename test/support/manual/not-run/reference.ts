@@ -30,6 +30,21 @@ export const REFERENCE: Omissions = {
     ],
     hasNoCommands: true,
   },
+  "docs/portable.md": {
+    notRun: [
+      {
+        reason: "test/portable/first-start.test.ts runs them as an ordinary user",
+        commands: [
+          "weft daemon --portable &",
+          "weft status --wait 30s",
+          "weft network create --internal lab",
+          "weft vm create --network lab db",
+        ],
+      },
+    ],
+    cannotRun: "a stock machine has the Linux daemon: test/portable/first-start.test.ts runs it without one",
+    hasNoCommands: true,
+  },
   "docs/cli.md": {
     notRun: [
       {

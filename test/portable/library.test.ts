@@ -1,0 +1,86 @@
+// startHost(): its options, the frames of a NIC, and that closing leaves nothing.
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, it } from "vitest";
+import { Guest } from "../../scripts/demo/guest.mjs";
+import { ROOT } from "../../src/base/paths.ts";
+import { startHost } from "../../src/portable/library.ts";
+import { temporaryFolder } from "../support/folders.ts";
+import { host, machine } from "../support/portable/hosts.ts";
+
+/** Prints the sockets, timers and watchers that are still open at the end, even those that don't keep the process alive. */
+const COUNT_HANDLES = `
+import { createHook } from "node:async_hooks";
+process.stdout, process.stderr;
+Error.stackTraceLimit = 20;
+const open = new Map();
+const isHandle = (type) => /^(Timeout|(TCP|UDP|PIPE|PIPESERVER|TCPSERVER|FSEVENT|SIGNAL)WRAP|STATWATCHER)$/.test(type);
+// Nobody can end Node's own timers for HTTP's Date header and for AbortSignal.timeout. They hold nothing.
+const isNodes = () => /utcDate|setWeakAbortSignalTimeout/.test(new Error().stack);
+const init = (id, type) => isHandle(type) && !isNodes() && open.set(id, type);
+createHook({ init, destroy: (id) => open.delete(id) }).enable();
+process.once("beforeExit", () => setImmediate(() => console.log([...open.values()])));
+`;
+
+it("runs the manual's program, which ends by itself and leaves no socket, timer or file", async () => {
+  const [, example] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, "docs/portable.md"), "utf8"))!;
+  const library = JSON.stringify(join(ROOT, "build/library.cjs"));
+  const program = join(temporaryFolder(), "example.mjs");
+  writeFileSync(program, COUNT_HANDLES + example!.replace('"weft"', library));
+  const folder = temporaryFolder();
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [program], { env: { TMPDIR: folder, HOME: folder } });
+  expect({ stdout, stderr }).toEqual({ stdout: "[ 'a', 'b' ]\n[]\n", stderr: "" });
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+it("removes the temporary state of a program that fails, and later that of one that was killed", async () => {
+  const folder = temporaryFolder();
+  const start = `const host = await require(${JSON.stringify(join(ROOT, "build/library.cjs"))}).startHost()`;
+  const run = (then: string): Promise<unknown> =>
+    promisify(execFile)(process.execPath, ["-e", `(async () => { ${start}; ${then} })()`], { env: { TMPDIR: folder } });
+  await expect(run('process.kill(process.pid, "SIGKILL")')).rejects.toMatchObject({ signal: "SIGKILL" });
+  expect(readdirSync(folder)).toHaveLength(1);
+  await expect(run('throw new Error("a bug")')).rejects.toThrow("a bug");
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+it("gives a program the frames of a NIC, until the sandbox is removed", async () => {
+  const api = await host();
+  await api.network.create({ name: "lab", internal: true });
+  const other = await machine(api, "other", "lab");
+  const { sandbox } = await api.sandbox.create({ name: "program", machine: {}, attachments: [{ network: "lab" }] });
+  const frames = await api.openFrames("program");
+  const guest = new Guest(sandbox!.endpoints[0]!.endpoint!.mac, { send: (frame) => frames.write(frame), close: () => {} });
+  frames.on("data", (frame: Buffer) => guest.receive(frame));
+  await guest.boot();
+  expect(await guest.ping(other.address)).not.toBeNull();
+  await expect(api.openFrames("program", "typo")).rejects.toThrow("sandbox program has no NIC on network typo: its networks are lab");
+  await Promise.all([once(frames, "close"), api.sandbox.remove({ sandbox: "program" })]);
+  const bad = await api.openFrames("other");
+  bad.write("text");
+  expect(String(await once(bad, "error"))).toMatch(/invalid frame: write a Buffer/);
+});
+
+it("keeps a state directory that it was given, and lets one host use it at a time", async () => {
+  const stateDir = temporaryFolder();
+  const first = await host({ stateDir });
+  await first.network.create({ name: "lab", internal: true });
+  await expect(startHost({ stateDir })).rejects.toThrow(/another weft daemon uses state directory/);
+  await first.network.inspect({ network: "lab" });
+  await Promise.all([first.close(), first.close()]);
+  expect((await (await host({ stateDir })).network.inspect({ network: "lab" })).network!.name).toBe("lab");
+});
+
+it.each([
+  [{ stateDirectory: "/srv" }, /unknown option stateDirectory: write startHost\(\)/],
+  [{ name: 7 }, /invalid name 7/],
+  [{ name: "a b" }, /^startHost\(\): /],
+  [{ settings: { "log.levle": "info" } }, /levle/],
+  [{ settings: { "datapath.workers": 2 } }, /"datapath.workers" has no effect on a portable daemon/],
+  [{ settings: { underlayAddresses: ["192.0.2.77"] } }, /192\.0\.2\.77 isn't an address of this host/],
+])("refuses %j", async (options, message) => {
+  await expect(startHost(options as never)).rejects.toThrow(message);
+});
