@@ -1,9 +1,8 @@
 // How this host enters a cluster: as its first host, through a manager that admits it, or from a backup. A refused host is unchanged.
 
-import { pause, waitUntil } from "../base/clock.ts";
+import { waitUntil, within } from "../base/clock.ts";
 import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { render } from "../base/phrase.ts";
-import { race } from "../base/waiting.ts";
 import { canonicalAddress, tryParseAddress } from "../net/address.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { partOf } from "../store/part.ts";
@@ -187,7 +186,7 @@ export class Joining {
         () => [place],
         (error: unknown) => (error instanceof WeftError && error.code === "PERMISSION_DENIED" ? [place] : []),
       );
-      return await race([answer ?? [], pause(timers, ANSWER_MS).then(() => [])]);
+      return (answer && (await within(timers, ANSWER_MS, answer))) ?? [];
     };
     const [living] = force ? [] : (await Promise.all(managers.flatMap((node) => placesOf(node)).map(answers))).flat();
     if (living !== undefined) {

@@ -8,9 +8,8 @@
 //
 // If a host has ended the fault by itself, or doesn't answer for 5 s, its home ends it everywhere. An open connection would take half a
 // minute to report a cut link, and a failed test shouldn't leave a broken network behind.
-import { pause, systemTimers } from "../base/clock.ts";
+import { pause, systemTimers, within } from "../base/clock.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
-import { race } from "../base/waiting.ts";
 import type { Selector } from "../records/policies.ts";
 import type { Found } from "./labels.ts";
 import type { FaultRequest } from "./request.ts";
@@ -182,7 +181,7 @@ export class FaultElsewhere {
   /** How many delayed packets these hosts have dropped for lack of room. */
   async full(): Promise<bigint> {
     const asked = this.#hosts.map((host) => this.#ask(host, () => {}));
-    await race([Promise.all(asked), pause(systemTimers, FAREWELL_MS)]);
+    await within(systemTimers, FAREWELL_MS, Promise.all(asked));
     return this.#hosts.reduce((sum, { full }) => sum + full, 0n);
   }
 
@@ -190,7 +189,7 @@ export class FaultElsewhere {
   async end(): Promise<void> {
     clearInterval(this.#timer);
     const ended = this.#hosts.map(({ link }) => link.end(this.#id).catch(() => {}));
-    await race([Promise.all(ended), pause(systemTimers, FAREWELL_MS)]);
+    await within(systemTimers, FAREWELL_MS, Promise.all(ended));
     for (const { link } of this.#hosts) link.close();
   }
 }

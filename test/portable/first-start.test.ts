@@ -28,7 +28,7 @@ it.skipIf(existsSync(DEFAULT_SOCKET))("finds the daemon while it starts, and nam
     detached: true,
     ...asUser,
   });
-  onTestFinished(() => void spawnSync("kill", ["--", `-${shell.pid}`]));
+  onTestFinished(() => void spawnSync("sh", ["-c", `kill -9 -${shell.pid}; rm -rf ~/.local ~/.cache ~/second`], { env, ...asUser }));
   let output = "";
   shell.stdout.on("data", (bytes) => {
     output += bytes;

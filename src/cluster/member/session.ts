@@ -2,7 +2,7 @@
 // session moves to another one. In the meantime, the copy stays in force.
 //
 //   joining ─ first batch ─> following ⇄ cut-off        a manager says that the host was removed ─> removed
-import { pause, type Timers } from "../../base/clock.ts";
+import { pause, type Timers, within } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { linkedController, onAbort, race, unlessAborted } from "../../base/waiting.ts";
 import { NO_MANAGER } from "../../diagnostics/sentences.ts";
@@ -112,7 +112,7 @@ export class Session {
   }
 
   async #lastAnswers(): Promise<void> {
-    if (this.#calls.size > 0) await race([Promise.allSettled(this.#calls.keys()), pause(this.#options.timers, LAST_ANSWERS_MS)]);
+    if (this.#calls.size > 0) await within(this.#options.timers, LAST_ANSWERS_MS, Promise.allSettled(this.#calls.keys()));
   }
 
   /** Makes a request to the manager. Rejects with UNAVAILABLE if none can be reached. */

@@ -1,9 +1,8 @@
 // Opens the addresses of names to the sandboxes that look them up, and closes them. An answer waits until the engine has rules for its
 // addresses.
-import { setTimeout as wait } from "node:timers/promises";
 import type { WeftError } from "../../base/errors.ts";
 import { render } from "../../base/phrase.ts";
-import { race } from "../../base/waiting.ts";
+import { endsWithin } from "../../base/waiting.ts";
 import { diagnostic, label } from "../../diagnostics/diagnostic.ts";
 import type { NameQuestion } from "../../policy/name-checks.ts";
 import { NameChecks } from "../../policy/name-checks.ts";
@@ -95,7 +94,7 @@ export async function openListed(
   const looked = names
     .lookUp(id, listed)
     .catch((error: Error) => log("warn", `cannot look up the names in the new allowlist of sandbox ${sandbox}: ${error.message}`));
-  await race([looked, wait(LOOKUP_MS, undefined, { ref: false })]);
+  await endsWithin(LOOKUP_MS, () => looked);
   for (const owner of held) inputs.held.delete(owner);
 }
 
