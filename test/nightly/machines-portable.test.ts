@@ -66,10 +66,10 @@ test("a file goes there and back intact, for as long as a rotation of the keys t
   };
   const before = await spis();
   let isRotating = true;
-  const rotation = linux.must("key", "rotate").finally(() => {
+  const rotation = linux.must("cluster", "keys", "rotate").finally(() => {
     isRotating = false;
   });
   while (isRotating || (await spis()).every((spi) => before.includes(spi))) await exchange();
   await rotation;
   await exchange();
-}, 400_000);
+}, 240_000);

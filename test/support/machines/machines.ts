@@ -14,6 +14,7 @@ case "$1" in
     ip address replace "$ip/$mask" dev "$interface"
     ip link set "$interface" mtu "\${mtu:-1500}"
     [ -z "$router" ] || ip route replace default via "$router"
+    [ -n "$router" ] || [ -z "$staticroutes" ] || ip route replace "\${staticroutes%% *}" dev "$interface"
     echo "LEASE ip=$ip/$mask router=$router dns=$dns host=$hostname mtu=$mtu lease=$lease server=$serverid"
 esac
 `;
