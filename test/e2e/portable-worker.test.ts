@@ -92,6 +92,11 @@ test("a laptop behind a NAT works again after it has slept and moved, and after 
   const status = async () => fromStatus(await worker.must("status", "--format", "json"));
   const { text } = await expectRemedy("portable-unsupported", status, () => linux.must("service", "update", "--no-health", "web"));
   expect(text).toContain("get no connections, because their health isn't checked");
+  await linux.must("service", "update", "--publish-add", "8080:80", "web");
+  const { remedy } = await expectRemedy("member-unreachable", status, () =>
+    linux.must("service", "update", "--publish-rm", "8080:80", "web"),
+  );
+  expect(remedy).toBe("move it to a host with the Linux daemon, or publish no ports");
 }, 240_000);
 
 test("a portable manager refuses a Linux host, and a portable static peer reaches it", async () => {

@@ -21,7 +21,8 @@ import { FAMILIES, type PublishTarget, placesOf, publishTargets, relaysOf, trans
 import { returningAddresses } from "./return-routes.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
-type WithUnderlay = Records & Pick<PlanContext, "underlay">;
+/** `nat` is undefined on a host that has none. */
+type WithUnderlay = Records & Pick<PlanContext, "underlay"> & { readonly nat?: object };
 
 function entranceOf({ state }: Pick<PlanContext, "state">, { id }: ServiceRecord): EndpointRecord | undefined {
   return state.endpointsOfService(id).find(({ service }) => service?.entrance);
@@ -115,6 +116,8 @@ export function missedEntrance(context: WithUnderlay, service: ServiceRecord, sa
   }
   if (isServedByEngine(sandbox))
     return warn`${ports} this host isn't on a network that they share${by}: ${remedy`use a bridge network, or an overlay that isn't internal`}`;
+  if (isOnAllHosts && context.nat === undefined)
+    return warn`${ports} this host has no NAT, so it gets no ${route}: ${remedy`move it to a host with the Linux daemon, or publish no ports`}`;
   return isOnAllHosts
     ? warn`${ports} it has no ${route}: ${remedy`connect it to a network that isn't internal`}`
     : warn`${ports} its ${route} isn't through network ${network.name}: ${remedy`connect it there with the highest --gw-priority`}`;
