@@ -92,6 +92,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
   readonly #storeMove: StoreMove;
   /** Requests wait while the member restarts. */
   #reopening: Promise<unknown> = Promise.resolve();
+  /** Leaving waits for a change of this host's addresses, because the user hasn't asked for that and can't see it. */
+  #readdressing: Promise<void> = Promise.resolve();
   #successionChecks: Job | null = null;
   /** Called when `mayBeClone` has become false. */
   onCleared = (): void => {};
@@ -214,7 +216,9 @@ export class Cluster implements ClusterView, ClusterAdmin {
       const membership = (await readMembership(store)) ?? this.#require().membership;
       await writeMembership(store, { ...membership, self: { ...membership.self, addresses: [...addresses], home: [...home] } });
     };
-    await this.#change(() => this.#reopen(change), true);
+    const changed = this.#change(() => this.#reopen(change), true);
+    this.#readdressing = Promise.allSettled([this.#readdressing, changed]).then(() => {});
+    await changed;
   }
 
   /** What the reconciler of a managed etcd needs to know. Undefined: currently unknown. */
@@ -456,6 +460,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   }
 
   async leave(force: boolean): Promise<readonly string[]> {
+    await this.#readdressing;
     if (this.#agent === null) throw notInCluster();
     return await this.#change(async (host) => {
       // What a clone hands over or signs off would be the original's.
