@@ -8,6 +8,7 @@ import { chmodSync, existsSync, renameSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
+import { systemTimers, within } from "../base/clock.ts";
 import { WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
@@ -104,7 +105,7 @@ export async function startApi(options: ApiOptions): Promise<ApiServer> {
       closing.abort();
       stopListening();
       const drained = new Promise<void>((done) => server.tryShutdown(() => done()));
-      await endsWithin(CLOSE_GRACE_MS, () => Promise.all(calls.active));
+      await within(systemTimers, CLOSE_GRACE_MS, Promise.all(calls.active));
       await endsWithin(FLUSH_MS, () => drained);
       // Only clients that watch health or use reflection are left, and these would never end.
       server.forceShutdown();

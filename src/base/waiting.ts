@@ -99,7 +99,7 @@ export function untilAborted(...signals: readonly AbortSignal[]): Promise<void> 
   return new Promise((resolve) => void onAbort(linkedController(...signals).signal, resolve));
 }
 
-/** Reports whether the step ends in time. The timer also keeps a process alive that has nothing else to wait for. */
+/** Reports whether the step ends in time. Unlike `within` of clock.ts, it keeps the process alive while it waits. */
 export async function endsWithin(limitMs: number, step: () => unknown): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<boolean>((resolve) => {

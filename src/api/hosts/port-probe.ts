@@ -5,8 +5,8 @@ import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { setTimeout as wait } from "node:timers/promises";
+import { systemTimers, within } from "../../base/clock.ts";
 import { addressInUse } from "../../base/errors.ts";
-import { endsWithin } from "../../base/waiting.ts";
 import { parseAddress } from "../../net/address.ts";
 import { containsAddress, tryParseInterfaceAddress } from "../../net/prefix.ts";
 import { bracketed, isIpv6, withoutPort } from "../../net/text.ts";
@@ -36,7 +36,7 @@ async function byTcp(host: string, port: number, word: Uint8Array): Promise<void
   socket.on("error", () => {});
   const isOver = new Promise<void>((done) => void socket.once("close", () => done())); // events.once() would throw the socket's error
   socket.once("connect", () => socket.end(word));
-  await endsWithin(TCP_MS, () => isOver);
+  await within(systemTimers, TCP_MS, isOver);
   socket.destroy();
 }
 

@@ -3,9 +3,9 @@
 import { once } from "node:events";
 import { createServer, type Server as Listener } from "node:net";
 import { Server } from "@grpc/grpc-js";
+import { systemTimers, within } from "../../base/clock.ts";
 import { addressInUse, unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
-import { endsWithin } from "../../base/waiting.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { type Identity, serverCredentials } from "../../trust/credentials.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "../calls.ts";
@@ -108,7 +108,7 @@ export async function listenBetween(options: ListenOptions, log: Logger): Promis
     async close() {
       closing.abort();
       stopListening();
-      await endsWithin(CLOSE_GRACE_MS, () => Promise.all(calls.active));
+      await within(systemTimers, CLOSE_GRACE_MS, Promise.all(calls.active));
       injector.destroy();
       server.forceShutdown();
     },

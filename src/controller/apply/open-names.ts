@@ -1,8 +1,9 @@
 // Opens the addresses of names to the sandboxes that look them up, and closes them. An answer waits until the engine has rules for its
 // addresses.
+
+import { systemTimers, within } from "../../base/clock.ts";
 import type { WeftError } from "../../base/errors.ts";
 import { render } from "../../base/phrase.ts";
-import { endsWithin } from "../../base/waiting.ts";
 import { diagnostic, label } from "../../diagnostics/diagnostic.ts";
 import type { NameQuestion } from "../../policy/name-checks.ts";
 import { NameChecks } from "../../policy/name-checks.ts";
@@ -94,7 +95,7 @@ export async function openListed(
   const looked = names
     .lookUp(id, listed)
     .catch((error: Error) => log("warn", `cannot look up the names in the new allowlist of sandbox ${sandbox}: ${error.message}`));
-  await endsWithin(LOOKUP_MS, () => looked);
+  await within(systemTimers, LOOKUP_MS, looked);
   for (const owner of held) inputs.held.delete(owner);
 }
 
