@@ -215,6 +215,8 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   routes: [],
   netns: ["records", "ports"],
   ports: [],
+  // A TCP/IP stack for programs and guests: frames in, frames out, and sockets.
+  tcp: [],
 };
 
 /** What a file of the controller may do, by its folder. Each floor knows those below it, which come first. */
@@ -269,6 +271,11 @@ describe("src", () => {
   it("keeps the leaves free of the product", () => {
     const wrong = inside.filter((one) => LEAVES.includes(room(one.from)) && !LEAVES.includes(room(one.to)));
     expect(wrong.map(show)).toEqual([]);
+  });
+
+  it("keeps the TCP stack free of the daemon", () => {
+    expect(inside.filter((one) => room(one.from) === "tcp" && !["base", "net"].includes(room(one.to))).map(show)).toEqual([]);
+    expect(all.filter((one) => one.from === "src/tcp/types.ts" && !one.to.startsWith("node:")).map(show)).toEqual([]);
   });
 
   it("lets each floor of the controller know those below it", () => {

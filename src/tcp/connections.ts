@@ -1,0 +1,222 @@
+// The TCP connections of a stack, and the instance of the module that has them. Only connections with something to do are visited.
+import type { Clock, Timers } from "../base/clock.ts";
+import { type Address, sameAddress } from "../net/address.ts";
+import { Connection, type Surroundings } from "./connection.ts";
+import type { Errno } from "./errors.ts";
+import type { Holds } from "./holds.ts";
+import type { Link } from "./link.ts";
+import { Instance, Trap } from "./module.ts";
+import {
+  type Flow,
+  flowOf,
+  hasValidChecksum,
+  keyOfFlow,
+  keyOfPacket,
+  type Packet,
+  replyHeader,
+  resetFor,
+  TCP,
+  TCP_FLAG,
+} from "./packets.ts";
+import { choosePort } from "./ports.ts";
+
+/** WebAssembly's memory never shrinks, so a larger instance ends with its last connection. */
+const KEPT_MEMORY_BYTES = 8 << 20;
+export const PASSIVE_HANDSHAKE_MS = 30_000;
+
+/** Why no connection could be opened. */
+export interface Refusal {
+  readonly code: Errno;
+  readonly reason?: string | undefined;
+}
+
+export const STACK_CLOSED: Refusal = { code: "ECONNABORTED", reason: "the network interface was closed" };
+
+export interface ConnectionsOptions {
+  readonly link: Link;
+  readonly holds: Holds;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly maxConnections: number;
+  /** Asks for a call of `stepAll`. */
+  wake(): void;
+  /** Gets a valid SYN that belongs to no connection. */
+  requested(syn: Packet): void;
+  /** Gets each valid reset that belongs to no connection. */
+  withdrawn(reset: Packet): void;
+  isListening(port: number): boolean;
+  trapped(error: Error): void;
+}
+
+export class Connections implements Surroundings {
+  readonly link: Link;
+  readonly holds: Holds;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly #options: ConnectionsOptions;
+  readonly #all = new Map<string, Connection>();
+  readonly #due = new Set<Connection>();
+  /** The oldest comes first. */
+  readonly #inTimeWait = new Set<Connection>();
+  readonly #drainWaiters: (() => void)[] = [];
+  #instance: Instance | undefined;
+  #isClosed = false;
+
+  constructor(options: ConnectionsOptions) {
+    this.link = options.link;
+    this.holds = options.holds;
+    this.clock = options.clock;
+    this.timers = options.timers;
+    this.#options = options;
+  }
+
+  get count(): number {
+    return this.#all.size;
+  }
+
+  get memoryBytes(): number {
+    return this.#instance?.memoryBytes ?? 0;
+  }
+
+  get isFull(): boolean {
+    return this.#all.size - this.#inTimeWait.size >= this.#options.maxConnections;
+  }
+
+  connect(remote: Address, remotePort: number, handshakeMs: number): Connection | Refusal {
+    const local = this.link.routes.sourceFor(remote);
+    if (local === undefined) return { code: "ENETUNREACH" };
+    const isFree = (localPort: number): boolean =>
+      !this.#options.isListening(localPort) &&
+      !(localPort === remotePort && sameAddress(local, remote)) &&
+      this.find({ local, localPort, remote, remotePort }) === undefined;
+    const localPort = choosePort(isFree);
+    if (localPort === undefined) return { code: "EADDRNOTAVAIL", reason: "all local ports are in use: close some connections" };
+    return this.#open({ local, localPort, remote, remotePort }, undefined, handshakeMs);
+  }
+
+  /** Answers a SYN, with a reset if no connection can be opened. */
+  accept(syn: Packet): Connection | Refusal {
+    const opened = this.#open(flowOf(syn), syn.payload, PASSIVE_HANDSHAKE_MS);
+    if (!(opened instanceof Connection)) this.refuse(syn);
+    return opened;
+  }
+
+  refuse(packet: Packet): void {
+    if (!this.#isClosed) this.link.send(replyHeader(packet, TCP), resetFor(packet.payload));
+  }
+
+  find(flow: Flow): Connection | undefined {
+    return this.#all.get(keyOfFlow(flow));
+  }
+
+  receive(packet: Packet): void {
+    const { payload } = packet;
+    const flags = payload[13]!;
+    const isSyn = (flags & (TCP_FLAG.syn | TCP_FLAG.ack | TCP_FLAG.rst | TCP_FLAG.fin)) === TCP_FLAG.syn;
+    const connection = this.#all.get(keyOfPacket(packet));
+    if (connection !== undefined && !(isSyn && connection.isInTimeWait)) {
+      connection.deliver(payload);
+      return;
+    }
+    const headerBytes = (payload[12]! >> 4) * 4;
+    if (headerBytes < 20 || headerBytes > payload.length || payload.readUInt16BE(0) === 0 || payload.readUInt16BE(2) === 0) return;
+    if (!hasValidChecksum(packet) || !this.link.accepts(packet)) return;
+    connection?.remove();
+    if (isSyn) this.#options.requested(packet);
+    else if (flags & TCP_FLAG.rst) this.#options.withdrawn(packet);
+    else this.refuse(packet);
+  }
+
+  /** Fails the handshakes that go through this neighbour. Open connections wait for it to return. */
+  unreachable(neighbour: Address): void {
+    for (const connection of [...this.#all.values()]) {
+      const nextHop = connection.isOpen ? undefined : this.link.routes.nextHop(connection.flow.remote);
+      if (nextHop !== undefined && sameAddress(nextHop, neighbour)) connection.fail("EHOSTUNREACH");
+    }
+  }
+
+  /** Steps the connections that are due. If a program's listener throws, the rest stay due. */
+  stepAll(): void {
+    for (const connection of [...this.#due]) {
+      if (!this.#due.delete(connection)) continue;
+      try {
+        this.guard(() => connection.step());
+      } catch (error) {
+        if (this.find(connection.flow) === connection) this.#due.add(connection);
+        throw error;
+      }
+      if (connection.isInTimeWait && this.find(connection.flow) === connection) this.#inTimeWait.add(connection);
+    }
+    this.#checkDrained();
+  }
+
+  /** Resolves when the peers have acknowledged all written data, or their connections have ended. */
+  drained(): Promise<void> {
+    const promise = new Promise<void>((resolve) => this.#drainWaiters.push(resolve));
+    this.#checkDrained();
+    return promise;
+  }
+
+  schedule(connection: Connection): void {
+    this.#due.add(connection);
+    this.#options.wake();
+  }
+
+  guard(work: () => void): void {
+    const instance = this.#instance;
+    try {
+      work();
+    } catch (error) {
+      if (!(error instanceof Trap)) throw error;
+      if (instance !== undefined && instance !== this.#instance) return;
+      this.#failAll({ code: "ECONNABORTED", reason: error.message });
+      this.#options.trapped(error);
+    }
+  }
+
+  forget(connection: Connection): void {
+    this.#all.delete(keyOfFlow(connection.flow));
+    this.#due.delete(connection);
+    this.#inTimeWait.delete(connection);
+    if (this.#instance !== undefined) this.guard(() => connection.free());
+    if (this.#all.size === 0 && this.memoryBytes > KEPT_MEMORY_BYTES) this.#instance = undefined;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.guard(() => {
+      for (const connection of this.#all.values()) connection.sayGoodbye();
+    });
+    this.#failAll(STACK_CLOSED);
+  }
+
+  #open(flow: Flow, syn: Buffer | undefined, handshakeMs: number): Connection | Refusal {
+    const { maxConnections } = this.#options;
+    if (this.#isClosed) return STACK_CLOSED;
+    if (this.isFull) return { code: "EMFILE", reason: `too many connections: ${maxConnections} may be open at a time, so close some` };
+    const [oldest] = this.#inTimeWait;
+    if (this.#all.size >= maxConnections) oldest?.remove();
+    let opened: Connection | Refusal = { code: "ENOMEM", reason: "the TCP module can't open a connection" };
+    this.guard(() => {
+      this.#instance ??= new Instance();
+      opened = new Connection(this, this.#instance, flow, syn, handshakeMs);
+      this.#all.set(keyOfFlow(flow), opened);
+    });
+    return opened;
+  }
+
+  /** All are removed before any owner is told, because an owner may open the next connection at once. */
+  #failAll({ code, reason }: Refusal): void {
+    this.#instance = undefined;
+    const all = [...this.#all.values()];
+    const owners = all.map(({ owner }) => owner);
+    for (const connection of all) connection.remove();
+    this.#checkDrained();
+    for (const owner of owners) owner?.failed(code, reason);
+  }
+
+  #checkDrained(): void {
+    if (this.#drainWaiters.length === 0 || [...this.#all.values()].some(({ isSending }) => isSending)) return;
+    for (const resolve of this.#drainWaiters.splice(0)) resolve();
+  }
+}

@@ -1,0 +1,190 @@
+// Everything of a stack below TCP and UDP: Ethernet, IP, fragments, ping, ICMP errors and the MTUs of paths. Frames come in, and whole
+// packets go to the handlers. smoltcp ignores ICMP errors for TCP, so they are read here.
+import type { Clock, Timers } from "../base/clock.ts";
+import { type Address, type Family, formatAddress } from "../net/address.ts";
+import type { Errno } from "./errors.ts";
+import { framesOf, Reassembly } from "./fragments.ts";
+import { ADVERTISEMENT, Neighbours, SOLICITATION } from "./neighbours.ts";
+import {
+  destinationOf,
+  ETHER_TYPE,
+  ETHERNET_BYTES,
+  type Flow,
+  fillChecksum,
+  type Header,
+  hasValidChecksum,
+  ICMP,
+  type Packet,
+  parsePacket,
+  replyHeader,
+  sourceOf,
+  TCP,
+  UDP,
+} from "./packets.ts";
+import type { Routes } from "./routes.ts";
+
+export const SMALLEST_MTU_BYTES = { 4: 576, 6: 1280 } as const;
+const MOST_PATHS = 1024;
+const PATH_LIFETIME_MS = 600_000;
+const ECHO_REQUEST = { 4: 8, 6: 128 } as const;
+const ECHO_REPLY = { 4: 0, 6: 129 } as const;
+const UNREACHABLE = { 4: 3, 6: 1 } as const;
+const PORT_UNREACHABLE = { 4: 3, 6: 4 } as const;
+const TIME_EXCEEDED = { 4: 11, 6: 3 } as const;
+/** By the code of "destination unreachable". The others mean EHOSTUNREACH. */
+const ERRNOS: Record<Family, Record<number, Errno>> = {
+  4: { 0: "ENETUNREACH", 2: "ECONNREFUSED", 3: "ECONNREFUSED", 6: "ENETUNREACH", 9: "ENETUNREACH", 11: "ENETUNREACH" },
+  6: { 0: "ENETUNREACH", 4: "ECONNREFUSED" },
+};
+
+/** The packet of this stack that an ICMP error is about. */
+export interface Quote {
+  readonly protocol: number;
+  readonly flow: Flow;
+  /** For TCP. */
+  readonly seq: number;
+}
+
+export interface LinkOptions {
+  readonly mac: Buffer;
+  readonly isRouter: boolean;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  send(frame: Buffer): void;
+  /** Takes a frame that the stack has sent to itself. */
+  loopBack(frame: Buffer): void;
+  /** These get packets with a whole header, to any destination. Their checksums aren't verified yet. */
+  tcp(packet: Packet): void;
+  udp(packet: Packet): void;
+  /** Reports whether the stack may have sent this packet. */
+  hasSent(quote: Quote): boolean;
+  refused(quote: Quote, code: Errno): void;
+  unreachable(nextHop: Address): void;
+}
+
+export class Link {
+  routes: Routes;
+  mtuBytes: number;
+  readonly #options: LinkOptions;
+  readonly #neighbours: Neighbours;
+  readonly #reassembly: Reassembly;
+  /** Destinations whose path has a smaller MTU than the link. */
+  readonly #paths = new Map<string, { readonly mtuBytes: number; readonly learnedMs: number }>();
+
+  constructor(routes: Routes, mtuBytes: number, options: LinkOptions) {
+    this.routes = routes;
+    this.mtuBytes = mtuBytes;
+    this.#options = options;
+    this.#neighbours = new Neighbours({ ...options, routes: () => this.routes });
+    this.#reassembly = new Reassembly(options.clock);
+  }
+
+  receive(frame: Buffer): void {
+    if (frame.length < ETHERNET_BYTES) return;
+    const { mac } = this.#options;
+    const isMulticast = (frame[0]! & 1) === 1;
+    if (!isMulticast && (frame.readUInt32BE(2) !== mac.readUInt32BE(2) || frame.readUInt16BE(0) !== mac.readUInt16BE(0))) return;
+    const etherType = frame.readUInt16BE(12);
+    const content = frame.subarray(ETHERNET_BYTES);
+    if (etherType === ETHER_TYPE.arp) this.#neighbours.receiveArp(content);
+    if (etherType !== ETHER_TYPE[4] && etherType !== ETHER_TYPE[6]) return;
+    const part = parsePacket(etherType === ETHER_TYPE[4] ? 4 : 6, content);
+    const packet = part === undefined || isMulticast ? part : this.#reassembly.add(part);
+    if (packet === undefined || packet.fragment !== undefined || packet.payload.length < 8) return;
+    if (packet.protocol === ICMP[packet.family]) this.#receiveIcmp(packet, frame.subarray(6, 12));
+    else if (isMulticast) return;
+    else if (packet.protocol === TCP && packet.payload.length >= 20) this.#options.tcp(packet);
+    else if (packet.protocol === UDP) this.#options.udp(packet);
+  }
+
+  /** Reports whether the stack may answer this packet. A router ends traffic to any host. */
+  accepts(packet: Packet): boolean {
+    return this.routes.nextHop(sourceOf(packet)) !== undefined && this.maySendFrom(destinationOf(packet));
+  }
+
+  maySendFrom(source: Address): boolean {
+    return this.#options.isRouter ? this.routes.isHost(source) : this.routes.isOwn(source);
+  }
+
+  mtuTo(destination: Address): number {
+    const path = this.#paths.size === 0 ? undefined : this.#paths.get(formatAddress(destination));
+    const isValid = path !== undefined && this.#options.clock.monotonicMs() - path.learnedMs < PATH_LIFETIME_MS;
+    return isValid ? Math.min(path.mtuBytes, this.mtuBytes) : this.mtuBytes;
+  }
+
+  /** Sends a payload of TCP, UDP or ICMP, whose checksum it fills in. Reports whether there is a route. */
+  send(header: Header, payload: Buffer): boolean {
+    fillChecksum(header, payload);
+    return this.sendFrames(header.source, header.destination, framesOf(header, payload, this.mtuTo(header.destination)));
+  }
+
+  /** Sends complete IP packets. Reports whether there is a route. Without one they are lost, and TCP sends them again later. */
+  sendFrames(source: Address, destination: Address, frames: readonly Buffer[]): boolean {
+    const nextHop = this.routes.nextHop(destination);
+    if (nextHop === undefined || !this.maySendFrom(source)) return false;
+    if (!this.routes.isOwn(destination)) {
+      this.#neighbours.send(nextHop, frames);
+      return true;
+    }
+    for (const frame of frames) {
+      frame.set(this.#options.mac, 0);
+      frame.writeUInt16BE(ETHER_TYPE[destination.family], 12);
+      this.#options.loopBack(frame);
+    }
+    return true;
+  }
+
+  /** Answers a packet with "port unreachable". */
+  refuse(packet: Packet): void {
+    const { family } = packet;
+    const start = Buffer.from([UNREACHABLE[family], PORT_UNREACHABLE[family], 0, 0, 0, 0, 0, 0]);
+    this.send(replyHeader(packet, ICMP[family]), Buffer.concat([start, packet.bytes.subarray(0, 128)]));
+  }
+
+  close(): void {
+    this.#neighbours.close();
+  }
+
+  #receiveIcmp(packet: Packet, senderMac: Buffer): void {
+    if (!hasValidChecksum(packet)) return;
+    const { family, payload } = packet;
+    const type = payload[0];
+    if (family === 6 && (type === SOLICITATION || type === ADVERTISEMENT)) {
+      this.#neighbours.receiveDiscovery(packet, senderMac);
+    } else if (type !== ECHO_REQUEST[family]) {
+      this.#receiveError(packet);
+    } else if (this.routes.isOwn(destinationOf(packet))) {
+      const reply = Buffer.from(payload).fill(0, 0, 4);
+      reply[0] = ECHO_REPLY[family];
+      if (family === 6 || reply.length <= 0xffff - 20) this.send(replyHeader(packet, ICMP[family]), reply);
+    }
+  }
+
+  #receiveError({ family, payload }: Packet): void {
+    const [type, code = 0] = payload;
+    const isTooBig = family === 4 ? type === UNREACHABLE[4] && code === 4 : type === 2;
+    if (!isTooBig && type !== UNREACHABLE[family] && type !== TIME_EXCEEDED[family]) return;
+    const sent = parsePacket(family, payload.subarray(8), true);
+    if (sent === undefined || sent.payload.length < 8 || (sent.fragment?.offset ?? 0) !== 0) return;
+    const flow = {
+      local: sourceOf(sent),
+      localPort: sent.payload.readUInt16BE(0),
+      remote: destinationOf(sent),
+      remotePort: sent.payload.readUInt16BE(2),
+    };
+    const quote = { protocol: sent.protocol, flow, seq: sent.payload.readInt32BE(4) };
+    if (!this.#options.hasSent(quote)) return;
+    if (isTooBig) this.#learnMtu(flow.remote, family === 4 ? payload.readUInt16BE(6) : payload.readUInt32BE(4));
+    else this.#options.refused(quote, (type === UNREACHABLE[family] ? ERRNOS[family][code] : undefined) ?? "EHOSTUNREACH");
+  }
+
+  #learnMtu(destination: Address, reportedBytes: number): void {
+    const mtuBytes = Math.max(reportedBytes, SMALLEST_MTU_BYTES[destination.family]);
+    if (mtuBytes >= this.mtuTo(destination)) return;
+    const key = formatAddress(destination);
+    this.#paths.delete(key);
+    const [oldest] = this.#paths.keys();
+    if (oldest !== undefined && this.#paths.size >= MOST_PATHS) this.#paths.delete(oldest);
+    this.#paths.set(key, { mtuBytes, learnedMs: this.#options.clock.monotonicMs() });
+  }
+}
