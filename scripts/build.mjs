@@ -65,6 +65,15 @@ const TEST_ENGINES = {
   command: ["node", "scripts/build-wasm.mjs", "tests"],
 };
 
+/** Needs a Rust with the target for WebAssembly. @type {Stage} */
+const TCP_MODULE = {
+  key: "tcp",
+  name: "TCP module (cargo)",
+  inputs: ["native/tcp/src", "native/tcp/Cargo.toml", "native/tcp/Cargo.lock", "scripts/build-tcp.mjs"],
+  outputs: ["build/wasm/tcp.wasm", "build/LICENSES.tcp"],
+  command: ["node", "scripts/build-tcp.mjs"],
+};
+
 /** The slowest stages. No other stage needs their results, so they run beside the others. */
 const COMPILED = [ADDON, TEST_ENGINES, ENGINE];
 
@@ -313,7 +322,7 @@ async function runStages(stages, { known, installing } = {}) {
   });
 }
 
-export const ALL_STAGES = [...COMPILED, ...STAGES, SENDER_STAGE, VECTORS_STAGE];
+export const ALL_STAGES = [...COMPILED, ...STAGES, TCP_MODULE, SENDER_STAGE, VECTORS_STAGE];
 
 /** @param {readonly string[]} keys */
 const stagesNamed = (keys) => ALL_STAGES.filter(({ key }) => keys.includes(key));

@@ -25,6 +25,8 @@ const NAMED = {
   cargo: {},
   engine: { stages: ["wasm", "wasm-tests"] },
   addon: { also: ["cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
+  /** smoltcp, compiled to WebAssembly. */
+  tcp: { stages: ["tcp"] },
   /** The bundled JavaScript. */
   bundle: { stages: ["bundle"] },
   /** The modules in build/dist, for scripts that a test starts. */

@@ -1,4 +1,5 @@
 // Stacks for tests, and the wires between them, which can lose, repeat and reorder frames from a seed.
+// @needs tcp
 import { createCipheriv } from "node:crypto";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
