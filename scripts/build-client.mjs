@@ -36,12 +36,12 @@ function clientTypes() {
   ].join("\n\n");
 }
 
-/** Returns the client's types, and the interfaces of src/portable/library.ts and library/, which may use Node's types. */
+/** Returns the client's types, and the interfaces of src/portable/library.ts, library/ and src/tcp, which may use Node's types. */
 function libraryTypes() {
   const entry = "src/portable/library.ts";
   const folder = "src/portable/library";
   const others = existsSync(join(ROOT, folder)) ? readdirSync(join(ROOT, folder)).filter((name) => name.endsWith(".ts")) : [];
-  const paths = [entry, ...others.sort().map((name) => `${folder}/${name}`)];
+  const paths = [entry, ...others.sort().map((name) => `${folder}/${name}`), "src/tcp/types.ts"];
   const interfaces = paths.flatMap((path) => matches(path, INTERFACES));
   // A project needs @types/node only for the names that the interfaces use.
   const imports = paths

@@ -39,8 +39,9 @@ import { checkedHandlers, NO_DOORS } from "./api/handlers.ts";
 import { waitingForNews } from "./api/news.ts";
 import { checksOf } from "./api/refusals.ts";
 import { PortableIo } from "./datapath-io.ts";
+import { FollowedMachines } from "./programs/leases.ts";
+import { Programs } from "./programs/programs.ts";
 import { lockPortableState } from "./state-dir.ts";
-import { PortableMachines } from "./stations/machines.ts";
 import { PortableNames } from "./stations/names.ts";
 import { MemoryNamespaces } from "./stations/namespaces.ts";
 import { portableClusterIo } from "./underlay/cluster-io.ts";
@@ -65,6 +66,7 @@ export interface PortableHost {
   readonly datapath: WeftDatapath;
   readonly controller: CnmController;
   readonly cluster: Cluster;
+  readonly programs: Programs;
 }
 
 /** Starts a complete daemon, and resolves when the API is open. Throws the reason if a step fails; the caller then runs the teardown. */
@@ -102,11 +104,13 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
 
   const names = new PortableNames(namespaces, config.resolvConf, log);
   teardown.push("DNS", () => names.stop());
-  const machines = new PortableMachines(namespaces, machinesFolder(config), logTo(log));
+  const machines = new FollowedMachines(namespaces, machinesFolder(config), logTo(log));
   teardown.push("DHCP", () => machines.closeAll());
   const parts = { namespaces, names, machines, ipamPlugins: null, isAfterBoot: () => true };
   const controller = await startController(startup, { host, store, datapath, faults, keys, cluster, underlay }, parts);
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
+  const programs = new Programs({ controller, io, machines, names, log });
+  await programs.removeLeftovers();
   await startUpkeep(startup, controller, host);
   const history = await openHistory(startup, controller, () => undefined);
   await cluster.start(controller.clusterHost);
@@ -146,7 +150,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   });
   diagnostics = current;
   noticeWarnings = await startNotices(startup, { history, store, monitor, cluster });
-  return { io, datapath, controller, cluster };
+  return { io, datapath, controller, cluster, programs };
 }
 
 async function prepareFolders({ config, teardown }: Common): Promise<void> {

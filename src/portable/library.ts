@@ -8,6 +8,7 @@ import { Teardown } from "../daemon/teardown.ts";
 import { bringUpPortable, type PortableHost } from "./bring-up.ts";
 import { frameStream } from "./library/frames.ts";
 import { checkOptions, configure, type HostOptions } from "./library/options.ts";
+import type { Program, ProgramOptions } from "./library/program.ts";
 import { temporaryState } from "./library/temporary-state.ts";
 
 export { connect, WeftError } from "../api/library.ts";
@@ -15,6 +16,8 @@ export { connect, WeftError } from "../api/library.ts";
 export interface Host extends Omit<Weft, "close">, AsyncDisposable {
   /** The path of its API's socket, for `weft --socket` and for `connect`. */
   readonly socket: string;
+  /** Creates a sandbox whose sockets are in this process. It ends with the host. */
+  createProgram(options: ProgramOptions): Promise<Program>;
   /**
    * Returns the NIC of a virtual machine as a stream, with one Buffer for each Ethernet frame. `network` chooses among several NICs. The
    * stream replaces whatever was connected to the NIC.
@@ -60,9 +63,11 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
     const host = await jobOwner.run(startup, () => bringUpPortable(startup));
     const api = await connect({ socket: config.socket });
     teardown.push("the program's calls", () => api.close());
+    teardown.push("programs", () => host.programs.closeAll());
     return {
       ...api,
       socket: config.socket,
+      createProgram: (wanted) => host.programs.create(api, wanted),
       openFrames: (sandbox, network) => openFrames(api, host, sandbox, network),
       close,
       [Symbol.asyncDispose]: close,

@@ -3,7 +3,7 @@ import { nearest } from "../base/nearest.ts";
 import { DOOR_LABEL } from "./doors.ts";
 import { LIST_LABELS } from "./label-spelling.ts";
 import { GRANT_LABEL, LAPTOP_LABEL, ORIGIN_LABEL, SERVES_LABEL } from "./laptops.ts";
-import { DOCKER_LABEL } from "./roles.ts";
+import { DOCKER_LABEL, PROGRAM_LABEL } from "./roles.ts";
 import { SETTING_LABELS } from "./settings.ts";
 
 export type Labelled = "sandbox" | "service" | "network";
@@ -16,7 +16,7 @@ const EFFECTIVE: Readonly<Record<Labelled, readonly string[]>> = {
 
 /** Each is named after an option of services. */
 const OF_CONTAINERS = ["weft.affinity", "weft.domain", "weft.health", "weft.publish", "weft.sleep", "weft.wake-by", "weft.wake-timeout"];
-const OF_WEFT = [DOOR_LABEL, GRANT_LABEL, LAPTOP_LABEL, ORIGIN_LABEL, SERVES_LABEL];
+const OF_WEFT = [DOOR_LABEL, GRANT_LABEL, LAPTOP_LABEL, ORIGIN_LABEL, PROGRAM_LABEL, SERVES_LABEL];
 
 function remedy(kind: Labelled, key: string): string {
   const option = `--${key.slice("weft.".length)}`;

@@ -71,6 +71,9 @@ export const isMadeForDocker = ({ labels }: Pick<NetworkRecord, "labels">): bool
 /** Of `weft network create --docker`. */
 export const DOCKER_LABEL = "weft.docker";
 
+/** Marks the sandbox of a program on an embedded host, which ends with its process. */
+export const PROGRAM_LABEL = "weft.program";
+
 /** Throws INVALID_ARGUMENT if that label has an invalid value. */
 export function checkDockerLabel(labels: Readonly<Record<string, string>>): void {
   const value = labels[DOCKER_LABEL] ?? "";

@@ -48,6 +48,9 @@ export interface ConnectionsOptions {
   trapped(error: Error): void;
 }
 
+/** What sockets and servers need: the connections of one stack, or those of several (multihomed.ts). */
+export interface Transport extends Pick<Connections, "holds" | "clock" | "timers" | "connect" | "hasRoute" | "hasIpv6"> {}
+
 export class Connections implements Surroundings {
   readonly link: Link;
   readonly holds: Holds;
@@ -80,6 +83,14 @@ export class Connections implements Surroundings {
 
   get isFull(): boolean {
     return this.#all.size - this.#inTimeWait.size >= this.#options.maxConnections;
+  }
+
+  get hasIpv6(): boolean {
+    return this.link.routes.hasFamily(6);
+  }
+
+  hasRoute(remote: Address): boolean {
+    return this.link.routes.sourceFor(remote) !== undefined;
   }
 
   connect(remote: Address, remotePort: number, handshakeMs: number): Connection | Refusal {

@@ -19,8 +19,9 @@ export function abortError(signal: AbortSignal | undefined): Error {
   return Object.assign(new Error("The operation was aborted", { cause: signal?.reason }), { name: "AbortError", code: "ABORT_ERR" });
 }
 
-export function nameNotFound(hostname: string): Error {
-  return Object.assign(new Error(`getaddrinfo ENOTFOUND ${hostname}`), { code: "ENOTFOUND", syscall: "getaddrinfo", hostname });
+export function nameNotFound(hostname: string, code: "ENOTFOUND" | "EAI_AGAIN" = "ENOTFOUND", reason?: string): Error {
+  const error = new Error(`getaddrinfo ${code} ${hostname}${reason === undefined ? "" : `: ${reason}`}`);
+  return Object.assign(error, { code, syscall: "getaddrinfo", hostname });
 }
 
 /** Returns the port as a number, because Node also accepts it as text. Throws if it is invalid. */

@@ -4,9 +4,10 @@
 // this file implements with the agents. `fetch` itself still handles redirects, compression and bodies.
 import http from "node:http";
 import https from "node:https";
-import { isIP } from "node:net";
-import { Duplex, Readable } from "node:stream";
+import type { Server as NetServer } from "node:net";
+import { Readable } from "node:stream";
 import tls from "node:tls";
+import { acceptTls, connectTls } from "./tls.ts";
 import type { TcpServer, TcpSocket } from "./types.ts";
 
 /** Opens a connection to a name or an address. */
@@ -23,47 +24,6 @@ export function httpAgent(dial: Dial, options: http.AgentOptions = {}): http.Age
   return Object.assign(new http.Agent({ ...AGENT_DEFAULTS, ...options }), { createConnection });
 }
 
-/**
- * Returns the stream to hand to TLS. Node destroys a TLS socket as soon as a stream below it closes, with all that the program hasn't read,
- * and a stream that ends its own side takes no more of TLS's data. So this stream leaves both to TLS, unless the connection fails.
- */
-function wrapWithTls<T>(socket: TcpSocket, wrap: (stream: Duplex) => T): T {
-  const stream = new Duplex({
-    // TLS copies this.
-    allowHalfOpen: socket.allowHalfOpen,
-    autoDestroy: false,
-    read: () => socket.resume(),
-    write: (chunk, _, callback) => socket.write(chunk, callback),
-    final: (callback) => socket.end(callback),
-    destroy: (error, callback) => {
-      socket.destroy();
-      callback(error);
-    },
-  });
-  socket.on("data", (chunk) => stream.push(chunk) || socket.pause());
-  socket.on("end", () => stream.push(null));
-  socket.on("error", (error) => stream.destroy(error));
-  socket.on("close", () => (socket.readableEnded && socket.writableFinished) || stream.destroy());
-  const wrapped = wrap(stream);
-  socket.allowHalfOpen = true;
-  stream.allowHalfOpen = true;
-  return wrapped;
-}
-
-/** Runs TLS as a client over a socket, and checks the certificate for `options.host`. */
-export function connectTls(socket: TcpSocket, options: tls.ConnectionOptions & { readonly host: string }): tls.TLSSocket {
-  const servername = options.servername ?? (isIP(options.host) === 0 ? options.host : "");
-  const secure = wrapWithTls(socket, (stream) => tls.connect({ ...options, servername, socket: stream }));
-  // Node passes these on only to its own sockets. Without `unref`, an agent's idle connections would keep the process alive.
-  for (const name of ["ref", "unref"] as const) {
-    secure[name] = () => {
-      socket[name]();
-      return secure;
-    };
-  }
-  return secure;
-}
-
 /** Returns an agent for `https.request`. */
 export function httpsAgent(dial: Dial, options: https.AgentOptions = {}): https.Agent {
   const createConnection = (request: tls.ConnectionOptions): tls.TLSSocket => {
@@ -73,22 +33,26 @@ export function httpsAgent(dial: Dial, options: https.AgentOptions = {}): https.
   return Object.assign(new https.Agent({ ...AGENT_DEFAULTS, ...options }), { createConnection });
 }
 
-/** Lets a server of node:http, node:https or node:tls handle a listener's connections. That server doesn't listen itself. */
-export function serve(listener: TcpServer, server: http.Server | tls.Server): void {
+/** Lets a server of node:http, node:https, node:tls or node:net handle a listener's connections. Closing either closes both. */
+export function serve(listener: TcpServer, server: NetServer): void {
   listener.on("connection", (socket) => {
-    if (server instanceof tls.Server) {
-      wrapWithTls(socket, (stream) => server.emit("connection", stream));
-    } else {
-      socket.allowHalfOpen = true;
-      server.emit("connection", socket);
-    }
+    socket.allowHalfOpen = (server as { allowHalfOpen?: boolean }).allowHalfOpen ?? false;
+    if (server instanceof tls.Server) acceptTls(socket, server);
+    else server.emit("connection", socket);
   });
   // An HTTP server starts to enforce its time limits with this event, and `close` ends that and its idle connections.
   server.emit("listening");
-  const close = listener.close.bind(listener);
+  const closeListener = listener.close.bind(listener);
+  const closeServer = server.close.bind(server);
   listener.close = (callback) => {
-    if (listener.listening) server.close();
-    return close(callback);
+    if (listener.listening) closeServer();
+    return closeListener(callback);
+  };
+  server.close = (callback) => {
+    // It may also listen at a port of the machine.
+    if (!listener.listening) return closeServer(callback);
+    listener.close(callback);
+    return server;
   };
 }
 

@@ -37,6 +37,9 @@ const ERRNOS: Record<Family, Record<number, Errno>> = {
   6: { 0: "ENETUNREACH", 4: "ECONNREFUSED" },
 };
 
+/** The code "administratively prohibited", with which the engine refuses a connection. */
+const PROHIBITED = { 4: 13, 6: 1 } as const;
+
 /** The packet of this stack that an ICMP error is about. */
 export interface Quote {
   readonly protocol: number;
@@ -58,7 +61,7 @@ export interface LinkOptions {
   udp(packet: Packet): void;
   /** Reports whether the stack may have sent this packet. */
   hasSent(quote: Quote): boolean;
-  refused(quote: Quote, code: Errno): void;
+  refused(quote: Quote, code: Errno, reason?: string): void;
   unreachable(nextHop: Address): void;
 }
 
@@ -175,6 +178,8 @@ export class Link {
     const quote = { protocol: sent.protocol, flow, seq: sent.payload.readInt32BE(4) };
     if (!this.#options.hasSent(quote)) return;
     if (isTooBig) this.#learnMtu(flow.remote, family === 4 ? payload.readUInt16BE(6) : payload.readUInt32BE(4));
+    else if (type === UNREACHABLE[family] && code === PROHIBITED[family])
+      this.#options.refused(quote, "EHOSTUNREACH", "an allowlist, a policy or a firewall forbids the connection");
     else this.#options.refused(quote, (type === UNREACHABLE[family] ? ERRNOS[family][code] : undefined) ?? "EHOSTUNREACH");
   }
 

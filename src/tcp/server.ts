@@ -4,7 +4,7 @@ import { EventEmitter } from "node:events";
 import type { AddressInfo } from "node:net";
 import { onAbort } from "../base/waiting.ts";
 import { Connection } from "./connection.ts";
-import { type Connections, STACK_CLOSED } from "./connections.ts";
+import { type Connections, STACK_CLOSED, type Transport } from "./connections.ts";
 import { checkPort, socketError } from "./errors.ts";
 import type { Packet } from "./packets.ts";
 import { choosePort } from "./ports.ts";
@@ -15,7 +15,7 @@ export const DEFAULT_BACKLOG = 511;
 
 export class Server extends EventEmitter implements TcpServer {
   listening = false;
-  readonly #connections: Connections;
+  readonly #transport: Transport;
   readonly #stackClosed: AbortSignal;
   readonly #servers: Map<number, Server>;
   readonly #options: TcpListenOptions;
@@ -25,9 +25,9 @@ export class Server extends EventEmitter implements TcpServer {
   #socketCount = 0;
 
   /** The server is in `servers` while it listens. As in Node, it emits "listening" or "error" afterwards. */
-  constructor(connections: Connections, stackClosed: AbortSignal, servers: Map<number, Server>, options: TcpListenOptions) {
+  constructor(transport: Transport, stackClosed: AbortSignal, servers: Map<number, Server>, options: TcpListenOptions) {
     super();
-    this.#connections = connections;
+    this.#transport = transport;
     this.#stackClosed = stackClosed;
     this.#servers = servers;
     this.#options = options;
@@ -46,7 +46,7 @@ export class Server extends EventEmitter implements TcpServer {
   }
 
   get #anyAddress(): string {
-    return this.#connections.link.routes.hasFamily(6) ? "::" : "0.0.0.0";
+    return this.#transport.hasIpv6 ? "::" : "0.0.0.0";
   }
 
   address(): AddressInfo | null {
@@ -77,19 +77,19 @@ export class Server extends EventEmitter implements TcpServer {
   }
 
   ref(): this {
-    this.#connections.holds.set(this, this.listening);
+    this.#transport.holds.set(this, this.listening);
     return this;
   }
 
   unref(): this {
-    this.#connections.holds.set(this, false);
+    this.#transport.holds.set(this, false);
     return this;
   }
 
-  /** Takes a SYN for this server's port. */
-  requested(syn: Packet): void {
+  /** Takes a SYN for this server's port, with the connections of the stack that has received it. */
+  requested(syn: Packet, connections: Connections): void {
     if (this.#handshakes.size >= (this.#options.backlog || DEFAULT_BACKLOG)) return;
-    const connection = this.#connections.accept(syn);
+    const connection = connections.accept(syn);
     if (!(connection instanceof Connection)) {
       this.emit("drop");
       return;
@@ -106,7 +106,7 @@ export class Server extends EventEmitter implements TcpServer {
 
   #opened(connection: Connection): void {
     this.#handshakes.delete(connection);
-    const socket = new Socket(this.#connections, this.#stackClosed, { allowHalfOpen: this.#options.allowHalfOpen });
+    const socket = new Socket(this.#transport, this.#stackClosed, { allowHalfOpen: this.#options.allowHalfOpen });
     socket.adopt(connection);
     this.#socketCount++;
     socket.once("close", () => {

@@ -4,7 +4,7 @@ import { Duplex } from "node:stream";
 import { onAbort } from "../base/waiting.ts";
 import { type Address, formatAddress, tryParseAddress, unmapped } from "../net/address.ts";
 import { Connection, type Owner } from "./connection.ts";
-import { type Connections, type Refusal, STACK_CLOSED } from "./connections.ts";
+import { type Refusal, STACK_CLOSED, type Transport } from "./connections.ts";
 import { abortError, checkPort, nameNotFound, type Place, socketError } from "./errors.ts";
 import type { TcpSocket, TcpSocketOptions } from "./types.ts";
 
@@ -27,7 +27,7 @@ export class Socket extends Duplex implements TcpSocket {
   remoteFamily: string | undefined;
   bytesRead = 0;
   timeout: number | undefined;
-  readonly #connections: Connections;
+  readonly #transport: Transport;
   readonly #options: TcpSocketOptions;
   #connection: Connection | undefined;
   #isOpen = false;
@@ -50,9 +50,9 @@ export class Socket extends Duplex implements TcpSocket {
   readonly #detachStack: (() => void) | undefined;
 
   /** `stackClosed` ends the socket in any state. */
-  constructor(connections: Connections, stackClosed: AbortSignal, options: TcpSocketOptions) {
+  constructor(transport: Transport, stackClosed: AbortSignal, options: TcpSocketOptions) {
     super({ allowHalfOpen: options.allowHalfOpen ?? false, emitClose: false });
-    this.#connections = connections;
+    this.#transport = transport;
     this.#options = options;
     this.#detachSignal = onAbort(options.signal, () => this.destroy(abortError(options.signal)));
     this.#detachStack = onAbort(stackClosed, () => {
@@ -96,7 +96,7 @@ export class Socket extends Duplex implements TcpSocket {
     this.#target = { address: host, port };
     this.#hold();
     const timeoutMs = Math.min(this.#options.timeoutMs ?? CONNECT_MS, LONGEST_TIMER_MS);
-    this.#stopConnectTimer = this.#connections.timers.after(timeoutMs, () => this.fail({ code: "ETIMEDOUT" }));
+    this.#stopConnectTimer = this.#transport.timers.after(timeoutMs, () => this.fail({ code: "ETIMEDOUT" }));
     const address = tryParseAddress(host);
     if (address === null) this.#lookUp(host, port);
     else this.#attempt([address], port);
@@ -230,7 +230,7 @@ export class Socket extends Duplex implements TcpSocket {
   /** As in Node, a socket keeps the process alive while something can still arrive. */
   #hold(): void {
     const isWaiting = this.#target !== undefined && !this.#hasPeerEnded && !this.destroyed;
-    this.#connections.holds.set(this, this.#isReferenced && isWaiting);
+    this.#transport.holds.set(this, this.#isReferenced && isWaiting);
     this.#connection?.setReferenced(this.#isReferenced);
   }
 
@@ -253,18 +253,18 @@ export class Socket extends Duplex implements TcpSocket {
       .catch((error: Error) => this.destroy(error));
   }
 
-  /** `earlier`: a failure that says more than a missing route to a later address. */
+  /** `earlier`: the first failure that says more than a missing route. As in Node, that one is reported. */
   #attempt([first, ...rest]: readonly Address[], port: number, earlier?: Error): void {
     const address = unmapped(first!);
     const target = { address: formatAddress(address), port };
     this.#target = target;
     const next = ({ code, reason }: Refusal): void => {
-      const error = code === "ENETUNREACH" && earlier !== undefined ? earlier : socketError("connect", code, target, reason);
+      const error = earlier ?? socketError("connect", code, target, reason);
       if (rest.length === 0 || this.destroyed) this.destroy(error);
-      else this.#attempt(rest, port, error);
+      else this.#attempt(rest, port, code === "ENETUNREACH" ? earlier : error);
     };
-    const hasAlternative = rest.some((other) => this.#connections.link.routes.sourceFor(unmapped(other)) !== undefined);
-    const opened = this.#connections.connect(address, port, hasAlternative ? ATTEMPT_MS : Infinity);
+    const hasAlternative = rest.some((other) => this.#transport.hasRoute(unmapped(other)));
+    const opened = this.#transport.connect(address, port, hasAlternative ? ATTEMPT_MS : Infinity);
     if (opened instanceof Connection) this.#attach(opened, next);
     else next(opened);
   }
@@ -326,14 +326,14 @@ export class Socket extends Duplex implements TcpSocket {
   /** The timer isn't moved for each chunk. When it fires, it waits for the rest of the time. */
   #noteActivity(): void {
     if (!this.timeout || this.destroyed) return;
-    this.#lastActiveMs = this.#connections.clock.monotonicMs();
+    this.#lastActiveMs = this.#transport.clock.monotonicMs();
     if (this.#stopIdleTimer === undefined) this.#awaitIdle(this.timeout);
   }
 
   #awaitIdle(ms: number): void {
-    this.#stopIdleTimer = this.#connections.timers.after(Math.min(Math.ceil(ms), LONGEST_TIMER_MS), () => {
+    this.#stopIdleTimer = this.#transport.timers.after(Math.min(Math.ceil(ms), LONGEST_TIMER_MS), () => {
       this.#stopIdleTimer = undefined;
-      const restMs = this.#lastActiveMs + this.timeout! - this.#connections.clock.monotonicMs();
+      const restMs = this.#lastActiveMs + this.timeout! - this.#transport.clock.monotonicMs();
       if (restMs > 0) this.#awaitIdle(restMs);
       else this.emit("timeout");
     });

@@ -41,6 +41,8 @@ export interface StackOptions extends StackSettings {
   /** Makes the stack the router of its link, which ends TCP and UDP to any host. */
   readonly gateway?: GatewayOptions | undefined;
   readonly maxConnections?: number | undefined;
+  /** The listeners by their ports, if it shares them with other stacks. */
+  readonly servers?: Map<number, Server> | undefined;
   /** Is told, for the log, when the module has trapped and the connections have failed. */
   readonly trapped?: ((error: Error) => void) | undefined;
   readonly clock?: Clock | undefined;
@@ -61,7 +63,7 @@ export class Stack {
   readonly #udp: Udp;
   readonly #gateway: Gateway | undefined;
   readonly #holds = new Holds();
-  readonly #servers = new Map<number, Server>();
+  readonly #servers: Map<number, Server>;
   readonly #closed = new AbortController();
   #settings: StackSettings;
   #queue: Buffer[] = [];
@@ -73,6 +75,7 @@ export class Stack {
     compiledModule();
     this.#options = options;
     this.#settings = options;
+    this.#servers = options.servers ?? new Map();
     const { clock = systemClock, timers = systemTimers, gateway } = options;
     this.#link = new Link(routesOf(options), options.mtuBytes, {
       mac: Buffer.from(parseMac(options.mac).replaceAll(":", ""), "hex"),
@@ -84,7 +87,7 @@ export class Stack {
       tcp: (packet) => this.#connections.receive(packet),
       udp: (packet) => this.#udp.receive(packet),
       hasSent: (quote) => this.#hasSent(quote),
-      refused: (quote, code) => this.#refused(quote, code),
+      refused: (quote, code, reason) => this.#refused(quote, code, reason),
       unreachable: (nextHop) => this.#connections.unreachable(nextHop),
     });
     this.#connections = new Connections({
@@ -106,6 +109,11 @@ export class Stack {
   /** The number of connections, including those that are closing, and the size of the module's memory. */
   get usage(): { readonly connections: number; readonly memoryBytes: number } {
     return { connections: this.#connections.count, memoryBytes: this.#connections.memoryBytes };
+  }
+
+  /** For multihomed.ts. */
+  get connections(): Connections {
+    return this.#connections;
   }
 
   /** Takes an Ethernet frame with complete checksums. The caller may reuse its memory. */
@@ -192,9 +200,9 @@ export class Stack {
   #requested(syn: Packet): void {
     const { local, localPort } = flowOf(syn);
     const server = this.#link.routes.isOwn(local) ? this.#servers.get(localPort) : undefined;
-    const taker = server ?? this.#gateway;
-    if (taker === undefined) this.#connections.refuse(syn);
-    else taker.requested(syn);
+    if (server !== undefined) server.requested(syn, this.#connections);
+    else if (this.#gateway !== undefined) this.#gateway.requested(syn);
+    else this.#connections.refuse(syn);
   }
 
   #hasSent({ protocol, flow, seq }: Quote): boolean {
@@ -203,9 +211,9 @@ export class Stack {
   }
 
   /** As in Linux, an ICMP error ends a handshake, but not an open connection. */
-  #refused({ protocol, flow }: Quote, code: Errno): void {
+  #refused({ protocol, flow }: Quote, code: Errno, reason: string | undefined): void {
     const connection = protocol === TCP ? this.#connections.find(flow) : undefined;
-    if (connection?.isOpen === false) connection.fail(code);
+    if (connection?.isOpen === false) connection.fail(code, reason);
     if (protocol === UDP) this.#udp.refused(flow, code);
   }
 }

@@ -122,6 +122,15 @@ export class PortableNames implements NameService {
 
   async prune(): Promise<void> {}
 
+  /** For a program in this process, which needs no frames to ask. */
+  resolverOf(id: Id): Resolver {
+    return this.#resolvers.of(id);
+  }
+
+  isRestricted(id: Id): boolean {
+    return this.#resolvers.isRestricted(id);
+  }
+
   addressesOf(id: Id, name: string): string[] {
     return this.#resolvers.addressesOf(id, name);
   }

@@ -1,0 +1,57 @@
+// The types of a program, as the package declares them. src/portable/programs has the code.
+import type { Agent as HttpAgent } from "node:http";
+import type { Agent as HttpsAgent } from "node:https";
+import type { Server as NetServer } from "node:net";
+import type { TLSSocket, ConnectionOptions as TlsOptions } from "node:tls";
+import type { CreateSandboxRequest } from "../../api/generated/library.ts";
+import type { TcpListenOptions, TcpServer, TcpSocket } from "../../tcp/types.ts";
+
+/** The other fields are those of `sandbox.create`. */
+export interface ProgramOptions
+  extends Pick<CreateSandboxRequest, "name" | "attachments" | "labels" | "egress" | "ingress" | "service" | "serviceWeight" | "publish"> {
+  /** The network to join. `attachments` can name several, with aliases and addresses. */
+  readonly network?: string | undefined;
+}
+
+/** As for Node's `net.Socket`. */
+export interface SocketOptions {
+  readonly allowHalfOpen?: boolean | undefined;
+  /** Destroys the socket with an AbortError, also after it has connected. */
+  readonly signal?: AbortSignal | undefined;
+  /** The socket emits "timeout" after this many milliseconds without activity. */
+  readonly timeout?: number | undefined;
+  readonly noDelay?: boolean | undefined;
+  readonly keepAlive?: boolean | undefined;
+  readonly keepAliveInitialDelay?: number | undefined;
+}
+
+export interface DialOptions extends SocketOptions {
+  /** A name or an IP address. */
+  readonly host: string;
+  readonly port: number;
+}
+
+/** A sandbox whose sockets are in this process. */
+export interface Program extends AsyncDisposable {
+  /** Its name when it was created. */
+  readonly name: string;
+  /** Its addresses on its networks, without prefix lengths. */
+  readonly addresses: readonly string[];
+  /** Opens a connection, as `net.connect` does. */
+  connect(port: number, host: string, connected?: () => void): TcpSocket;
+  connect(options: DialOptions, connected?: () => void): TcpSocket;
+  /** Opens a connection with TLS, as `tls.connect` does. */
+  connectTls(options: TlsOptions & DialOptions): TLSSocket;
+  /** Returns a socket that isn't connected yet, as `new net.Socket()` does. */
+  socket(options?: SocketOptions): TcpSocket;
+  /** Passes the connections to a port to a function, or to a server of node:http, node:https, node:tls or node:net. */
+  listen(port: number | TcpListenOptions, handler?: NetServer | ((socket: TcpSocket) => void)): TcpServer;
+  /** Node's `fetch`, with this program's connections. */
+  readonly fetch: typeof fetch;
+  /** For the option `agent` of node:http. */
+  readonly httpAgent: HttpAgent;
+  /** For the option `agent` of node:https. */
+  readonly httpsAgent: HttpsAgent;
+  /** Waits up to two seconds for written data to be acknowledged. Then it destroys all sockets, and removes the sandbox. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,83 @@
+// Connects a program's stacks to the NICs of its sandbox. They take their settings straight from the leases that DHCP would hand to a
+// virtual machine, so a program is ready at once, and follows `weft network connect` and changes of the MTU.
+import type { MachineLease } from "../../machines/lease.ts";
+import { formatAddress } from "../../net/address.ts";
+import { macToNumber } from "../../net/mac.ts";
+import { bareAddress } from "../../net/text.ts";
+import type { Multihomed } from "../../tcp/multihomed.ts";
+import type { Stack, StackSettings } from "../../tcp/stack.ts";
+import type { MachineChannel } from "../io/machine-channel.ts";
+
+const LINK_LOCAL = 0xfe80n << 112n;
+
+function settingsOf({ mac, ipv4, ipv6, routerIpv4, routerIpv6, mtuBytes }: MachineLease): StackSettings {
+  const linkLocal = ipv6 && `${formatAddress({ family: 6, value: LINK_LOCAL | BigInt(macToNumber(mac)) })}/64`;
+  const routes = [
+    { destination: "0.0.0.0/0", gateway: routerIpv4 ?? undefined },
+    { destination: "::/0", gateway: routerIpv6?.address },
+  ];
+  return {
+    mtuBytes,
+    addresses: [ipv4, ipv6, linkLocal].filter((address) => address !== null),
+    routes: routes.filter(({ gateway }) => gateway !== undefined),
+  };
+}
+
+export class ProgramNics {
+  readonly #sockets: Multihomed;
+  readonly #trapped: (error: Error) => void;
+  readonly #attached = new Map<MachineChannel, { readonly stack: Stack; readonly detach: () => void }>();
+  #leases: readonly MachineLease[] = [];
+
+  constructor(sockets: Multihomed, trapped: (error: Error) => void) {
+    this.#sockets = sockets;
+    this.#trapped = trapped;
+  }
+
+  get addresses(): string[] {
+    return this.#leases.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((address) => (address === null ? [] : bareAddress(address))));
+  }
+
+  /** The domains in which short names are looked up. */
+  get search(): readonly string[] {
+    return this.#leases[0]?.search ?? [];
+  }
+
+  /** Replaces the NICs. */
+  update(nics: ReadonlyMap<MachineChannel, MachineLease>): void {
+    this.#leases = [...nics.values()];
+    for (const channel of this.#attached.keys()) if (!nics.has(channel)) this.#remove(channel);
+    for (const [channel, lease] of nics) {
+      const known = this.#attached.get(channel);
+      if (known === undefined) this.#add(channel, lease);
+      else known.stack.configure(settingsOf(lease));
+    }
+  }
+
+  #add(channel: MachineChannel, lease: MachineLease): void {
+    const stack = this.#sockets.add({
+      ...settingsOf(lease),
+      mac: lease.mac,
+      send: (frame) => channel.receive(frame),
+      trapped: this.#trapped,
+    });
+    const detach = channel.attach({
+      take(frames) {
+        for (const frame of frames) stack.receive(frame);
+        return true;
+      },
+      // TCP's windows limit what the stack sends.
+      resume() {},
+      end: () => this.#remove(channel),
+    });
+    this.#attached.set(channel, { stack, detach });
+  }
+
+  #remove(channel: MachineChannel): void {
+    const nic = this.#attached.get(channel);
+    if (nic === undefined) return;
+    this.#attached.delete(channel);
+    nic.detach();
+    this.#sockets.remove(nic.stack);
+  }
+}
