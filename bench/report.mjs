@@ -9,6 +9,7 @@ import * as hosts from "./hosts.mjs";
 import { GVPROXY, WEFT as MACHINES } from "./machines.mjs";
 import { MESH, STRAIGHT } from "./mesh.mjs";
 import { CLOSED, OPEN } from "./policies.mjs";
+import { EMBEDDED, NETSTACK } from "./programs.mjs";
 import { HALF, RELAYED } from "./relayed.mjs";
 import { PASTA, WEFT } from "./rootless.mjs";
 import * as simulatedHosts from "./simulated-hosts.mjs";
@@ -262,6 +263,9 @@ export const TARGETS = [
     against: SSH,
     atMost: 1.5,
   },
+  { figure: "TCP between programs / netstack", question: "programs", metric: "mbps", subject: EMBEDDED, against: NETSTACK, atLeast: 1 },
+  { figure: "a program's first connection, ms", question: "programs", metric: "firstMs", subject: EMBEDDED, atMost: 2000 },
+  { figure: "1,000 idle connections of a program, MB", question: "programs", metric: "idleMb", subject: EMBEDDED, atMost: 100 },
   ...[BROADCASTS, SCANS].map((subject) => {
     return { figure: `TCP while ${subject} / quiet`, question: "flood", metric: "gbps", subject, against: QUIET, atLeast: 0.5 };
   }),

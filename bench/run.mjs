@@ -42,6 +42,7 @@ import * as outage from "./outage.mjs";
 import * as policies from "./policies.mjs";
 import * as policyChanges from "./policy-changes.mjs";
 import * as ports from "./ports.mjs";
+import * as programs from "./programs.mjs";
 import * as publish from "./publish.mjs";
 import * as rate from "./rate.mjs";
 import * as relayed from "./relayed.mjs";
@@ -108,6 +109,7 @@ const OWN_QUESTIONS = {
   simulatedHosts,
   sleep,
   forward,
+  programs,
 };
 /** All benchmarks, by their names for --only. */
 export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };
