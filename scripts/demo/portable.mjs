@@ -1,6 +1,6 @@
 // The demo that needs only Node: three portable daemons form a cluster, and small machines on their stream sockets use an encrypted network.
-// It shows names, ping, the encryption, a service and an allowlist. Then it kills the manager's daemon under traffic, and starts it again.
-// Every result comes from frames that the machines have sent and received (guest.mjs).
+// It shows names, ping, the encryption, a service, an allowlist and HTTP. Then it kills the manager's daemon under traffic, and starts it
+// again. Every result comes from frames that the machines (guest.mjs) or programs (programs.mjs) have sent and received.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -9,6 +9,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { cyan, StepError } from "../steps.mjs";
 import { Guest } from "./guest.mjs";
 import { FOLDER, HOSTS, killDaemon, removeHosts, showLogs, startDaemon } from "./portable-hosts.mjs";
+import { showHttp } from "./programs.mjs";
 import { ask, formCluster, heading, seen, serves, show, showMap, showResults, type, WEFT, weft } from "./screen.mjs";
 
 /** @typedef {import("./screen.mjs").Host} Host */
@@ -179,6 +180,8 @@ export async function runPortableDemo({ map }) {
     await showEncryption(client, db);
     const web = await showBalancing(client);
     const worker = await showAllowlist();
+    const page = await showHttp(A, NETWORK);
+    if (page !== null) results.push({ what: "HTTP between two programs", result: page });
     await killManager(client, db);
     showResults(results);
     if (!map) return;

@@ -1,10 +1,11 @@
 // `npm run demo -- --portable` shows a cluster that works, and leaves nothing. In the gate, it runs without privileges, like all these tests.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
+import { TCP_MODULE_PATH } from "../../src/tcp/module.ts";
 import { temporaryFolder } from "../support/folders.ts";
 
 it("shows names, a service, encryption, a refusal and the manager's death, and then the map until Ctrl-C", async () => {
@@ -37,6 +38,8 @@ it("shows names, a service, encryption, a refusal and the manager's death, and t
     /ping c -> db on b throughout +\d+ answered, none lost/,
   ])
     expect(results).toMatch(result);
+  // The gate has the module.
+  expect(output).toMatch(existsSync(TCP_MODULE_PATH) ? /HTTP between two programs +200 OK: hello, 10\./ : /has no TCP module: install/);
   expect((await fetch(link, { redirect: "manual" })).status).toBeLessThan(400);
   demo.kill("SIGINT");
   expect(await once(demo, "close")).toEqual([0, null]);
