@@ -41,7 +41,7 @@ const PROMPT = /^(?<host>[a-z]*)\$ (?<command>(?:.*\\\n)*.*)\n(?<output>(?:(?![a
 const LINE = /(?:(?<!\S)#.*|\\[\s\S]|'[^']*'|"(?:\\[\s\S]|[^"\\])*"|[^\n'"\\])+/g;
 
 /** Languages of code blocks that aren't commands: files and drawings. */
-const WITHOUT_COMMANDS: ReadonlySet<string> = new Set(["", "ini", "json", "mermaid", "python", "toml", "ts", "yaml"]);
+const WITHOUT_COMMANDS: ReadonlySet<string> = new Set(["", "ini", "js", "json", "mermaid", "python", "toml", "ts", "yaml"]);
 
 /** `at`: the position of the text on the page. */
 export const typed = (text: string, at = 0): Step[] =>

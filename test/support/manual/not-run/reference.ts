@@ -45,6 +45,7 @@ export const REFERENCE: Omissions = {
     cannotRun: "a stock machine has the Linux daemon: test/portable/first-start.test.ts runs it without one",
     hasNoCommands: true,
   },
+  "docs/programs.md": { hasNoExample: true, hasNoCommands: true },
   "docs/cli.md": {
     notRun: [
       {
