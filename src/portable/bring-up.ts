@@ -180,7 +180,8 @@ async function startDatapath({ config, log, teardown }: Common, io: PortableIo, 
     underlayAddresses: addresses,
     vxlanPort: config.vxlanPort,
     fdbSlots: config.datapath.fdbSlots,
-    crypto: config.datapath.crypto,
+    // Node creates an object for each packet that it encrypts, which costs more than the engine's whole cipher.
+    crypto: config.datapath.crypto === "auto" ? "wasm" : config.datapath.crypto,
     auditIntervalS: config.datapath.auditIntervalS,
     spinUs: 0,
     // They only save work with the kernel's segmentation of UDP, which Node doesn't offer.
