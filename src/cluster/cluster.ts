@@ -28,7 +28,7 @@ import { bringBack, makeBackup, readBackup } from "./backup.ts";
 import { ClusterDoorRows, type ClusterDoorRowsOptions } from "./door-rows.ts";
 import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
-import { checkLeaving, type Handover, handOverAll, signOff } from "./leaving.ts";
+import { checkLeaving, type Handover, handOverAll, sayFarewell, signOff } from "./leaving.ts";
 import { type ReconcilerView, reconcilerView } from "./managed-etcd/view.ts";
 import { Agent, type AgentEvents } from "./member/agent.ts";
 import { deleteRows } from "./member/copy.ts";
@@ -75,6 +75,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
   #isLacking = false;
   /** Whether `init`, `join` or `leave` is in progress. */
   #isChanging = false;
+  /** A host that stops takes over from no manager. Once it has stopped, nothing may start its member again. */
+  #phase: "running" | "stopping" | "stopped" = "running";
   /** Of ended memberships. */
   #formerGeneration = 0;
   readonly #others = new OtherHosts({ agent: () => this.#agent, isLeaving: () => this.#isLeaving });
@@ -99,7 +101,12 @@ export class Cluster implements ClusterView, ClusterAdmin {
   onCleared = (): void => {};
   /** Called when `isAlone` may have changed. */
   onMembership = (): void => {};
+  /** Called when `whyRemoved` has got a reason, unless this host is leaving. */
+  onRemoved = (): void => {};
   readonly #events: AgentEvents = {
+    removed: () => {
+      if (!this.#isLeaving) this.onRemoved();
+    },
     cleared: () => this.onCleared(),
     changed: (changes) => {
       this.#host?.changed(changes);
@@ -107,6 +114,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     },
     takeOver: async (from, last) => {
       if (this.#isChanging) throw forbidden("this host can't take over, because it is joining or leaving a cluster");
+      if (this.#phase !== "running") throw forbidden("this host can't take over, because it is stopping");
       await this.#succession.awaitLast(from, last);
       // The answer is sent first, because this host's port closes for a moment.
       this.#change(() => this.#succession.serve([last.store]), true).catch((error: Error) =>
@@ -202,11 +210,23 @@ export class Cluster implements ClusterView, ClusterAdmin {
     this.#options.log.error({ err: error }, "this host can't follow the manager that took over from it");
 
   async stop(): Promise<void> {
+    this.#phase = "stopping";
     await this.#host?.end();
     await this.#successionChecks?.end();
     await this.#reopening;
+    if (this.#agent?.isShortLived) await this.#sayFarewell();
+    this.#phase = "stopped";
+    await this.#reopening;
     await this.#agent?.stop();
     await this.#options.etcd?.stop();
+  }
+
+  async #sayFarewell(): Promise<void> {
+    const { timers, log } = this.#options;
+    const handOver = (): Promise<void> => this.#change(() => this.#succession.handOver(), true);
+    await sayFarewell(() => this.#require(), handOver, timers).catch((error: Error) =>
+      log.info({ err: error }, "cannot leave the cluster: its managers will remove this host"),
+    );
   }
 
   /** The host's addresses have changed. Its member restarts, and announces them as after a restart of the daemon. */
@@ -240,6 +260,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   /** Stops the member, lets `change` change its rows, and starts it again. The host keeps its networks in the meantime. */
   async #reopen(change: (rows: Store) => Promise<void>): Promise<void> {
+    if (this.#phase === "stopped") throw unavailable("this host has stopped: start it again");
     const { store } = this.#options;
     const work = (async () => {
       const before = this.#require();
@@ -293,6 +314,11 @@ export class Cluster implements ClusterView, ClusterAdmin {
   /** Reports whether this host is known to be in no cluster. */
   get isAlone(): boolean {
     return this.#agent === null && this.#damage === null;
+  }
+
+  /** What a manager has said when it no longer accepted this host. Null: it wasn't removed. */
+  get whyRemoved(): WeftError | null {
+    return this.#agent?.isRemoved ? this.#agent.session!.lastError : null;
   }
 
   /** How much traffic this host relays for others, in Mbit/s. Managers relay by default, so it changes with the role. */

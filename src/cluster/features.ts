@@ -56,6 +56,8 @@ export const KEPT_ADDRESSES = "kept-addresses";
 export const DOMAIN_OPTIONS = "domain-options";
 /** A front door never takes the visitors of an unknown proxy for local (src/doors/clients.ts). Without it, `weft status` warns. */
 export const KNOWN_CLIENTS = "known-clients";
+/** Managers remove short-lived hosts that are gone (manager/expiry.ts). Only the managers that serve need this. */
+export const EXPIRY = "expiry";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -125,6 +127,7 @@ export const FEATURES: readonly Feature[] = [
     ...{ name: CHALLENGES, what: "certificates by TLS-ALPN-01 and DNS-01" },
     userIn: () => null,
   },
+  { name: EXPIRY, what: "removal of short-lived hosts", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },
   {
     ...{ name: DEPLOY, what: "permissions to deploy" },

@@ -32,6 +32,7 @@ import { newHexId } from "./random-id.ts";
 import { locateRestored } from "./restored-site.ts";
 import { CLUSTER_KEY, ENDPOINT_PREFIX, NEEDS_KEY, nodeKey as rowKeyOf, type SharedStore, STORE_KEY } from "./rows.ts";
 import { withSealedRing } from "./sealed-store.ts";
+import { neverExpires } from "./short-lived.ts";
 import { isStationary } from "./sites.ts";
 import { unreadableRows } from "./status.ts";
 import { nextStoreId } from "./store-id.ts";
@@ -305,7 +306,8 @@ export class Joining {
       await agent.locating?.locator.checkSite();
     await host.follow();
     const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
-    return isStationary(agent.located) ? warnings : [ROAMING];
+    const ofLife = agent.isShortLived && !node.isShortLived ? [neverExpires(name)] : [];
+    return [...(isStationary(agent.located) ? warnings : [ROAMING]), ...ofLife];
   }
 
   /** Leaves out addresses that this host has itself: a manager at another provider may have the same private one. */

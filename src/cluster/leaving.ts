@@ -1,5 +1,6 @@
 // How this host leaves its cluster: what prevents that, what it hands over, and what it reports to the managers.
 
+import { type Timers, within } from "../base/clock.ts";
 import { forbidden } from "../base/errors.ts";
 import type { Agent } from "./member/agent.ts";
 import { hostSandboxId, type NodeRow } from "./rows.ts";
@@ -40,6 +41,24 @@ export async function handOverAll(steps: readonly Handover[], force: boolean): P
     });
   }
   return warnings;
+}
+
+/** How long a short-lived host that stops waits for the managers. */
+const FAREWELL_MS = 3000;
+
+/**
+ * Takes a short-lived host out of the cluster before it stops. Its own state is about to be deleted, so only the managers matter. If they
+ * don't answer, they remove it later. `current` returns the agent, which a handover replaces.
+ */
+export async function sayFarewell(current: () => Agent, handOver: () => Promise<void>, timers: Timers): Promise<void> {
+  const farewell = async (): Promise<void> => {
+    const { manager, replica, isConnected } = current();
+    // The cluster ends with its last manager.
+    if (!isConnected || (manager !== null && replica.managers.size < 2)) return;
+    if (manager !== null) await handOver();
+    await current().session?.leave();
+  };
+  await within(timers, FAREWELL_MS, farewell());
 }
 
 /** Removes the host from the managers' rows, or the rows themselves if the cluster ends. Returns warnings. */

@@ -84,7 +84,8 @@ export class Operators {
     const { addresses } = membership.self;
     return this.nodes().map(({ node, isSelf, state }) => {
       const [place = null] = nearFamilyFirst(placesOf(node, self), addresses);
-      return { id: node.id, name: node.name, isSelf, place, isAway: ["down", "unreachable"].includes(state), identity };
+      const { id, name, isShortLived } = node;
+      return { id, name, isSelf, place, isAway: ["down", "unreachable"].includes(state), identity, ...(isShortLived && { isShortLived }) };
     });
   }
 

@@ -24,7 +24,8 @@
 //   token/<id>, ring/gossip     read only by managers
 //   guard/<what>                empty. Its revision proves that a decision about many rows was based on the newest ones
 //
-// Rows don't expire. A row exists until its owner or an administrator removes it. Fields added by later versions are kept.
+// Rows don't expire, except for those of short-lived hosts (short-lived.ts). A row exists until its owner or an administrator removes it.
+// Fields added by later versions are kept.
 import { z } from "zod";
 import { PORT_MAX, PROTOCOLS } from "../net/port-spec.ts";
 import { address, interfaceAddressOf, mac, readBy, readRecord, row, WEIGHT_MAX } from "../records/read.ts";
@@ -146,6 +147,8 @@ const node = row({
   /** Whether the hosts without this mark can't reach it at these addresses, for example because it is behind a NAT. See sites.ts. */
   isRoaming: z.literal(true).exactOptional(),
   ...hostLocation.shape,
+  /** Whether managers remove it when it is gone. It is set when the host joins, and never changes: see short-lived.ts. */
+  isShortLived: z.literal(true).exactOptional(),
   vxlanPort: port,
   clusterPort: port,
   /** SHA-256 of the certificates that it may present. A new one is added before the old one is removed. */
@@ -367,6 +370,11 @@ export const JOINING_PREFIX = `${GUARD_PREFIX}joining/`;
  * replaces it.
  */
 export const joiningGuard = (node: NodeId): string => `${JOINING_PREFIX}${node}`;
+export const ABSENT_PREFIX = `${GUARD_PREFIX}absent/`;
+/** Exists while a manager is about to remove the short-lived host: see manager/expiry.ts. */
+export const absentGuard = (node: NodeId): string => `${ABSENT_PREFIX}${node}`;
+/** The position of the ring when a short-lived host last left with its keys: see manager/ring.ts. */
+export const EXPOSED_RING_GUARD = `${GUARD_PREFIX}exposed-ring`;
 /** Written with each deletion. So the newest revision of any row is that of the last change, and copies with a newer revision miss none. */
 export const DELETIONS_GUARD = `${GUARD_PREFIX}deletions`;
 /** Written with each address and endpoint on the network, so the network can't be removed at the same time. */

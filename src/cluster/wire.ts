@@ -163,6 +163,8 @@ export interface ReachRequest {
   readonly port: number;
   /** Whether the user has specified that others can't connect to this host. */
   readonly isRoaming: boolean;
+  /** Whether this host leaves `port` to others on its machine. Absent: it is about to listen there. */
+  readonly hasFreePorts?: boolean;
   /** The public address that the user has specified. */
   readonly advertised?: PublicAddress | undefined;
 }

@@ -30,6 +30,7 @@ import {
   type TokenRow,
   tokenKey,
 } from "../rows.ts";
+import { asksToBeShortLived } from "../short-lived.ts";
 import { acceptableLocation, FEATURES_MAX, isHostName, isWord, refuseHostName } from "../texts.ts";
 import { holdersOf, othersAt, ownAddresses, without } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
@@ -96,8 +97,13 @@ export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOp
       fingerprints: [...(isRepeated ? before!.fingerprints : []), issued.fingerprint],
       joinedAt: before?.joinedAt ?? options.clock.nowIso(),
     });
-    // Asking again mustn't undo what an administrator has changed since.
-    const row = { ...plain, labels: isRepeated ? before!.labels : withDeploy({}, token.deploy === true) };
+    // Asking again mustn't undo what an administrator has changed since. Nor may it make the host removable, because others can ask too.
+    const { isShortLived, ...lasting } = plain;
+    const row: NodeRow = {
+      ...lasting,
+      ...((isRepeated ? before!.isShortLived : isShortLived) && { isShortLived: true }),
+      labels: isRepeated ? before!.labels : withDeploy({}, token.deploy === true),
+    };
     // It gets the addresses of hosts that are down in the same way as members: as soon as it answers there with its certificate.
     const others = othersAt(replica, row.addresses, id);
     const taken = request.isRoaming ? [] : row.addresses.filter((address) => holdersOf(others, address, request).length > 0);
@@ -162,6 +168,7 @@ export function rowOf(host: NewHost, place: Pick<NodeRow, "id" | "role" | "numbe
   const row = {
     ...{ ...place, availability: "active", labels: {}, addresses, name, vxlanPort, clusterPort, version, publicKey, exchangeKey },
     ...(host.isRoaming ? { isRoaming: true } : {}),
+    ...(asksToBeShortLived(features) ? { isShortLived: true } : {}),
     ...acceptableLocation(host.location),
     ...(features.length === 0 ? {} : { features: [...features] }),
   };

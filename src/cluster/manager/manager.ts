@@ -9,7 +9,7 @@ import { command, remedy, say } from "../../diagnostics/diagnostic.ts";
 import type { Store } from "../../store/store.ts";
 import type { Successor } from "../../trust/authority.ts";
 import type { Holder } from "../../trust/credentials.ts";
-import { FEATURES, type Feature, namesOf, refuseLacking } from "../features.ts";
+import { EXPIRY, FEATURES, type Feature, namesOf, refuseLacking } from "../features.ts";
 import { managerAddresses, placesOf } from "../node-places.ts";
 import type {
   Admission,
@@ -32,6 +32,7 @@ import { admit, type Issue, type Issued, isJoining, refuseToken } from "./admiss
 import { Authorities } from "./authorities.ts";
 import { DeployReview } from "./deploy-review.ts";
 import { changeRows, doorKeys } from "./door-rows.ts";
+import { Expiry, type Hearsay, NO_HEARSAY } from "./expiry.ts";
 import { Followers } from "./followers.ts";
 import { type Founded, type Founder, found } from "./founding.ts";
 import { ownAddresses, placeAt } from "./holders.ts";
@@ -105,6 +106,7 @@ export class Manager {
   readonly #tokens: Tokens;
   readonly #authorities: Authorities;
   readonly #deployReview: DeployReview | null;
+  readonly #expiry: Expiry | null;
   readonly #checks: Job;
   #closed = false;
   /**
@@ -118,6 +120,8 @@ export class Manager {
   self: NodeId | null = null;
   /** Called whenever a clone of a host is refused, with the address that it reports. */
   onClone: (node: NodeId, address: string) => void = () => {};
+  /** Returns what this manager's host knows from probes. */
+  hearsay: () => Hearsay = () => NO_HEARSAY;
 
   /** Writes the first rows of a new cluster, with this host as its only one. */
   static async found(options: ManagerOptions, first: Founder): Promise<Founded & { readonly manager: Manager }> {
@@ -155,12 +159,24 @@ export class Manager {
     const ring = new RingRotator(ledger, options.clock, options.randomBytes);
     this.#authorities = new Authorities(ledger, options);
     this.#deployReview = ledger.knowsDeploy ? new DeployReview(ledger, options) : null;
-    this.#checks = job(
-      "manager-checks",
-      () =>
-        Promise.all([ring.check(), this.#authorities.check(), this.#deployReview?.check(), this.isBehind || this.networkClaims.sweep()]),
-      { everyMs: CHECK_MS, timers: options.timers },
-    );
+    this.#expiry = namesOf(options.features ?? FEATURES).includes(EXPIRY) ? this.#newExpiry() : null;
+    const check = async (): Promise<void> => {
+      this.#sessions.keepOnly(this.replica.nodes);
+      const ifCurrent = this.isBehind ? [] : [this.networkClaims.sweep(), this.#expiry?.check()];
+      await Promise.all([ring.check(), this.#authorities.check(), this.#deployReview?.check(), ...ifCurrent]);
+    };
+    this.#checks = job("manager-checks", check, { everyMs: CHECK_MS, timers: options.timers });
+  }
+
+  #newExpiry(): Expiry {
+    return new Expiry(this.#ledger, {
+      clock: this.#options.clock,
+      isStoreShared: this.#options.isStoreShared ?? false,
+      self: () => this.self,
+      isFollowedBy: (id) => this.isFollowedBy(id),
+      hearsay: () => this.hearsay(),
+      remove: (id, isDue) => this.#forget(id, isDue, "short-lived host removed from the cluster, because it is gone"),
+    });
   }
 
   /** Hosts that only know the old authority accept the certificate through the second one. */
@@ -229,7 +245,7 @@ export class Manager {
         member();
         return Object.fromEntries(ledger.replica.endpointCounts);
       },
-      leave: async () => void (await this.removeNode(member().id)),
+      leave: () => this.#leave(member),
       renew: async (fingerprint, shown = fingerprint) => await this.#renew(member(), [fingerprint, shown]),
       createNetwork: onManagers("networks of the cluster are created", (network) => createNetwork(ledger, network)),
       changeNetwork: onManagers("networks of the cluster are changed", (change) => changeNetwork(ledger, change)),
@@ -254,6 +270,7 @@ export class Manager {
     const warn = (error: Error): void => this.#options.log.warn({ err: error, node: id }, "cannot correct the host's row");
     const ended = linkedController(signal, session === null ? undefined : await this.#begin(id, session, request));
     const over = new AbortController();
+    const beganMs = this.#options.clock.monotonicMs();
     try {
       member();
       this.#refuseOlder(request);
@@ -270,6 +287,7 @@ export class Manager {
       ended.abort();
       over.abort();
       if (session !== null) this.#sessions.end(id, session, this.#options.clock.monotonicMs());
+      this.#expiry?.disconnected(id, beganMs);
     }
   }
 
@@ -350,6 +368,20 @@ export class Manager {
     return removed;
   }
 
+  async #leave(member: () => NodeRow): Promise<void> {
+    const { id, isShortLived } = member();
+    if (!isShortLived) return void (await this.removeNode(id));
+    this.#refuseSelf(id, "weft cluster leave");
+    await this.#forget(id, () => true, "short-lived host left the cluster");
+  }
+
+  async #forget(id: NodeId, isDue: () => boolean, message: string): Promise<void> {
+    const removed = await this.#nodes.forget(id, isDue);
+    if (removed === null) return;
+    this.#options.log.info({ node: id, name: removed.name }, message);
+    await this.networkClaims.sweep();
+  }
+
   /** Gives the host addresses that others have in the cluster, as soon as it answers there. */
   async #prove(id: NodeId, facts: HostFacts, disputed: readonly string[], over: AbortSignal): Promise<void> {
     const { answersAt, timers, log } = this.#options;
@@ -370,7 +402,9 @@ export class Manager {
   async #isAway(host: NodeRow): Promise<boolean> {
     const { answersAt, timers } = this.#options;
     const places = placesOf(host, this.replica.nodes.get(this.self ?? ""));
-    if (answersAt === undefined || (host.isRoaming && places.length === 0) || this.isFollowedBy(host.id)) return false;
+    if (answersAt === undefined || this.isFollowedBy(host.id)) return false;
+    // A program that has crashed comes back under the same name. The new host only gets that name once the old one is removed.
+    if (host.isRoaming && places.length === 0) return host.isShortLived === true;
     const answers = places.map((place) => answersAt(place, host.id));
     const late = pause(timers, AWAY_MS).then(() => [false]);
     return !(await race([Promise.all(answers), late])).includes(true);

@@ -9,7 +9,9 @@ import { refusePortableManager } from "../portable-hosts.ts";
 import type { HostFacts, NodeUpdate } from "../protocol.ts";
 import type { RandomBytes } from "../random-id.ts";
 import {
+  absentGuard,
   CLUSTER_KEY,
+  EXPOSED_RING_GUARD,
   GOSSIP_KEYS,
   type InUse,
   inUseKey,
@@ -38,10 +40,15 @@ export const notMember = (): WeftError =>
     "this host was removed from the cluster: run `weft cluster leave` on it, and join again with a new token",
   );
 
+/** Reports whether a manager has no trace of the host that got this error. */
+export const isUnknownHost = (error: unknown): boolean =>
+  error instanceof WeftError && error.code === "UNAVAILABLE" && error.facts.missing === "object";
+
 /** The error for a host that this store doesn't know. The host keeps its networks, because the store may come from a backup. */
 const unknownHost = (): WeftError =>
   unavailable(
     "the manager doesn't know this host, because the manager was restored from an older backup: run `weft cluster leave --force` here and join again, or restore a newer backup",
+    { missing: "object" },
   );
 
 /** Older removals are forgotten. Such a host isn't let in either, but keeps its networks. */
@@ -188,9 +195,8 @@ export class Nodes {
     const { replica } = this.#ledger;
     const removed = await this.#ledger.change(() => {
       const node = this.#known(id);
-      const checks = this.#otherManagers(node, "can't be removed; `weft cluster leave --force` there ends the cluster");
+      const { checks, deletes } = this.#removal(node);
       const ring = turned(replica.ring, GOSSIP_KEYS, now, randomBytes);
-      const deletes = [nodeKey(id), joiningGuard(id), ...this.#ledger.ownedBy(id)].filter((key) => this.#ledger.has(key));
       const forgotten = this.#ledger
         .withPrefix(REMOVED_PREFIX)
         .sort(([, a], [, b]) => (readRemoved(a).at < readRemoved(b).at ? 1 : -1))
@@ -207,6 +213,30 @@ export class Nodes {
     });
     await this.removeOrphans();
     return removed;
+  }
+
+  /**
+   * Removes a short-lived host, and keeps no record of it. Its certificate is void all the same, because only those in rows count. Returns
+   * null if it is gone already, or if `isDue` no longer holds.
+   */
+  async forget(id: NodeId, isDue: () => boolean): Promise<NodeRow | null> {
+    const { replica } = this.#ledger;
+    const removed = await this.#ledger.change<NodeRow | null>(() => {
+      const node = replica.nodes.get(id);
+      if (!node?.isShortLived || !isDue()) return { checks: [], puts: [], deletes: [], result: null };
+      const { checks, deletes } = this.#removal(node);
+      return { checks: [RING_KEY, ...checks], puts: [[EXPOSED_RING_GUARD, replica.ring?.position ?? 0]], deletes, result: node };
+    });
+    await this.removeOrphans();
+    return removed;
+  }
+
+  #removal(node: NodeRow): { readonly checks: string[]; readonly deletes: string[] } {
+    const { id } = node;
+    return {
+      checks: this.#otherManagers(node, "can't be removed; `weft cluster leave --force` there ends the cluster"),
+      deletes: [nodeKey(id), joiningGuard(id), absentGuard(id), ...this.#ledger.ownedBy(id)].filter((key) => this.#ledger.has(key)),
+    };
   }
 
   /** Removes rows that were in flight when their host was removed. No more can follow, because each of them checks the host's row. */

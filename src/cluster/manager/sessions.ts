@@ -105,6 +105,11 @@ export class Sessions {
     current.endedMs = nowMs;
   }
 
+  /** Forgets the ended connections of hosts that are no longer members. */
+  keepOnly(members: ReadonlyMap<NodeId, NodeRow>): void {
+    for (const [node, { isOpen }] of this.#current) if (!isOpen && !members.has(node)) this.#current.delete(node);
+  }
+
   /** Reports whether the host is connected. */
   isOpen(node: NodeId): boolean {
     return this.#current.get(node)?.isOpen === true;

@@ -11,12 +11,14 @@ import { partOf } from "../../store/part.ts";
 import { fingerprint } from "../../trust/authority.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import { FEATURES, namesOf, PARTS } from "../features.ts";
+import { NO_HEARSAY } from "../manager/expiry.ts";
 import { Manager } from "../manager/manager.ts";
 import { managerAddresses, nearFamilyFirst, placesOf } from "../node-places.ts";
 import type { HostFacts, ManagerLink, Standing } from "../protocol.ts";
 import { known, Replica, type ReplicaChanges } from "../replica.ts";
 import type { HostLocation, NodeRow, SharedStore } from "../rows.ts";
 import { withSealedRing } from "../sealed-store.ts";
+import { asksToBeShortLived } from "../short-lived.ts";
 import { isStationary } from "../sites.ts";
 import { isNewerStore } from "../store-id.ts";
 import type { ClusterHost } from "../view.ts";
@@ -51,6 +53,8 @@ export interface AgentEvents {
   readonly inherits: (store: string) => void;
   /** This host has turned out not to be a clone. */
   readonly cleared: () => void;
+  /** A manager has said that this host is no longer a member. */
+  readonly removed: () => void;
 }
 
 /** How often this host and the rows are compared, in case a step failed. */
@@ -218,6 +222,7 @@ export class Agent {
       await this.known((replica) => replica.revision >= revision);
       return this.#started();
     };
+    manager.hearsay = () => this.liveness?.hearsay() ?? NO_HEARSAY;
     manager.onClone = (node, address) => this.clones.note(node, address);
     return manager;
   }
@@ -299,9 +304,14 @@ export class Agent {
       isOutdated: async (manager) => {
         if (wire.standings === undefined) return false;
         const standing = await this.#search.ask(manager, true);
-        return standing === null || isNewerStore(this.replica.store, standing.store);
+        const { store, revision } = this.replica;
+        return standing === null || isNewerStore(store, standing.store) || (store === standing.store && revision > standing.revision);
       },
-      removed: () => void this.#host?.follow(),
+      removed: () => {
+        this.#events.removed();
+        void this.#host?.follow();
+      },
+      isShortLived: this.isShortLived,
       ...{ nowIso: clock.nowIso, timers, random },
       log: (level, message, fields) => log[level](fields, message),
     });
@@ -343,6 +353,11 @@ export class Agent {
   /** Reports whether this host serves the cluster or stands by. */
   get isManager(): boolean {
     return this.manager !== null || this.membership.secrets.authorityKey !== null;
+  }
+
+  /** Reports whether this host can't come back once it has stopped. Its row only says so if its manager knew such hosts. */
+  get isShortLived(): boolean {
+    return asksToBeShortLived(namesOf(this.#options.features ?? FEATURES));
   }
 
   /** How much traffic this host relays for others. 0: none. */

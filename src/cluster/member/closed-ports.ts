@@ -56,6 +56,7 @@ export class ClosedPorts {
   }
 
   async #look(): Promise<void> {
+    for (const id of this.#tested.keys()) if (!this.#options.replica.nodes.has(id)) this.#tested.delete(id);
     if (this.#allowed < QUICK_TESTS) this.#allowed += LOOK_MS / ROUTINE_MS;
     const shutOf = ({ id }: NodeRow): readonly Said[] => this.#tested.get(id)?.shut ?? [];
     const isRoutineDue = this.#allowed >= 1;

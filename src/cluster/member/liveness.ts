@@ -1,6 +1,7 @@
 // Which hosts of the cluster are alive, and how far away they are: the sockets, timers and rows around src/gossip.
 //
 // Nothing depends on this alone. A host that is down keeps its rows, and its names lead to it as long as no other host has them.
+// Short-lived hosts may vanish at any time, so they cause no warnings.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timers } from "../../base/clock.ts";
@@ -15,6 +16,7 @@ import type { Identity } from "../../trust/credentials.ts";
 import type { NodeState } from "../admin.ts";
 import { RELAY } from "../features.ts";
 import { type HostPath, type HostWithPath, LACKS_DISK, leads, pathWarnings, TOO_OLD } from "../host-path.ts";
+import { type Hearsay, NO_HEARSAY } from "../manager/expiry.ts";
 import { areApart, isLost, placesOf } from "../node-places.ts";
 import { newsMs } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
@@ -50,6 +52,8 @@ const STATES: Readonly<Record<MemberView["state"], NodeState>> = { alive: "ready
 const UNKNOWN_MS = 1000;
 /** How long two hosts that have just met may look for a path before a warning appears. */
 const SEARCH_MS = 20_000;
+/** A host that runs pings the others more often than this, even if it considers them dead. */
+const HEARD_MS = 45_000;
 
 export interface Seen {
   readonly state: NodeState;
@@ -99,7 +103,8 @@ export class Liveness {
         this.generation = nextGeneration(this.generation);
         const node = this.#byNumber.get(number);
         if (node === undefined) return;
-        if (state === "dead" || was === "dead") log[state === "dead" ? "warn" : "info"]({ node: node.name }, `host is ${STATES[state]}`);
+        if (state === "dead" || was === "dead")
+          log[state === "dead" && !node.isShortLived ? "warn" : "info"]({ node: node.name }, `host is ${STATES[state]}`);
         changed(node, STATES[state]);
       },
       onRoute: (number) => {
@@ -161,7 +166,7 @@ export class Liveness {
 
   #report(node: NodeRow, state: NodeState): void {
     const { log, changed } = this.#options;
-    log[state === "unreachable" ? "warn" : "info"]({ node: node.name }, `host is ${state}`);
+    log[state === "unreachable" && !node.isShortLived ? "warn" : "info"]({ node: node.name }, `host is ${state}`);
     changed(node, state);
   }
 
@@ -194,6 +199,19 @@ export class Liveness {
     const newest = this.#gossip?.newestRevision() ?? null;
     if (newest === null || generationIn(newest.revision) <= generationOf(this.#options.replica.store)) return null;
     return this.#byNumber.get(newest.member) ?? null;
+  }
+
+  /** Which hosts are known to be alive. */
+  hearsay(): Hearsay {
+    if (this.#gossip === null) return NO_HEARSAY;
+    const living = new Map<NodeId, number | null>();
+    for (const { number, state, life, heardMs } of this.#gossip.members()) {
+      const node = this.#byNumber.get(number);
+      // A host that gets none of this one's datagrams counts as dead, although its own arrive.
+      const isHeard = heardMs !== null && this.#options.clock.monotonicMs() - heardMs < HEARD_MS;
+      if (node !== undefined && (isHeard || (state !== "dead" && life > 0))) living.set(node.id, heardMs);
+    }
+    return { living, isReliable: this.#gossip.health() === 0 };
   }
 
   /** What this host sees of the others, by number. */
@@ -242,7 +260,7 @@ export class Liveness {
 
   #knownPath(member: MemberView, path: HostPath | undefined): HostWithPath[] {
     const node = this.#byNumber.get(member.number);
-    if (path === undefined || node === undefined) return [];
+    if (path === undefined || node === undefined || node.isShortLived) return [];
     return path.kind === "none" && !this.#hasHadTime(node, member.sinceMs) ? [] : [{ name: node.name, path }];
   }
 
@@ -292,7 +310,7 @@ export class Liveness {
     const ofPath = pathWarnings(this.#knownPath(member, encrypted));
     const ifMoved = remedy`start it. If it runs, and the managers have new addresses, set cluster.managers there`;
     const unheard = state === "unknown" ? [unreachable`host ${name} is behind NAT, and hasn't contacted this host: ${ifMoved}`] : [];
-    return { state, since: iso(sinceMs), roundTripMs, path, warnings: [...warnings, ...unheard, ...ofPath] };
+    return { state, since: iso(sinceMs), roundTripMs, path, warnings: node?.isShortLived ? [] : [...warnings, ...unheard, ...ofPath] };
   }
 
   /** How far away the other hosts are, in milliseconds; infinite if they are down or can't be reached from here. */

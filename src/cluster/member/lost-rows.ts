@@ -15,11 +15,11 @@ export interface LostRow {
 /** How many are named. */
 const NAMED = 5;
 
-/** The hosts, networks and services in the copy that the manager's rows lack. */
+/** The hosts, networks and services in the copy that the manager's rows lack. Short-lived hosts are removed without a record. */
 export function lostRows({ rows }: Pick<Batch, "rows">, { nodes, networks, services }: Replica): LostRow[] {
   const kept = new Set(rows.map(({ key }) => key));
   const all = [
-    ...Array.from(nodes.values(), ({ id, name }) => ({ key: nodeKey(id), title: `host ${name}` })),
+    ...[...nodes.values()].filter(({ isShortLived }) => !isShortLived).map(({ id, name }) => ({ key: nodeKey(id), title: `host ${name}` })),
     ...Array.from(networks.values(), ({ id, name }) => ({ key: networkKey(id), title: `network ${name}` })),
     ...Array.from(services.values(), ({ service: { id, name } }) => ({ key: serviceKey(id), title: `service ${name}` })),
   ];

@@ -83,6 +83,8 @@ export class PathMtus {
   }
 
   async #look(): Promise<void> {
+    for (const known of [this.#measured, this.#told, this.#testedAtMs])
+      for (const id of known.keys()) if (!this.#options.replica.nodes.has(id)) known.delete(id);
     if (this.#options.mayBeClone()) return;
     const nowMs = this.#options.clock.monotonicMs();
     const isRoutineDue = nowMs >= this.#routineAtMs;

@@ -6,8 +6,10 @@ import { pause, type Timers, within } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { linkedController, onAbort, race, unlessAborted } from "../../base/waiting.ts";
 import { NO_MANAGER } from "../../diagnostics/sentences.ts";
+import { isUnknownHost } from "../manager/nodes.ts";
 import { type Batch, type FollowRequest, type ManagerLink, SILENCE_MS } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
+import { expired } from "../short-lived.ts";
 import type { Connection } from "../wire.ts";
 import { type LostRow, lostRows, olderList } from "./lost-rows.ts";
 
@@ -33,6 +35,8 @@ export interface SessionOptions {
   readonly isOutdated: (manager: string) => Promise<boolean>;
   /** Called when a manager reports that this host was removed from the cluster. */
   readonly removed: () => void;
+  /** Managers keep no record of removed short-lived hosts. So such a host is removed as soon as they don't know it. */
+  readonly isShortLived?: boolean;
   readonly nowIso: () => string;
   readonly timers: Timers;
   readonly random: () => number;
@@ -68,6 +72,8 @@ export class Session {
   #lost: readonly LostRow[] = [];
   /** Requests that aren't answered yet, each with the function that gives it up. */
   readonly #calls = new Map<Promise<unknown>, (reason: WeftError) => void>();
+  /** Whether this host has asked to be removed, and won't look for a manager again. */
+  #isLeaving = false;
   state: SessionState = "joining";
   /** The manager that this host follows or is about to follow; empty: none. */
   #tried = "";
@@ -99,6 +105,12 @@ export class Session {
     if (places.includes(this.#tried)) return;
     this.#hurry.abort();
     this.leaveManager();
+  }
+
+  /** Asks the manager to remove this host, as the last request of the session. */
+  async leave(): Promise<void> {
+    this.#isLeaving = true;
+    await this.call((link) => link.leave());
   }
 
   async stop(): Promise<void> {
@@ -167,8 +179,9 @@ export class Session {
         try {
           await this.#follow(manager, false);
           await this.#follow(manager, true);
-        } catch (error) {
-          if (signal.aborted) return;
+        } catch (thrown) {
+          if (signal.aborted || this.#isLeaving) return;
+          const error = this.#hasExpired(thrown) ? expired() : thrown;
           if (this.state === "following") {
             this.state = "cut-off";
             retryMs = RETRY_FIRST_MS;
@@ -189,6 +202,10 @@ export class Session {
       if (this.#hurry.signal.aborted) this.#hurry = new AbortController();
       retryMs = Math.min(2 * retryMs, retryLastMs(this.#options.replica.nodes.size));
     }
+  }
+
+  #hasExpired(error: unknown): boolean {
+    return this.#options.isShortLived === true && this.#options.replica.store !== "" && isUnknownHost(error);
   }
 
   /** Waits for the next attempt, but only briefly while a request waits for a manager. */
@@ -265,7 +282,7 @@ export class Session {
       }
     } catch (error) {
       // A host that leaves may see its stream end before it receives the confirmation.
-      if (isRemoval(error)) await this.#lastAnswers();
+      if (isRemoval(error) || isUnknownHost(error)) await this.#lastAnswers();
       const isOlder = this.#lost.length > 0 && error instanceof WeftError && error.code === "DATA_LOSS";
       throw isOlder ? olderList(manager, this.#lost) : error;
     } finally {

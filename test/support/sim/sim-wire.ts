@@ -54,6 +54,8 @@ export class SimNetwork {
   readonly #trusted = new Map<string, boolean>();
   /** Additional delay of each message. */
   slowMs = 0;
+  /** A connection breaks when it was cut for this long, or for up to twice as long. */
+  keepaliveMs = KEEPALIVE_MS;
   /** Whether hosts probe each other. Without `clouds`, they use only datagrams. */
   hasProbes = false;
   /** Addresses that their hosts have lost. */
@@ -430,7 +432,7 @@ class SimConnection implements Connection {
   }
 
   #keepAlive(wasSilent: boolean): void {
-    this.#network.time.after(KEEPALIVE_MS, () => {
+    this.#network.time.after(this.#network.keepaliveMs, () => {
       if (this.#over.signal.aborted) return;
       const isSilent = this.path.isGone() || this.#network.isCut(this.#from, this.#to) || this.#network.isCut(this.#to, this.#from);
       if (isSilent && wasSilent) this.break("it doesn't answer any longer");
