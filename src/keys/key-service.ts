@@ -119,6 +119,8 @@ export interface KeyService {
   setPeer(address: string, vxlanPort: number, secret: PeerSecret): Promise<void>;
   /** Does nothing if the peer has no secret. */
   removePeer(address: string): Promise<void>;
+  /** Deletes what is still stored about a removed peer that won't come back. Does nothing while a peer has the address. */
+  forgetPeer?(address: string): Promise<void>;
   hasPeer(address: string): boolean;
   /** Sends a datagram to each of these peers of the cluster from which nothing has arrived yet, and returns their addresses. */
   greet(addresses: readonly string[]): Promise<readonly string[]>;

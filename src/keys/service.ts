@@ -270,6 +270,17 @@ export class Keys implements KeyService {
     });
   }
 
+  async forgetPeer(address: string): Promise<void> {
+    await this.#queue.run(async () => {
+      if (this.#held.has(address)) return;
+      this.#seedUses.retire(address);
+      await this.#commit([], [espPairKey(address)]);
+      if (!this.#seedUses.isCrowded) return;
+      await this.#epochs.next();
+      this.#seedUses.forgetRetired();
+    });
+  }
+
   /**
    * Deletes the peer's ring if it is damaged, and the count of starts if it is damaged and no other peer needs it. Either damage keeps the
    * peer without keys, and the error asked for the peer to be added again with another key. Nothing was sealed with that key yet, so both

@@ -160,6 +160,24 @@ describe("key services", () => {
     for (const { store } of world.hosts.values()) expect((await store.get(ESP_EPOCH_KEY))?.value).toBe(1);
   });
 
+  it("keep nothing of a peer that is gone for good, and only take a new epoch if it comes back all the same", async () => {
+    const host = new SimHost(new World(random(80)), ADDRESSES[0]!);
+    await host.start();
+    const keys = host.keys!;
+    const peer = ADDRESSES[1]!;
+    const add = (): Promise<void> => keys.setPeer(peer, 4789, seedSecret(SEED, "1".repeat(32), "2".repeat(32)));
+    const stored = async () => (await host.store.list("")).map(({ key, value }) => (key === ESP_EPOCH_KEY ? value : key));
+    await add();
+    const before = await stored();
+    await keys.forgetPeer(peer);
+    expect(await stored()).toEqual(before);
+    await keys.removePeer(peer);
+    await keys.forgetPeer(peer);
+    expect(await stored()).toEqual([1]);
+    await add();
+    expect(await stored()).toContain(2);
+  });
+
   it.each([1, 2, 3, 4, 9])("talk again with a state directory from %i starts ago, and take nothing of those starts", async (starts) => {
     const world = await meshed(77);
     await expectTalk(world, 30);
