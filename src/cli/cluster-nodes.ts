@@ -55,6 +55,7 @@ const row = (node: ClusterNode__Output) => ({
   // Empty: its availability isn't "drain".
   Drain: capital(node.drain?.state ?? ""),
   Deploy: node.deploy === "on",
+  ShortLived: node.shortLived,
 });
 
 /** The leader is also a manager, so it doesn't need a separate column. */
@@ -76,6 +77,7 @@ function registerList(parent: Command, host: CliRun): void {
       const areAllDirect = nodes.every((one) => ["", "direct"].includes(pathCell(row(one))));
       // Managers always may, so the column only tells something about workers.
       const showsDeploy = nodes.some(({ role, deploy }) => role === "worker" && deploy === "on");
+      const showsShortLived = nodes.some(({ shortLived }) => shortLived);
       session.printList(
         nodes.map((one) => (flags.trunc && !session.quiet ? { ...row(one), ID: shortId(one.id) } : row(one))),
         {
@@ -88,6 +90,7 @@ function registerList(parent: Command, host: CliRun): void {
             "ROUND TRIP",
             ...(areAllDirect ? [] : ["WAY"]),
             ...(showsDeploy ? ["DEPLOY"] : []),
+            ...(showsShortLived ? ["SHORT-LIVED"] : []),
           ],
           cells: (one) => [
             `${one.ID}${one.Self ? " *" : ""}`,
@@ -98,6 +101,7 @@ function registerList(parent: Command, host: CliRun): void {
             one.RoundTrip,
             ...(areAllDirect ? [] : [pathCell(one)]),
             ...(showsDeploy ? [one.Deploy ? "yes" : "no"] : []),
+            ...(showsShortLived ? [one.ShortLived ? "yes" : "no"] : []),
           ],
           id: (one) => one.ID,
           whole: [0, 1, 2, 6],
@@ -163,6 +167,7 @@ function document(node: ClusterNode__Output) {
     Drain: node.drain === null ? null : drainDocument(node.drain),
     Deploy: node.deploy === "on",
     Admitted: node.admitted,
+    ShortLived: node.shortLived,
   };
   return withoutEmpty(whole, ["ManagerStatus", "Drain", "PublicAddress"]);
 }
@@ -183,6 +188,7 @@ const nodeFacts = (node: ClusterNode__Output, nowMs: number): string =>
     ["round trip", node.self ? "this host" : roundTripText(node.roundTripUs) || "unknown"],
     ...(node.way === null ? [] : [["way", pathFact(node.way)] as [string, string]]),
     ...(node.relays ? [["relay", "for hosts that can't reach each other"] as [string, string]] : []),
+    ...(node.shortLived ? [["short-lived", "managers remove it when it is gone"] as [string, string]] : []),
     ["endpoints", String(node.endpoints)],
     ["version", node.version],
     ["joined", node.joinedAt],
