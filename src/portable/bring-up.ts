@@ -44,7 +44,7 @@ import { Programs } from "./programs/programs.ts";
 import { lockPortableState } from "./state-dir.ts";
 import { PortableNames } from "./stations/names.ts";
 import { MemoryNamespaces } from "./stations/namespaces.ts";
-import { portableClusterIo } from "./underlay/cluster-io.ts";
+import { type HostKind, portableClusterIo } from "./underlay/cluster-io.ts";
 import { LoopbackLink } from "./underlay/loopback.ts";
 import { watchNics } from "./underlay/nics.ts";
 import { ownInterfaces } from "./underlay/own-addresses.ts";
@@ -54,9 +54,7 @@ import { portableWarnings } from "./warnings.ts";
 const PRIVATE_FOLDER = 0o700;
 const PRIVATE_SOCKET = 0o600;
 
-export interface PortableStartup extends Common {
-  /** Whether it leaves the standard ports to others. */
-  readonly hasFreePorts: boolean;
+export interface PortableStartup extends Common, HostKind {
   /** Reports whether it has been told to stop. */
   stopping(): boolean;
 }
@@ -92,7 +90,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   const datapath = await startDatapath(startup, io, underlay.addresses);
   const faults = new Faults(datapath, () => config.faults.allowed ?? cluster.self === null, logTo(log));
   let diagnostics = (): Promise<Shown[]> => Promise.reject(unavailable("its daemon is still starting"));
-  const clusterIo = portableClusterIo(link, udp, () => underlay.addresses, hasFreePorts);
+  const clusterIo = portableClusterIo(link, udp, () => underlay.addresses, startup);
   const cluster: Cluster = createCluster(config, log, store, underlay, datapath, clusterIo, {
     watch: (selection, signal) => hostWatch(controller, datapath, null)(selection, signal),
     diagnostics: () => diagnostics(),

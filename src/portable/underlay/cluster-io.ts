@@ -4,6 +4,7 @@ import { addressInUse, unavailable } from "../../base/errors.ts";
 import { FEATURES, SECOND_PORT } from "../../cluster/features.ts";
 import { managerAt, textOf } from "../../cluster/manager-place.ts";
 import { PORTABLE_FEATURE } from "../../cluster/portable-hosts.ts";
+import { SHORT_LIVED_FEATURE } from "../../cluster/short-lived.ts";
 import type { ClusterWire, ProbeWire } from "../../cluster/wire.ts";
 import type { ClusterIo } from "../../daemon/cluster.ts";
 import { whereIs } from "../../host/addresses.ts";
@@ -15,26 +16,40 @@ import { nicAddresses, nics } from "./nics.ts";
 import { testUdpPorts } from "./port-test.ts";
 import type { UdpPort, UdpPorts } from "./udp-ports.ts";
 
-/** `addresses` returns this host's current ones in the cluster. A host with free ports gets no connections from other machines. */
-export function portableClusterIo(link: LoopbackLink, udp: UdpPorts, addresses: () => readonly string[], hasFreePorts: boolean): ClusterIo {
+export interface HostKind {
+  /** Whether it leaves the standard ports to others. It then gets no connections from other machines. */
+  readonly hasFreePorts: boolean;
+  /** Whether its state ends with its process: see src/cluster/short-lived.ts. Absent: it doesn't. */
+  readonly isShortLived?: boolean;
+}
+
+/** `addresses` returns this host's current ones in the cluster. */
+export function portableClusterIo(link: LoopbackLink, udp: UdpPorts, addresses: () => readonly string[], kind: HostKind): ClusterIo {
+  const { hasFreePorts, isShortLived } = kind;
   const isLocal = (): boolean => addresses().some(isOnLoopback);
   return {
     // macOS gives Wi-Fi a random MAC address under an ordinary name, so MACs don't identify the machine.
     machine: machineWith(process.platform === "linux" ? nics().map(({ name, mac }) => ({ name, mac, kind: "" })) : []),
-    features: [...FEATURES.filter(({ name }) => name !== SECOND_PORT), PORTABLE_FEATURE],
+    features: [...FEATURES.filter(({ name }) => name !== SECOND_PORT), PORTABLE_FEATURE, ...(isShortLived ? [SHORT_LIVED_FEATURE] : [])],
     probeUdpPorts: (options) => testUdpPorts(udp, options),
     isOwnAddress: (address) => (isOnLoopback(address) ? address === link.address : isOwnAddress(address)),
     whereIs: async (address) => (address === link.address ? "here" : await whereIs(address, nicAddresses)),
     otherAddresses: (chosen) => (isLocal() ? [] : addressesBeside(chosen)),
     completeWire(common) {
       const wire = { ...common, probes: { ...common.probes!, open: probePort(udp) } };
-      const onNic: ClusterWire = hasFreePorts ? { ...wire, listen: (options) => wire.listen({ ...options, port: 0 }) } : wire;
+      const onNic: ClusterWire = hasFreePorts ? onFreePorts(wire) : wire;
       const onLink = loopbackWire(wire);
       // The host chooses between them when it enters a cluster.
       return new Proxy(onNic, { get: (_, name: keyof ClusterWire) => (isLocal() ? onLink : onNic)[name] });
     },
   };
 }
+
+const onFreePorts = (wire: ClusterWire): ClusterWire => ({
+  ...wire,
+  listen: (options) => wire.listen({ ...options, port: 0 }),
+  findReach: (request) => wire.findReach!({ ...request, hasFreePorts: true }),
+});
 
 function loopbackWire(wire: ClusterWire): ClusterWire {
   const routed =
