@@ -23,7 +23,7 @@ export interface Host extends Omit<Weft, "close">, AsyncDisposable {
    * stream replaces whatever was connected to the NIC.
    */
   openFrames(sandbox: string, network?: string): Promise<Duplex>;
-  /** Stops the host. Until then, it keeps the process alive. */
+  /** Stops the host. Until then, it keeps the process alive. A host without `stateDir` also leaves its cluster. */
   close(): Promise<void>;
 }
 
@@ -59,8 +59,11 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
     const to = { write: (line: string) => process.stderr.write(line) };
     const log = createLogger({ level: config.log.level, format: config.log.format ?? undefined, to });
     teardown = new Teardown(log);
-    const startup = { config, log, teardown, hasFreePorts, stopping: () => closed !== undefined };
+    const isShortLived = options.stateDir === undefined;
+    const startup = { config, log, teardown, hasFreePorts, isShortLived, stopping: () => closed !== undefined };
     const host = await jobOwner.run(startup, () => bringUpPortable(startup));
+    // Nothing is logged by default, and the program would only see that its connections fail.
+    host.cluster.onRemoved = () => process.emitWarning(`host ${config.nodeName}: ${host.cluster.whyRemoved?.message}`, "WeftWarning");
     const api = await connect({ socket: config.socket });
     teardown.push("the program's calls", () => api.close());
     teardown.push("programs", () => host.programs.closeAll());

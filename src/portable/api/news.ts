@@ -9,7 +9,7 @@ const WAIT_MS = 2_000;
 
 type Objects = Pick<Controller, "networks" | "services" | "events">;
 
-export function waitingForNews(handlers: AllHandlers, controller: Objects, cluster: Pick<Cluster, "self">): AllHandlers {
+export function waitingForNews(handlers: AllHandlers, controller: Objects, cluster: Pick<Cluster, "self" | "whyRemoved">): AllHandlers {
   async function arrived(networks: readonly string[], service: string | null | undefined): Promise<void> {
     const areKnown = async (): Promise<boolean> => {
       try {
@@ -21,6 +21,7 @@ export function waitingForNews(handlers: AllHandlers, controller: Objects, clust
       }
     };
     if (cluster.self === null || (await areKnown())) return;
+    if (cluster.whyRemoved !== null) throw cluster.whyRemoved;
     const late = new AbortController();
     const timer = setTimeout(() => late.abort(), WAIT_MS);
     try {

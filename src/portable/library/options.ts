@@ -9,7 +9,10 @@ import { portableConfig } from "../../config/portable.ts";
 export interface HostOptions {
   /** Its name in a cluster. Default: the machine's, with a random suffix if the state is temporary. */
   readonly name?: string | undefined;
-  /** A folder that keeps its networks and its membership. Default: a temporary one, which `close` removes. */
+  /**
+   * A folder that keeps its networks and its membership. Default: a temporary one, which `close` removes. The host is then short-lived: it
+   * leaves its cluster when it is closed, and managers remove it after a crash.
+   */
   readonly stateDir?: string | undefined;
   /** Settings of the daemon, by their paths: `{ "log.level": "info" }`. Without that one, nothing is logged. */
   readonly settings?: Readonly<Record<string, unknown>> | undefined;
