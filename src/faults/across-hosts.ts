@@ -7,10 +7,12 @@
 //        ─ end ───────────>
 //
 // If a host has ended the fault by itself, or doesn't answer for 5 s, its home ends it everywhere. An open connection would take half a
-// minute to report a cut link, and a failed test shouldn't leave a broken network behind.
+// minute to report a cut link, and a failed test shouldn't leave a broken network behind. A host that has left the cluster no longer
+// counts, so a test can close a host during a partition.
 import { pause, systemTimers, within } from "../base/clock.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import type { Selector } from "../records/policies.ts";
+import { OF_HOST } from "./hits.ts";
 import type { Found } from "./labels.ts";
 import type { FaultRequest } from "./request.ts";
 
@@ -21,7 +23,7 @@ export const SILENCE_MS = 5000;
 const FAREWELL_MS = 1000;
 /** Another host learns of a new sandbox a moment later. */
 const ROWS_MS = 3000;
-const RETRY_MS = 100;
+const RETRY_MS = 20;
 
 /** The request to another host. */
 export interface FaultOrder {
@@ -55,9 +57,12 @@ export interface OtherHosts {
   whyUnreachable(): string | null;
   /** Connects to the host with this id. Throws if it can't be reached, or doesn't support such faults. */
   connect(node: string): Promise<FaultLink>;
+  /** Reports whether the host with this id is no longer a member. Absent: that is unknown. */
+  hasLeft?(node: string): boolean;
 }
 
 interface Held {
+  readonly node: string;
   readonly name: string;
   readonly link: FaultLink;
   heardMs: number;
@@ -101,10 +106,22 @@ async function onceKnown(begin: () => Promise<void>): Promise<void> {
   }
 }
 
+/**
+ * Waits until the host knows these sandboxes of other hosts, or their packets would pass there for a moment. A trial succeeds as soon as
+ * any two sandboxes can talk, so each gets its own. The fault doesn't fail for one that stays unknown, because it may have been removed.
+ */
+async function awaitSandboxes({ name: host, link }: Held, order: FaultOrder, names: readonly string[]): Promise<void> {
+  const trials = names.map((name) => {
+    const request = { ...order.request, from: [{ name }], to: [{ name: OF_HOST + host }] };
+    return onceKnown(() => link.begin({ ...order, request }, true));
+  });
+  await Promise.allSettled(trials);
+}
+
 /** A fault on other hosts. */
 export class FaultElsewhere {
   readonly #id: string;
-  readonly #hosts: readonly Held[];
+  #hosts: readonly Held[];
   #timer: NodeJS.Timeout | undefined;
 
   private constructor(id: string, hosts: readonly Held[]) {
@@ -118,14 +135,19 @@ export class FaultElsewhere {
     for (const { link } of fault.#hosts) link.close();
   }
 
-  /** Starts it on all of them, or on none. `broken` is called with the reason if it has to end. */
+  /**
+   * Starts it on all of them, or on none. `partners` returns the sandboxes that a host must know first. `broken` is called with the reason
+   * if it has to end.
+   */
   static async begin(
     order: FaultOrder,
     hosts: ReadonlyMap<string, string>,
     others: OtherHosts,
+    partners: (node: string) => readonly string[],
     broken: (reason: string) => void,
   ): Promise<FaultElsewhere> {
     const fault = await FaultElsewhere.#connect(order, hosts, others);
+    await Promise.all(fault.#hosts.map((host) => awaitSandboxes(host, order, partners(host.node))));
     const begun = await Promise.allSettled(
       fault.#hosts.map(({ name, link }) => link.begin(order, false).catch((error) => Promise.reject(ofHost(name, error)))),
     );
@@ -134,7 +156,7 @@ export class FaultElsewhere {
       await fault.end();
       throw failed.reason;
     }
-    fault.#timer = setInterval(() => fault.#renew(broken), RENEW_MS);
+    fault.#timer = setInterval(() => fault.#renew(others, broken), RENEW_MS);
     return fault;
   }
 
@@ -144,7 +166,7 @@ export class FaultElsewhere {
       [...hosts].map(async ([node, name]) => {
         try {
           const link = await others.connect(node);
-          held.push({ name, link, heardMs: performance.now(), full: 0n, isAsked: false });
+          held.push({ node, name, link, heardMs: performance.now(), full: 0n, isAsked: false });
           await onceKnown(() => link.begin(order, true));
         } catch (error) {
           throw ofHost(name, error);
@@ -157,7 +179,10 @@ export class FaultElsewhere {
     throw failed.reason;
   }
 
-  #renew(broken: (reason: string) => void): void {
+  #renew(others: OtherHosts, broken: (reason: string) => void): void {
+    const left = this.#hosts.filter(({ node }) => others.hasLeft?.(node));
+    for (const { link } of left) link.close();
+    this.#hosts = this.#hosts.filter((host) => !left.includes(host));
     for (const host of this.#hosts) {
       if (performance.now() - host.heardMs > SILENCE_MS) broken(`host ${host.name} hasn't answered for ${SILENCE_MS / 1000} s`);
       else if (!host.isAsked) void this.#ask(host, broken);

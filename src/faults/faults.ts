@@ -21,7 +21,7 @@ import { FaultElsewhere, type FaultOrder, findElsewhere, type OtherHosts } from 
 import { type Addresses, NO_ADDRESSES } from "./addresses.ts";
 import { checkEnds, notesOf } from "./check.ts";
 import { type Connection, cuts } from "./cuts.ts";
-import { doTalk, type Hits, hitsOf, type PlacedStation, type Side, spelled, withHosts } from "./hits.ts";
+import { doTalk, type Hits, hitsOf, type PlacedStation, partnersOf, type Side, spelled, withHosts } from "./hits.ts";
 import { byLabels, checkLabels, type Found, foundHere, unlabelled, withNames } from "./labels.ts";
 import { withinProjects } from "./projects.ts";
 import { checkEffect, type FaultRequest, LONGEST_MS } from "./request.ts";
@@ -180,7 +180,8 @@ export class Faults {
     if (nodes.size === 0) return await this.#begin({ ...planned, id }, null);
     const order = { id: `${others.self}/${id}`, home: others.self, request };
     const broken = (reason: string): void => void this.#end([id], reason);
-    const elsewhere = await FaultElsewhere.begin(order, nodes, others, broken);
+    const stations = this.#stations();
+    const elsewhere = await FaultElsewhere.begin(order, nodes, others, (node) => partnersOf(request, stations, node), broken);
     try {
       return await this.#begin({ ...planned, id }, elsewhere);
     } catch (error) {

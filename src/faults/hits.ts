@@ -130,6 +130,16 @@ export function hitsOf({ from, to }: Ends, inside: readonly PlacedStation[]): Hi
   };
 }
 
+/** The names of the selected sandboxes on other hosts that can exchange packets with the other side's on the host with this id. */
+export function partnersOf({ from, to }: Ends, all: readonly PlacedStation[], node: string): string[] {
+  const isThere = ({ elsewhere }: PlacedStation): boolean => elsewhere?.node === node;
+  const facing = (side: readonly PlacedStation[], other: readonly PlacedStation[]): PlacedStation[] =>
+    side.filter((one) => !isThere(one)).filter(talksTo(other.filter(isThere)));
+  const senders = selected(from, all);
+  const receivers = selected(to, all);
+  return namesOf([...facing(senders, receivers), ...facing(receivers, senders)]);
+}
+
 /** "api", "app=web" */
 export const textOf = ({ name, labels = {}, expressions = [] }: Selector): string =>
   [...(name ? [name] : []), ...labelWords(labels), ...expressions.map(({ key }) => key)].join(" ");
