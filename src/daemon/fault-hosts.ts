@@ -28,6 +28,7 @@ export function otherHosts(cluster: Cluster, nodeName: () => string): OtherHosts
       const names = managers.map(({ name }) => name).join(", ");
       return `only managers can inject faults across hosts: run the command on a manager${names && ` (${names})`}`;
     },
+    hasLeft: (id) => cluster.node(id) === undefined,
     async connect(id) {
       const node = cluster.node(id);
       if (node === undefined) throw unavailable("it has left the cluster");

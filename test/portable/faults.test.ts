@@ -1,5 +1,6 @@
 // Faults between embedded hosts, through the library. No test waits after a call: each fault must be in effect when it returns.
 import { expect, it, vi } from "vitest";
+import { SILENCE_MS } from "../../src/faults/across-hosts.ts";
 import { cluster, type Machine, machine } from "../support/portable/hosts.ts";
 
 /** How long a test waits for what shouldn't arrive. */
@@ -48,4 +49,17 @@ it("cuts, loses and delays the packets of sandboxes, services and hosts, and hea
   await lossy.heal();
   expect((await b.fault.list()).faults).toEqual([]);
   await expect(b.fault.add({ from: [{ name: "one" }], to: [{ name: "two" }], cut: true })).rejects.toThrow(/on a manager \(a\)/);
+});
+
+it("affects a sandbox of the call before, and outlasts a host that is closed", async () => {
+  const { a, b, c, web, one } = await threeHosts();
+  await c.sandbox.create({ name: "late", machine: {}, attachments: [{ network: "lab" }] });
+  const partition = await a.fault.add({ from: [{ name: "host:b" }], to: [{ name: "host:a" }, { name: "host:c" }], both: true, cut: true });
+  expect((await b.fault.list()).faults[0]!.to).toEqual(["late", "two", "web"]);
+  await c.close();
+  // Without an answer from c, the fault would end after this time.
+  expect(await web.ping(one.address, SILENCE_MS + 2000)).toBeNull();
+  expect(await isLost(web, one)).toBe(true);
+  await partition.heal();
+  expect(await reaches(web, one)).toBe(true);
 });
