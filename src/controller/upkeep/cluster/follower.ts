@@ -97,6 +97,7 @@ export class ClusterFollower {
     for (const id of networks) due.networks.add(id);
     for (const [id, { before, after }] of nodes) {
       const isSelf = id === cluster?.self?.id;
+      if (before !== null && after === null) this.#keys.removed(before);
       if (isReachedAnew(before, after)) {
         due.hosts = true;
         due.all ||= isSelf;
@@ -228,6 +229,7 @@ export class ClusterFollower {
     const { drivers, remoteEndpoints, state } = this.#context;
     if (cluster.networks() === null) return this.#keys.keep(cluster);
     const keyed = new Set(await this.#keys.follow(cluster));
+    await this.#keys.forgetDeparted();
     if (due.all || due.hosts || due.networks.size + keyed.size > 0) {
       await settleRest(this.#context);
       await attempt(this.#context, "setting the routes to other hosts' ranges", () => this.#context.ranges.apply());

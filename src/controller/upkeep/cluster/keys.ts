@@ -65,6 +65,8 @@ export class PairKeys {
   /** Since when keys aren't needed, by address. */
   readonly #unneededMs = new Map<string, number>();
   readonly #greetings = new Set<Promise<void>>();
+  /** The exchange keys of short-lived hosts that were removed, by address. */
+  readonly #departed = new Map<string, string>();
   #isOver = false;
 
   constructor(context: Context) {
@@ -94,6 +96,23 @@ export class PairKeys {
     );
     if (hasChanged) cluster.pathsChanged();
     return [...gone, ...added];
+  }
+
+  /** Notes that a host was removed from the cluster. */
+  removed(node: NodeRow): void {
+    const address = node.isShortLived ? vtepAddress(this.#context, node, true) : null;
+    if (address !== null) this.#departed.set(address, node.exchangeKey);
+  }
+
+  /** Call this after `follow`. A pair's place in its ring of keys outlasts the keys, but short-lived hosts never come back. */
+  async forgetDeparted(): Promise<void> {
+    const context = this.#context;
+    for (const [address, exchangeKey] of [...this.#departed]) {
+      // It was removed during this step, and the next one removes its keys.
+      if (context.state.clusterPeers.get(address) === exchangeKey) continue;
+      this.#departed.delete(address);
+      await attempt(context, "forgetting the keys of a short-lived host", async () => await context.keys?.forgetPeer?.(address));
+    }
   }
 
   /** Keeps the stored keys. Until a manager has answered since the start, the copy of the rows may be older than they are. */
