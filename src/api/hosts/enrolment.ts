@@ -26,10 +26,10 @@ export function enrolmentHandlers(options: Options): Handlers<typeof BETWEEN.enr
       serving().checkToken(secret);
       return { admission: JSON.stringify(await serving().admit(joinRequestOf(secret, host))) };
     },
-    async Knock({ secret, port, word }, { connection }) {
+    async Knock({ secret, port, word, roaming }, { connection }) {
       serving().checkToken(secret);
       const address = addressOfPeer(connection.getPeer());
-      await sendProbe(address, port, word);
+      if (!roaming) await sendProbe(address, port, word);
       const host = answers.locating === undefined ? "" : JSON.stringify(answers.locating.self());
       const onlyEncrypted = ![...serving().replica.networks.values()].some(usesPlainVxlan);
       return {

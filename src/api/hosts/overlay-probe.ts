@@ -31,6 +31,28 @@ const AHEAD_MS = 300;
 export const probeTimes = (isFirst: boolean): Pick<UdpProbeOptions, "leastMs" | "mostMs"> =>
   isFirst ? { leastMs: LEAST_MS + AHEAD_MS, mostMs: MOST_MS + AHEAD_MS } : { leastMs: LEAST_MS, mostMs: MOST_MS };
 
+/** How long a host that doesn't listen sends, before it checks whether the other host has answered. */
+const BURST_MS = 50;
+
+/** For a host that needs no open ports: sends the word until the other host has answered. Returns null if this process can't send it. */
+export async function sendUntil(
+  { probeUdpPorts }: OverlayProbing,
+  what: Pick<UdpProbeOptions, "from" | "to" | "word" | "ports" | "sourcePorts">,
+  answer: Promise<unknown>,
+): Promise<readonly number[] | null> {
+  let isAnswered = false;
+  const end = (): void => {
+    isAnswered = true;
+  };
+  answer.then(end, end);
+  try {
+    while (!isAnswered) await probeUdpPorts({ ...what, ownPorts: [], leastMs: BURST_MS, mostMs: BURST_MS });
+    return [];
+  } catch {
+    return null;
+  }
+}
+
 /** Returns this host's ports that the other host reaches. Null: this process can't find out. */
 export async function heardFrom(
   { probeUdpPorts, vxlanPort, espPort }: OverlayProbing,
@@ -108,6 +130,28 @@ export async function shutForOverlays(
     for (const port of there.heard) heard.there.add(port);
   }
   return missing();
+}
+
+/**
+ * The same for a roaming host, which only needs the other host's port for ESP. `ask` makes that host listen there and on its cluster port,
+ * and it answers as soon as the word has arrived at both. Its port for VXLAN is often closed, and waiting for that would take seconds.
+ */
+export async function shutForRoaming(
+  probing: OverlayProbing,
+  own: string,
+  { address, clusterPort, name }: { readonly address: string; readonly clusterPort: number; readonly name: string },
+  word: string,
+  ask: () => Promise<Heard>,
+): Promise<Phrase[]> {
+  const { espPort } = probing;
+  const what = { from: own, to: address, word, ports: [clusterPort, espPort], sourcePorts: [randomSourcePort(), espPort] };
+  // A host that was busy for a moment gets a second chance.
+  for (let tries = 2; tries > 0; tries--) {
+    const answer = ask();
+    const [sent, { heard, able }] = await Promise.all([sendUntil(probing, what, answer), answer]);
+    if (sent === null || !able || heard.includes(espPort)) return [];
+  }
+  return shut(espPort, new Set(), `of ${name} is closed to this host`, address);
 }
 
 const shut = (port: number, heard: ReadonlySet<number>, whose: string, address: string): Phrase[] =>

@@ -90,6 +90,10 @@ export interface Probe {
   readonly ask: (port: number) => Promise<string>;
   /** Collects the addresses that the manager connected from. */
   readonly callers?: Set<string>;
+  /** Whether nothing has to arrive, because this host accepts no connections. */
+  readonly isRoaming?: boolean;
+  /** Whether this host leaves `port` to others on its machine. Only roaming hosts do. */
+  readonly hasFreePorts?: boolean;
 }
 
 export interface Probed {
@@ -102,7 +106,8 @@ export interface Probed {
 }
 
 /** Listens on the host's own ports while a manager connects to them. */
-export async function whatIsShut({ addresses, port, publicPort, word, manager, ask, callers = new Set() }: Probe): Promise<Probed> {
+export async function whatIsShut(probe: Probe): Promise<Probed> {
+  const { addresses, port, publicPort, word, manager, ask, callers = new Set(), isRoaming, hasFreePorts } = probe;
   const heard = new Set<"TCP" | "UDP">();
   const hear = (how: "TCP" | "UDP", bytes: Uint8Array, from: string): void => {
     if (!Buffer.from(word).equals(bytes)) return;
@@ -129,7 +134,7 @@ export async function whatIsShut({ addresses, port, publicPort, word, manager, a
     await once(socket, "listening");
   };
   try {
-    for (const address of own) {
+    for (const address of hasFreePorts ? [] : own) {
       await open(address).catch((error: NodeJS.ErrnoException) => {
         // A new IPv6 address can't be used while duplicate address detection runs (RFC 4862), so no call comes from there either.
         if (addresses.includes(address) || error.code !== "EADDRNOTAVAIL") throw error;
@@ -142,6 +147,7 @@ export async function whatIsShut({ addresses, port, publicPort, word, manager, a
         const text = `manager ${manager} sees this host at ${seen}, not at ${addresses.join(" or ")}: set that address with --advertise-address`;
         return { seen, isTranslated: false, shut: [text] };
       }
+      if (isRoaming) return { seen, isTranslated, shut: [] };
       if (!isTranslated) asked = port;
       for (let waited = 0; heard.size < 2 && waited < ARRIVAL_MS; waited += 20) await wait(20);
       // Most NATs let nothing in, and their hosts shouldn't wait for that.

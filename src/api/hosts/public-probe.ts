@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import type { PublicAddress } from "../../cluster/rows.ts";
 import { randomSourcePort } from "../../net/source-ports.ts";
 import { isIpv6 } from "../../net/text.ts";
-import { type Heard, type OverlayProbing, probeTimes } from "./overlay-probe.ts";
+import { type Heard, type OverlayProbing, probeTimes, sendUntil } from "./overlay-probe.ts";
 
 /** What the calling host asks of the other. */
 export interface PublicProbe {
@@ -39,6 +39,8 @@ async function exchange(
   return await probing
     .probeUdpPorts({
       ...{ from: own.address, to, word, ports, ...probeTimes(isFirst) },
+      // A host that only listens is done as soon as the word has arrived.
+      ...(ports.length === 0 && { leastMs: 0 }),
       sourcePorts: ports.map(() => randomSourcePort()),
       ownPorts: probe.listens ? [own.port, probing.espPort] : [],
     })
@@ -83,7 +85,11 @@ export async function shutAtPublic(
   };
   // A host that was busy for a moment gets a second chance.
   for (let tries = 2; tries > 0 && missing().length > 0; tries--) {
-    const [here, there] = await Promise.all([exchange(probing, own, other.address, word, probes.here, true), ask(word, probes.there)]);
+    const answer = ask(word, probes.there);
+    const { ports, listens } = probes.here;
+    const sent = { from: own.address, to: other.address, word, ports, sourcePorts: ports.map(() => randomSourcePort()) };
+    const ownPart = listens ? exchange(probing, own, other.address, word, probes.here, true) : sendUntil(probing, sent, answer);
+    const [here, there] = await Promise.all([ownPart, answer]);
     if (here === null || !there.able) return [];
     for (const port of here) heard.here.add(port);
     for (const port of there.heard) heard.there.add(port);

@@ -17,7 +17,7 @@ import { bracketed, isIpv6 } from "../../net/text.ts";
 import { isAnswered } from "../../trust/is-answered.ts";
 import { Caller } from "./caller.ts";
 import { currentHostOf } from "./messages.ts";
-import { type OverlayProbing, shutForOverlays, whyNoCommonFamily } from "./overlay-probe.ts";
+import { type OverlayProbing, shutForOverlays, shutForRoaming, whyNoCommonFamily } from "./overlay-probe.ts";
 import { type Probed, whatIsShut } from "./port-probe.ts";
 import { shutAtPublic } from "./public-probe.ts";
 
@@ -36,18 +36,20 @@ interface Knocked extends Probed {
   readonly callers: ReadonlySet<string>;
 }
 
-async function knock({ manager, authority, secret, addresses, port, advertised }: ReachRequest): Promise<Knocked> {
+async function knock(request: ReachRequest): Promise<Knocked> {
+  const { manager, authority, secret, addresses, port, advertised, isRoaming, hasFreePorts = false } = request;
   const caller = new Caller(manager, () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES);
   const callers = new Set<string>();
   let other = { addresses: [] as readonly string[], vxlanPort: 0, host: "", onlyEncrypted: false };
   try {
     const ask = async (at: number): Promise<string> => {
-      const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port: at, word });
+      const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port: at, word, roaming: isRoaming });
       other = rest;
       return address;
     };
-    const probed = await whatIsShut({ addresses, port, publicPort: advertised?.clusterPort, word, manager, ask, callers });
+    const publicPort = advertised?.clusterPort;
+    const probed = await whatIsShut({ addresses, port, publicPort, word, manager, ask, callers, isRoaming, hasFreePorts });
     return { ...probed, ...other, host: currentHostOf(other.host), callers };
   } finally {
     caller.close();
@@ -178,16 +180,24 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
   const kinds = knocked.onlyEncrypted || isRoaming ? (["encrypted"] as const) : (["plain", "encrypted"] as const);
   const needs = { here: isRoaming ? [] : kinds, there: kinds };
   const remedy = knocked.host === null ? UPGRADE : BY_PUBLIC;
+  // Managers that don't know public addresses can't only listen.
+  const onlySends = isRoaming && knocked.host !== null;
+  const probe = onlySends ? { publicProbe: { ports: [], listens: true } } : { vxlanPort: probing.vxlanPort };
+  const name = `manager ${address}`;
   try {
     const ask = async () =>
-      await direct.call("enrolment", "Hail", { secret, word, vxlanPort: probing.vxlanPort }).catch((error: Error) => {
+      await direct.call("enrolment", "Hail", { secret, word, ...probe }).catch((error: Error) => {
         const isAway = error instanceof WeftError && error.code === "UNAVAILABLE" && !manager.startsWith(`${bracketed(address)}:`);
         if (!isAway) throw error;
         throw unavailable(
           `this host reaches the manager at ${manager}, but not at ${address}, where the cluster has it (${error.message}): the manager is behind a NAT or a firewall. ${remedy}, or allow TCP and UDP to ${address}`,
         );
       });
-    const { here, there } = await shutForOverlays(probing, own, { address, vxlanPort, name: `manager ${address}` }, word, needs, ask);
+    if (onlySends) {
+      const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask);
+      return { shut: closed.map((one) => render(one)), isRoaming };
+    }
+    const { here, there } = await shutForOverlays(probing, own, { address, vxlanPort, name }, word, needs, ask);
     // Without a NAT, the manager connects from an address that it has in the cluster.
     const [translated] = knocked.addresses.some((one) => callers.has(one)) ? [] : callers;
     if (here.length === 0 || translated === undefined) return { shut: [...here, ...there].map((one) => render(one)), isRoaming };
