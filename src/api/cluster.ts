@@ -116,6 +116,7 @@ const nodeMessage = ({
   relays: node.relays ?? false,
   deploy: mayDeploy(node) ? "on" : "off",
   admitted: admittedTo(node),
+  shortLived: node.isShortLived ?? false,
 });
 
 export const clusterStatusMessage = (status: ClusterStatus): ClusterStatusResponse => ({

@@ -94,9 +94,11 @@ async function askHost({ id, place, identity, isAway }: CalledHost): Promise<rea
 
 /** The diagnostics of all hosts. One that several hosts report is listed once. `own`: this host's. */
 export async function ofCluster(hosts: readonly CalledHost[], own: readonly Message[], names: Names, ask = askHost): Promise<Message[]> {
-  const unasked = ({ name }: CalledHost, error: Error): Shown[] => [
-    show(diagnostic("host-unasked", name)`its warnings are unknown: ${error}; ${remedy`run ${command("weft status")} there`}`, names),
-  ];
+  const unasked = ({ name, isShortLived }: CalledHost, error: Error): Shown[] => {
+    if (isShortLived) return [];
+    const advice = remedy`run ${command("weft status")} there`;
+    return [show(diagnostic("host-unasked", name)`its warnings are unknown: ${error}; ${advice}`, names)];
+  };
   const answers = await Promise.all(hosts.map((host) => (host.isSelf ? own : ask(host).catch((error: Error) => unasked(host, error)))));
   const merged = new Map<string, Message>();
   for (const [at, answer] of answers.entries()) {

@@ -26,7 +26,8 @@ interface Sources {
 
 /** A host that is down can't report that itself. Null: the errors are unknown. */
 export function troublesOf({ monitor, cluster }: Pick<Sources, "monitor" | "cluster">): Trouble[] | null {
-  const down = (cluster.self === null ? [] : cluster.nodes()).filter(({ state }) => state === "down" || state === "unknown");
+  const lasting = (cluster.self === null ? [] : cluster.nodes()).filter(({ node }) => !node.isShortLived);
+  const down = lasting.filter(({ state }) => state === "down" || state === "unknown");
   const ofHosts = down.map(({ node: { name } }) => {
     const text = `host ${name} doesn't answer`;
     return { code: "host-down", subject: name, text, message: `${text}: start it, or run \`weft node rm --force ${name}\` if it is gone` };

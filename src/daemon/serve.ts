@@ -64,7 +64,8 @@ function clusterFigures(cluster: ClusterAdmin): ClusterFigures | null {
   const { state, revision, currentAt } = cluster.status();
   if (state === "alone") return null;
   const nodes = { ready: 0, suspect: 0, down: 0, unreachable: 0, unknown: 0 };
-  for (const node of cluster.nodes()) nodes[node.state]++;
+  // A short-lived host that is gone mustn't raise an alert.
+  for (const { node, state } of cluster.nodes()) if (state === "ready" || !node.isShortLived) nodes[state]++;
   return { nodes, revision, behindS: currentAt === "" ? Number.POSITIVE_INFINITY : Math.max(0, Date.now() - Date.parse(currentAt)) / 1000 };
 }
 

@@ -47,7 +47,7 @@ export async function askHosts<T extends object>(context: Context, question: Que
     const stored = inUse && question.ofRow(inUse);
     const isAsked = isUp(node) && (stored === null || ((hosts.length <= CONFIRMED_MAX || question.objects(stored)) && confirmations-- > 0));
     const answer = (isAsked ? await ask(context, node, question, stored === null ? ANSWER_MS : CONFIRM_MS) : null) ?? stored;
-    if (answer === null) unknown.add(node.name);
+    if (answer === null && !node.isShortLived) unknown.add(node.name);
     return answer === null ? [] : [{ host: node.name, answer }];
   });
   return (await Promise.all(answers)).flat();

@@ -69,13 +69,13 @@ export function roamingWarning(context: Pick<PlanContext, "cluster" | "drivers">
   return encryptionNeeded`network ${network.name} can't reach other hosts from here: it isn't encrypted, and only encrypted networks ${barrier}. ${remedy`Create it again with ${option("encrypted", "")}`}`;
 }
 
-/** The names of the hosts that only encrypted networks reach from here. */
+/** The names of the hosts that only encrypted networks reach from here. Short-lived hosts only warn of that themselves. */
 export function unreachedHosts(context: UnderlayContext): string[] {
   const { cluster } = context;
   const [plain, encrypted] = [cluster?.distances(), cluster?.distances(true)];
   const isFar = ({ id }: ReachedHost): boolean =>
     plain?.get(id) === Number.POSITIVE_INFINITY && encrypted?.get(id) !== Number.POSITIVE_INFINITY;
-  const others = (cluster?.otherNodes() ?? []).filter((node) => !isLost(node));
+  const others = (cluster?.otherNodes() ?? []).filter((node) => !isLost(node) && !node.isShortLived);
   return others.flatMap((node) => (vtepAddress(context, node, false) === null || isFar(node) ? node.name : [])).sort();
 }
 
@@ -149,8 +149,10 @@ function isReplica(row: EndpointRow, own: ComposeNames | null): boolean {
 export function sharedNames({ cluster, state }: Pick<ViewContext, "cluster" | "state">, sandbox: Pick<SandboxRecord, "id">): Diagnostic[] {
   if (cluster === undefined || cluster.self === null) return [];
   const own = composeNamesOf(state.sandboxes.get(sandbox.id) ?? { labels: {} });
+  const isGone = ({ node }: EndpointRow): boolean =>
+    cluster.node(node)?.isShortLived === true && cluster.distances(true).get(node) === Number.POSITIVE_INFINITY;
   return state.endpointsOfSandbox(sandbox.id).flatMap(({ networkId, name }) => {
-    const other = rowsWithName(cluster, networkId, name).findLast((row) => !isReplica(row, own));
+    const other = rowsWithName(cluster, networkId, name).findLast((row) => !isReplica(row, own) && !isGone(row));
     const host = other && cluster.node(other.node);
     const network = state.networks.get(networkId)?.name ?? networkId;
     if (host === undefined) return [];

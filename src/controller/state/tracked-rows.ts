@@ -12,7 +12,7 @@ import type { Id } from "../../records/records.ts";
 /** The fields of a host's row that say where its endpoints are. */
 const LOCATION = ["number", "addresses", "isRoaming", "public", "site", "isRemote", "vxlanPort", "features", "exchangeKey"] as const;
 /** All fields that tunnels, keys and routes are computed from. */
-const REACH = [...LOCATION, "name", "clusterPort", "relays", "mtuBytes"] as const;
+const REACH = [...LOCATION, "name", "clusterPort", "relays", "mtuBytes", "isShortLived"] as const;
 /** These decide whether a host drains, and whether it may run a front door. */
 const DUTIES = ["availability", "role", "labels"] as const;
 

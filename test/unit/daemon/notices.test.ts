@@ -23,3 +23,8 @@ it("has the errors of the status and the hosts that are down, but no warnings or
   expect(texts()).toEqual(["its certificate isn't renewed", "the disk is full", "host host2 doesn't answer"]);
   expect(troublesOf({ monitor: { last: null }, cluster })).toBeNull();
 });
+
+it("has no short-lived host", () => {
+  const nodes = () => [{ node: { name: "ci", isShortLived: true }, state: "down" }] as never;
+  expect(troublesOf({ monitor: { last: [] }, cluster: { self: { id: "", isManager: true }, nodes } })).toEqual([]);
+});
