@@ -116,12 +116,10 @@ export class Stack {
     return this.#connections;
   }
 
-  /** Takes an Ethernet frame with complete checksums. The caller may reuse its memory. */
-  receive(frame: Uint8Array): void {
+  /** Takes an Ethernet frame with complete checksums, and keeps it without a copy. */
+  receive(frame: Buffer): void {
     if (this.#closed.signal.aborted || this.#queuedBytes >= MOST_QUEUED_BYTES) return;
-    const copy = Buffer.allocUnsafe(frame.length);
-    copy.set(frame);
-    this.#queue.push(copy);
+    this.#queue.push(frame);
     this.#queuedBytes += frame.length + FRAME_OVERHEAD_BYTES;
     this.#wake();
   }
