@@ -1,12 +1,15 @@
 // The connections that guests open through a stack that is their router. A SYN isn't answered until the caller has decided, so a guest sees
-// a refusal outside as a refusal. Until then, only the SYN is kept.
+// a refusal outside as a refusal. Until then, only the SYN is kept. A router also connects to guests, in the name of any client.
+
+import { type Address, parseAddress } from "../net/address.ts";
 import { Connection } from "./connection.ts";
 import { type Connections, PASSIVE_HANDSHAKE_MS } from "./connections.ts";
-import type { Place } from "./errors.ts";
+import { type Place, socketError } from "./errors.ts";
 import { flowOf, keyOfPacket, type Packet } from "./packets.ts";
+import { Routes } from "./routes.ts";
 import { DEFAULT_BACKLOG } from "./server.ts";
 import { Socket } from "./socket.ts";
-import type { TcpSocket } from "./types.ts";
+import type { TcpSocket, TcpSocketOptions } from "./types.ts";
 import { placeOf, type Unbound } from "./udp.ts";
 
 export interface ConnectionRequest {
@@ -26,6 +29,25 @@ export interface GatewayOptions {
   /** Decides about a connection to any host, also to a port of the stack where nothing listens. Null or a rejection sends a reset. */
   connection(request: ConnectionRequest): Promise<Accept | null>;
   readonly datagram: Unbound;
+  /** Is called while the stack is created, with the function that connects to guests. */
+  ready?(connect: ConnectFrom): void;
+}
+
+/** Connects from any address to the address of a guest on the link. */
+export type ConnectFrom = (source: string, destination: Place, options?: TcpSocketOptions) => TcpSocket;
+
+/** Makes a new connection use this address. */
+class FixedSource extends Routes {
+  readonly #source: Address;
+
+  constructor(source: Address) {
+    super([], []);
+    this.#source = source;
+  }
+
+  override sourceFor(): Address {
+    return this.#source;
+  }
 }
 
 export class Gateway {
@@ -41,6 +63,7 @@ export class Gateway {
     this.#connections = connections;
     this.#stackClosed = stackClosed;
     this.#options = options;
+    options.ready?.((source, destination, more = {}) => this.#connect(parseAddress(source), destination, more));
   }
 
   requested(packet: Packet): void {
@@ -57,6 +80,23 @@ export class Gateway {
 
   close(): void {
     for (const abort of this.#undecided.values()) abort();
+  }
+
+  #connect(source: Address, destination: Place, options: TcpSocketOptions): TcpSocket {
+    const { link } = this.#connections;
+    const { routes } = link;
+    const address = parseAddress(destination.address);
+    const socket = new Socket(this.#connections, this.#stackClosed, options);
+    if (address.family !== source.family || !link.maySendFrom(source)) {
+      return socket.destroy(socketError("connect", "EADDRNOTAVAIL", destination));
+    }
+    // Without a route, the socket fails as any other does.
+    if (routes.nextHop(address) !== undefined) link.routes = new FixedSource(source);
+    try {
+      return socket.connect(destination.port, destination.address);
+    } finally {
+      link.routes = routes;
+    }
   }
 
   async #decide(key: string, syn: Packet): Promise<void> {
