@@ -5,6 +5,7 @@
 // requests before they are ready. After a status of 4xx, it is asked by address too, so a new domain can't make members unhealthy.
 import { request } from "node:http";
 import { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { bracketed } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import type { MemberCheck } from "../records/domains.ts";
@@ -19,18 +20,27 @@ type Headers = Readonly<Record<string, string>>;
 
 const isGood = (status: number): boolean => status >= 200 && status < 400;
 
+/** Resolves when the member has accepted a connection from within its namespace. */
+export type Connect = (namespacePath: string, address: string, port: number, withinMs: number) => Promise<Duplex>;
+
+/** The probe of the Linux daemon. */
 export function healthProbe(native: Connector): HealthProbe {
+  return probeWith(async (namespacePath, address, port, withinMs) => {
+    const fd = await native.connectTcp(namespacePath, address, port, withinMs).catch((error: Error) => {
+      // Users know the member by its name, not by the path of its namespace.
+      throw new Error(error.message.replace(` in ${namespacePath}`, ""), { cause: error });
+    });
+    return new Socket({ fd });
+  });
+}
+
+/** Returns a probe that opens its connections with this function. */
+export function probeWith(connectTo: Connect): HealthProbe {
   return async (namespacePath, address, check) => {
     const { protocol, port, site, timeoutMs } = check;
     const endMs = performance.now() + timeoutMs;
     const leftMs = (): number => Math.max(Math.ceil(endMs - performance.now()), 1);
-    const connect = async (withinMs: number): Promise<Socket> => {
-      const fd = await native.connectTcp(namespacePath, address, port, withinMs).catch((error: Error) => {
-        // Users know the member by its name, not by the path of its namespace.
-        throw new Error(error.message.replace(` in ${namespacePath}`, ""), { cause: error });
-      });
-      return new Socket({ fd });
-    };
+    const connect = (withinMs: number): Promise<Duplex> => connectTo(namespacePath, address, port, withinMs);
     const first = await connect(timeoutMs);
     if (protocol === "tcp") return void first.destroy();
     const byAddress = { host: `${bracketed(address)}:${port}` };
@@ -43,7 +53,7 @@ export function healthProbe(native: Connector): HealthProbe {
 }
 
 /** Returns the status, and closes the socket. */
-async function askHttp(plain: Socket, { path, site, timeoutMs }: MemberCheck, given: Headers, leftMs: number): Promise<number> {
+async function askHttp(plain: Duplex, { path, site, timeoutMs }: MemberCheck, given: Headers, leftMs: number): Promise<number> {
   // Node's module for TLS would delay each start.
   const tls = site?.isTls ? process.getBuiltinModule("node:tls") : undefined;
   const socket = tls?.connect({ socket: plain, servername: site!.name, rejectUnauthorized: false }) ?? plain;

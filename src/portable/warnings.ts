@@ -5,10 +5,11 @@ import type { Controller } from "../controller/controller.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
+import { hasTcp } from "./stations/sockets.ts";
 
 /** Returns what the service asks of its members in vain. */
 const unsupported = ({ health, sleep, labels }: ServiceRecord): string[] => [
-  ...(health ? ["get no connections, because their health isn't checked"] : []),
+  ...(health && !hasTcp() ? ["get no connections, because this build has no TCP module to check their health"] : []),
   ...(sleep ? ["never sleep"] : []),
   ...SETTING_LABELS.flatMap((label) => (label in labels ? `ignore ${label}` : [])),
 ];

@@ -158,7 +158,6 @@ it("refuses the fields that it would have to ignore, and changes nothing", async
   await api.sandbox.create({ name: "vm", ...vm });
   const publish = [{ protocol: "tcp", hostPortFirst: 8080 }];
   const service = { name: "new", networks: [{ network: "lab" }] };
-  const health = { protocol: "tcp", port: 80 };
   const state = async () => await Promise.all([api.network.list(), api.sandbox.list(), api.service.list()]);
   const before = await state();
   for (const call of [
@@ -178,10 +177,8 @@ it("refuses the fields that it would have to ignore, and changes nothing", async
     () => api.sandbox.create({ ...vm, dns: { servers: ["192.0.2.1"] } }),
     () => api.sandbox.update({ sandbox: "vm", publishAdd: publish }),
     () => api.service.create({ ...service, publish }),
-    () => api.service.create({ ...service, health }),
     () => api.service.create({ ...service, sleep: {} }),
     () => api.service.create({ ...service, domains: [{ name: "example.org" }] }),
-    () => api.service.update({ service: "web", health }),
     () => api.node.setObservation({ on: true }),
     () => api.cluster.init({ store: {} }),
   ])

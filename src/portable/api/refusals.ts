@@ -5,6 +5,7 @@ import type { AllHandlers } from "../../api/server.ts";
 import { forbidden, orNull } from "../../base/errors.ts";
 import type { Controller } from "../../controller/controller.ts";
 import { SETTING_LABELS } from "../../records/settings.ts";
+import { compiledModule } from "../../tcp/module.ts";
 
 type RequestOf<Handler> = Handler extends (request: infer Request, ...rest: never[]) => unknown ? Request : never;
 
@@ -28,7 +29,8 @@ export const refuseDomains = (): never => refuse("serve domains", "Caddy needs a
 const refusePorts = (): never => refuse("publish ports", "it has no NAT", "publish them on a host with the Linux daemon");
 const refuseExposure = (): never => refuse("route a network for other machines", "only root can change routes");
 const refuseEtcd = (): never => refuse("keep a cluster in etcd", "that is for managers on Linux", "leave out the store");
-const refuseHealth = (): never => refuse("check the health of members", "it opens no TCP connections to them", "leave out the check");
+/** Throws the message that says what to install, if this build lacks the TCP module. */
+const requireTcp = (): void => void compiledModule();
 const refusePrograms = (): never =>
   refuse(
     "run programs or containers",
@@ -54,7 +56,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
   };
   const checkMembership = (reference: string | null | undefined): void => {
     const found = controller.services.summarize().find(({ service }) => [service.name, service.id].includes(reference ?? ""));
-    if (found?.service.health) refuseHealth();
+    if (found?.service.health) requireTcp();
   };
   return {
     network: {
@@ -134,6 +136,6 @@ function checkService({ publish, domains, passwords, auth, sleep, health, labels
   if (domains.length > 0 || Object.keys(passwords).length > 0 || auth) refuseDomains();
   if (sleep !== null) refuse("let members sleep", "it can't count their clients", `leave out --sleep, or ${ON_LINUX}`);
   if (publish.length > 0) refusePorts();
-  if (health !== null) refuseHealth();
+  if (health !== null) requireTcp();
   checkLabels(labels);
 }

@@ -1,14 +1,16 @@
 // A network interface in memory, where the Linux daemon has a TAP: a gateway of this host, or the interface that serves a machine. It
-// answers ARP, neighbour solicitations and pings itself, as the kernel would, and passes other frames to its listeners.
+// answers ARP, neighbour solicitations and pings itself, as the kernel would, and passes other frames to its sockets and its listeners.
 import type { TapPortDeclaration } from "../../datapath/declarations.ts";
 import { addressBytes, formatAddress } from "../../net/address.ts";
 import { macToNumber } from "../../net/mac.ts";
 import { parseInterfaceAddress } from "../../net/prefix.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { InterfaceConfig, RouteConfig } from "../../ports/native.ts";
+import { ETHER_TYPE, ETHERNET_BYTES } from "../../tcp/packets.ts";
 import { Channel, SENT } from "../io/channel.ts";
 import { plainFrames } from "./offloads.ts";
-import { type Identity, replyTo } from "./replies.ts";
+import { type Identity, owns, replyTo } from "./replies.ts";
+import { InterfaceSockets } from "./sockets.ts";
 
 const LINK_LOCAL = 0xfe80n << 112n;
 
@@ -16,6 +18,7 @@ export class MemoryInterface extends Channel {
   readonly name: string;
   /** Each gets all frames that the interface doesn't answer itself. They run in the middle of the engine's batch, and must not throw. */
   readonly listeners = new Set<(frame: Buffer) => void>();
+  readonly sockets: InterfaceSockets = new InterfaceSockets(this);
   mac: string;
   mtuBytes: number;
   isUp = false;
@@ -45,6 +48,13 @@ export class MemoryInterface extends Channel {
       mac: Buffer.from(mac.replaceAll(":", ""), "hex"),
       addresses: this.addresses.map((text) => Buffer.from(addressBytes(parseInterfaceAddress(text).address))),
     };
+    this.sockets.follow();
+  }
+
+  /** Reports whether the frame is an IP packet for another host. */
+  isForOthers(frame: Buffer): boolean {
+    const destination = destinationOf(frame);
+    return destination !== null && !owns(this.#identity, destination);
   }
 
   /** Sends a frame to the engine. */
@@ -56,15 +66,28 @@ export class MemoryInterface extends Channel {
     for (const frame of this.isUp ? plainFrames(bytes) : []) {
       const reply = replyTo(frame, this.#identity);
       if (reply !== null) this.transmit(reply);
-      else for (const listener of this.listeners) listener(frame);
+      else this.#pass(frame);
     }
     return SENT;
   }
 
+  #pass(frame: Buffer): void {
+    this.sockets.receive(frame);
+    for (const listener of this.listeners) listener(frame);
+  }
+
   async close(): Promise<void> {
     this.listeners.clear();
+    this.sockets.close();
     this.#closed();
   }
+}
+
+/** Null: it isn't IP. */
+function destinationOf(frame: Buffer): Buffer | null {
+  const type = frame.length < ETHERNET_BYTES ? 0 : frame.readUInt16BE(12);
+  const packet = frame.subarray(ETHERNET_BYTES);
+  return type === ETHER_TYPE[4] ? packet.subarray(16, 20) : type === ETHER_TYPE[6] ? packet.subarray(24, 40) : null;
 }
 
 /** Machines only accept a link-local address as their IPv6 router. */

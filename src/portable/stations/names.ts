@@ -1,21 +1,53 @@
 // DNS for the machines of a portable daemon: the resolvers of src/dns, with queries that arrive as frames on their service interfaces.
+// Queries by UDP need no stack, so they also work in a build without the TCP module.
+
+import type { Socket } from "node:net";
 import { systemClock } from "../../base/clock.ts";
 import type { Job } from "../../base/jobs.ts";
 import type { Logger } from "../../base/log.ts";
+import { Conversation } from "../../dns/conversation.ts";
 import type { LookupLimits, NameRecords, NameService, WhereTo } from "../../dns/names.ts";
 import { HostConf } from "../../dns/resolv-conf.ts";
 import type { Resolver } from "../../dns/resolver.ts";
 import { Resolvers } from "../../dns/resolvers.ts";
 import { hostExchange } from "../../dns/transport.ts";
 import type { ChangingHost } from "../../host/host-watch.ts";
-import { datagramFrame, readDatagram, readIp } from "../../machines/frames.ts";
+import { datagramFrame, readDatagram, readIp, UDP } from "../../machines/frames.ts";
 import { SERVICE } from "../../machines/lease.ts";
+import { SERVICE_IPV4, SERVICE_MAC, SERVICE_RESOLVER_IPV6 } from "../../net/service-addresses.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
+import type { Accept } from "../../tcp/gateway.ts";
 import { nics } from "../underlay/nics.ts";
 import type { MemoryInterface } from "./interface.ts";
 import type { MemoryNamespaces } from "./namespaces.ts";
+import { type Handler, hasTcp } from "./sockets.ts";
 
 const DNS_PORT = 53;
+/** For each NIC, as on Linux. */
+const CONNECTIONS_MAX = 128;
+
+/** Accepts DNS over TCP, and refuses other connections. */
+function tcpHandler(service: MemoryInterface, resolver: Resolver): Handler {
+  let count = 0;
+  const accept: Accept = (socket) => {
+    socket.once("close", () => count--);
+    // It behaves as Node's socket does.
+    new Conversation(
+      socket as unknown as Socket,
+      (question) => resolver.answer(question, true),
+      () => {},
+    );
+  };
+  return {
+    wants: (frame) => !service.isForOthers(frame) && readIp(frame)?.protocol !== UDP,
+    async connection({ destination: { address, port } }) {
+      if (port !== DNS_PORT || ![SERVICE_IPV4, SERVICE_RESOLVER_IPV6].includes(address) || count === CONNECTIONS_MAX) return null;
+      count++;
+      return accept;
+    },
+    datagram() {},
+  };
+}
 
 export class PortableNames implements NameService {
   readonly #namespaces: MemoryNamespaces;
@@ -84,8 +116,11 @@ export class PortableNames implements NameService {
   async open({ id, namespacePath }: SandboxRecord): Promise<void> {
     this.#served.get(id)?.();
     const resolver = this.#resolvers.of(id);
-    const ends = this.#namespaces.interfacesIn(namespacePath).map((service) => {
+    const services = this.#namespaces.interfacesIn(namespacePath).filter(({ mac }) => mac === SERVICE_MAC);
+    const ends = services.map((service) => {
+      if (hasTcp()) service.sockets.handler ??= tcpHandler(service, resolver);
       const listener = (frame: Buffer): void => {
+        if (service.isForOthers(frame)) return;
         this.#answer(id, resolver, service, frame).catch((error: Error) => this.#log.debug({ err: error }, "cannot answer a DNS query"));
       };
       service.listeners.add(listener);

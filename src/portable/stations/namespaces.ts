@@ -124,7 +124,10 @@ export class MemoryNamespaces implements NetworkNamespaces {
   async deleteRoutes(path: string | null, routes: readonly RouteConfig[]): Promise<void> {
     const isDeleted = (route: RouteConfig): boolean =>
       routes.some(({ destination, gateway }) => destination === route.destination && gateway === route.gateway);
-    for (const one of this.interfacesIn(path)) one.routes = one.routes.filter((route) => !isDeleted(route));
+    for (const one of this.interfacesIn(path)) {
+      one.routes = one.routes.filter((route) => !isDeleted(route));
+      one.sockets.follow();
+    }
   }
 
   async defaultGateways(path: string): Promise<readonly string[]> {

@@ -20,7 +20,8 @@ const SOLICITATION_BYTES = 24;
 const ADVERTISEMENT = Buffer.of(136, 0, 0, 0, 0xe0, 0, 0, 0);
 const TARGET_MAC_OPTION = Buffer.of(2, 1);
 
-const owns = ({ addresses }: Identity, address: Buffer): boolean => addresses.some((own) => own.equals(address));
+/** Reports whether the address is one of the interface's. */
+export const owns = ({ addresses }: Identity, address: Buffer): boolean => addresses.some((own) => own.equals(address));
 
 /** Returns null for all other frames, whatever their bytes are. */
 export function replyTo(frame: Buffer, identity: Identity): Buffer | null {

@@ -100,6 +100,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "machines",
     "host",
     "faults",
+    "nat",
     "tcp",
   ],
   daemon: [

@@ -1,0 +1,106 @@
+// TCP and UDP of an interface in memory, which the kernel would provide on Linux: a stack of src/tcp that has the interface's addresses
+// and routes. It is created with the first frame or connection that needs it.
+
+import { orNull } from "../../base/errors.ts";
+import { formatAddress, parseAddress } from "../../net/address.ts";
+import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
+import type { Place } from "../../tcp/errors.ts";
+import type { ConnectFrom, GatewayOptions } from "../../tcp/gateway.ts";
+import { SMALLEST_MTU_BYTES } from "../../tcp/link.ts";
+import { compiledModule } from "../../tcp/module.ts";
+import { Stack, type StackSettings } from "../../tcp/stack.ts";
+import type { TcpSocket, TcpSocketOptions } from "../../tcp/types.ts";
+import type { MemoryInterface } from "./interface.ts";
+
+/** Reports whether this build has the TCP module. */
+export const hasTcp = (): boolean => orNull(compiledModule) !== null;
+
+/** What answers at an interface. */
+export interface Handler extends Pick<GatewayOptions, "connection" | "datagram"> {
+  /** Reports whether the frame is for the stack. */
+  wants(frame: Buffer): boolean;
+}
+
+interface Running {
+  readonly stack: Stack;
+  readonly mac: string;
+  readonly connect: ConnectFrom;
+}
+
+export class InterfaceSockets {
+  /** Null: the interface has neither TCP nor UDP. Only set this if the module is there. */
+  handler: Handler | null = null;
+  readonly #interface: MemoryInterface;
+  #running: Running | undefined;
+  #isClosed = false;
+
+  constructor(of: MemoryInterface) {
+    this.#interface = of;
+  }
+
+  get #settings(): StackSettings {
+    const { addresses, routes, mtuBytes } = this.#interface;
+    return { addresses, routes, mtuBytes: Math.max(mtuBytes, SMALLEST_MTU_BYTES[4]) };
+  }
+
+  #start(): Running {
+    if (this.#running !== undefined) return this.#running;
+    const { mac } = this.#interface;
+    let connect!: ConnectFrom;
+    const stack = new Stack({
+      ...this.#settings,
+      mac,
+      send: (frame) => this.#interface.transmit(frame),
+      gateway: {
+        connection: async (request) => (await this.handler?.connection(request)) ?? null,
+        datagram: (datagram, refuse) => this.handler?.datagram(datagram, refuse),
+        ready(given) {
+          connect = given;
+        },
+      },
+    });
+    if (this.#isClosed) stack.close();
+    this.#running = { stack, mac, connect };
+    return this.#running;
+  }
+
+  /** Takes each frame that the interface doesn't answer itself. */
+  receive(frame: Buffer): void {
+    if (this.handler?.wants(frame)) this.#start().stack.receive(frame);
+  }
+
+  /** Call this when the interface has changed. */
+  follow(): void {
+    if (this.#running === undefined) return;
+    if (this.#running.mac === this.#interface.mac) {
+      this.#running.stack.configure(this.#settings);
+      return;
+    }
+    this.#running.stack.close();
+    this.#running = undefined;
+  }
+
+  /** Returns the interface's address for this neighbour: one in its subnet, or else one that isn't only valid on the link. */
+  sourceFor(neighbour: string): string | undefined {
+    const wanted = parseAddress(neighbour);
+    const own = this.#interface.addresses.filter((text) => !text.startsWith("fe80:")).map((text) => parseInterfaceAddress(text));
+    const found = own.find(({ prefix }) => containsAddress(prefix, wanted)) ?? own.find(({ address }) => address.family === wanted.family);
+    return found && formatAddress(found.address);
+  }
+
+  /** `source` can be any host's address. */
+  connect(source: string, destination: Place, options: TcpSocketOptions): TcpSocket {
+    return this.#start().connect(source, destination, options);
+  }
+
+  /** Throws as `Stack.sendUdp` does. */
+  sendUdp(source: Place, destination: Place, data: Uint8Array): void {
+    this.#start().stack.sendUdp(source, destination, data);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.handler = null;
+    this.#running?.stack.close();
+  }
+}
