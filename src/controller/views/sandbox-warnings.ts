@@ -19,8 +19,9 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
   const warning = context.names.warning?.(sandbox.id) ?? null;
   const service = serviceOf(context, sandbox);
   const networks = viewEndpoints(context, sandbox).map(({ network }) => network);
-  // Without health checks, that warning would have no remedy.
-  const unseen = service !== null && context.members.canCheck ? unseenProgram(service, sandbox) : null;
+  // Without health checks, that warning would have no remedy. And on a portable host, which starts no programs, every member would get it.
+  const isExpected = !context.members.canCheck || (sandbox.machine !== undefined && context.programs === undefined);
+  const unseen = service === null || isExpected ? null : unseenProgram(service, sandbox);
   const ofMember = service === null ? [] : [unseen, missedEntrance(context, service, sandbox)];
   return [
     ...[warning, ...ofMember].filter((one) => one !== null),
