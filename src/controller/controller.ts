@@ -25,6 +25,7 @@ import type { SandboxRecord } from "../records/records.ts";
 import { reviewHostRoutes } from "./apply/host-routes.ts";
 import { withMachines } from "./apply/machines.ts";
 import { auditOverlaps } from "./apply/overlaps.ts";
+import { endAnnouncements } from "./apply/sandboxes.ts";
 import { retryPorts } from "./apply/service-ports.ts";
 import { memberChanged } from "./apply/services.ts";
 import { retry, settleRest } from "./apply/settle.ts";
@@ -241,9 +242,10 @@ export class CnmController {
     return this.#reconciled;
   }
 
-  /** Ends health checks and tests of paths, when the daemon stops. */
+  /** Ends health checks, announcements and tests of paths, when the daemon stops. */
   async endChecks(): Promise<void> {
     this.#context.members.close();
+    endAnnouncements(this.#context);
     await this.#context.ranges.end();
   }
 

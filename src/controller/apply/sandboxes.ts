@@ -8,6 +8,7 @@ import type { EndpointView } from "../plan/endpoints.ts";
 import { type RouteChanges, routeChanges, type SandboxInterface, sandboxInterfaces } from "../plan/interfaces.ts";
 import { attempt, throwFirstFailure } from "../state/commit.ts";
 import type { ApplyContext } from "../state/context.ts";
+import { featureState } from "../state/features.ts";
 import { exclusive } from "../state/locks.ts";
 import { stackInode } from "../views/sandboxes.ts";
 import { settle } from "./settle.ts";
@@ -106,7 +107,7 @@ async function setSysctls(
  * time. Otherwise neighbours that remember an address's previous owner can't reach the sandbox for up to a minute.
  */
 export async function announce(
-  context: Pick<ApplyContext, "namespaces" | "state" | "log">,
+  context: Pick<ApplyContext, "features" | "namespaces" | "state" | "log">,
   sandbox: Pick<SandboxRecord, "name" | "namespacePath">,
   announced: SandboxInterface,
   times: number = announced.announcing.times,
@@ -124,7 +125,20 @@ export async function announce(
     });
     return;
   }
-  if (times > 1) setTimeout(() => void announce(context, sandbox, announced, times - 1), announcing.intervalMs).unref();
+  if (times <= 1) return;
+  const timers = repetitionsOf(context);
+  const timer = setTimeout(() => {
+    timers.delete(timer);
+    void announce(context, sandbox, announced, times - 1);
+  }, announcing.intervalMs);
+  timers.add(timer.unref());
+}
+
+const repetitionsOf = featureState(() => new Set<NodeJS.Timeout>());
+
+/** Cancels the announcements that are still to come, when the daemon stops. */
+export function endAnnouncements(context: Pick<ApplyContext, "features">): void {
+  for (const timer of repetitionsOf(context)) clearTimeout(timer);
 }
 
 /** Rewrites /etc/hosts of the sandboxes that are linked to `target`, whose endpoint on `bridge` has changed. The caller holds no lock. */
