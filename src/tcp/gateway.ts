@@ -12,6 +12,9 @@ import { Socket } from "./socket.ts";
 import type { TcpSocket, TcpSocketOptions } from "./types.ts";
 import { placeOf, type Unbound } from "./udp.ts";
 
+/** Each source may have a backlog of open requests, so that one guest can't hold up the others. This limits the sum. */
+const MOST_RUNNING = 8 * DEFAULT_BACKLOG;
+
 export interface ConnectionRequest {
   readonly source: Place;
   readonly destination: Place;
@@ -50,6 +53,8 @@ class FixedSource extends Routes {
   }
 }
 
+const sourceKey = ({ addresses }: Packet): string => addresses.toString("latin1", 0, addresses.length / 2);
+
 export class Gateway {
   readonly #connections: Connections;
   readonly #stackClosed: AbortSignal;
@@ -58,6 +63,8 @@ export class Gateway {
   readonly #undecided = new Map<string, () => void>();
   /** Includes aborted requests whose callback hasn't returned, so that resets don't let a guest start more work. */
   #runningCount = 0;
+  /** The same by source address. */
+  readonly #runningFrom = new Map<string, number>();
 
   constructor(connections: Connections, stackClosed: AbortSignal, options: GatewayOptions) {
     this.#connections = connections;
@@ -69,7 +76,8 @@ export class Gateway {
   requested(packet: Packet): void {
     const key = keyOfPacket(packet);
     // The guest repeats its SYN.
-    if (this.#undecided.has(key) || this.#runningCount >= DEFAULT_BACKLOG) return;
+    if (this.#undecided.has(key)) return;
+    if (this.#runningCount >= MOST_RUNNING || this.#runningFrom.get(sourceKey(packet)) === DEFAULT_BACKLOG) return;
     if (this.#connections.isFull) this.#connections.refuse(packet);
     else void this.#decide(key, packet);
   }
@@ -99,6 +107,13 @@ export class Gateway {
     }
   }
 
+  #count(syn: Packet, change: 1 | -1): void {
+    const count = (this.#runningFrom.get(sourceKey(syn)) ?? 0) + change;
+    this.#runningCount += change;
+    if (count === 0) this.#runningFrom.delete(sourceKey(syn));
+    else this.#runningFrom.set(sourceKey(syn), count);
+  }
+
   async #decide(key: string, syn: Packet): Promise<void> {
     const controller = new AbortController();
     const forget = (): void => {
@@ -118,9 +133,9 @@ export class Gateway {
     const { signal } = controller;
     const ask = async (): Promise<Accept | null> =>
       this.#options.connection({ source: placeOf(remote, remotePort), destination: placeOf(local, localPort), signal });
-    this.#runningCount++;
+    this.#count(syn, 1);
     const accept = await ask().catch(() => null);
-    this.#runningCount--;
+    this.#count(syn, -1);
     if (!signal.aborted) forget();
     if (accept === null) {
       if (!signal.aborted) this.#connections.refuse(syn);

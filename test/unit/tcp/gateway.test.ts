@@ -53,6 +53,11 @@ it("bounds open requests, also if the guest resets them, and aborts them when it
   wire.near.connect(OUTSIDE).on("error", () => {});
   await turns();
   expect(requests).toHaveLength(511);
+  // Another guest isn't held up.
+  wire.near.configure({ addresses: ["10.9.0.3/24"] });
+  wire.near.connect(OUTSIDE).on("error", () => {});
+  await turns();
+  expect(requests).toHaveLength(512);
   wire.far.close();
   expect(requests.every(({ signal }) => signal.aborted)).toBe(true);
 });
