@@ -232,12 +232,29 @@ export interface Blocked {
   readonly isQuiet?: true;
 }
 
+/** One address of a sandbox on this host. */
+export interface Sender {
+  readonly id: string;
+  readonly name: string;
+  readonly mac: string;
+  readonly address: string;
+  /** The addresses and subnets in its own allowlist. Those of its networks may come from other hosts, and aren't included. */
+  readonly named: readonly {
+    readonly prefix: string;
+    readonly protocol: Protocol | "any";
+    readonly first: number;
+    readonly last: number;
+  }[];
+}
+
 /** The host's part in routed networks. */
 export interface HostNat {
   /** What the host's kernel can't do for networks, with the reasons. */
   readonly warnings: readonly Diagnostic[];
   /** Set if the kernel lacks the rules for `NatPlan.confined`. */
   readonly isUnconfined?: boolean;
+  /** Set while the host leaves the published ports of the cluster's services to other hosts. */
+  readonly skipsClusterPorts?: boolean;
   /** Updates `warnings` with the rules of other programs, which are otherwise only read at audits. */
   refreshWarnings?(): Promise<void>;
   /** Their warnings are among `warnings`, unless they are quiet. */

@@ -4,6 +4,8 @@
 //   when ports are published   they must be free on all hosts that are up (agreed-ports.ts)
 //   later                      a host that joins, or was down, leaves the port to its user, warns about it, and tries again with each
 //                              comparison
+//
+// A portable worker opens none of them, and so has no say in which are free.
 
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../../base/errors.ts";
@@ -53,6 +55,7 @@ async function refusals({ state, nat }: ApplyContext, ports: readonly PublishedP
 
 /** Returns which of these ports this host can't open, for another host. Nothing stays reserved. */
 export async function refusedPorts(context: ApplyContext, ports: readonly PublishedPort[], service: Id): Promise<PortAnswer> {
+  if (context.nat?.skipsClusterPorts) return { reasons: {}, addresses: [] };
   return await context.locks.run([exclusive(PORTS_LOCK)], async () => {
     const refused = await refusals(context, ports, service);
     await releasePorts(context);
@@ -70,6 +73,12 @@ export async function settlePorts(context: ApplyContext, service: ServiceRecord)
   const { openPorts, warnings } = context;
   const { id, name, ports } = service;
   const handover = traitsOf(service).yieldsPorts ? handoverOf(context) : null;
+  if (context.nat?.skipsClusterPorts) {
+    if (ports.length === 0) openPorts.delete(id);
+    else if (openPorts.get(id)?.length !== 0) openPorts.set(id, []);
+    warnings.delete(WARNING_KEY + id);
+    return;
+  }
   const wanted = handover?.isOff ? [] : ports;
   const refused = await refusals(context, wanted, id);
   if (handover !== null && !handover.isOff) {
@@ -90,9 +99,16 @@ export async function settlePorts(context: ApplyContext, service: ServiceRecord)
   warnings.set(key, diagnostic("service-port-taken", name)`${handover === null ? all : say`${all}. ${handover.advice}`}`);
 }
 
+/** The services whose ports this host may still have open, although it leaves them to others by now. */
+function closingServices(context: ApplyContext): Id[] {
+  const doors = handoverOf(context).isOff ? doorServices(context) : [];
+  const services = context.nat?.skipsClusterPorts ? [...context.state.services.values()].filter(({ ports }) => ports.length > 0) : doors;
+  return services.flatMap(({ id, cluster }) => (cluster ? id : []));
+}
+
 /** Opens ports that this host couldn't open, if they are free now, and follows its label for the door's. */
 export async function retryPorts(context: ApplyContext): Promise<void> {
-  const closing = handoverOf(context).isOff ? doorServices(context).flatMap(({ id, cluster }) => (cluster ? id : [])) : [];
+  const closing = closingServices(context);
   if (context.openPorts.size + closing.length === 0) return;
   await context.locks.run([exclusive(PORTS_LOCK)], async () => {
     for (const id of new Set([...context.openPorts.keys(), ...closing])) {

@@ -48,6 +48,7 @@ import { composeAddress, meaningOf } from "../views/references.ts";
 import { listRanges, listRoutes } from "../views/routes.ts";
 import { sandboxWarnings } from "../views/sandbox-warnings.ts";
 import { addressElsewhere, findShownSandbox, inspectSandbox, listSandboxes, stackOwner } from "../views/sandboxes.ts";
+import { sendersAt } from "../views/senders.ts";
 import { inspectService, listServices, summarizeServices, viewMembers, viewWithoutTraffic } from "../views/services.ts";
 import { syntaxOf } from "../views/syntax.ts";
 import { vethWarnings, whyNoFastPath } from "../views/veths.ts";
@@ -162,6 +163,9 @@ export const POLICIES = {
 /** What sandboxes with `--egress` can reach, and who can connect to those with `--ingress`. */
 export const ALLOWLISTS = {
   lookup: lookupLimits,
+  sendersAt,
+  /** Changes whenever `sendersAt` may have other results. */
+  generation: ({ state }: Context): number => state.generation,
   noteRefused,
   onRefusedAttempt,
   onRefusedLookup,

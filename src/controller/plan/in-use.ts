@@ -61,6 +61,8 @@ export async function inUseHere(context: SubnetContext & Pick<ApplyContext, "nat
       .map((port) => ({ ...port, reason: byProgram(port.hostPort) })),
   ];
   const bounded = <T>(list: T[]): T[] | null => (list.length > IN_USE_MAX ? null : list);
+  // Its own ports don't stand in the way of ports that it would never open.
+  if (nat?.skipsClusterPorts) return { subnets: bounded([...subnets.values()]), ports: [], addresses: [] };
   return {
     subnets: bounded([...subnets.values()]),
     ports: bounded(ports.map(({ protocol, hostAddress, hostPort, count, reason }) => ({ protocol, hostAddress, hostPort, count, reason }))),

@@ -5,6 +5,7 @@
 // is on the egress network, where its members have their default routes, until the host joins one of them for Docker's containers.
 
 import { type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import type { HostNat } from "../../nat/types.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { isDoor } from "../../records/doors.ts";
 import {
@@ -21,8 +22,8 @@ import { FAMILIES, type PublishTarget, placesOf, publishTargets, relaysOf, trans
 import { returningAddresses } from "./return-routes.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
-/** `nat` is undefined on a host that has none. */
-type WithUnderlay = Records & Pick<PlanContext, "underlay"> & { readonly nat?: object };
+type WithUnderlay = Records & Pick<PlanContext, "underlay">;
+type WithNat = Records & { readonly nat?: Pick<HostNat, "skipsClusterPorts"> };
 
 function entranceOf({ state }: Pick<PlanContext, "state">, { id }: ServiceRecord): EndpointRecord | undefined {
   return state.endpointsOfService(id).find(({ service }) => service?.entrance);
@@ -63,7 +64,8 @@ export const judgesClients = (context: Records, service: ServiceRecord): boolean
   !isDoor(service) && context.state.membersOfService(service.id).some((sandbox) => isGuarded(context, sandbox));
 
 /** For each port of the service, in order, the addresses and ports where clients reach it. */
-export function entrancePlaces(context: Records, service: ServiceRecord): ReturnType<typeof placesOf> {
+export function entrancePlaces(context: WithNat, service: ServiceRecord): ReturnType<typeof placesOf> {
+  if (service.cluster && context.nat?.skipsClusterPorts) return service.ports.map(() => []);
   return service.ports.length === 0 ? [] : placesOf(service.ports, entranceTargets(context, service), !judgesClients(context, service));
 }
 
@@ -116,8 +118,6 @@ export function missedEntrance(context: WithUnderlay, service: ServiceRecord, sa
   }
   if (isServedByEngine(sandbox))
     return warn`${ports} this host isn't on a network that they share${by}: ${remedy`use a bridge network, or an overlay that isn't internal`}`;
-  if (isOnAllHosts && context.nat === undefined)
-    return warn`${ports} this host has no NAT, so it gets no ${route}: ${remedy`move it to a host with the Linux daemon, or publish no ports`}`;
   return isOnAllHosts
     ? warn`${ports} it has no ${route}: ${remedy`connect it to a network that isn't internal`}`
     : warn`${ports} its ${route} isn't through network ${network.name}: ${remedy`connect it there with the highest --gw-priority`}`;

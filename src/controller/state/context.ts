@@ -184,7 +184,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly programs?: Pick<ProgramHost, "alive" | "exit" | "find">;
   readonly running: ReadonlyMap<Id, ProgramRecord> & { readonly generation: number };
   readonly datapath: Pick<DatapathService, "dumpBackends">;
-  readonly nat?: Pick<HostNat, "blocked" | "isUnconfined" | "warnings">;
+  readonly nat?: Pick<HostNat, "blocked" | "isUnconfined" | "skipsClusterPorts" | "warnings">;
   readonly names: Pick<NameService, "extraHosts" | "isForgeable" | "namesOf" | "searchOf" | "warning" | "whereTo">;
   readonly openNames: Pick<OpenNames, "find" | "of">;
   readonly ipam: Pick<Ipam, "usage">;
