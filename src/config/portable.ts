@@ -11,6 +11,7 @@ const WORKING = [
   ...["stateDir", "socket", "nodeName", "underlayAddresses", "vxlanPort", "cluster.port", "cluster.managers"],
   ...["resolvConf", "metrics", "history", "notify", "log", "keys", "relay", "faults", "portable"],
   ...["datapath.fdbSlots", "datapath.crypto", "datapath.auditIntervalS"],
+  ...["egress", "bridge.enabled", "bridge.ipv4", "bridge.ipv6", "bridge.enableIpv6", "bridge.icc", "bridge.mtuBytes"],
 ];
 
 /** Returns the paths of the settings that the user has set. */
@@ -35,8 +36,18 @@ export function portableConfig(
     const remedy = "remove it, or run the Linux daemon, without --portable";
     throw new ConfigError(`setting "${idle}" has no effect on a portable daemon: ${remedy}`, file === undefined);
   }
-  return withSettings(config, { egress: false, bridge: { ...config.bridge, enabled: false } });
+  return config;
 }
+
+/** Reports whether the user has asked for egress or for the default bridge, which are otherwise only on by default. */
+export function asksForEgress(config: Config): boolean {
+  const given = givenSettings(config);
+  return (config.egress && given.includes("egress")) || (config.bridge.enabled && given.some((path) => path.startsWith("bridge.")));
+}
+
+/** Returns the configuration for a build without the TCP module. */
+export const withoutEgress = (config: Config): Config =>
+  withSettings(config, { egress: false, bridge: { ...config.bridge, enabled: false } });
 
 /** Returns the configuration with other values. The host's name still follows the machine's. */
 const withSettings = (config: Config, values: Partial<Config>): Config =>

@@ -2,16 +2,21 @@
 // @needs namespaces
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect, type Weft } from "../../src/api/library.ts";
+import { CLUSTER_PORT } from "../../src/config/defaults.ts";
+import { VXLAN_PORT } from "../../wasm/shared/protocol.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { fetchFrom } from "../support/portable/closed-world.ts";
 import { boot, type Machine, machine, warningsOf } from "../support/portable/hosts.ts";
 import { PortableDaemon, WITHOUT_CAPABILITIES } from "../support/portable/portable-daemon.ts";
-import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
+import { bootTcp, routerOf, tcpGuest } from "../support/portable/tcp-guests.ts";
+import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, init, placeOf } from "../support/topologies/cluster-hosts.ts";
 import { Laptop } from "../support/topologies/laptops.ts";
 
 const SOON_MS = 500;
 const ON_LINUX = { plain: "10.51.0.9", secret: "10.52.0.9" };
+const SERVER = 'require("node:net").createServer((socket) => socket.end("hello")).listen(8000, () => console.log("ready"))';
 
 const lab = new Lab();
 let cluster: ClusterHosts;
@@ -64,6 +69,29 @@ test.each([
   await worker.must("cluster", "leave");
 });
 
+test("a worker's guests reach the manager's host but not its cluster port, and its own ports veto none of the cluster's", async () => {
+  const own = await hostOnLink(lab, cluster.link, 3, "p3");
+  const worker = await portable(own, "busy");
+  await join(worker, placeOf(0));
+  const server = lab.background(linux.host, [process.execPath, "-e", SERVER]);
+  await server.until(/ready/);
+  await worker.api.network.create({ name: "both", enableIpv6: true, ipam: [{ subnet: "10.54.0.0/24" }, { subnet: "fd54::/64" }] });
+  const publish = [{ hostPortFirst: 8090, portFirst: 80 }];
+  const guest = (await tcpGuest(worker.api, "own", "both", { publish })).routeBy("10.54.0.1", "fd54::1").tellAddress(80);
+  expect(await guest.fetch(addressOf(0), 8000)).toBe("hello");
+  expect(await guest.fetch(addressOf(0), CLUSTER_PORT)).toBe("ECONNREFUSED");
+  expect(await guest.ask(addressOf(0), VXLAN_PORT)).toBe("ECONNREFUSED");
+
+  await linux.must("service", "create", "--network", "secret", "-p", "8090:80", "everywhere");
+  await expect.poll(() => worker.must("status")).toContain("doesn't open the published ports of service everywhere");
+  expect(await worker.must("service", "ls")).not.toContain("8090");
+  expect(await fetchFrom(own, addressOf(3), 8090)).toBe(addressOf(3));
+  expect(await warningsOf(worker.api)).toEqual([]);
+  await linux.must("service", "rm", "everywhere");
+  await worker.must("vm", "rm", "own");
+  await worker.must("cluster", "leave");
+});
+
 test("a laptop behind a NAT works again after it has slept and moved, and after kill -9", async () => {
   // Such a host is told that it can't use plain overlays.
   await linux.must("network", "disconnect", "plain", "db");
@@ -88,15 +116,20 @@ test("a laptop behind a NAT works again after it has slept and moved, and after 
 
   await linux.must("service", "create", "--network", "secret", "web");
   await eventually("it has the service", async () => (await worker.cli("sandbox", "update", "--service", "web", "vm")).code === 0);
-  await linux.must("service", "update", "--health", "tcp:80", "web");
+  await api.service.update({ service: "web", labelAdd: { "weft.advertise": "true" } });
   const status = async () => fromStatus(await worker.must("status", "--format", "json"));
-  const { text } = await expectRemedy("portable-unsupported", status, () => linux.must("service", "update", "--no-health", "web"));
-  expect(text).toContain("get no connections, because their health isn't checked");
-  await linux.must("service", "update", "--publish-add", "8080:80", "web");
-  const { remedy } = await expectRemedy("member-unreachable", status, () =>
-    linux.must("service", "update", "--publish-rm", "8080:80", "web"),
+  const { text } = await expectRemedy("portable-unsupported", status, () =>
+    api.service.update({ service: "web", labelRemove: ["weft.advertise"] }),
   );
-  expect(remedy).toBe("move it to a host with the Linux daemon, or publish no ports");
+  expect(text).toContain("ignore weft.advertise");
+
+  // The Linux host's published port leads to the member behind the NAT.
+  const router = await routerOf(worker.api, "vm");
+  (await bootTcp(worker.api, "vm")).routeBy(router).tellAddress(80);
+  await linux.must("service", "update", "--health", "tcp:80", "--publish-add", "8080:80", "web");
+  await expect.poll(() => fetchFrom(linux.host, addressOf(0), 8080), { timeout: 60_000 }).toBe(addressOf(0));
+  expect(await fetchFrom(laptop.host, "127.0.0.1", 8080)).toBe("ECONNREFUSED");
+  expect(await warningsOf(worker.api)).toEqual([]);
 }, 240_000);
 
 test("a portable manager refuses a Linux host, and a portable static peer reaches it", async () => {

@@ -2,6 +2,7 @@
 import { expect, it } from "vitest";
 import { SERVICES } from "../../src/api/proto.ts";
 import type { Host } from "../../src/portable/library.ts";
+import { hasTcp } from "../../src/portable/stations/sockets.ts";
 import { type Api, cluster, host, machine, warningsOf } from "../support/portable/hosts.ts";
 
 const REFUSAL = /^a portable daemon can't .+, because .+: .+/;
@@ -39,7 +40,7 @@ async function useObjects(api: Api): Promise<void> {
   await api.service.update({ service: "web", aliasAdd: ["www"] });
   expect((await api.service.inspect({ service: "web" })).service!.members).toHaveLength(1);
   expect((await api.service.list()).services).toHaveLength(1);
-  expect(names((await api.network.list()).networks)).toEqual(["host", "none", "one"]);
+  expect(names((await api.network.list()).networks)).toEqual([...(hasTcp() ? ["bridge"] : []), "host", "none", "one"]);
   expect((await api.network.inspect({ network: "one" })).network!.internal).toBe(true);
   expect(JSON.stringify(await api.network.listNames({ network: "one" }))).toContain("www");
   expect((await api.sandbox.listRefused({ sandbox: "vm" })).destinations).toEqual([]);
@@ -156,19 +157,16 @@ it("refuses the fields that it would have to ignore, and changes nothing", async
   await api.service.create({ name: "web", networks: [{ network: "lab" }] });
   const vm = { machine: {}, attachments: [{ network: "lab" }] };
   await api.sandbox.create({ name: "vm", ...vm });
-  const publish = [{ protocol: "tcp", hostPortFirst: 8080 }];
+  const publish = [{ protocol: "udp", hostPortFirst: 8080 }];
   const service = { name: "new", networks: [{ network: "lab" }] };
   const state = async () => await Promise.all([api.network.list(), api.sandbox.list(), api.service.list()]);
   const before = await state();
   for (const call of [
-    () => api.network.create({ name: "new" }),
     () => api.network.create({ name: "new", driver: "macvlan", options: { parent: "eth0" } }),
     () => api.network.create({ name: "new", driver: "routed" }),
-    () => api.network.create({ name: "new", driver: "overlay", ingress: true }),
     () => api.network.create({ name: "new", internal: true, ipamDriver: "other" }),
     () => api.network.create({ name: "new", internal: true, options: { "com.docker.network.bridge.name": "br0" } }),
     () => api.sandbox.create({ attachments: vm.attachments }),
-    () => api.sandbox.create({ machine: {} }),
     () => api.sandbox.create({ ...vm, argv: ["true"] }),
     () => api.sandbox.create({ ...vm, namespacePath: "/run/netns/other" }),
     () => api.sandbox.create({ ...vm, machine: { taps: true } }),

@@ -9,7 +9,7 @@ it("tells a portable manager of Linux hosts to be demoted", async () => {
   const controller = { services: { summarize: () => [] }, sandboxes: { list: () => [] } };
   const { steps } = await expectRemedy(
     "portable-manager",
-    () => portableWarnings(controller as never, cluster as never),
+    () => portableWarnings(controller as never, cluster as never, {} as never),
     () => Object.assign(self, { isManager: false }),
   );
   expect(steps.map(({ text }) => text)).toEqual(["weft node demote laptop"]);

@@ -36,6 +36,10 @@ export const HOST = {
   "dns-port-shared": ["warning", "sandbox", "Without nf_tables, the resolver and a sandbox's programs can't both use port 53."],
   "dns-not-redirected": ["warning", "sandbox", "The kernel refuses the rules that redirect a container's DNS queries to Weft."],
   "portable-unsupported": ["warning", "service", "A service of the cluster asks for something that a portable host can't do."],
+  "portable-without-tcp": ["warning", "host", "Networks or published ports of a portable host need the TCP module, which its build lacks."],
+  "portable-port-closed": ["error", "host", "A portable host can't listen on a published port."],
+  "portable-cluster-ports": ["note", "host", "A portable worker doesn't open the published ports of the cluster's services."],
+  "portable-socket-limit": ["warning", "host", "A portable host has refused connections, because too many were open."],
   "portable-manager": ["error", "host", "A portable host is a manager of Linux hosts."],
   "vm-wrong-mac": ["warning", "sandbox", "A virtual machine gets no addresses, because its NIC has another MAC than its endpoint."],
 } as const;

@@ -2,7 +2,7 @@
 // changed. A method that isn't listed works as on Linux; test/portable/api.test.ts calls them all.
 import type { Attachment__Output } from "../../api/generated/weft/v1/Attachment.ts";
 import type { AllHandlers } from "../../api/server.ts";
-import { forbidden, orNull } from "../../base/errors.ts";
+import { forbidden, orNull, unavailable } from "../../base/errors.ts";
 import type { Controller } from "../../controller/controller.ts";
 import { SETTING_LABELS } from "../../records/settings.ts";
 import { compiledModule } from "../../tcp/module.ts";
@@ -26,11 +26,20 @@ export function refuse(what: string, reason: string, alternative = ON_LINUX): ne
 /** For all that concerns domains. */
 export const refuseDomains = (): never => refuse("serve domains", "Caddy needs a network namespace");
 
-const refusePorts = (): never => refuse("publish ports", "it has no NAT", "publish them on a host with the Linux daemon");
+/** For published ports that aren't TCP. */
+export const refuseProtocol = (protocol: string): never =>
+  refuse(`publish ${protocol.toUpperCase()} ports`, "it only relays TCP to sandboxes", "publish them on a host with the Linux daemon");
+
 const refuseExposure = (): never => refuse("route a network for other machines", "only root can change routes");
 const refuseEtcd = (): never => refuse("keep a cluster in etcd", "that is for managers on Linux", "leave out the store");
 /** Throws the message that says what to install, if this build lacks the TCP module. */
-const requireTcp = (): void => void compiledModule();
+function requireTcp(alternative?: string): void {
+  try {
+    compiledModule();
+  } catch (error) {
+    throw alternative === undefined ? error : unavailable(`${(error as Error).message}. Or else ${alternative}`);
+  }
+}
 const refusePrograms = (): never =>
   refuse(
     "run programs or containers",
@@ -40,6 +49,11 @@ const refusePrograms = (): never =>
 
 /** Options that configure the kernel's interfaces, NAT or sockets. */
 const KERNEL_OPTIONS = /^(com\.docker\.network\.(bridge\.(?!enable_icc$)|host_ipv[46]$|advertise_addr_)|weft\.discover$)/;
+
+function checkPorts(publish: readonly { readonly protocol: string }[]): void {
+  for (const { protocol } of publish) if (!["", "tcp"].includes(protocol)) refuseProtocol(protocol);
+  if (publish.length > 0) requireTcp();
+}
 
 function checkLabels(labels: Readonly<Record<string, string>>): void {
   const label = SETTING_LABELS.find((one) => labels[one]);
@@ -63,25 +77,24 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
       Create({ driver, internal, ipamDriver, options, ingress }) {
         if (["macvlan", "ipvlan", "routed"].includes(driver))
           refuse(`create ${driver} networks`, "they need the kernel's interfaces and routes", `use bridge or overlay, or ${ON_LINUX}`);
-        if (ingress) refusePorts();
         if (!["", "default", "null"].includes(ipamDriver))
           refuse(`use the IPAM plugin ${ipamDriver}`, "plugins belong to Docker", "leave out --ipam-driver");
         const option = Object.keys(options).find((key) => KERNEL_OPTIONS.test(key));
         if (option !== undefined) refuse(`apply the option ${option}`, "it is for the kernel's interfaces and NAT", "leave it out");
-        if (["", "bridge"].includes(driver) && !internal)
-          refuse("give a bridge network a way to the internet", "it has no NAT", "make it internal, with --internal");
+        if (ingress) requireTcp();
+        if (["", "bridge"].includes(driver) && !internal) requireTcp("make the network internal, with --internal");
       },
       Expose: refuseExposure,
     },
     sandbox: {
-      Create({ machine, namespacePath, argv, environment, supervisor, attachments, service, publish, publishAll, dns, labels }) {
+      Create({ machine, namespacePath, argv, environment, supervisor, attachments, service, publish, publishAll, expose, dns, labels }) {
         const isForProgram = namespacePath !== "" || argv.length > 0 || environment.length > 0 || supervisor !== null;
         if (machine === null || isForProgram) refusePrograms();
         else if (machine.taps) refuse("create TAPs", "that needs root", "leave out --tap, and use the stream socket");
         else if (![0, process.getuid?.()].includes(machine.ownerUid))
           refuse(`give sockets to user ${machine.ownerUid}`, "that needs root", "leave out --owner, or let that user start a daemon");
-        if (attachments.length === 0 && service === "") refuse("choose a network", "it has no default one", "name one with --network");
-        if (publish.length > 0 || publishAll) refusePorts();
+        if (attachments.length === 0 && service === "") requireTcp("name a network, with --network");
+        checkPorts(publishAll ? [...publish, ...expose] : publish);
         if (dns !== null && dns.servers.length > 0)
           refuse(
             "use a sandbox's own DNS servers",
@@ -93,7 +106,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
         attachments.forEach(checkAttachment);
       },
       Update({ publishAdd, settings, service }) {
-        if (publishAdd.length > 0) refusePorts();
+        checkPorts(publishAdd);
         checkLabels(settings);
         checkMembership(service);
       },
@@ -123,7 +136,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
 }
 
 interface ServiceWishes {
-  readonly publish: readonly unknown[];
+  readonly publish: readonly { readonly protocol: string }[];
   readonly domains: readonly unknown[];
   readonly passwords: object;
   readonly auth: string | null | undefined;
@@ -135,7 +148,7 @@ interface ServiceWishes {
 function checkService({ publish, domains, passwords, auth, sleep, health, labels }: ServiceWishes): void {
   if (domains.length > 0 || Object.keys(passwords).length > 0 || auth) refuseDomains();
   if (sleep !== null) refuse("let members sleep", "it can't count their clients", `leave out --sleep, or ${ON_LINUX}`);
-  if (publish.length > 0) refusePorts();
+  checkPorts(publish);
   if (health !== null) requireTcp();
   checkLabels(labels);
 }

@@ -1,9 +1,9 @@
 // A network interface in memory, where the Linux daemon has a TAP: a gateway of this host, or the interface that serves a machine. It
 // answers ARP, neighbour solicitations and pings itself, as the kernel would, and passes other frames to its sockets and its listeners.
 import type { TapPortDeclaration } from "../../datapath/declarations.ts";
-import { addressBytes, formatAddress } from "../../net/address.ts";
+import { type Address, addressBytes, formatAddress } from "../../net/address.ts";
 import { macToNumber } from "../../net/mac.ts";
-import { parseInterfaceAddress } from "../../net/prefix.ts";
+import { containsAddress, type Prefix, parseInterfaceAddress } from "../../net/prefix.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { InterfaceConfig, RouteConfig } from "../../ports/native.ts";
 import { ETHER_TYPE, ETHERNET_BYTES } from "../../tcp/packets.ts";
@@ -19,6 +19,8 @@ export class MemoryInterface extends Channel {
   /** Each gets all frames that the interface doesn't answer itself. They run in the middle of the engine's batch, and must not throw. */
   readonly listeners = new Set<(frame: Buffer) => void>();
   readonly sockets: InterfaceSockets = new InterfaceSockets(this);
+  /** Gets those frames first, and reports whether it has sent one on. The same rules apply as for listeners. */
+  forward: ((frame: Buffer) => boolean) | null = null;
   mac: string;
   mtuBytes: number;
   isUp = false;
@@ -26,6 +28,7 @@ export class MemoryInterface extends Channel {
   addresses: readonly string[] = [];
   routes: readonly RouteConfig[] = [];
   #identity!: Identity;
+  #onLink: readonly Prefix[] = [];
   readonly #closed: () => void;
 
   constructor({ interfaceName, mac, mtuBytes }: TapPortDeclaration, closed: () => void) {
@@ -48,13 +51,25 @@ export class MemoryInterface extends Channel {
       mac: Buffer.from(mac.replaceAll(":", ""), "hex"),
       addresses: this.addresses.map((text) => Buffer.from(addressBytes(parseInterfaceAddress(text).address))),
     };
+    const direct = this.routes.flatMap(({ destination, gateway }) => (gateway === undefined ? destination : []));
+    this.#onLink = [...this.addresses, ...direct].map((text) => parseInterfaceAddress(text).prefix);
     this.sockets.follow();
+  }
+
+  /** Reports whether the address is in one of its subnets, or has a route without a gateway. */
+  isOnLink(address: Address): boolean {
+    return this.#onLink.some((prefix) => containsAddress(prefix, address));
+  }
+
+  /** Takes the bytes of an address. */
+  has(address: Buffer): boolean {
+    return owns(this.#identity, address);
   }
 
   /** Reports whether the frame is an IP packet for another host. */
   isForOthers(frame: Buffer): boolean {
     const destination = destinationOf(frame);
-    return destination !== null && !owns(this.#identity, destination);
+    return destination !== null && !this.has(destination);
   }
 
   /** Sends a frame to the engine. */
@@ -63,10 +78,10 @@ export class MemoryInterface extends Channel {
   }
 
   send(bytes: Buffer): number {
-    for (const frame of this.isUp ? plainFrames(bytes) : []) {
+    for (const frame of this.isUp ? plainFrames(bytes, this.forward !== null) : []) {
       const reply = replyTo(frame, this.#identity);
       if (reply !== null) this.transmit(reply);
-      else this.#pass(frame);
+      else if (!this.forward?.(frame)) this.#pass(frame);
     }
     return SENT;
   }
@@ -78,6 +93,7 @@ export class MemoryInterface extends Channel {
 
   async close(): Promise<void> {
     this.listeners.clear();
+    this.forward = null;
     this.sockets.close();
     this.#closed();
   }

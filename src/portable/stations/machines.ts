@@ -1,13 +1,16 @@
 // DHCP and router advertisements for the machines of a portable daemon. src/machines answers them, and gets the frames of interfaces in
-// memory where Linux gives it packet sockets.
+// memory where Linux gives it packet sockets. router.ts forwards their other packets where that is needed.
 import { SOLICITATION } from "../../machines/advertisement.ts";
 import { SERVER_PORT as DHCPV4_PORT } from "../../machines/dhcpv4.ts";
 import { SERVER_PORT as DHCPV6_PORT } from "../../machines/dhcpv6.ts";
 import { ICMPV6, readDatagram, readIp } from "../../machines/frames.ts";
 import { LeasedMachines } from "../../machines/leased.ts";
 import type { MachineServicesOptions } from "../../machines/machines.ts";
+import type { MachineService } from "../../machines/served.ts";
+import type { Id } from "../../records/records.ts";
 import type { MemoryInterface } from "./interface.ts";
 import type { MemoryNamespaces } from "./namespaces.ts";
+import { route } from "./router.ts";
 
 /** A client needs about ten answers to start. More requests are dropped, as by a full socket. */
 const WAITING_MAX = 20;
@@ -58,8 +61,16 @@ function requestSockets(namespaces: MemoryNamespaces): MachineServicesOptions["n
 }
 
 export class PortableMachines extends LeasedMachines {
+  readonly #namespaces: MemoryNamespaces;
+
   constructor(namespaces: MemoryNamespaces, folder: string, log: MachineServicesOptions["log"]) {
     super({ native: requestSockets(namespaces), folder, log });
+    this.#namespaces = namespaces;
+  }
+
+  override serve(id: Id, namespacePath: string, service: MachineService): Promise<void> {
+    route(this.#namespaces, namespacePath, service);
+    return super.serve(id, namespacePath, service);
   }
 
   /** Only the daemon's user can use its sockets. */

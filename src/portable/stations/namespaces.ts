@@ -126,7 +126,7 @@ export class MemoryNamespaces implements NetworkNamespaces {
       routes.some(({ destination, gateway }) => destination === route.destination && gateway === route.gateway);
     for (const one of this.interfacesIn(path)) {
       one.routes = one.routes.filter((route) => !isDeleted(route));
-      one.sockets.follow();
+      one.configure({ name: one.name });
     }
   }
 

@@ -18,7 +18,11 @@ const SOLICITATION = 135;
 const SOLICITATION_BYTES = 24;
 /** The type, and the flags router, solicited and override (RFC 4861 section 4.4). Without the first, a machine drops its routes. */
 const ADVERTISEMENT = Buffer.of(136, 0, 0, 0, 0xe0, 0, 0, 0);
+/** The same with only the flag override. */
+const UNSOLICITED = Buffer.of(136, 0, 0, 0, 0x20, 0, 0, 0);
 const TARGET_MAC_OPTION = Buffer.of(2, 1);
+const BROADCAST = Buffer.alloc(6, 0xff);
+const ALL_NODES = Buffer.from("ff020000000000000000000000000001", "hex");
 
 /** Reports whether the address is one of the interface's. */
 export const owns = ({ addresses }: Identity, address: Buffer): boolean => addresses.some((own) => own.equals(address));
@@ -39,6 +43,13 @@ export function replyTo(frame: Buffer, identity: Identity): Buffer | null {
   if (content[0] !== (protocol === ICMP ? ECHO_REQUEST : ECHO_REQUEST_V6) || !owns(identity, destination)) return null;
   const echo = Buffer.concat([Buffer.of(protocol === ICMP ? ECHO_REPLY : ECHO_REPLY_V6, 0, 0, 0), content.subarray(4)]);
   return protocol === ICMP ? icmpFrame(back, echo) : icmpv6Frame(back, echo);
+}
+
+/** Returns an unsolicited answer of ARP or neighbour discovery, to all stations. */
+export function announcement(address: Buffer, mac: Buffer): Buffer {
+  if (address.length === 4) return Buffer.concat([BROADCAST, mac, ARP_REPLY, mac, address, BROADCAST, address]);
+  const addressing = { mac: BROADCAST, sourceMac: mac, source: address, destination: ALL_NODES };
+  return icmpv6Frame(addressing, Buffer.concat([UNSOLICITED, address, TARGET_MAC_OPTION, mac]));
 }
 
 /** Null: it is malformed, or tests for a duplicate address, which no guest chooses itself. */

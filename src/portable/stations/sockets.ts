@@ -2,6 +2,8 @@
 // and routes. It is created with the first frame or connection that needs it.
 
 import { orNull } from "../../base/errors.ts";
+import type { Config } from "../../config/load.ts";
+import { asksForEgress, withoutEgress } from "../../config/portable.ts";
 import { formatAddress, parseAddress } from "../../net/address.ts";
 import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
 import type { Place } from "../../tcp/errors.ts";
@@ -10,15 +12,27 @@ import { SMALLEST_MTU_BYTES } from "../../tcp/link.ts";
 import { compiledModule } from "../../tcp/module.ts";
 import { Stack, type StackSettings } from "../../tcp/stack.ts";
 import type { TcpSocket, TcpSocketOptions } from "../../tcp/types.ts";
-import type { MemoryInterface } from "./interface.ts";
+import { announcement } from "./replies.ts";
 
 /** Reports whether this build has the TCP module. */
 export const hasTcp = (): boolean => orNull(compiledModule) !== null;
+
+/** Returns the settings that this build can follow. Throws UNAVAILABLE if the user has asked for more. */
+export function usableConfig(config: Config): Config {
+  if (asksForEgress(config)) compiledModule();
+  return hasTcp() ? config : withoutEgress(config);
+}
 
 /** What answers at an interface. */
 export interface Handler extends Pick<GatewayOptions, "connection" | "datagram"> {
   /** Reports whether the frame is for the stack. */
   wants(frame: Buffer): boolean;
+}
+
+/** What the sockets need of their interface. */
+interface Interface extends StackSettings {
+  readonly mac: string;
+  transmit(frame: Uint8Array): void;
 }
 
 interface Running {
@@ -30,17 +44,18 @@ interface Running {
 export class InterfaceSockets {
   /** Null: the interface has neither TCP nor UDP. Only set this if the module is there. */
   handler: Handler | null = null;
-  readonly #interface: MemoryInterface;
+  readonly #interface: Interface;
   #running: Running | undefined;
   #isClosed = false;
+  #mostMtuBytes = Infinity;
 
-  constructor(of: MemoryInterface) {
+  constructor(of: Interface) {
     this.#interface = of;
   }
 
   get #settings(): StackSettings {
     const { addresses, routes, mtuBytes } = this.#interface;
-    return { addresses, routes, mtuBytes: Math.max(mtuBytes, SMALLEST_MTU_BYTES[4]) };
+    return { addresses, routes, mtuBytes: Math.max(Math.min(mtuBytes, this.#mostMtuBytes), SMALLEST_MTU_BYTES[4]) };
   }
 
   #start(): Running {
@@ -78,6 +93,17 @@ export class InterfaceSockets {
     }
     this.#running.stack.close();
     this.#running = undefined;
+  }
+
+  /** For a neighbour whose own link has a smaller MTU. It holds for all neighbours from then on. */
+  limitMtu(mtuBytes: number): void {
+    this.#mostMtuBytes = Math.min(this.#mostMtuBytes, mtuBytes);
+    this.follow();
+  }
+
+  /** Corrects a neighbour's MAC. The stack never sees the neighbour's own questions, so it would keep that of an address's last owner. */
+  learn(address: Buffer, mac: Buffer): void {
+    this.#running?.stack.receive(announcement(address, mac));
   }
 
   /** Returns the interface's address for this neighbour: one in its subnet, or else one that isn't only valid on the link. */

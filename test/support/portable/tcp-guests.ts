@@ -12,7 +12,7 @@ import type { Place } from "../../../src/tcp/errors.ts";
 import type { Route } from "../../../src/tcp/routes.ts";
 import { Stack } from "../../../src/tcp/stack.ts";
 import { readAll } from "../tcp/wire.ts";
-import type { Api } from "./hosts.ts";
+import { type Api, boot } from "./hosts.ts";
 
 type SandboxRequest = NonNullable<Parameters<Api["sandbox"]["create"]>[0]>;
 
@@ -23,8 +23,16 @@ export class TcpGuest {
   readonly stack: Stack;
   readonly address: { readonly 4: string; readonly 6: string };
 
-  constructor(stack: Stack, ipv4: string, ipv6: string) {
+  readonly mac: string;
+  /** Sends a frame as it is. */
+  readonly send: (frame: Buffer) => void;
+  /** The source of the latest frame that it has received. */
+  lastMac: Buffer = Buffer.alloc(6);
+
+  constructor(stack: Stack, { mac, ipv4, ipv6 }: Readonly<Record<"mac" | "ipv4" | "ipv6", string>>, send: (frame: Buffer) => void) {
     this.stack = stack;
+    this.mac = mac;
+    this.send = send;
     this.address = { 4: bareAddress(ipv4), 6: bareAddress(ipv6) };
   }
 
@@ -32,6 +40,22 @@ export class TcpGuest {
   routeBy(...routers: readonly string[]): this {
     const defaults = routers.map((gateway) => ({ destination: gateway.includes(":") ? "::/0" : "0.0.0.0/0", gateway }));
     this.stack.configure({ routes: [...TO_RESOLVERS, ...defaults] });
+    return this;
+  }
+
+  /** Answers each client on the port with the client's address. */
+  tellAddress(port: number): this {
+    this.stack.listen({ port }).on("connection", (socket) =>
+      socket
+        .on("error", () => {})
+        .end(socket.remoteAddress!)
+        .resume(),
+    );
+    return this;
+  }
+
+  echo(port: number): this {
+    this.stack.listen({ port, allowHalfOpen: true }).on("connection", (socket) => socket.on("error", () => {}).pipe(socket));
     return this;
   }
 
@@ -69,18 +93,15 @@ export async function bootTcp(api: Api, name: string): Promise<TcpGuest> {
   const nic = connect(card!.streamPath).on("error", () => {});
   await once(nic, "connect");
   const addresses = [ipv4, ipv6].filter((address) => address !== "");
-  const stack = new Stack({
-    mac,
-    mtuBytes: card!.mtuBytes,
-    addresses,
-    routes: TO_RESOLVERS,
-    send: (frame) => nic.write(withLength(frame)),
-  });
+  const send = (frame: Buffer): void => void nic.write(withLength(frame));
+  const stack = new Stack({ mac, mtuBytes: card!.mtuBytes, addresses, routes: TO_RESOLVERS, send });
+  const guest = new TcpGuest(stack, { mac, ipv4, ipv6 }, send);
   let rest = Buffer.alloc(0);
   nic.on("data", (chunk: Buffer) => {
     rest = Buffer.concat([rest, chunk]);
     while (rest.length >= 4 && rest.length >= 4 + rest.readUInt32BE()) {
       const end = 4 + rest.readUInt32BE();
+      guest.lastMac = rest.subarray(10, 16);
       stack.receive(rest.subarray(4, end));
       rest = rest.subarray(end);
     }
@@ -89,7 +110,21 @@ export async function bootTcp(api: Api, name: string): Promise<TcpGuest> {
     stack.close();
     nic.destroy();
   });
-  return new TcpGuest(stack, ipv4, ipv6);
+  return guest;
+}
+
+/** Returns the router that DHCP gives a machine in IPv4. Call this before `bootTcp`. */
+export async function routerOf(api: Api, name: string): Promise<string> {
+  const guest = await boot(api, name);
+  guest.close();
+  return guest.lease.router;
+}
+
+/** Creates a machine with the default route that DHCP gives it. */
+export async function routedGuest(api: Api, name: string, request: SandboxRequest): Promise<TcpGuest> {
+  await api.sandbox.create({ name, machine: {}, ...request });
+  const router = await routerOf(api, name);
+  return (await bootTcp(api, name)).routeBy(router);
 }
 
 /** Creates a machine on the network, and connects to it. */

@@ -101,6 +101,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "host",
     "faults",
     "nat",
+    "policy",
     "tcp",
   ],
   daemon: [
