@@ -39,13 +39,14 @@ import { checkedHandlers, NO_DOORS } from "./api/handlers.ts";
 import { waitingForNews } from "./api/news.ts";
 import { checksOf } from "./api/refusals.ts";
 import { PortableIo } from "./datapath-io.ts";
+import { PortableNat } from "./nat.ts";
 import { FollowedMachines } from "./programs/leases.ts";
 import { Programs } from "./programs/programs.ts";
 import { lockPortableState } from "./state-dir.ts";
 import { portableProbe } from "./stations/health.ts";
 import { PortableNames } from "./stations/names.ts";
 import { MemoryNamespaces } from "./stations/namespaces.ts";
-import { hasTcp } from "./stations/sockets.ts";
+import { hasTcp, usableConfig } from "./stations/sockets.ts";
 import { type HostKind, portableClusterIo } from "./underlay/cluster-io.ts";
 import { LoopbackLink } from "./underlay/loopback.ts";
 import { watchNics } from "./underlay/nics.ts";
@@ -71,7 +72,8 @@ export interface PortableHost {
 
 /** Starts a complete daemon, and resolves when the API is open. Throws the reason if a step fails; the caller then runs the teardown. */
 export async function bringUpPortable(startup: PortableStartup): Promise<PortableHost> {
-  const { config, log, teardown, stopping, hasFreePorts } = startup;
+  const { log, teardown, stopping, hasFreePorts } = startup;
+  const config = usableConfig(startup.config);
   const startedAt = systemClock.nowIso();
   const jobs = new JobWatch(log, stopping);
   teardown.push("watch of jobs", () => jobs.end());
@@ -106,9 +108,12 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   teardown.push("DNS", () => names.stop());
   const machines = new FollowedMachines(namespaces, machinesFolder(config), logTo(log));
   teardown.push("DHCP", () => machines.closeAll());
+  const nat = new PortableNat(namespaces, cluster, config.vxlanPort);
+  teardown.push("NAT", () => nat.close());
   const withTcp = hasTcp() ? { healthProbe: portableProbe(namespaces) } : {};
-  const parts = { namespaces, names, machines, ...withTcp, ipamPlugins: null, isAfterBoot: () => true };
-  const controller = await startController(startup, { host, store, datapath, faults, keys, cluster, underlay }, parts);
+  const parts = { namespaces, names, machines, nat, ...withTcp, ipamPlugins: null, isAfterBoot: () => true };
+  const controller = await startController({ ...startup, config }, { host, store, datapath, faults, keys, cluster, underlay }, parts);
+  nat.follow(controller.allowlists);
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
   const programs = new Programs({ controller, io, machines, names, log });
   await programs.removeLeftovers();
@@ -138,7 +143,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     isService: false,
     inheritedFd: null,
     socketMode: PRIVATE_SOCKET,
-    ownWarnings: () => [...config.warnings, ...portableWarnings(controller, cluster), ...noticeWarnings()],
+    ownWarnings: () => [...config.warnings, ...portableWarnings(controller, cluster, nat), ...noticeWarnings()],
     facts: {
       host: { portable: true, resolvConf: resolve(config.resolvConf) },
       startedAt,
