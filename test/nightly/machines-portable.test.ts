@@ -1,15 +1,18 @@
-// A real guest on a portable worker behind a NAT exchanges files with a sandbox of a Linux host, while the keys are rotated.
-// @needs kernel
+// A real guest on a portable worker behind a NAT exchanges files with a sandbox of a Linux host, while the keys are rotated. It
+// also reaches servers in a closed namespace through the worker's sockets, and is reached from there at a published port.
+// @needs kernel tcp
 import { createHash, randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
+import { bracketed } from "../../src/net/text.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { temporaryFolder } from "../support/folders.ts";
-import { Lab } from "../support/hosts.ts";
+import { type Host, Lab } from "../support/hosts.ts";
 import type { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses, askForIpv6, bootMachine } from "../support/machines/machines.ts";
+import { HOST, NEIGHBOUR, SERVER, startServers } from "../support/portable/closed-world.ts";
 import { PortableDaemon, WITHOUT_CAPABILITIES } from "../support/portable/portable-daemon.ts";
 import { addressOf, clusterHosts, init } from "../support/topologies/cluster-hosts.ts";
 import { Laptop } from "../support/topologies/laptops.ts";
@@ -22,6 +25,7 @@ const folder = temporaryFolder();
 let linux: Daemon;
 let worker: PortableDaemon;
 let guest: KernelGuest;
+let outside: Host;
 
 const hashOf = (name: string): string =>
   createHash("sha256")
@@ -43,6 +47,10 @@ beforeAll(async () => {
   await worker.must("cluster", "join", "--token", token, "--roaming", addressOf(0));
   await eventually("it has the network", async () => (await worker.cli("network", "inspect", "shop")).code === 0);
   await worker.must("vm", "create", "--network", "shop,ip=10.51.0.5,ip6=fd51::5", "vm");
+  outside = await lab.host("outside");
+  await lab.wire([host, "side0", `${HOST[4]}/24`, `${HOST[6]}/64`], [outside, "down0", `${NEIGHBOUR[4]}/24`, `${NEIGHBOUR[6]}/64`]);
+  await outside.ip(`address add ${SERVER[4]} dev lo\naddress add ${SERVER[6]} dev lo`);
+  await host.ip(`route add ${SERVER[4]} via ${NEIGHBOUR[4]}\nroute add ${SERVER[6]} via ${NEIGHBOUR[6]}`);
   guest = await bootMachine(lab, { host, must: (...args) => worker.must(...args) }, "vm", "stream");
 }, 240_000);
 afterAll(() => lab.dispose());
@@ -73,3 +81,30 @@ test("a file goes there and back intact, for as long as a rotation of the keys t
   await rotation;
   await exchange();
 }, 240_000);
+
+test("the guest fetches a file from outside, and returns it through a published port, in both families", async () => {
+  writeFileSync(join(folder, "far"), randomBytes(FILE_BYTES / 4));
+  lab.background(outside, [GUEST_BUSYBOX, "httpd", "-f", "-p", "8000", "-h", folder]);
+  await eventually("the server listens", async () => (await outside.must(["ss", "-Hltn"])).includes(":8000"));
+  await guest.run(`mkdir -p /run/far; ${GUEST_BUSYBOX} httpd -p 81 -h /run/far`);
+  await worker.api.sandbox.update({ sandbox: "vm", publishAdd: [{ hostPortFirst: 8080, portFirst: 81 }] });
+  for (const family of [4, 6] as const) {
+    const url = `http://${bracketed(SERVER[family])}:8000/far`;
+    const fetch = `${GUEST_BUSYBOX} wget -q -O /run/far/${family} ${url} && sha256sum /run/far/${family}`;
+    expect(await guest.run(fetch, TRANSFER_MS)).toContain(hashOf("far"));
+    const published = `http://${bracketed(HOST[family])}:8080/${family}`;
+    await outside.must(["curl", "-sSg", "--max-time", "100", "-o", join(folder, "back"), published]);
+    expect(hashOf("back")).toBe(hashOf("far"));
+  }
+}, 240_000);
+
+test("an idle connection of the guest ends at both ends when an allowlist forbids it", async () => {
+  const servers = await startServers(lab, outside, [SERVER[4], SERVER[6]]);
+  await worker.api.sandbox.update({ sandbox: "vm", egress: [`${SERVER[4]}:7`] });
+  const client = guest.run(`sleep 1000 | ${GUEST_BUSYBOX} nc ${SERVER[4]} 7 >/dev/null 2>&1 & true`);
+  await Promise.all([client, servers.until(/^tcp 7 /m)]);
+  await eventually("the guest has connected", async () => (await guest.run("cat /proc/net/tcp")).includes(":0007 01"));
+  await worker.api.sandbox.update({ sandbox: "vm", egress: ["none"] });
+  await eventually("the guest's end is closed", async () => !(await guest.run("cat /proc/net/tcp")).includes(":0007 01"));
+  await eventually("the server's end is closed", async () => (await outside.must(["ss", "-Htn", "sport = :7"])).trim() === "");
+});
