@@ -111,6 +111,23 @@ it("opens a cluster's ports only on its manager, from where they reach a worker'
   await expectRemedy("portable-cluster-ports", () => diagnostics(worker), unpublish);
 });
 
+it("lets a program be a checked member behind a published port, and reach a named port of the host", async () => {
+  const api = await host();
+  const server = await listening();
+  await api.network.create({ name: "lab", ...IPAM });
+  const { service } = await api.service.create({ name: "web", networks: [{ network: "lab" }], publish: [to(80)], health: checked(80) });
+  const program = await api.createProgram({ network: "lab", service: "web", egress: [`${GATEWAY}:${server.port}`] });
+  program.listen(80, (socket) =>
+    socket
+      .on("error", () => {})
+      .end("hello")
+      .resume(),
+  );
+  await expect.poll(() => statesOf(api)).toEqual(["serving"]);
+  expect(await fetch(service!.ports[0]!.hostPort)).toBe("hello");
+  expect(String(await readAll(program.connect({ host: GATEWAY, port: server.port, allowHalfOpen: true }).end("?")))).toBe("?");
+});
+
 it("gives the machines of a host without egress what Linux would, and leaves no socket when it closes", async () => {
   const stateDir = stateDirs[1];
   const server = await listening();

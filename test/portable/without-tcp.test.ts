@@ -1,22 +1,19 @@
 // A build without the TCP module refuses what needs it, and says what to install.
 import { beforeEach, expect, it, vi } from "vitest";
+import * as tcp from "../../src/tcp/module.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { host, machine, warningsOf } from "../support/portable/hosts.ts";
 
-const build = vi.hoisted(() => ({ hasModule: false }));
-
-vi.mock("../../src/tcp/module.ts", async (original) => {
-  const real = await original<typeof import("../../src/tcp/module.ts")>();
-  // The tests open no connection, so they never use the module.
-  return { ...real, compiledModule: () => (build.hasModule ? {} : real.compileModule("/nowhere/tcp.wasm")) };
-});
-
 const WHAT_TO_INSTALL = /rustup target add wasm32-unknown-unknown/;
 const stateDir = temporaryFolder();
+const build = { hasModule: false };
 
 beforeEach(() => {
   build.hasModule = false;
+  // The tests open no connection, so they never use the module.
+  const spy = vi.spyOn(tcp, "compiledModule").mockImplementation(() => (build.hasModule ? {} : tcp.compileModule("/nowhere/tcp.wasm")));
+  return () => spy.mockRestore();
 });
 
 it("refuses what needs TCP, and changes nothing", async () => {

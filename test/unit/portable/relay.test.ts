@@ -6,10 +6,8 @@ import { datagramsOutside } from "../../../src/portable/internet/udp.ts";
 import { type Flow, Flows } from "../../../src/portable/relay/flows.ts";
 import type { Senders } from "../../../src/portable/relay/senders.ts";
 import { MemoryNamespaces } from "../../../src/portable/stations/namespaces.ts";
+import * as machine from "../../../src/portable/underlay/nics.ts";
 import { bindUdp } from "../../../src/portable/underlay/sockets.ts";
-
-const machine = vi.hoisted(() => ({ nics: (): unknown[] => [] }));
-vi.mock("../../../src/portable/underlay/nics.ts", () => ({ nics: () => machine.nics() }));
 
 const SOURCE = { address: "10.9.0.2", port: 40_000 };
 const GATEWAY = Buffer.of(10, 9, 0, 1);
@@ -31,9 +29,10 @@ it("closes the ports of hosts on loopback even if they are named, and admits not
     expect(await admit(protocol, 80)).toMatchObject({ target: { address: "127.0.0.1", port: 80 } });
     expect([await admit(protocol, 20_001), await admit(protocol, 23_562)]).toEqual([null, null]);
   }
-  machine.nics = () => {
+  const spy = vi.spyOn(machine, "nics").mockImplementation(() => {
     throw new Error("too many open files");
-  };
+  });
+  onTestFinished(() => spy.mockRestore());
   await expect(admit("tcp", 80)).rejects.toThrow("too many open files");
 });
 
