@@ -57,6 +57,8 @@ afterAll(() => lab.dispose());
 
 test("the guest gets its addresses, and reaches the sandbox in both families", async () => {
   expect(await askForAddresses(lab, guest)).toMatch(/^LEASE ip=10.51.0.5\/24 .*dns=169.254.53.53 /);
+  // dhclient gives up while the guest still tests its link-local address.
+  await eventually("that address is ready", async () => (await guest.run("ip -6 address show dev eth0 -tentative")).includes("fe80:"));
   await askForIpv6(lab, guest);
   await eventually("the sandbox answers", async () => (await guest.run("ping -c 1 -W 1 10.51.0.12")).includes(" 0% packet loss"));
   expect(await guest.run("ping -c 2 -i 0.2 fd51::12")).toContain(" 0% packet loss");
