@@ -3,12 +3,15 @@
 import type { MachineLease } from "../../machines/lease.ts";
 import { formatAddress } from "../../net/address.ts";
 import { macToNumber } from "../../net/mac.ts";
+import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../../net/service-addresses.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { Multihomed } from "../../tcp/multihomed.ts";
 import type { Stack, StackSettings } from "../../tcp/stack.ts";
 import type { MachineChannel } from "../io/machine-channel.ts";
 
 const LINK_LOCAL = 0xfe80n << 112n;
+/** Health checks come from there. */
+const TO_SERVICE_INTERFACE = [{ destination: `${SERVICE_IPV4}/32` }, { destination: `${SERVICE_RESOLVER_IPV6}/128` }];
 
 function settingsOf({ mac, ipv4, ipv6, routerIpv4, routerIpv6, mtuBytes }: MachineLease): StackSettings {
   const linkLocal = ipv6 && `${formatAddress({ family: 6, value: LINK_LOCAL | BigInt(macToNumber(mac)) })}/64`;
@@ -19,7 +22,7 @@ function settingsOf({ mac, ipv4, ipv6, routerIpv4, routerIpv6, mtuBytes }: Machi
   return {
     mtuBytes,
     addresses: [ipv4, ipv6, linkLocal].filter((address) => address !== null),
-    routes: routes.filter(({ gateway }) => gateway !== undefined),
+    routes: [...TO_SERVICE_INTERFACE, ...routes.filter(({ gateway }) => gateway !== undefined)],
   };
 }
 
