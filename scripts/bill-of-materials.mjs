@@ -5,7 +5,7 @@
 // list to build/weft.cdx.json.
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "./steps.mjs";
 
@@ -28,24 +28,36 @@ function npmParts(packages) {
   });
 }
 
+/** Adds the hashes from a lock file. @param {Omit<Package, "folder">[]} packages @param {string} file below ROOT @returns {Part[]} */
+function cargoParts(packages, file) {
+  const entries = readFileSync(join(ROOT, file), "utf8").split("[[package]]");
+  return packages.map(({ name, version, license }) => {
+    const entry = entries.find((one) => one.includes(`\nname = "${name}"\nversion = "${version}"\n`));
+    const checksum = /^checksum = "(\w+)"$/m.exec(entry ?? "")?.[1];
+    /** @type {Hash[]} */
+    const hashes = checksum === undefined ? [] : [{ alg: "SHA-256", content: checksum }];
+    return { kind: "cargo", name, version, license, hashes };
+  });
+}
+
 /**
- * Returns the crates that are linked into the addon and the programs. Leaves out crates for other platforms, and those only needed to
- * build.
+ * Returns the crates that are linked into the addon, the programs and the TCP module, if the build has that. Leaves out crates for other
+ * platforms, and those only needed to build.
  * @param {string[]} [target] cargo's option for another platform than this one
  */
 function crates(target = []) {
   const manifest = ["--manifest-path", join(ROOT, "native/Cargo.toml"), "--locked", "--all-features"];
   const argv = ["tree", ...manifest, ...target, "--edges", "normal,no-proc-macro", "--prefix", "none", "--format", "{p}|{l}|"];
   const tree = execFileSync("cargo", argv, { encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
-  const lock = readFileSync(join(ROOT, "native/Cargo.lock"), "utf8");
   // Our own crates have a path after the version.
-  return [...tree.matchAll(/^(\S+) v(\S+)\|(.*)\|/gm)].map(([, name = "", version = "", license = ""]) => {
-    const entry = lock.split("[[package]]").find((one) => one.includes(`\nname = "${name}"\nversion = "${version}"\n`));
-    const checksum = /^checksum = "(\w+)"$/m.exec(entry ?? "")?.[1];
-    /** @type {Hash[]} */
-    const hashes = checksum === undefined ? [] : [{ alg: "SHA-256", content: checksum }];
-    return /** @type {Part} */ ({ kind: "cargo", name, version, license, hashes });
-  });
+  const linked = [...tree.matchAll(/^(\S+) v(\S+)\|(.*)\|/gm)].map(([, name = "", version = "", license = ""]) => ({
+    name,
+    version,
+    license,
+  }));
+  const list = join(ROOT, "build/tcp-crates.json");
+  const ofTcp = existsSync(list) ? JSON.parse(readFileSync(list, "utf8")) : [];
+  return [...cargoParts(linked, "native/Cargo.lock"), ...cargoParts(ofTcp, "native/tcp/Cargo.lock")];
 }
 
 /** @param {Part} part */

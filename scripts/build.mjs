@@ -1,7 +1,9 @@
 // Builds what has changed: addon, engine, API types, daemon, man pages. A stage is skipped if its inputs have the same content as at its
 // last success. Times aren't compared, because a git checkout changes them.
 //
-// Only the addon and the list of its crates need more than Node. Without them, the portable daemon, the CLI and the library still work.
+// Only the addon, the list of its crates and the TCP module need more than Node. Without them, the portable daemon, the CLI and the library
+// still work.
+//
 // The daemon is built without a type check, which `npm run lint` and the gate do.
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -9,10 +11,13 @@ import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { checkNode, DEMO_PACKAGES, nodeModules, provide, setup, whyNoAddon } from "./setup.mjs";
 import { ROOT, report, run, StepError, step } from "./steps.mjs";
+import { whyNoTcpToolchain } from "./tcp-toolchain.mjs";
 
 /**
  * `variant`: how this build differs from the one for packages, if it does. The stamp records it, so packages and benchmarks build anew.
- * @typedef {{ key: string, name: string, inputs: string[], outputs: string[], command: string[], variant?: () => string | undefined }} Stage
+ * `isOptional`: the build goes on if the stage fails.
+ * @typedef {{ key: string, name: string, inputs: string[], outputs: string[], command: string[], env?: Record<string, string>,
+ *   variant?: () => string | undefined, isOptional?: boolean }} Stage
  */
 
 /** An input of each stage that runs a tool from npm: it has their versions. */
@@ -69,10 +74,13 @@ const TEST_ENGINES = {
 const TCP_MODULE = {
   key: "tcp",
   name: "TCP module (cargo)",
-  inputs: ["native/tcp/src", "native/tcp/Cargo.toml", "native/tcp/Cargo.lock", "scripts/build-tcp.mjs"],
-  outputs: ["build/wasm/tcp.wasm", "build/LICENSES.tcp"],
+  inputs: ["native/tcp/src", "native/tcp/Cargo.toml", "native/tcp/Cargo.lock", "native/tcp/smoltcp-addition.rs", "scripts/build-tcp.mjs"],
+  outputs: ["build/wasm/tcp.wasm", "build/LICENSES.tcp", "build/tcp-crates.json"],
   command: ["node", "scripts/build-tcp.mjs"],
 };
+
+/** For demos and installations from git, which also work where cargo can't reach its servers. @type {Stage} */
+const OPTIONAL_TCP_MODULE = { ...TCP_MODULE, env: { CARGO_NET_RETRY: "0" }, isOptional: true };
 
 /** The slowest stages. No other stage needs their results, so they run beside the others. */
 const COMPILED = [ADDON, TEST_ENGINES, ENGINE];
@@ -128,10 +136,19 @@ const STAGES = [
     ].map((name) => `build/${name}`),
     command: ["node", "scripts/build-bundle.mjs"],
   },
+  TCP_MODULE,
   {
     key: "bill",
     name: "bill of materials (cargo)",
-    inputs: ["build/bundled.json", "package.json", "native/Cargo.toml", "native/Cargo.lock", "scripts/bill-of-materials.mjs", NPM_TOOLS],
+    inputs: [
+      "build/bundled.json",
+      "build/tcp-crates.json",
+      "package.json",
+      "native/Cargo.toml",
+      "native/Cargo.lock",
+      "scripts/bill-of-materials.mjs",
+      NPM_TOOLS,
+    ],
     outputs: ["build/weft.cdx.json"],
     command: ["node", "scripts/bill-of-materials.mjs"],
   },
@@ -201,16 +218,37 @@ export function optimiseLess() {
 }
 
 /** @param {Stage} stage */
-async function runStage(stage) {
-  const stamp = stampOf(stage);
+function digestOf(stage) {
   const hash = createHash("sha256");
   for (const path of stage.inputs) addToHash(hash, path);
   const variant = stage.variant?.();
-  const digest = hash.digest("hex") + (variant === undefined ? "" : ` ${variant}`);
-  const complete = stage.outputs.every((path) => existsSync(join(ROOT, path)));
-  if (complete && existsSync(stamp) && readFileSync(stamp, "utf8") === digest) return null;
+  return hash.digest("hex") + (variant === undefined ? "" : ` ${variant}`);
+}
+
+/** Reports whether the stage's outputs were built from its present inputs. @param {Stage} stage */
+function isCurrent(stage, digest = digestOf(stage)) {
+  const stamp = stampOf(stage);
+  return stage.outputs.every((path) => existsSync(join(ROOT, path))) && existsSync(stamp) && readFileSync(stamp, "utf8") === digest;
+}
+
+/** Reports whether the TCP module is built, from the present sources. */
+export const isTcpModuleCurrent = () => isCurrent(TCP_MODULE);
+
+/** Returns why a build would lack the TCP module, with the remedy, or null. */
+export const whyNoTcp = () => (isTcpModuleCurrent() ? null : whyNoTcpToolchain());
+
+/** @param {Stage} stage */
+async function runStage(stage) {
+  const stamp = stampOf(stage);
+  const digest = digestOf(stage);
+  if (isCurrent(stage, digest)) return null;
   rmSync(stamp, { force: true });
-  await run(stage.command);
+  try {
+    await run(stage.command, { env: stage.env ?? {} });
+  } catch (error) {
+    if (stage.isOptional && error instanceof StepError) return "left out";
+    throw error;
+  }
   for (const path of stage.outputs) {
     if (!existsSync(join(ROOT, path))) throw new StepError(`\`${stage.command.join(" ")}\` did not create ${path}`);
   }
@@ -306,6 +344,8 @@ async function noteCommit(known) {
 async function runStages(stages, { known, installing } = {}) {
   const isCompiled = (/** @type {Stage} */ stage) => COMPILED.some(({ key }) => key === stage.key);
   await withLock(async () => {
+    // Any build may leave the module out, and Weft uses the one that it finds.
+    if (!isTcpModuleCurrent()) for (const path of TCP_MODULE.outputs) rmSync(join(ROOT, path), { force: true });
     const compiling = stages.filter(isCompiled).map((stage) => {
       const ready = Promise.resolve(stage.inputs.includes(NPM_TOOLS) ? installing : undefined);
       return { name: stage.name, done: ready.then(() => runStage(stage)) };
@@ -322,25 +362,41 @@ async function runStages(stages, { known, installing } = {}) {
   });
 }
 
-export const ALL_STAGES = [...COMPILED, ...STAGES, TCP_MODULE, SENDER_STAGE, VECTORS_STAGE];
+export const ALL_STAGES = [...COMPILED, ...STAGES, SENDER_STAGE, VECTORS_STAGE];
 
 /** @param {readonly string[]} keys */
 const stagesNamed = (keys) => ALL_STAGES.filter(({ key }) => keys.includes(key));
+
+/**
+ * Runs the stages, without the TCP module if this machine can't build it, and then says so.
+ * @param {readonly Stage[]} stages @param {Parameters<typeof runStages>[1]} [options]
+ */
+async function runPossibleStages(stages, options) {
+  const reason = whyNoTcp();
+  await runStages(reason === null ? stages : stages.filter(({ key }) => key !== "tcp"), options);
+  if (isTcpModuleCurrent()) return;
+  const failure = "cargo has failed, perhaps for lack of a network: `npm run build` shows why";
+  console.log(`Left out the TCP module, without which portable hosts have no TCP of their own: ${reason ?? failure}`);
+}
 
 /**
  * Builds the stages whose inputs have changed.
  * @param {Stage[]} [more] additional stages
  * @param {{ commit: string, time: string }} [known] the commit, if git doesn't know it
  */
-export const build = (more = [], known = undefined) => runStages([...COMPILED, ...STAGES, ...more], { known });
+export const build = (more = [], known = undefined) => runPossibleStages([...COMPILED, ...STAGES, ...more], { known });
 
 /** Builds only these stages, if their inputs have changed. @param {ReadonlySet<string>} keys */
 export const buildOnly = (keys) => runStages(stagesNamed([...keys]));
 
-/** Builds what needs only Node, and says what is left out. @param {string} reason why the addon can't be built */
-export async function buildWithoutAddon(reason) {
-  await runStages([...COMPILED, ...STAGES].filter(({ key }) => key !== "native" && key !== "bill"));
-  console.log(`Left out the native addon, without which the daemon only runs with --portable: ${reason}`);
+/**
+ * Builds what this machine can, and says what is left out.
+ * @param {string | null} reason why the addon can't be built @param {{ isTcpOptional?: boolean }} [options]
+ */
+export async function buildPossible(reason, { isTcpOptional = false } = {}) {
+  const all = [...COMPILED, ...STAGES].map((stage) => (stage === TCP_MODULE && isTcpOptional ? OPTIONAL_TCP_MODULE : stage));
+  await runPossibleStages(reason === null ? all : all.filter(({ key }) => key !== "native" && key !== "bill"));
+  if (reason !== null) console.log(`Left out the native addon, without which the daemon only runs with --portable: ${reason}`);
 }
 
 /** Returns the least that a daemon and the CLI need besides the addon. A checkout that has the optimised engine keeps it. */
@@ -356,7 +412,7 @@ function startInstalling() {
 /** Installs and builds what the portable daemon, the CLI and the library need, as quickly as possible. It needs only Node and npm. */
 export async function buildPortable() {
   await step("Node", checkNode);
-  await runStages(forDemos(), { installing: startInstalling() });
+  await runPossibleStages([...forDemos(), OPTIONAL_TCP_MODULE], { installing: startInstalling() });
 }
 
 /** Returns why `buildLinuxDemo` can't work here, in one line, or null. Whether namespaces can be created is for namespaces.mjs to say. */
@@ -378,7 +434,7 @@ if (process.argv[1] === import.meta.filename) {
   try {
     const reason = await whyNoAddon();
     await setup({ compilers: reason === null });
-    await (reason === null ? build() : buildWithoutAddon(reason));
+    await buildPossible(reason);
   } catch (error) {
     report(error);
     process.exit(1);

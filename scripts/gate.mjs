@@ -7,6 +7,7 @@ import { stripVTControlCharacters } from "node:util";
 import { buildOnly, optimiseLess } from "./build.mjs";
 import { debianPackages, onPath, provide, setup } from "./setup.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
+import { provideTcpToolchain } from "./tcp-toolchain.mjs";
 import { testFiles } from "./tests/imports.mjs";
 import { needsOf, packagesFor, stagesFor, suiteOf } from "./tests/needs.mjs";
 import { LATEST_RELEASE, requireCommit } from "./tests/releases.mjs";
@@ -19,9 +20,11 @@ const LINTS = {
   "types of product, tests and scripts": "node_modules/.bin/tsc -p tsconfig.tools.json",
   "rustfmt, addon": "cargo fmt --manifest-path native/Cargo.toml --check",
   "rustfmt, generator": "cargo fmt --manifest-path bench/sender/Cargo.toml --check",
+  "rustfmt, TCP module": "cargo fmt --manifest-path native/tcp/Cargo.toml --check",
   "clang-format": "clang-format --dry-run --Werror native/bpf/*.[ch] test/support/*/*.c",
   "clippy, addon": `${CLIPPY} --all-features --manifest-path native/Cargo.toml -- -D warnings`,
   "clippy, generator": `${CLIPPY} --manifest-path bench/sender/Cargo.toml --target-dir build/sender -- -D warnings`,
+  "clippy, TCP module": "node scripts/build-tcp.mjs clippy",
   gofmt: "! gofmt -d $(git ls-files '*.go') 2>&1 | grep .",
 };
 
@@ -64,6 +67,8 @@ async function main() {
   const needs = files.flatMap(needsOf);
   await provide({ privileged: true, compilers: false, packages: { git: "git" } });
   await step("git history", () => requireCommit(LATEST_RELEASE));
+  const rust = provideTcpToolchain();
+  rust.catch(() => {}); // its step reports a failure
   // Only one process at a time can install packages. `npm test` finds its own, so the others can be installed while it builds.
   const quick = testFiles().filter((file) => suiteOf(file) === "quick");
   await setup({ packages: packagesFor(quick.flatMap(needsOf)) });
@@ -72,6 +77,7 @@ async function main() {
   const preparing = (/** @type {string} */ kind) => [process.execPath, "scripts/tests/prepare.mjs", kind, ...files];
   const downloaded = installed.then(() => inSpareTime([preparing("downloads")])[0]);
   downloaded.catch(() => {}); // the steps below report a failure
+  await step("Rust for WebAssembly", () => rust);
   await npmTest();
   await step("Debian packages for the other tests", () => installed);
   await buildOnly(stagesFor(needs));

@@ -22,7 +22,7 @@ import {
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { billWithNode } from "./bill-of-materials.mjs";
-import { build } from "./build.mjs";
+import { build, isTcpModuleCurrent, whyNoTcp } from "./build.mjs";
 import { addLmdbAddons } from "./lmdb-addons.mjs";
 import { makeCaddyDeb } from "./package-caddy.mjs";
 import { makeClientTarball } from "./package-client.mjs";
@@ -31,6 +31,7 @@ import { caddyFor } from "./release/caddy.mjs";
 import { lmdbAddons, nodeFor } from "./release/inputs.mjs";
 import { debianPackages, setup } from "./setup.mjs";
 import { bold, elapsed, ROOT, report, run, StepError, step } from "./steps.mjs";
+import { provideTcpToolchain } from "./tcp-toolchain.mjs";
 
 export const OUTPUT = join(ROOT, "build/packages");
 const PACKAGING = join(ROOT, "packaging");
@@ -61,6 +62,9 @@ const { version, description } = JSON.parse(readFileSync(join(ROOT, "package.jso
  * @param {string} [output] @param {string} [lmdb] the folder of `lmdbAddons`
  */
 export async function makeTarball(output = OUTPUT, lmdb = undefined) {
+  // npm would leave out a missing file without a word.
+  if (!isTcpModuleCurrent())
+    throw new StepError(`packages must contain the TCP module, which isn't built: ${whyNoTcp() ?? "run `npm run build`"}`);
   // Scripts would build again. Their output is in `files`.
   const pack = (/** @type {string[]} */ ...from) => run(["npm", "pack", "--ignore-scripts", "--pack-destination", output, ...from]);
   const tarball = `weft-${version}.tgz`;
@@ -115,7 +119,7 @@ Description: ${description.split(":")[0]}
 const copyright = (node) =>
   [
     "Weft is licensed under the Apache License, Version 2.0: see /usr/share/common-licenses/Apache-2.0.\nIt contains the following packages.",
-    ...["LICENSES", "LICENSES.native"].map((name) => readFileSync(join(ROOT, "build", name), "utf8")),
+    ...["LICENSES", "LICENSES.native", "LICENSES.tcp"].map((name) => readFileSync(join(ROOT, "build", name), "utf8")),
     readFileSync(join(node, "LICENSE"), "utf8"),
   ].join(`\n\n${"-".repeat(80)}\n\n`);
 
@@ -226,6 +230,7 @@ async function main(wanted) {
   const started = performance.now();
   console.log(`Makes packages of Weft ${version} in build/packages. The first build takes some minutes.\n`);
   await setup();
+  await step("Rust for WebAssembly", provideTcpToolchain);
   rmSync(OUTPUT, { recursive: true, force: true });
   mkdirSync(OUTPUT, { recursive: true });
   const architecture = debianArchitecture();

@@ -1,6 +1,6 @@
 // npm runs this when it installs Weft from git, to build it, and also after `npm ci` in a checkout, where scripts/setup.mjs prevents it. It
 // installs nothing on the host. Without the compilers, the package gets the portable daemon, the CLI and the library.
-import { build, buildWithoutAddon } from "./build.mjs";
+import { buildPossible } from "./build.mjs";
 import { BUILD_PACKAGES, missingPackages, whyNoAddon } from "./setup.mjs";
 import { report, StepError } from "./steps.mjs";
 
@@ -19,7 +19,7 @@ if (process.env.WEFT_SETUP === undefined) {
       );
     }
     const reason = (await whyNoAddon()) ?? (await whyNoCompilers());
-    await (reason === null ? build() : buildWithoutAddon(reason));
+    await buildPossible(reason, { isTcpOptional: true });
   } catch (error) {
     report(error);
     process.exit(1);

@@ -30,7 +30,8 @@ const SCANNERS = {
   },
   async rust(options) {
     if (!onPath("cargo-audit")) await step(CARGO_AUDIT, () => run(["cargo", "install", "--locked", CARGO_AUDIT]).then(() => undefined));
-    return passes("cargo", ["audit", "--file", "native/Cargo.lock", ...options]);
+    const results = ["native/Cargo.lock", "native/tcp/Cargo.lock"].map((file) => passes("cargo", ["audit", "--file", file, ...options]));
+    return results.every(Boolean);
   },
   // The bundles are made of devDependencies, so these can't be omitted.
   npm: async (options) => passes("npm", ["audit", "--package-lock-only", "--include=dev", ...options]),

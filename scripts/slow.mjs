@@ -6,7 +6,8 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { build, SENDER_STAGE, VECTORS_STAGE } from "./build.mjs";
 import { nodeModules, setup, TEST_PACKAGES } from "./setup.mjs";
-import { bold, ROOT, report, StepError } from "./steps.mjs";
+import { bold, ROOT, report, StepError, step } from "./steps.mjs";
+import { provideTcpToolchain } from "./tcp-toolchain.mjs";
 import { AREAS, areasOf, shortName } from "./tests/areas.mjs";
 import { touchedBy } from "./tests/changed.mjs";
 import { Checkout } from "./tests/checkout.mjs";
@@ -139,6 +140,7 @@ async function main() {
   let missing = new Set();
   if (due.length > 0) {
     await setup({ packages: TEST_PACKAGES, privileged: true });
+    await step("Rust for WebAssembly", provideTcpToolchain);
     await build(options.deep ? [SENDER_STAGE, VECTORS_STAGE] : [SENDER_STAGE]);
     console.log(bold("\nWhat the tests need. The first time takes long; build/ keeps it."));
     missing = await prepare(prerequisites);

@@ -32,6 +32,9 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: ${{ matrix.node }}
+      - name: Rust's target for the TCP module
+        if: runner.os == 'macOS'
+        run: rustup target add wasm32-unknown-unknown
       - name: The demo, from a fresh clone
         if: runner.os == 'macOS'
         run: npm run demo -- --portable

@@ -1,6 +1,7 @@
 // Finds out which needs of tests (needs.mjs) this machine can't meet, and why. It installs missing packages only as root with namespaces
 // and TUN. Anywhere else, such as in a container that builds a distribution's package, it changes nothing.
 import { userInfo } from "node:os";
+import { whyNoTcp } from "../build.mjs";
 import { failureOf, namespaceAccess, rootProblem } from "../namespaces.mjs";
 import { checkCargo, debianPackages, missingPackages } from "../setup.mjs";
 import { report, step } from "../steps.mjs";
@@ -64,6 +65,7 @@ export async function examineMachine(needs) {
   if (!lacks.has("root") && Object.keys(packages).length > 0) await step("Debian packages", () => debianPackages(packages)).catch(report);
   const missing = await missingPackages(packages);
   for (const name of missing) note(name, `packages are missing: on Debian, run \`sudo apt-get install ${missing.join(" ")}\``);
+  if (needs.includes("tcp")) note("tcp", whyNoTcp());
 
   const canProbe = !["namespaces", "iproute2", "iputils-ping", "nftables"].some((need) => lacks.has(need));
   if (needs.includes("namespaces") && canProbe) note("namespaces", await kernelProblem(prefix));

@@ -1,4 +1,5 @@
 // `npm install git+URL` outside the checkout, as docs/install.md describes it. It builds the last commit from source.
+// @needs tcp
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,6 +8,7 @@ import { afterAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { expectTcpModule } from "../support/packages/tcp-module.ts";
 import { servers, transfer } from "../support/traffic/traffic.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weft-t"));
@@ -16,9 +18,10 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-it("builds a daemon that connects two sandboxes", { timeout: 1_200_000 }, async () => {
+it("builds the TCP module, and a daemon that connects two sandboxes", { timeout: 1_200_000 }, async () => {
   writeFileSync(join(folder, "package.json"), "{}");
   execFileSync("npm", ["install", `git+file://${ROOT}`], { cwd: folder, stdio: "pipe" });
+  expectTcpModule(join(folder, "node_modules/weft"));
   const weft = join(folder, "node_modules/.bin/weft");
   const commit = execFileSync("git", ["rev-parse", "--short=12", "HEAD"], { cwd: ROOT, encoding: "utf8" }).trim();
   const daemon = await Daemon.start(lab, await lab.host("a"), { weft });

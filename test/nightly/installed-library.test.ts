@@ -1,5 +1,6 @@
 // The package weft as a program's dependency, from the tarball and from a git URL. An ordinary user installs it, with only Node, npm, git
 // and a shell in PATH. The git URL builds the last commit.
+// @needs tcp
 import { type SpawnSyncOptions, spawnSync } from "node:child_process";
 import {
   chmodSync,
@@ -22,6 +23,7 @@ import { run } from "../../scripts/steps.mjs";
 import { lmdbAddonPath, ROOT } from "../../src/base/paths.ts";
 import { VERSION } from "../../src/config/defaults.ts";
 import { temporaryFolder } from "../support/folders.ts";
+import { expectTcpModule } from "../support/packages/tcp-module.ts";
 
 const NOBODY = 65_534;
 const MINUTE_MS = 60_000;
@@ -90,6 +92,10 @@ describe("the tarball", () => {
     project.expectToWork();
   });
 
+  it("has the TCP module", () => {
+    expectTcpModule(project.installed);
+  });
+
   // The first bytes of ELF's and Mach-O's headers, and their numbers for processors.
   it.each([
     ["linux", "x64", false, /^7f454c46.{28}3e00/],
@@ -125,7 +131,7 @@ describe("the tarball", () => {
   });
 });
 
-it("a git URL builds all but the addon, and runs a host", { timeout: 20 * MINUTE_MS }, async () => {
+it("a git URL builds all but the addon and the TCP module, and runs a host", { timeout: 20 * MINUTE_MS }, async () => {
   const project = new Project("from-git");
   const repository = join(folder, "weft.git");
   await run(["git", "clone", "--quiet", "--bare", "--depth=1", `file://${ROOT}`, repository]);
@@ -141,6 +147,7 @@ it("a git URL builds all but the addon, and runs a host", { timeout: 20 * MINUTE
 
   project.must(["npm", "install", "--prefix", ".", "--no-audit", `git+file://${repository}`], offline);
   expect(readdirSync(join(project.installed, "build"))).not.toContain("weft.node");
+  expect(readdirSync(join(project.installed, "build/wasm"))).not.toContain("tcp.wasm");
   expect(existsSync(join(project.installed, "build/map.html"))).toBe(true);
   project.expectToWork();
 });

@@ -5,6 +5,10 @@ import { installationJourney } from "../support/stock/installation-journey.ts";
 import { BY_TARBALL } from "../support/stock/installations.ts";
 
 installationJourney(BY_TARBALL, (machine) => {
+  it("has the TCP module and its licences", async () => {
+    await machine().system.must("sh", "-ec", 'cd "$(npm root --global)/weft/build"; test -s wasm/tcp.wasm; grep ^smoltcp LICENSES.tcp');
+  });
+
   it("refuses an ordinary user, wrong settings, and a removal while Docker needs it", async () => {
     const a = machine();
     expect((await a.type("weft daemon --install")).output).toContain("only root can install");

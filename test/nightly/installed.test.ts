@@ -39,11 +39,13 @@ describe("the Debian package", () => {
     for (const path of [
       "share/man/man1/weft-network.1",
       "lib/weft/docker-plugin/config.json",
+      "lib/weft/build/wasm/tcp.wasm",
       "share/doc/weft/weft.cdx.json",
       "share/doc/weft/docs",
     ])
       expect(files).toContain(`/usr/${path}`);
     expect(await host.must("cat", "/usr/share/doc/weft/weft.cdx.json")).toContain("pkg:npm/%40grpc/grpc-js@");
+    expect(await host.must("cat", "/usr/share/doc/weft/weft.cdx.json")).toContain("pkg:cargo/smoltcp@");
     await host.must("weft", "network", "create", "lab");
     await host.reboot();
     expect(await host.must("systemctl", "is-active", "weft.service")).toBe("active");

@@ -1,4 +1,5 @@
 // The network of a cluster by one command, as the first line of docs/kubernetes.md has it: Weft's image, and what `weft kubernetes manifest` prints.
+// @needs tcp
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

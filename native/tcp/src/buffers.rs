@@ -2,12 +2,11 @@
 //!
 //! smoltcp gives a socket two buffers of a fixed size for life. Relying on untouched pages doesn't make large ones
 //! cheap: a ring visits all of its pages over time, and transparent huge pages commit them at once. So this file
-//! replaces the buffers, which are private fields of a public type. It finds their places in a sample socket, and
-//! checks them with smoltcp's own accessors.
+//! replaces the buffers, through the accessor that ../smoltcp-addition.rs adds. That works because a socket keeps no
+//! position within them, and only derives its window's scale from the first receive buffer.
 
 use smoltcp::socket::tcp::{Socket, SocketBuffer};
 use std::cell::RefCell;
-use std::sync::LazyLock;
 
 pub type Ring = SocketBuffer<'static>;
 
@@ -74,38 +73,10 @@ pub fn release(socket: &mut Socket<'static>, direction: Direction) {
     }
 }
 
-/// Returns the offset of the only word in `value` that is `address`.
-fn offset_of<T>(value: &T, address: usize) -> usize {
-    let words = std::ptr::from_ref(value).cast::<usize>();
-    // SAFETY: The words are within `value`, which is aligned for them. Some are padding, but WebAssembly's memory has
-    // no undefined bytes, and the compiler assumes nothing about a volatile read.
-    let is_address = |index: &usize| unsafe { words.add(*index).read_volatile() } == address;
-    let found: Vec<usize> = (0..size_of::<T>() / size_of::<usize>()).filter(is_address).collect();
-    assert_eq!(found.len(), 1);
-    found[0] * size_of::<usize>()
-}
-
-/// Finds the offsets of the two buffers in a socket. It has to run before padding can contain their addresses.
-fn find_offsets() -> [usize; 2] {
-    let storage = [1, 2, 3].map(|bytes| vec![0u8; bytes]);
-    let addresses = storage.each_ref().map(|bytes| bytes.as_ptr() as usize);
-    let [receive, send, sample] = storage.map(Ring::new);
-    let within_ring = offset_of(&sample, addresses[2]);
-    let mut socket = Socket::new(receive, send);
-    let offsets = [0, 1].map(|index| offset_of(&socket, addresses[index]) - within_ring);
-    *ring_at(&mut socket, offsets[0]) = with_capacity(4);
-    *ring_at(&mut socket, offsets[1]) = with_capacity(5);
-    assert_eq!((socket.recv_capacity(), socket.send_capacity()), (4, 5));
-    offsets
-}
-
-pub static OFFSETS: LazyLock<[usize; 2]> = LazyLock::new(find_offsets);
-
-fn ring_at<'a>(socket: &'a mut Socket<'static>, offset: usize) -> &'a mut Ring {
-    // SAFETY: `find_offsets` has found a field of this type there, and the result borrows the whole socket.
-    unsafe { &mut *std::ptr::from_mut(socket).byte_add(offset).cast::<Ring>() }
-}
-
 pub fn ring<'a>(socket: &'a mut Socket<'static>, direction: Direction) -> &'a mut Ring {
-    ring_at(socket, OFFSETS[direction as usize])
+    let [receive, send] = socket.buffers_mut();
+    match direction {
+        Direction::Receive => receive,
+        Direction::Send => send,
+    }
 }

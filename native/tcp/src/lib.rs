@@ -50,7 +50,6 @@ fn instant(now_ms: f64) -> Instant {
 /// Returns the address of the 64 KiB in which the caller passes addresses and segments.
 #[unsafe(no_mangle)]
 extern "C" fn start() -> *mut u8 {
-    std::sync::LazyLock::force(&buffers::OFFSETS);
     MODULE.with_borrow_mut(|module| {
         module.input = vec![0; 1 << 16];
         module.input.as_mut_ptr()

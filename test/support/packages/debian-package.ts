@@ -1,5 +1,6 @@
 // Weft's packages as `npm run package` makes them, for tests that install them. They are made once for each build, and stay in
 // build/test-packages under the hash of everything that goes into them.
+// @needs tcp
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";

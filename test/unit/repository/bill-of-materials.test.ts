@@ -1,6 +1,6 @@
 // The list of packages that scanners read (scripts/bill-of-materials.mjs), compared with what the product was made of.
 // @needs weft
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -49,6 +49,13 @@ it("names the crates in the addon", () => {
   expect(crates).toEqual(expect.arrayContaining([...linked]));
   // The lock file has these too, for other platforms and for the build.
   expect(crates.filter((one) => /^(windows|wasi|syn|napi-build)\b/.test(one))).toEqual([]);
+});
+
+it("names the crates in the TCP module, if the build has that", () => {
+  const hasModule = existsSync(join(ROOT, "build/wasm/tcp.wasm"));
+  const headings = hasModule ? [...read("build/LICENSES.tcp").matchAll(/(?:^|\n-{80}\n\n)(\S+ \d\S+): /g)] : [];
+  expect(listed("cargo")).toEqual(expect.arrayContaining(headings.map(([, heading]) => heading)));
+  expect(listed("cargo").some((one) => one.startsWith("smoltcp "))).toBe(hasModule);
 });
 
 it("has a licence and a hash for each, and each once", () => {

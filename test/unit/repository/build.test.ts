@@ -1,15 +1,16 @@
 // Which stages scripts/build.mjs runs, in a checkout whose compilers only note that they were called.
 import { spawnSync } from "node:child_process";
-import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { ALL_STAGES } from "../../../scripts/build.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
-const SCRIPTS = ["build", "prepare", "setup", "steps", "namespaces"];
+const SCRIPTS = ["build", "prepare", "setup", "steps", "namespaces", "tcp-toolchain", "make-once"];
 const PORTABLE = ["bundle", "map", "proto"];
 const WITHOUT_ADDON = ["bundle", "docs", "map", "proto", "tsc", "wasm release", "wasm tests"];
+const TCP_OUTPUTS = ALL_STAGES.find(({ key }) => key === "tcp")!.outputs;
 
 class Checkout {
   readonly root = temporaryFolder();
@@ -20,7 +21,23 @@ class Checkout {
     for (const path of ALL_STAGES.flatMap(({ outputs }) => outputs)) this.write(path, "");
     // The stages start `node`, which is the only program in PATH.
     const note = `name=\${1##*[/-]}; [ "$2" = -p ] && set --; echo "\${name%.mjs}" $2 >>${this.root}/calls`;
-    chmodSync(this.write("programs/node", `#!/bin/sh\n${note}\n`), 0o755);
+    const tcp = `[ -e offline ] && exit 1; for path in ${TCP_OUTPUTS.join(" ")}; do : >$path; done`;
+    this.program("node", `${note}; case $1 in *tcp*) ${tcp};; esac`);
+  }
+
+  program(name: string, script: string): void {
+    chmodSync(this.write(`programs/${name}`, `#!/bin/sh\n${script}\n`), 0o755);
+  }
+
+  /** Adds a Rust that has the target for WebAssembly once the file `target` exists, and a rustup that creates that file. */
+  addRust(version = "1.91.0"): void {
+    this.program("cc", "");
+    this.program("rustc", `if [ $1 = --version ]; then echo rustc ${version}; else echo ${this.root}/target; fi`);
+    this.program("rustup", `echo rustup $* >>calls; : >target`);
+  }
+
+  get hasTcpModule(): boolean {
+    return existsSync(join(this.root, "build/wasm/tcp.wasm"));
   }
 
   write(name: string, text: string): string {
@@ -33,15 +50,15 @@ class Checkout {
   /** Runs Node with these arguments. Returns its output, and the compilers that it has called. */
   run(...argv: readonly string[]): { output: string; calls: string[] } {
     const calls = this.write("calls", "");
-    const env = { PATH: join(this.root, "programs") };
+    const env = { PATH: join(this.root, "programs"), HOME: this.root };
     const { status, stdout, stderr } = spawnSync(process.execPath, argv, { cwd: this.root, encoding: "utf8", env, timeout: 60_000 });
     expect([status, stderr]).toEqual([0, ""]);
     return { output: stdout, calls: readFileSync(calls, "utf8").split("\n").filter(Boolean).sort() };
   }
 
-  /** Calls an export of the build's script, and prints the result. */
-  call(expression: string): { output: string; calls: string[] } {
-    return this.run("--eval", `import("./scripts/build.mjs").then((script) => script.${expression}).then(console.log)`);
+  /** Calls an export of a script, and prints the result. */
+  call(expression: string, name = "build"): { output: string; calls: string[] } {
+    return this.run("--eval", `import("./scripts/${name}.mjs").then((script) => script.${expression}).then(console.log)`);
   }
 }
 
@@ -81,4 +98,80 @@ it("takes over the lock of a build that has ended", () => {
   const checkout = new Checkout();
   checkout.write("build/.lock/pid", String(spawnSync("true").pid));
   expect(checkout.call("buildPortable()").calls).toContain("bundle");
+});
+
+describe("the TCP module", () => {
+  const LEFT_OUT = /^Left out the TCP module, .*`rustup target add wasm32-unknown-unknown`$/m;
+  const PROVIDE = "provideTcpToolchain().catch((error) => error.message)";
+
+  function withTarget(): Checkout {
+    const checkout = new Checkout();
+    checkout.addRust();
+    checkout.write("target", "");
+    return checkout;
+  }
+
+  it.each(["buildPortable()", "buildPossible('no cargo')"])(
+    "is left out by %s without the target, which isn't downloaded",
+    (expression) => {
+      const checkout = new Checkout();
+      checkout.addRust();
+      const { output, calls } = checkout.call(expression);
+      expect(output).toMatch(LEFT_OUT);
+      expect(calls.filter((call) => /tcp|rustup/.test(call))).toEqual([]);
+
+      checkout.write("target", "");
+      expect(checkout.call(expression)).toEqual({ output: expect.not.stringContaining("Left out the TCP"), calls: ["tcp"] });
+      expect(checkout.hasTcpModule).toBe(true);
+    },
+  );
+
+  it("is left out with an old Rust", () => {
+    const checkout = withTarget();
+    checkout.addRust("1.90.0");
+    expect(checkout.call("buildPortable()").output).toMatch(LEFT_OUT);
+  });
+
+  it("is left out without a C compiler", () => {
+    const checkout = withTarget();
+    rmSync(join(checkout.root, "programs/cc"));
+    expect(checkout.call("buildPortable()").output).toMatch(/^Left out the TCP module, .*: a C compiler is missing/m);
+  });
+
+  it("fails the build if cargo fails, but neither a demo nor an installation from git", () => {
+    const checkout = withTarget();
+    checkout.write("offline", "");
+    const leftOut = /^Left out the TCP module, .*: cargo has failed/m;
+    expect(checkout.call("buildPortable()").output).toMatch(leftOut);
+    expect(checkout.run("scripts/prepare.mjs").output).toMatch(leftOut);
+    expect(checkout.call("build().catch((error) => error.message)").output).toContain("build-tcp.mjs` ended with exit code 1");
+  });
+
+  it.each(["buildPortable()", 'buildOnly(new Set(["bundle"]))'])("is kept by %s without Rust, until its sources change", (expression) => {
+    const checkout = withTarget();
+    checkout.call("buildPortable()");
+    rmSync(join(checkout.root, "target"));
+    expect(checkout.call(expression).output).not.toContain("Left out");
+    expect(checkout.hasTcpModule).toBe(true);
+    checkout.write("native/tcp/src/lib.rs", "changed");
+    checkout.call(expression);
+    expect(checkout.hasTcpModule).toBe(false);
+  });
+
+  it("gets its target from rustup for the gate and for packages, or says what to install", () => {
+    const checkout = new Checkout();
+    expect(checkout.call(PROVIDE, "tcp-toolchain").output).toMatch(/rustup target add .*micromamba/);
+    checkout.addRust();
+    expect(checkout.call(PROVIDE, "tcp-toolchain")).toEqual({ output: "undefined\n", calls: ["rustup target add wasm32-unknown-unknown"] });
+    expect(checkout.call(PROVIDE, "tcp-toolchain").calls).toEqual([]);
+  });
+
+  it("leaves the user's Rust alone if there is micromamba, and keeps nothing of a failed download", () => {
+    const checkout = new Checkout();
+    checkout.addRust();
+    checkout.program("micromamba", "exit 1");
+    expect(checkout.call(PROVIDE, "tcp-toolchain")).toEqual({ output: expect.stringContaining("the download has failed"), calls: [] });
+    const cached = readdirSync(join(checkout.root, ".cache/weft-rust"), { recursive: true });
+    expect(cached).toEqual([expect.stringMatching(/^[\d.]+$/)]);
+  });
 });

@@ -1,0 +1,83 @@
+// Finds a Rust that can compile the TCP module (build-tcp.mjs). Only the gate, the slow suite and packaging download one: a build without
+// it just leaves the module out. This script uses only modules of Node.
+import { spawnSync } from "node:child_process";
+import { existsSync, renameSync, rmSync } from "node:fs";
+import { homedir } from "node:os";
+import { delimiter, join } from "node:path";
+import { makeOnce } from "./make-once.mjs";
+import { onPath } from "./setup.mjs";
+import { run, StepError } from "./steps.mjs";
+
+export const TARGET = "wasm32-unknown-unknown";
+/** smoltcp needs Rust 1.91. */
+const OLDEST_MINOR = 91;
+/** The version that comes from conda-forge, also for releases. */
+const CONDA_VERSION = "1.96.0";
+const DOWNLOADED = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "weft-rust", CONDA_VERSION, "env");
+
+const NO_RUST = `no Rust here compiles to WebAssembly: install Rust 1.${OLDEST_MINOR} or newer, and run \`rustup target add ${TARGET}\``;
+
+/** @param {string} rustc @param {string[]} argv */
+const ask = (rustc, ...argv) => spawnSync(rustc, argv, { encoding: "utf8" }).stdout?.trim() ?? "";
+
+const isNewEnough = (/** @type {string} */ rustc) => Number(/^rustc 1\.(\d+)/.exec(ask(rustc, "--version"))?.[1]) >= OLDEST_MINOR;
+
+const canBuild = (/** @type {string} */ rustc) =>
+  existsSync(ask(rustc, "--print", "target-libdir", "--target", TARGET)) && isNewEnough(rustc);
+
+/**
+ * Returns the environment in which `cargo` compiles the module: with the release's Rust, the machine's own, or the downloaded one.
+ * @returns {Record<string, string> | undefined}
+ */
+export function tcpToolchain() {
+  const pinned = process.env.WEFT_TCP_RUST;
+  if (pinned === undefined && canBuild("rustc")) return {};
+  const programs = join(pinned ?? DOWNLOADED, "bin");
+  const rustc = join(programs, "rustc");
+  return canBuild(rustc) ? { PATH: `${programs}${delimiter}${process.env.PATH}`, RUSTC: rustc } : undefined;
+}
+
+/** Returns why the module can't be compiled here, with the remedy, or null. */
+export function whyNoTcpToolchain() {
+  if (tcpToolchain() === undefined) return NO_RUST;
+  // Cargo links the crates' build scripts with it.
+  return onPath("cc") ? null : "a C compiler is missing: on Debian, run `sudo apt-get install gcc libc6-dev`";
+}
+
+/**
+ * Has micromamba install Rust into the folder `env` of an empty folder. Its archives stay in `pkgs`.
+ * @param {string} folder @param {string[]} [options] for micromamba @param {string[]} [packages] by default, those for this machine
+ */
+export async function condaRust(folder, options = [], packages = condaPackages()) {
+  const channel = ["--override-channels", "--channel", "conda-forge"];
+  const places = ["--root-prefix", folder, "--prefix", join(folder, "env")];
+  // The dependencies would be a second C compiler. With the user's home, micromamba would list the environment there.
+  await run(["micromamba", "create", "--yes", "--no-deps", ...options, ...channel, ...places, ...packages], { env: { HOME: folder } });
+}
+
+function condaPackages() {
+  const host = `${process.arch === "arm64" ? "aarch64" : "x86_64"}-${process.platform === "darwin" ? "apple-darwin" : "unknown-linux-gnu"}`;
+  return ["rust", `rust-std-${host}`, `rust-std-${TARGET}`].map((name) => `${name}=${CONDA_VERSION}`);
+}
+
+/** @param {string} made */
+async function download(made) {
+  const work = join(made, "work");
+  await condaRust(work);
+  for (const name of ["bin", "lib"]) renameSync(join(work, "env", name), join(made, name));
+  rmSync(work, { recursive: true });
+}
+
+/** Gets a Rust with the target, unless the machine has one. micromamba comes first, because it leaves the user's Rust as it is. */
+export async function provideTcpToolchain() {
+  if (tcpToolchain() !== undefined) return null;
+  try {
+    if (onPath("micromamba")) await makeOnce(DOWNLOADED, download);
+    else if (onPath("rustup") && isNewEnough("rustc")) await run(["rustup", "target", "add", TARGET]);
+  } catch (error) {
+    if (!(error instanceof StepError)) throw error;
+    throw new StepError(`the download has failed, and ${NO_RUST}`, error.output);
+  }
+  if (tcpToolchain() === undefined) throw new StepError(`${NO_RUST}, or put micromamba into PATH`);
+  return undefined;
+}
