@@ -1,7 +1,7 @@
 // smoltcp's TCP, compiled from native/tcp. The process compiles the module once, and each stack that has connections has an instance.
 // native/tcp/src/lib.rs describes the functions.
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { unavailable } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
@@ -32,21 +32,27 @@ export class Trap extends Error {}
 
 let compiled: WebAssembly.Module | undefined;
 
+/** Reports whether this build of Weft has the module, without compiling it. */
+export const hasTcpModule = (): boolean => compiled !== undefined || existsSync(TCP_MODULE_PATH);
+
 /** Throws UNAVAILABLE if the module hasn't been built. */
 export function compiledModule(): WebAssembly.Module {
   compiled ??= compileModule(TCP_MODULE_PATH);
   return compiled;
 }
 
-/** Compiles the module in this file. Throws UNAVAILABLE if there is none. */
-export function compileModule(path: string): WebAssembly.Module {
+/** Compiles the module in this file. Throws UNAVAILABLE if there is none. `root`: the folder of the clone or the installation. */
+export function compileModule(path: string, root = ROOT): WebAssembly.Module {
   try {
     return new WebAssembly.Module(readFileSync(path));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+    // npm doesn't build a commit again that is already installed.
+    const isClone = existsSync(join(root, "scripts", "build.mjs"));
+    const again = isClone ? `run \`npm run build\` in ${root}` : "run `npm uninstall weft`, and install it from git again";
     throw unavailable(
-      `TCP needs ${path}, which this build of Weft lacks: install a release's package, or install Rust 1.91 or newer, ` +
-        "and run `rustup target add wasm32-unknown-unknown` and `npm run build`",
+      "this build of Weft lacks the TCP module: install a release's package, or install Rust 1.91 or newer, " +
+        `run \`rustup target add wasm32-unknown-unknown\`, and then ${again}`,
     );
   }
 }

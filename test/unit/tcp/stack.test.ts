@@ -315,4 +315,6 @@ it("goes on after a program's listener has thrown", async () => {
 it("says what to install if the module is missing", () => {
   const error = { code: "UNAVAILABLE", message: expect.stringContaining("rustup target add wasm32-unknown-unknown") };
   expect(() => compileModule("/nonexistent/tcp.wasm")).toThrow(expect.objectContaining(error));
+  expect(() => compileModule("/nonexistent/tcp.wasm")).toThrow("npm run build");
+  expect(() => compileModule("/nonexistent/tcp.wasm", "/nonexistent")).toThrow("install it from git again");
 });
