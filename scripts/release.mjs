@@ -20,6 +20,8 @@ function checkMachine() {
   if (process.arch !== "x64")
     throw new StepError(`a release is made on x64, and this machine is ${process.arch}: its compilers are for x64`);
   if (!onPath("apt-get") || !onPath("dpkg-deb")) throw new StepError("apt-get or dpkg-deb is missing: a release is made on Debian 12");
+  if (!onPath("micromamba"))
+    throw new StepError("micromamba is missing: put it into PATH, because the TCP module's compiler is conda-forge's");
   return null;
 }
 

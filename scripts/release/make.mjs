@@ -65,6 +65,7 @@ try {
   const notes = releaseNotes();
   mkdirSync(join(ROOT, ".cargo"), { recursive: true });
   writeFileSync(join(ROOT, ".cargo/config.toml"), CARGO_SETTINGS);
+  process.env.WEFT_TCP_RUST = MOUNTS.tcpRust;
   const time = new Date(Number(process.env.SOURCE_DATE_EPOCH) * 1000).toISOString();
   await build([], { commit: process.argv[2] ?? "", time });
   await step("native addon for arm64 (cargo)", buildForArm64);

@@ -10,6 +10,7 @@ import { CADDY_VERSION } from "../../scripts/release/caddy.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { releaseOf, VERSION } from "../support/packages/release.ts";
+import { expectTcpModule } from "../support/packages/tcp-module.ts";
 
 // Each release compiles everything for both architectures.
 vi.setConfig({ testTimeout: 3_600_000, hookTimeout: 3_600_000 });
@@ -46,6 +47,7 @@ it("has all for arm64 in the image, and the same addons in the other packages", 
   const emulator = join(await unpackPartner("emulator", "debian12"), "bin/qemu-aarch64-static");
   const weft = join(image, "usr/lib/weft");
   const node = (...argv: readonly string[]): string => run(emulator, "-L", image, join(image, "usr/bin/node"), ...argv);
+  for (const top of [weft, join(deb, "usr/lib/weft"), join(npm, "package")]) expectTcpModule(top);
   expect(node(join(weft, "bin/start.cjs"), "--version")).toContain(VERSION);
   expect(node("-p", `process.arch + require("${weft}/build/weft.node").layoutConstants().length`)).toMatch(/^arm64\d\d/);
   run("dpkg-deb", "-x", join(release, `weft-caddy_${VERSION}_arm64.deb`), deb);
