@@ -13,6 +13,9 @@ const PROTOCOLS = { any: 0, tcp: 6, udp: 17, sctp: 132 } as const;
 const [BOX, GATEWAY] = [1, 2];
 const mac = (port: number): string => `02:00:00:00:00:0${port}`;
 
+/** Shared, because each new engine causes a full garbage collection, which takes a second in a process that has run many files. */
+let engine: Engine | undefined;
+
 /** What the engine has noted so far. Each port has the name `port`. */
 export const refusalsOf = ({ view, exports }: Engine, port = ""): Refusal[] =>
   readRefusals(new Uint8Array(view.buffer, REFUSALS, exports.refusalCount() * REFUSAL_LENGTH), () => port);
@@ -24,7 +27,8 @@ export function connects(
   port: number,
   protocol: "tcp" | "udp" = "tcp",
 ): boolean {
-  const engine = new Engine("release");
+  engine ??= new Engine("release");
+  engine.reset();
   engine.domain(0);
   for (const one of [BOX, GATEWAY]) {
     engine.tap(one, 0);
