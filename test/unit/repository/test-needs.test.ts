@@ -36,10 +36,15 @@ it("builds no addon for a test of the engine, and installs only the programs tha
 it("needs nothing but Node for the portable daemon's tests", () => {
   const needs = needsOf("test/portable/any.test.ts");
   expect(stagesFor(needs)).toEqual(new Set(["proto", "wasm", "wasm-tests", "bundle", "map"]));
-  const outside = (file: string): string[] => needsOf(file).filter((word) => word !== "ipv6" && !needs.includes(word));
+  const outside = (file: string): string[] => needsOf(file).filter((word) => !["ipv6", "tcp"].includes(word) && !needs.includes(word));
   expect([packagesFor(needs), needs.includes("cargo")]).toEqual([{}, false]);
   const files = testFiles().filter((file) => file.startsWith("test/portable/"));
   expect(files.flatMap((file) => outside(file).map((word) => `${file}: ${word}`))).toEqual([]);
+});
+
+it("builds the TCP module for tests that make packages, but not for other tests of the product", () => {
+  expect(stagesFor(needsOf("test/e2e/journey.test.ts"))).toContain("tcp");
+  expect(stagesFor(needsOf("test/e2e/bridge.test.ts"))).not.toContain("tcp");
 });
 
 it("makes only the stock systems that a test boots", () => {
