@@ -1,5 +1,5 @@
 // Docker's `ports:` and outbound traffic while the daemon doesn't work. Docker's own bridge needs no daemon for them, so neither may Weft.
-// Starts of containers during an outage are in docker-outage.test.ts.
+// Starts of containers during an outage are in test/nightly/docker-outage.test.ts.
 import { existsSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";

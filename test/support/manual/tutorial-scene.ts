@@ -40,7 +40,7 @@ async function server(lan: StockLan, name: string): Promise<StockMachine> {
   return machine;
 }
 
-/** It has no npm, so weft-cli is unpacked. test/e2e/client-package.test.ts installs it. */
+/** It has no npm, so weft-cli is unpacked. test/nightly/client-package.test.ts installs it. */
 async function laptop(lan: StockLan): Promise<StockMachine> {
   const machine = await StockMachine.boot(lan, "laptop");
   await machine.install("openssh-client");

@@ -7,14 +7,12 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 const LONGEST = [
   "journey",
   "sleep",
-  "docker-ports",
   "datapath",
   "second-port",
   "faults",
   "domains",
   "cluster",
   "routed",
-  "compose",
   "ufw",
   "forwarding",
   "door-guards",
@@ -33,7 +31,7 @@ function rankOf({ moduleId, project }: TestSpecification): number {
   if (project.name === "kernel") return LONGEST.length + 4;
   if (project.name === "unit-ipv6") return LONGEST.length + 5;
   if (project.name === "unit") {
-    const hasEngines = /\/test\/(datapath|fuzz|unit\/wasm)\//.test(moduleId);
+    const hasEngines = /\/test\/(datapath|fuzz|unit\/datapath|unit\/wasm)\//.test(moduleId);
     return LONGEST.length + (hasEngines ? 1 : /\/test\/(sim|property|portable)\//.test(moduleId) ? 2 : 3);
   }
   const at = LONGEST.indexOf(basename(moduleId, ".test.ts"));

@@ -1,4 +1,4 @@
-// The client library with a served API over fakes. test/e2e/client-package.test.ts has the packed library, and ssh.
+// The client library with a served API over fakes. test/nightly/client-package.test.ts has the packed library, and ssh.
 import { rmSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import type * as Declared from "../../../src/api/generated/library.ts";

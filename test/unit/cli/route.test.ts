@@ -1,4 +1,4 @@
-// weft route with fakes. test/interop/bgp.test.ts gives its lines to bird and FRR.
+// weft route with fakes. test/nightly/bgp.test.ts gives its lines to bird and FRR.
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";

@@ -1,4 +1,4 @@
-// Which readings of connections wake a paused member. test/e2e/sleep.test.ts has real ones.
+// Which readings of connections wake a paused member. test/nightly/sleep-timers.test.ts has real ones.
 import { expect, it } from "vitest";
 import type { WatchedChanges } from "../../../src/datapath/datapath-api.ts";
 import { IdleMembers, type IdleOptions } from "../../../src/sleep/idle.ts";

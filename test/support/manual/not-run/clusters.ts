@@ -44,7 +44,7 @@ export const CLUSTERS: Omissions = {
   "docs/routes.md": {
     notRun: [
       {
-        reason: "test/interop/bgp.test.ts has bird and FRR",
+        reason: "test/nightly/bgp.test.ts has bird and FRR",
         commands: [
           "weft route config bird > /etc/bird/weft.conf && birdc configure",
           "weft route config frr > /etc/frr/weft.conf",

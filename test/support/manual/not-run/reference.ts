@@ -66,11 +66,11 @@ export const REFERENCE: Omissions = {
         commands: ["grpcurl -plaintext unix:///run/weft/weft.sock describe weft.v1.NetworkService"],
       },
       {
-        reason: "test/e2e/client-package.test.ts installs the package, and runs the example",
+        reason: "test/nightly/client-package.test.ts installs the package, and runs the example",
         commands: ["npm install --save-dev vitest path/to/weft-cli-*.tgz", "npx vitest run"],
       },
     ],
-    cannotRun: "it downloads vitest from npm, and tests the reader's own shop: test/e2e/client-package.test.ts runs it",
+    cannotRun: "it downloads vitest from npm, and tests the reader's own shop: test/nightly/client-package.test.ts runs it",
     hasNoCommands: true,
   },
   "docs/glossary.md": { hasNoExample: true, hasNoCommands: true },

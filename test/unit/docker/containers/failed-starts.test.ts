@@ -1,4 +1,4 @@
-// Docker's texts for a start that failed. test/e2e/docker-outage.test.ts and test/nightly/docker-outages.test.ts have a real Docker.
+// Docker's texts for a start that failed. test/nightly/docker-outage.test.ts and test/nightly/docker-outages.test.ts have a real Docker.
 import { expect, it } from "vitest";
 import { FailedStarts, isCalledOff, isOfOutage } from "../../../../src/docker/containers/failed-starts.ts";
 import type { DockerContext } from "../../../../src/docker/host.ts";

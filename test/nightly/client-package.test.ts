@@ -1,4 +1,5 @@
 // The packed weft-cli in an empty project: its files, its types, the example of docs/api.md, and the library and the command over ssh.
+// @reads docs/api.md
 import { copyFileSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";

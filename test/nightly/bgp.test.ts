@@ -1,5 +1,6 @@
 // The lines of `weft route config` in bird and in FRR, within the configurations that docs/routes.md shows. bird, FRR and GoBGP are the routers, and their
 // own tables say what has been announced.
+// @reads docs/routes.md
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";

@@ -1,4 +1,4 @@
-// Containers of Debian 12's podman on networks of Weft, by CNI, on one host. The slow suite has clusters, netavark and failures.
+// Containers of Debian 12's podman on networks of Weft, by CNI, on one host. podman.test.ts has clusters, netavark and failures.
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { interfacesOf } from "../support/containers/engine-hosts.ts";
