@@ -1,6 +1,6 @@
 // Which stages scripts/build.mjs runs, in a checkout whose compilers only note that they were called.
 import { spawnSync } from "node:child_process";
-import { chmodSync, copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ALL_STAGES } from "../../../scripts/build.mjs";
@@ -156,6 +156,14 @@ describe("the TCP module", () => {
     checkout.write("native/tcp/src/lib.rs", "changed");
     checkout.call(expression);
     expect(checkout.hasTcpModule).toBe(false);
+  });
+
+  it("can't be missing from a package", () => {
+    const checkout = new Checkout();
+    cpSync(join(ROOT, "scripts"), join(checkout.root, "scripts"), { recursive: true, filter: (path) => !path.endsWith("node_modules") });
+    checkout.write("package.json", "{}");
+    const { output } = checkout.call("makeTarball().catch((error) => error.message)", "package");
+    expect(output).toMatch(/^packages must contain the TCP module, .*rustup target add/);
   });
 
   it("gets its target from rustup for the gate and for packages, or says what to install", () => {
