@@ -221,7 +221,13 @@ impl Connection {
         self.borrow_receive_buffer();
         if !self.was_established {
             self.shake_hands(io, now, segment);
-        } else if matches!(segment.control, TcpControl::Syn | TcpControl::Rst) {
+        } else if segment.control == TcpControl::Syn {
+            // smoltcp ignores a SYN, which must be answered (RFC 5961 section 4.2). The engine sends one to end an idle
+            // connection that an allowlist no longer allows. An old byte gets that answer.
+            let oldest = self.unacknowledged();
+            let old_byte = self.bare_ack(self.read_seq - 1, oldest, self.peer_window);
+            self.feed(io, now, &TcpRepr { payload: &[0], ..old_byte });
+        } else if segment.control == TcpControl::Rst {
             self.feed(io, now, &TcpRepr { payload: &[], ..segment });
         } else if let Some(ack) = segment.ack_number {
             self.receive_ack(io, now, segment, ack);

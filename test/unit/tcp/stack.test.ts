@@ -192,7 +192,7 @@ it("takes no more than its buffer from a peer that ignores the window", async ()
   for (const index of [1024, ...Array(1024).keys()]) {
     segmentOf(template)!.writeUInt32BE((start + index * 1024) >>> 0, 4);
     repairChecksums(template);
-    wire.far.receive(template);
+    wire.far.receive(Buffer.from(template));
   }
   server.on("data", () => {});
   await turns();
