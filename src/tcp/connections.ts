@@ -93,9 +93,10 @@ export class Connections implements Surroundings {
     return this.link.routes.sourceFor(remote) !== undefined;
   }
 
-  connect(remote: Address, remotePort: number, handshakeMs: number): Connection | Refusal {
-    const local = this.link.routes.sourceFor(remote);
-    if (local === undefined) return { code: "ENETUNREACH" };
+  /** Only a gateway chooses `source`. */
+  connect(remote: Address, remotePort: number, handshakeMs: number, source?: Address): Connection | Refusal {
+    const local = source ?? this.link.routes.sourceFor(remote);
+    if (local === undefined || this.link.routes.nextHop(remote) === undefined) return { code: "ENETUNREACH" };
     const isFree = (localPort: number): boolean =>
       !this.#options.isListening(localPort) &&
       !(localPort === remotePort && sameAddress(local, remote)) &&

@@ -1,12 +1,10 @@
 // The connections that guests open through a stack that is their router. A SYN isn't answered until the caller has decided, so a guest sees
 // a refusal outside as a refusal. Until then, only the SYN is kept. A router also connects to guests, in the name of any client.
-
-import { type Address, parseAddress } from "../net/address.ts";
+import { parseAddress } from "../net/address.ts";
 import { Connection } from "./connection.ts";
-import { type Connections, PASSIVE_HANDSHAKE_MS } from "./connections.ts";
-import { type Place, socketError } from "./errors.ts";
+import { type Connections, PASSIVE_HANDSHAKE_MS, type Transport } from "./connections.ts";
+import type { Place } from "./errors.ts";
 import { flowOf, keyOfPacket, type Packet } from "./packets.ts";
-import { Routes } from "./routes.ts";
 import { DEFAULT_BACKLOG } from "./server.ts";
 import { Socket } from "./socket.ts";
 import type { TcpSocket, TcpSocketOptions } from "./types.ts";
@@ -32,25 +30,6 @@ export interface GatewayOptions {
   /** Decides about a connection to any host, also to a port of the stack where nothing listens. Null or a rejection sends a reset. */
   connection(request: ConnectionRequest): Promise<Accept | null>;
   readonly datagram: Unbound;
-  /** Is called while the stack is created, with the function that connects to guests. */
-  ready?(connect: ConnectFrom): void;
-}
-
-/** Connects from any address to the address of a guest on the link. */
-export type ConnectFrom = (source: string, destination: Place, options?: TcpSocketOptions) => TcpSocket;
-
-/** Makes a new connection use this address. */
-class FixedSource extends Routes {
-  readonly #source: Address;
-
-  constructor(source: Address) {
-    super([], []);
-    this.#source = source;
-  }
-
-  override sourceFor(): Address {
-    return this.#source;
-  }
 }
 
 const sourceKey = ({ addresses }: Packet): string => addresses.toString("latin1", 0, addresses.length / 2);
@@ -70,7 +49,6 @@ export class Gateway {
     this.#connections = connections;
     this.#stackClosed = stackClosed;
     this.#options = options;
-    options.ready?.((source, destination, more = {}) => this.#connect(parseAddress(source), destination, more));
   }
 
   requested(packet: Packet): void {
@@ -90,21 +68,22 @@ export class Gateway {
     for (const abort of this.#undecided.values()) abort();
   }
 
-  #connect(source: Address, destination: Place, options: TcpSocketOptions): TcpSocket {
-    const { link } = this.#connections;
-    const { routes } = link;
-    const address = parseAddress(destination.address);
-    const socket = new Socket(this.#connections, this.#stackClosed, options);
-    if (address.family !== source.family || !link.maySendFrom(source)) {
-      return socket.destroy(socketError("connect", "EADDRNOTAVAIL", destination));
-    }
-    // Without a route, the socket fails as any other does.
-    if (routes.nextHop(address) !== undefined) link.routes = new FixedSource(source);
-    try {
-      return socket.connect(destination.port, destination.address);
-    } finally {
-      link.routes = routes;
-    }
+  /** Connects from any address to a guest on the link. */
+  connect(source: string, destination: Place, options: TcpSocketOptions): TcpSocket {
+    const connections = this.#connections;
+    const local = parseAddress(source);
+    const transport: Transport = {
+      holds: connections.holds,
+      clock: connections.clock,
+      timers: connections.timers,
+      hasIpv6: connections.hasIpv6,
+      hasRoute: (remote) => connections.hasRoute(remote),
+      connect: (remote, port, handshakeMs) =>
+        remote.family === local.family && connections.link.maySendFrom(local)
+          ? connections.connect(remote, port, handshakeMs, local)
+          : { code: "EADDRNOTAVAIL" },
+    };
+    return new Socket(transport, this.#stackClosed, options).connect(destination.port, destination.address);
   }
 
   #count(syn: Packet, change: 1 | -1): void {

@@ -32,9 +32,6 @@ export class Trap extends Error {}
 
 let compiled: WebAssembly.Module | undefined;
 
-/** Reports whether this build of Weft has the module, without compiling it. */
-export const hasTcpModule = (): boolean => compiled !== undefined || existsSync(TCP_MODULE_PATH);
-
 /** Throws UNAVAILABLE if the module hasn't been built. */
 export function compiledModule(): WebAssembly.Module {
   compiled ??= compileModule(TCP_MODULE_PATH);

@@ -142,6 +142,11 @@ export class Stack {
     return this.socket(options).connect(port, options.address);
   }
 
+  /** Connects from any address. Only for a stack with the option `gateway`. */
+  connectFrom(source: string, destination: Place, options: TcpSocketOptions = {}): TcpSocket {
+    return this.#gateway!.connect(source, destination, options);
+  }
+
   listen(options: TcpListenOptions): TcpServer {
     return new Server(this.#connections, this.#closed.signal, this.#servers, options);
   }

@@ -1,13 +1,12 @@
 // TCP and UDP of an interface in memory, which the kernel would provide on Linux: a stack of src/tcp that has the interface's addresses
 // and routes. It is created with the first frame or connection that needs it.
-
 import { orNull } from "../../base/errors.ts";
 import type { Config } from "../../config/load.ts";
 import { asksForEgress, withoutEgress } from "../../config/portable.ts";
 import { formatAddress, parseAddress } from "../../net/address.ts";
 import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
 import type { Place } from "../../tcp/errors.ts";
-import type { ConnectFrom, GatewayOptions } from "../../tcp/gateway.ts";
+import type { GatewayOptions } from "../../tcp/gateway.ts";
 import { SMALLEST_MTU_BYTES } from "../../tcp/link.ts";
 import { compiledModule } from "../../tcp/module.ts";
 import { Stack, type StackSettings } from "../../tcp/stack.ts";
@@ -38,7 +37,6 @@ interface Interface extends StackSettings {
 interface Running {
   readonly stack: Stack;
   readonly mac: string;
-  readonly connect: ConnectFrom;
 }
 
 export class InterfaceSockets {
@@ -61,7 +59,6 @@ export class InterfaceSockets {
   #start(): Running {
     if (this.#running !== undefined) return this.#running;
     const { mac } = this.#interface;
-    let connect!: ConnectFrom;
     const stack = new Stack({
       ...this.#settings,
       mac,
@@ -69,13 +66,10 @@ export class InterfaceSockets {
       gateway: {
         connection: async (request) => (await this.handler?.connection(request)) ?? null,
         datagram: (datagram, refuse) => this.handler?.datagram(datagram, refuse),
-        ready(given) {
-          connect = given;
-        },
       },
     });
     if (this.#isClosed) stack.close();
-    this.#running = { stack, mac, connect };
+    this.#running = { stack, mac };
     return this.#running;
   }
 
@@ -116,7 +110,7 @@ export class InterfaceSockets {
 
   /** `source` can be any host's address. */
   connect(source: string, destination: Place, options: TcpSocketOptions): TcpSocket {
-    return this.#start().connect(source, destination, options);
+    return this.#start().stack.connectFrom(source, destination, options);
   }
 
   /** Throws as `Stack.sendUdp` does. */
