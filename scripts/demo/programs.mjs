@@ -3,8 +3,8 @@ import { existsSync } from "node:fs";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { TCP_REMEDY } from "../build-tcp.mjs";
 import { ROOT, StepError } from "../steps.mjs";
+import { whyNoTcpToolchain } from "../tcp-toolchain.mjs";
 import { ask, heading, show, type } from "./screen.mjs";
 
 const NODE = { prompt: "node>" };
@@ -21,7 +21,7 @@ const code = (line) => type(NODE, [], line);
 export async function showHttp(manager, network) {
   heading("Two Node programs join the cluster, and speak HTTP");
   if (!existsSync(join(ROOT, "build/wasm/tcp.wasm"))) {
-    show(`Left out, because this build has no TCP module: ${TCP_REMEDY}`);
+    show(`Left out, because this build has no TCP module: ${whyNoTcpToolchain() ?? "`npm run build` says why"}`);
     return null;
   }
   /** @type {typeof import("../../src/portable/library.ts")} */

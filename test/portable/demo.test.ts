@@ -20,7 +20,7 @@ it("shows names, a service, encryption, a refusal and the manager's death, and t
   const link = await new Promise<string>((resolve, reject) => {
     const read = (bytes: Buffer): void => {
       output += bytes;
-      const [found] = /http:\/\/\S+(?=\s)/.exec(output) ?? [];
+      const [found] = /http:\/\/\S+:\d+\S*(?=\s)/.exec(output) ?? [];
       if (found !== undefined) resolve(found);
     };
     demo.stdout.on("data", read);
@@ -39,7 +39,7 @@ it("shows names, a service, encryption, a refusal and the manager's death, and t
   ])
     expect(results).toMatch(result);
   // The gate has the module.
-  expect(output).toMatch(existsSync(TCP_MODULE_PATH) ? /HTTP between two programs +200 OK: hello, 10\./ : /has no TCP module: install/);
+  expect(output).toMatch(existsSync(TCP_MODULE_PATH) ? /HTTP between two programs +200 OK: hello, 10\./ : /has no TCP module: /);
   expect((await fetch(link, { redirect: "manual" })).status).toBeLessThan(400);
   demo.kill("SIGINT");
   expect(await once(demo, "close")).toEqual([0, null]);
