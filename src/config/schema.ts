@@ -217,7 +217,7 @@ export const schema = z.strictObject({
       crypto: z
         .enum(["auto", "native", "wasm"])
         .default("auto")
-        .describe("cipher implementation: native, wasm, or auto (native if available)"),
+        .describe("cipher implementation: native, wasm, or auto (native if available; wasm on a portable host)"),
       auditIntervalS: z.int().min(0).default(60).describe("seconds between audits of the engine's tables; 0: only on `weft audit`"),
       trapOnSignal: z.boolean().default(false).describe("for tests: SIGUSR2 makes the engine trap, so that it has to recover"),
     })
