@@ -9,6 +9,7 @@ import { makeTarball } from "../../scripts/package.mjs";
 import { lmdbAddons } from "../../scripts/release/inputs.mjs";
 import { run } from "../../scripts/steps.mjs";
 import { pull } from "../support/apps/images.ts";
+import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { codeOf } from "../support/manual/pages.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
@@ -41,7 +42,8 @@ let server: StockMachine;
 let runner: StockMachine;
 let environment: string;
 
-const isReady = (): Promise<void> => expect.poll(() => server.must("docker exec shop-db-1 pg_isready -h db"), SOON).toMatch(/accepting/);
+const isReady = (): Promise<unknown> =>
+  eventually("the database is ready", async () => (await server.type("docker exec shop-db-1 pg_isready -h db")).code === 0, SOON.timeout);
 
 /** Returns the command that runs a program. */
 async function saved(text: string): Promise<string> {
