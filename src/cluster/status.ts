@@ -97,7 +97,7 @@ export function nameWarnings({ nodes }: Pick<Replica, "nodes">, self: NodeId, wa
   if (own !== undefined && wanted !== "" && !isHostName(wanted))
     return [duplicate`this host is named ${own.name} in the cluster: ${refuseHostName(wanted)}`];
   const other = [...nodes.values()].find(({ id, name }) => id !== self && name === wanted);
-  // A short-lived namesake is gone, or it wouldn't have let this host join. This host gets the name when that one is removed.
+  // A short-lived namesake is gone, or is another job. This host gets the name when that one is removed.
   if (own === undefined || other === undefined || other.isShortLived) return [];
   return [
     duplicate`this host is named ${own.name} in the cluster, because another host is named ${wanted}: ${remedy`set another name with nodeName. ${removeIfGone("the other host", wanted)}`}`,

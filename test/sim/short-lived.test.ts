@@ -89,7 +89,7 @@ describe("a short-lived host that is gone", () => {
     const { manager, join, pass, isMember } = await scene();
     const host = await join(SHORT_LIVED, "app");
     await pass(MINUTE_MS);
-    await expect(join(SHORT_LIVED, "app")).rejects.toThrow("already has a host named app");
+    await expect(join(FEATURES, "app")).rejects.toThrow("already has a host named app");
     host.crash();
     await pass(MINUTE_MS);
     const next = await join(SHORT_LIVED, "app");

@@ -194,7 +194,7 @@ async function awayHolders(replica: Replica, request: JoinRequest, { isAway }: A
   return new Set(found.flat());
 }
 
-/** The name itself, or "web-2" if a host that is down has it. */
+/** The name itself, or "web-2" if another host has it. */
 function freeName(replica: Replica, wanted: string): string {
   for (let number = 1; ; number++) {
     const name = number === 1 ? wanted : `${wanted.slice(0, NAME_BASE_MAX)}-${number}`;
@@ -207,7 +207,9 @@ function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | und
   const lack = refuseLacking(`host ${request.name}`, replica.needs, request.features ?? []);
   if (lack !== null) throw lack;
   const counts = ({ id }: NodeRow): boolean => id !== before?.id && !away.has(id);
-  if (replica.nodesWith("name", request.name).some(counts)) {
+  // Parallel jobs often have the same name, and get numbers.
+  const isFellowJob = ({ isShortLived }: NodeRow): boolean => isShortLived === true && asksToBeShortLived(request.features);
+  if (replica.nodesWith("name", request.name).some((node) => counts(node) && !isFellowJob(node))) {
     throw alreadyExists(
       `the cluster already has a host named ${request.name}. If you reinstalled this host, or the other one is gone for good, run \`weft node rm --force ${request.name}\` on a manager. Otherwise rename this host with \`hostnamectl\` or the setting nodeName, and restart its daemon`,
     );
