@@ -151,9 +151,14 @@ export class PairKeys {
       if (isSet) added.push(address);
       else seed.destroy();
     }
-    const greeting = this.#greet(added).finally(() => this.#greetings.delete(greeting));
-    // Sandboxes don't wait for hosts that are down.
-    if (hosts.some(([, { id, isRoaming }]) => isRoaming || distances.get(id) !== Number.POSITIVE_INFINITY)) this.#greetings.add(greeting);
+    const self = cluster.node(cluster.self!.id);
+    // Sandboxes don't wait for hosts that are down. That isn't known of roaming ones, which are often away: jobs can't wait for them.
+    const isAwaited = ({ id, isRoaming, isShortLived }: NodeRow): boolean =>
+      isRoaming ? !isShortLived && !self?.isShortLived : distances.get(id) !== Number.POSITIVE_INFINITY;
+    const awaited = new Set(hosts.flatMap(([address, node]) => (isAwaited(node) ? address : [])));
+    void this.#greet(added.filter((address) => !awaited.has(address)));
+    const greeting = this.#greet(added.filter((address) => awaited.has(address))).finally(() => this.#greetings.delete(greeting));
+    this.#greetings.add(greeting);
     return added;
   }
 
@@ -161,7 +166,7 @@ export class PairKeys {
   async #greet(addresses: readonly string[]): Promise<void> {
     let silent = addresses;
     for (const ms of GREETINGS_MS) {
-      silent = this.#isOver ? [] : await this.#context.keys!.greet(silent);
+      silent = this.#isOver || silent.length === 0 ? [] : await this.#context.keys!.greet(silent);
       if (silent.length === 0) return;
       await pause(systemTimers, ms);
     }
