@@ -567,7 +567,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     if (!isForMembers && this.#isLacking) throw forbidden(this.#damage!);
     if (!isForMembers && this.#agent !== null) {
       throw alreadyExists(
-        "this host is already in a cluster: add --if-missing to accept that if it is the right one, or leave it with `weft cluster leave`",
+        "this host is already in a cluster: add --if-missing (ifMissing in the API) to accept that if it is the right one, or leave it with `weft cluster leave`",
       );
     }
     this.#isChanging = true;

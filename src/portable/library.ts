@@ -13,6 +13,9 @@ import { temporaryState } from "./library/temporary-state.ts";
 
 export { connect, WeftError } from "../api/library.ts";
 
+const REMOVED =
+  "was removed from the cluster, by an administrator or because it was short-lived and silent for five minutes: start a new host, or call cluster.leave() and cluster.join()";
+
 export interface Host extends Omit<Weft, "close">, AsyncDisposable {
   /** The path of its API's socket, for `weft --socket` and for `connect`. */
   readonly socket: string;
@@ -63,7 +66,7 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
     const startup = { config, log, teardown, hasFreePorts, isShortLived, stopping: () => closed !== undefined };
     const host = await jobOwner.run(startup, () => bringUpPortable(startup));
     // Nothing is logged by default, and the program would only see that its connections fail.
-    host.cluster.onRemoved = () => process.emitWarning(`host ${config.nodeName}: ${host.cluster.whyRemoved?.message}`, "WeftWarning");
+    host.cluster.onRemoved = () => process.emitWarning(`host ${config.nodeName} ${REMOVED}`, "WeftWarning");
     const api = await connect({ socket: config.socket });
     teardown.push("the program's calls", () => api.close());
     teardown.push("programs", () => host.programs.closeAll());

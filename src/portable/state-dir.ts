@@ -44,7 +44,10 @@ export async function lockPortableState(stateDir: string): Promise<() => Promise
     await listenPrivately(server, join(stateDir, own), "use a shorter --state-dir");
     for (const name of readdirSync(stateDir).filter((one) => LOCK.test(one) && one !== own)) {
       if (await isAbandoned(join(stateDir, name))) rmSync(join(stateDir, name), { force: true });
-      else throw forbidden(`another weft daemon uses state directory ${stateDir}: stop it, or use another --state-dir and --socket`);
+      else
+        throw forbidden(
+          `another weft daemon uses state directory ${stateDir}: stop it, or use another --state-dir and --socket (stateDir in a program)`,
+        );
     }
     if (!existsSync(mark)) writeFileSync(mark, "This is the state directory of `weft daemon --portable`.\n");
   } catch (error) {

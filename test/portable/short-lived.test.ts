@@ -51,7 +51,27 @@ it("tells its program that it was removed", async () => {
   const [a, b] = await cluster("a", "b");
   await a.network.create({ name: "lab", driver: "overlay" });
   const [[warning]] = await Promise.all([once(process, "warning"), a.cluster.removeNode({ node: "b", force: true })]);
-  expect(warning.message).toMatch(/^host b: this host was removed from the cluster/);
+  expect(warning.message).toMatch(/^host b was removed from the cluster.*call cluster.leave\(\) and cluster.join\(\)/);
   await expect.poll(async () => (await b.network.list()).networks.map(({ name }) => name)).not.toContain("lab");
   await expect(b.sandbox.create({ machine: {}, attachments: [{ network: "lab" }] })).rejects.toThrow("removed from the cluster");
+  const { token, managerAddresses } = await a.cluster.createToken();
+  await b.cluster.leave();
+  await b.cluster.join({ token, managers: managerAddresses });
+  expect(await namesOn(a)).toEqual(["a", "b"]);
+});
+
+it("numbers parallel jobs that have the same name, without a warning", async () => {
+  const hosts = await cluster("a", "job", "job", "job");
+  expect(await namesOn(hosts[0])).toEqual(["a", "job", "job-2", "job-3"]);
+  for (const one of hosts) expect(await warningsOf(one)).toEqual([]);
+});
+
+it("names a missing value, and the option that lets a kept host join again", async () => {
+  const [a] = await cluster("a");
+  const kept = await host({ name: "kept", stateDir: temporaryFolder() });
+  const { token, managerAddresses: managers } = await a.cluster.createToken();
+  await expect(kept.cluster.join({ token, managers: [undefined as never] })).rejects.toThrow("managers[0] is undefined: write a string");
+  await kept.cluster.join({ token, managers });
+  await expect(kept.cluster.join({ token, managers })).rejects.toThrow("ifMissing");
+  await kept.cluster.join({ token, managers, ifMissing: true });
 });

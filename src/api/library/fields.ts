@@ -74,7 +74,13 @@ function checkField(field: IField | IMapField, value: unknown, path: string): vo
   if ("keyType" in field)
     for (const [key, one] of Object.entries(isObject(value) ? value : {})) checkValue(field.type, one, `${path}.${key}`);
   else if (field.rule !== "repeated") checkValue(field.type, value, path);
-  else if (Array.isArray(value)) for (const [at, one] of value.entries()) checkValue(field.type, one, `${path}[${at}]`);
+  else if (Array.isArray(value)) for (const [at, one] of value.entries()) checkItem(field.type, one, `${path}[${at}]`);
+}
+
+/** A missing string, such as an unset environment variable, would become "undefined". */
+function checkItem(type: string, value: unknown, path: string): void {
+  if (type === "string" && (value === undefined || value === null)) throw refused(`${path} is ${value}: write a string`);
+  checkValue(type, value, path);
 }
 
 function checkFields(name: string, message: object, prefix: string): void {
