@@ -255,6 +255,8 @@ const endpoint = row({
   serves: z.array(z.object({ protocol: z.enum(PROTOCOLS), first: port, last: port })),
   /** Whether the sandbox's program has ended, so that others with its name come first. Absent: it is running, or none is known. */
   hasEnded: z.literal(true).exactOptional(),
+  /** Whether it is a program on an embedded host, whose connections no kernel closes. */
+  isProgram: z.literal(true).exactOptional(),
   /** The sandbox's labels that the network's policies use; null: it has no such label. See `toldLabels`. */
   labels: z.record(z.string(), z.string().nullable()).exactOptional(),
   /** Labels that may come from its image, and so only close it. See `toldDoubts`. */

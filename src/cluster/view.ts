@@ -122,7 +122,7 @@ export interface OwnEndpoint {
     "id" | "networkId" | "name" | "aliases" | "mac" | "ipv4" | "ipv6" | "interfaceName" | "requested"
   >;
   readonly sandbox: Pick<SandboxRecord, "id" | "name" | "hostname" | "exposed" | "ports" | "sysctls" | "doubtful"> &
-    Partial<Pick<SandboxRecord, "engine" | "labels">>;
+    Partial<Pick<SandboxRecord, "engine" | "labels" | "machine">>;
   /** Whether Weft has created the sandbox, and removes it by itself. */
   readonly isManaged?: true;
   /** Whether the sandbox's program has ended. */

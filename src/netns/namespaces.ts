@@ -72,4 +72,6 @@ export interface NetworkNamespaces {
   countClients(path: string): Promise<ClientPackets>;
   /** Lists the TCP connections to the namespace's servers on which the client has sent last, or is still there and has data to take. */
   unansweredClients(path: string): Promise<readonly UnansweredClient[]>;
+  /** Ends the open TCP connections to these addresses, and returns their number. */
+  abortConnections(path: string, peers: readonly string[]): Promise<number>;
 }

@@ -75,6 +75,7 @@ export const nativeNamespaces = (native: Native): NetworkNamespaces => ({
   setReturnRoutes: (path, routes) => explained(`set the return routes of ${path}`, native.setReturnRoutes(path, [...routes])),
   countClients: (path) => explained(`count the clients of ${path}`, native.countClients(path)),
   unansweredClients: (path) => explained(`list the connections of ${path}`, native.unansweredClients(path)),
+  abortConnections: (path, peers) => explained(`end connections of ${path}`, native.abortConnections(path, [...peers])),
   async enableIpv6(path, interfaceName, enabled) {
     try {
       // With slashes, because an interface's name may contain dots.

@@ -31,6 +31,7 @@ export class PortableIo implements DatapathIo {
   /** By the paths of their stream sockets. */
   readonly #machines = new Map<string, MachineChannel>();
   #lastNumber = 0;
+  #shard: EventLoopShard | undefined;
 
   constructor(udp: UdpPorts, namespaces: MemoryNamespaces) {
     this.#udp = udp;
@@ -51,7 +52,13 @@ export class PortableIo implements DatapathIo {
   }
 
   startShard(start: WorkerStart, messages: MessagePort): ShardLoop {
-    return new EventLoopShard(start, messages, this.#channels);
+    this.#shard = new EventLoopShard(start, messages, this.#channels);
+    return this.#shard;
+  }
+
+  /** Forwards what is waiting, for a process whose event loop won't turn again. */
+  forwardNow(): void {
+    this.#shard?.forwardNow();
   }
 
   #add(channel: Channel): number {

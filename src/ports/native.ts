@@ -510,6 +510,8 @@ export interface Native extends Observing {
   diversionHolder(namespace: string): Promise<string | null>;
   /** Lists the TCP connections to the namespace's servers on which the client waits for an answer. ENOENT: the kernel lacks tcp_diag. */
   unansweredClients(namespace: string): Promise<UnansweredClient[]>;
+  /** Ends the namespace's open TCP connections to these addresses, and returns their number. EOPNOTSUPP: the kernel can't. */
+  abortConnections(namespace: string, peers: string[]): Promise<number>;
   /**
    * Runs nftables commands in the daemon's own namespace with libnftables, either all or none. ENOENT: the host doesn't have the library.
    * With `dryRun`, the kernel only reports whether it would accept them.

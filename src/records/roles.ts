@@ -1,6 +1,6 @@
 // The roles of networks, and the policy of each role. Callers ask for the policy of a network and never compare names.
 import { invalidArgument } from "../base/errors.ts";
-import type { NetworkRecord, NetworkRole } from "./records.ts";
+import type { NetworkRecord, NetworkRole, SandboxRecord } from "./records.ts";
 
 export interface RolePolicy {
   /** The daemon creates it, and users can't remove it. */
@@ -73,6 +73,9 @@ export const DOCKER_LABEL = "weft.docker";
 
 /** Marks the sandbox of a program on an embedded host, which ends with its process. */
 export const PROGRAM_LABEL = "weft.program";
+/** Reports whether the sandbox is such a program's. */
+export const isProgram = ({ machine, labels = {} }: Partial<Pick<SandboxRecord, "machine" | "labels">>): boolean =>
+  machine !== undefined && PROGRAM_LABEL in labels;
 
 /** Throws INVALID_ARGUMENT if that label has an invalid value. */
 export function checkDockerLabel(labels: Readonly<Record<string, string>>): void {

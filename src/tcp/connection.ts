@@ -82,6 +82,10 @@ export class Connection {
     return !this.#isRemoved && this.#has(STATUS.dataQueued);
   }
 
+  get hasPeerFinished(): boolean {
+    return this.#has(STATUS.peerFinished);
+  }
+
   /** Whether both sides are done, so that a new connection may take its place. */
   get isInTimeWait(): boolean {
     return this.#has(STATUS.timeWait) && this.owner === undefined;

@@ -147,6 +147,15 @@ export class Connections implements Surroundings {
     }
   }
 
+  /** Fails the connections to these addresses that their peers haven't closed, and returns their number. */
+  abortTo(peers: readonly Address[]): number {
+    const all = [...this.#all.values()].filter(
+      ({ flow, hasPeerFinished }) => !hasPeerFinished && peers.some((peer) => sameAddress(peer, flow.remote)),
+    );
+    for (const connection of all) connection.fail("ECONNRESET", "the program at the other end is gone");
+    return all.length;
+  }
+
   /** Steps the connections that are due. If a program's listener throws, the rest stay due. */
   stepAll(): void {
     for (const connection of [...this.#due]) {

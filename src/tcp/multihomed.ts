@@ -53,6 +53,11 @@ export class Multihomed implements Transport {
     return new Server(this, this.#closed.signal, this.#servers, options);
   }
 
+  /** As in `Connections`. */
+  abortTo(peers: readonly Address[]): number {
+    return [...this.#stacks].reduce((count, { connections }) => count + connections.abortTo(peers), 0);
+  }
+
   /** As in `Stack`. */
   async drained(): Promise<void> {
     await Promise.all([...this.#stacks].map((stack) => stack.drained()));

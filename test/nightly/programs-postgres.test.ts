@@ -112,6 +112,22 @@ it("serves a container as the member of a service with a health check", async ()
   await server.must("weft service rm reports");
 });
 
+it("releases the locks of a job that is killed", async () => {
+  const program = `${JOIN}
+    import pg from "pg";
+    const app = await host.createProgram({ network: "shop_default" });
+    const db = new pg.Client({ host: "db", user: "shop", stream: () => app.socket() });
+    await db.connect();
+    await db.query("begin; delete from orders; lock table orders");
+    process.kill(process.pid, "SIGKILL");`;
+  expect((await runner.type(await saved(program))).code).not.toBe(0);
+  const locks = "select count(*) from pg_locks where relation = 'orders'::regclass and mode = 'AccessExclusiveLock'";
+  expect(await server.must(`docker exec shop-db-1 psql -U shop -Atc "${locks}"`)).toBe("1");
+  // Its query waits for the lock.
+  expect(await runner.must(await saved(EXAMPLE))).toBe(ORDERS);
+  expect(await server.must("weft status")).not.toMatch(/^warning/m);
+});
+
 it("finds the database again after down and up, and after a reboot", async () => {
   await server.must("cd shop && docker compose down && docker compose up -d");
   await isReady();

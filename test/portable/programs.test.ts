@@ -57,6 +57,17 @@ describe("between two hosts", () => {
   });
 });
 
+it("loses its idle connections to a program whose host is removed", async () => {
+  const [a, b] = await cluster("a", "b");
+  await a.network.create({ name: "lab", driver: "overlay" });
+  const app = await a.createProgram({ name: "app", network: "lab" });
+  (await b.createProgram({ name: "db", network: "lab" })).listen(ECHO, echo);
+  const socket = app.connect(ECHO.port, "db");
+  await once(socket, "connect");
+  const [error] = await Promise.all([errorOf(socket), a.cluster.removeNode({ node: "b", force: true })]);
+  expect(error.message).toBe("read ECONNRESET: the program at the other end is gone");
+});
+
 describe("as a sandbox", () => {
   it("has its name, and its connections are those that the map shows", async () => {
     const { api, app } = await lab();

@@ -15,12 +15,14 @@
 //   filters    runs programs for what interfaces receive
 //   flows      deletes tracked connections
 //   unanswered lists the clients that wait for an answer
+//   aborting   ends connections to peers that are gone
 //   ipsec      whether the host has policies for IPsec
 //   nftables   redirects ports of a loopback address
 //   rule_watch reports changes that other programs make to a table of rules
 //   host_watch reports changes of interfaces, addresses, routes and rules
 //   sandbox_watch  reports changes of interfaces and addresses in a sandbox
 
+mod aborting;
 mod addresses;
 mod closing;
 mod configure;

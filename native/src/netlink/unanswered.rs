@@ -19,17 +19,17 @@ use super::wire::{Request, attributes, u8_at, u16_at, u32_at};
 use crate::node::visit::in_namespace;
 
 // linux/sock_diag.h, linux/inet_diag.h
-const SOCK_DIAG_BY_FAMILY: u16 = 20;
+pub const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const INET_DIAG_INFO: u16 = 2;
-const REQUEST_BYTES: usize = 56;
+pub const REQUEST_BYTES: usize = 56;
 const ANSWER_BYTES: usize = 72;
 const STATE: usize = 1;
 const OWN_PORT: usize = 4;
 const OWN_ADDRESS: usize = 8;
-const PEER_ADDRESS: usize = 24;
+pub const PEER_ADDRESS: usize = 24;
 const WRITE_QUEUE: usize = 60;
 // netinet/tcp.h
-const ESTABLISHED: u8 = 1;
+pub const ESTABLISHED: u8 = 1;
 const FIN_WAIT1: u8 = 4;
 const CLOSE_WAIT: u8 = 8;
 const LAST_ACK: u8 = 9;

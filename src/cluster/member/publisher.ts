@@ -9,6 +9,7 @@ import { ipv6Of } from "../../records/ipv6.ts";
 import type { PolicyRecord } from "../../records/policies.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { Id } from "../../records/records.ts";
+import { isProgram } from "../../records/roles.ts";
 import { ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX } from "../../store/keys.ts";
 import type { Store } from "../../store/store.ts";
 import type { ManagerLink, NetworkAddress } from "../protocol.ts";
@@ -195,6 +196,7 @@ function endpointRow(node: NodeId, { endpoint, sandbox, hasEnded = false, labels
       ...sandbox.ports.map(({ protocol, port, count }) => ({ protocol, first: port, last: port + count - 1 })),
     ],
     ...(hasEnded ? { hasEnded } : {}),
+    ...(isProgram(sandbox) ? { isProgram: true } : {}),
     ...(sure.length === 0 ? {} : { labels: Object.fromEntries(sure) }),
     ...(doubtful === undefined ? {} : { doubtful }),
     ...composeNamesOf({ labels: {}, ...sandbox }),

@@ -13,6 +13,8 @@ import { ChannelPoller } from "./poller.ts";
 /** The longest pause: the engine's tick is due once a second. */
 const SLEEP_MS = 1000;
 const ROUND_MS = 4;
+/** A process that exits forwards for at most a second. */
+const LAST_ROUNDS_MAX = 250;
 
 export class EventLoopShard implements ShardLoop {
   readonly ended: Promise<string>;
@@ -35,6 +37,14 @@ export class EventLoopShard implements ShardLoop {
 
   wake(): void {
     if (!this.#isEnded) this.#next ??= setImmediate(() => this.#round());
+  }
+
+  /** Runs rounds until the queues are empty. */
+  forwardNow(): void {
+    for (let rounds = 0; rounds < LAST_ROUNDS_MAX && this.#next !== null && !this.#isEnded; rounds++) {
+      clearImmediate(this.#next);
+      this.#round();
+    }
   }
 
   async terminate(): Promise<void> {

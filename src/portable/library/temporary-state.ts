@@ -3,22 +3,14 @@
 import { existsSync, lstatSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { atExit } from "../at-exit.ts";
 import { wasLeftLocked } from "../state-dir.ts";
 
 const FOLDER = /^weft-\w{6}$/;
 /** Only folders with this file are ever removed. */
 const MARK = "temporary";
 
-const open = new Set<string>();
-
-function remove(folder: string): void {
-  rmSync(folder, { recursive: true, force: true });
-  if (open.delete(folder) && open.size === 0) process.off("exit", removeOpen);
-}
-
-function removeOpen(): void {
-  for (const folder of open) remove(folder);
-}
+const remove = (folder: string): void => rmSync(folder, { recursive: true, force: true });
 
 async function removeAbandoned(): Promise<void> {
   for (const name of readdirSync(tmpdir()).filter((one) => FOLDER.test(one))) {
@@ -38,7 +30,12 @@ export async function temporaryState(): Promise<{ readonly folder: string; remov
   await removeAbandoned().catch(() => {});
   const folder = mkdtempSync(join(tmpdir(), "weft-"));
   writeFileSync(join(folder, MARK), "Weft removes this folder when its host has ended.\n");
-  if (open.size === 0) process.on("exit", removeOpen);
-  open.add(folder);
-  return { folder, remove: () => remove(folder) };
+  const withdraw = atExit(() => remove(folder));
+  return {
+    folder,
+    remove() {
+      withdraw();
+      remove(folder);
+    },
+  };
 }

@@ -10,15 +10,18 @@ import type { Logger } from "../../base/log.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { NamedAttachment } from "../../dns/names.ts";
 import type { MachineLease } from "../../machines/lease.ts";
+import { parseAddress } from "../../net/address.ts";
 import { machineSockets } from "../../net/machine-sockets.ts";
 import type { Id } from "../../records/records.ts";
-import { PROGRAM_LABEL } from "../../records/roles.ts";
+import { isProgram } from "../../records/roles.ts";
 import { compiledModule } from "../../tcp/module.ts";
 import { Multihomed } from "../../tcp/multihomed.ts";
+import { atExit } from "../at-exit.ts";
 import type { PortableIo } from "../datapath-io.ts";
 import type { MachineChannel } from "../io/machine-channel.ts";
 import type { Program, ProgramOptions } from "../library/program.ts";
 import type { PortableNames } from "../stations/names.ts";
+import type { MemoryNamespaces } from "../stations/namespaces.ts";
 import { callsOf } from "./calls.ts";
 import type { FollowedMachines } from "./leases.ts";
 import { type Asker, lookUp } from "./lookup.ts";
@@ -33,10 +36,12 @@ export interface ProgramsParts {
   readonly io: PortableIo;
   readonly machines: FollowedMachines;
   readonly names: PortableNames;
+  readonly namespaces: MemoryNamespaces;
   readonly log: Logger;
 }
 
 interface Running {
+  readonly namespacePath: string;
   readonly sockets: Multihomed;
   readonly nics: ProgramNics;
   close(): Promise<void>;
@@ -46,17 +51,22 @@ export class Programs {
   readonly #parts: ProgramsParts;
   readonly #running = new Map<Id, Running>();
   #isClosed = false;
+  #forgetExit: (() => void) | undefined;
 
   constructor(parts: ProgramsParts) {
     this.#parts = parts;
     parts.machines.onChange = (id) => this.#follow(id);
+    parts.namespaces.abortConnections = async (path, peers) => {
+      const program = [...this.#running.values()].find(({ namespacePath }) => namespacePath === path);
+      return program?.sockets.abortTo(peers.map((peer) => parseAddress(peer))) ?? 0;
+    };
   }
 
   /** Removes the programs of an earlier process, so that their names and ports are free again. */
   async removeLeftovers(): Promise<void> {
     const { controller, log } = this.#parts;
     for (const { sandbox } of controller.sandboxes.list()) {
-      if (sandbox.machine === undefined || !(PROGRAM_LABEL in sandbox.labels)) continue;
+      if (!isProgram(sandbox)) continue;
       await controller.sandboxes
         .remove(sandbox.id, true)
         .catch((error: Error) => log.error({ sandbox: sandbox.name, err: error }, "cannot remove a program that has ended"));
@@ -77,7 +87,9 @@ export class Programs {
       closed ??= this.#close(id, sockets);
       return closed;
     };
-    this.#running.set(id, { sockets, nics, close });
+    const { namespacePath } = this.#parts.controller.sandboxes.inspect(id).sandbox;
+    this.#running.set(id, { namespacePath, sockets, nics, close });
+    this.#forgetExit ??= atExit(() => this.#resetAll());
     this.#follow(id);
     const asker = this.#askerOf(id, nics);
     return {
@@ -93,7 +105,13 @@ export class Programs {
 
   async closeAll(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#running.values()].map((program) => program.close()));
+    await Promise.all([...this.#running.values()].map((program) => program.close())).finally(this.#forgetExit);
+  }
+
+  /** Tells the peers at once, as a kernel would for a process that exits. After a signal, their hosts find out (ended-programs.ts). */
+  #resetAll(): void {
+    for (const { sockets } of this.#running.values()) sockets.close();
+    this.#parts.io.forwardNow();
   }
 
   #checkOpen(): void {

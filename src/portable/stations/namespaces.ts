@@ -158,6 +158,9 @@ export class MemoryNamespaces implements NetworkNamespaces {
     return [];
   }
 
+  /** Only programs have connections here, and programs.ts replaces this. */
+  abortConnections = async (_path: string, _peers: readonly string[]): Promise<number> => 0;
+
   readonly writeSysctls = needsKernel("change kernel settings");
   readonly limitRate = needsKernel("limit bandwidth");
   readonly setReturnRoutes = needsKernel("set routing rules");

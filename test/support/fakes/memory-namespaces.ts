@@ -205,6 +205,10 @@ export class MemoryNamespaces implements NetworkNamespaces {
     return this.unanswered;
   }
 
+  async abortConnections(): Promise<number> {
+    return 0;
+  }
+
   async enableIpv6(path: string | null, interfaceName: string, enabled: boolean): Promise<void> {
     this.link(path, interfaceName).ipv6 = enabled;
   }

@@ -26,6 +26,7 @@ import type { Context } from "../../state/context.ts";
 import { projectsOf } from "../../state/projects.ts";
 import { hasMoved, isReachedAnew } from "../../state/tracked-rows.ts";
 import { Due, isArrival } from "./due.ts";
+import { EndedPrograms } from "./ended-programs.ts";
 import { HostDrain } from "./host-drain.ts";
 import { followAbilities, PairKeys } from "./keys.ts";
 import { HostPaths } from "./paths.ts";
@@ -39,6 +40,7 @@ export class ClusterFollower {
   readonly #drain: HostDrain;
   readonly #paths: HostPaths;
   readonly #keys: PairKeys;
+  readonly #programs: EndedPrograms;
   #due = new Due();
   #isDrainDue = false;
   readonly #queue = new SerialQueue();
@@ -54,6 +56,7 @@ export class ClusterFollower {
     this.#drain = new HostDrain(context);
     this.#paths = new HostPaths(context);
     this.#keys = new PairKeys(context);
+    this.#programs = new EndedPrograms(context, systemTimers, () => this.#soon());
     otherHostsOf(context).meet = (networks) => this.#meet(networks);
     context.keys?.onPath(() => this.#pathChanged());
     context.members.onChange = () => {
@@ -69,6 +72,7 @@ export class ClusterFollower {
   /** A host is down or up again. Members on hosts that are down get no new connections. */
   livenessChanged(): void {
     this.#context.rows?.distancesChanged();
+    if (!this.#isOver) this.#programs.followHosts();
     this.#soon();
   }
 
@@ -89,6 +93,7 @@ export class ClusterFollower {
       due.keys ||= isArrival(before, after) && (!keyPartners.has(after.node) || (relays && after.member !== undefined));
       const { id } = (after ?? before)!;
       this.#endpoints.set(id, after);
+      if (after === null) this.#programs.removed(before!);
       if ((after?.member?.since ?? Number.POSITIVE_INFINITY) >= (this.#context.leavingElsewhere.get(id) ?? 0))
         this.#context.leavingElsewhere.delete(id);
     }
@@ -127,6 +132,7 @@ export class ClusterFollower {
     this.#isOver = true;
     this.#drain.end();
     this.#keys.end();
+    this.#programs.end();
     await this.#queue.run(() => {});
   }
 
@@ -254,6 +260,7 @@ export class ClusterFollower {
 
   async #declareEndpoints(): Promise<void> {
     const { remoteEndpoints, log } = this.#context;
+    await this.#programs.abortConnections();
     const due = this.#endpoints;
     this.#endpoints = new Map();
     const refused = (owner: string, { message: error }: Error): void => {
