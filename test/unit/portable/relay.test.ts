@@ -1,12 +1,13 @@
 // Time limits and failures of a portable host's relays. They only send to a server of the test on loopback.
 import { once } from "node:events";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { syncBuiltinESMExports } from "node:module";
+import os from "node:os";
+import { expect, it, onTestFinished } from "vitest";
 import { Guards } from "../../../src/portable/internet/guards.ts";
 import { datagramsOutside } from "../../../src/portable/internet/udp.ts";
 import { type Flow, Flows } from "../../../src/portable/relay/flows.ts";
 import type { Senders } from "../../../src/portable/relay/senders.ts";
 import { MemoryNamespaces } from "../../../src/portable/stations/namespaces.ts";
-import * as machine from "../../../src/portable/underlay/nics.ts";
 import { bindUdp } from "../../../src/portable/underlay/sockets.ts";
 
 const SOURCE = { address: "10.9.0.2", port: 40_000 };
@@ -29,10 +30,15 @@ it("closes the ports of hosts on loopback even if they are named, and admits not
     expect(await admit(protocol, 80)).toMatchObject({ target: { address: "127.0.0.1", port: 80 } });
     expect([await admit(protocol, 20_001), await admit(protocol, 23_562)]).toEqual([null, null]);
   }
-  const spy = vi.spyOn(machine, "nics").mockImplementation(() => {
+  const listNicsWith = (list: typeof os.networkInterfaces): void => {
+    os.networkInterfaces = list;
+    syncBuiltinESMExports();
+  };
+  const { networkInterfaces } = os;
+  onTestFinished(() => listNicsWith(networkInterfaces));
+  listNicsWith(() => {
     throw new Error("too many open files");
   });
-  onTestFinished(() => spy.mockRestore());
   await expect(admit("tcp", 80)).rejects.toThrow("too many open files");
 });
 
