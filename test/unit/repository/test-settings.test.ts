@@ -18,7 +18,11 @@ const OF_EVERY_HOST: readonly string[] = ["stateDir", "socket", "nodeName", "log
 
 const IN_SHARED_CODE: readonly Allowed[] = [
   { settings: ["resolvConf"], files: ["daemon", "worlds", "door-hosts", "name-world"], reason: "the simulated host's /etc/resolv.conf" },
-  { settings: ["resolvConf"], files: ["hosts", "portable-daemon"], reason: "a portable host mustn't ask this machine's DNS servers" },
+  {
+    settings: ["resolvConf"],
+    files: ["hosts", "portable-daemon", "without-tcp"],
+    reason: "a portable host mustn't ask this machine's DNS servers",
+  },
   { settings: ["datapath.workers"], files: ["daemon"], reason: "the default follows from the number of CPUs, here the simulated host's" },
   { settings: ["docker.plugin"], files: ["docker-hosts"], reason: "stands for weft-docker.socket on a host without systemd" },
   { settings: ["acme.directory", "acme.root"], files: ["door-hosts"], reason: "the test's ACME server replaces Let's Encrypt" },
