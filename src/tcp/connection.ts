@@ -118,6 +118,12 @@ export class Connection {
     if (this.#has(STATUS.readable)) this.#schedule();
   }
 
+  /** Sends an acknowledgement. A peer that has lost the connection answers with a reset, and silence changes nothing. */
+  remindPeer(): void {
+    this.#wishes |= WISH.acknowledge;
+    this.#schedule();
+  }
+
   /** Sends a FIN after the written data. */
   finish(): void {
     this.#wishes |= WISH.finish;
@@ -276,6 +282,7 @@ export class Connection {
     const { link, holds } = this.#around;
     const owed = this.#has(STATUS.dataQueued | STATUS.finQueued);
     const nextMs = this.#instance.transmit(this.#number, nowMs, this.#wishes | moreWishes, link.mtuTo(this.flow.remote));
+    this.#wishes &= ~WISH.acknowledge;
     this.#status = this.#instance.status(this.#number);
     if (!owed && this.#has(STATUS.finQueued)) this.#silentSinceMs = nowMs;
     holds.set(this, this.#isReferenced && this.isSending);

@@ -203,11 +203,20 @@ export class Connections implements Surroundings {
     if (this.#all.size === 0 && this.memoryBytes > KEPT_MEMORY_BYTES) this.#instance = undefined;
   }
 
-  close(): void {
-    this.#isClosed = true;
+  remindPeers(): void {
+    for (const connection of this.#all.values()) connection.remindPeer();
+  }
+
+  /** Sends each peer a last segment, and tells no owner. */
+  sayGoodbye(): void {
     this.guard(() => {
       for (const connection of this.#all.values()) connection.sayGoodbye();
     });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.sayGoodbye();
     this.#failAll(STACK_CLOSED);
   }
 

@@ -10,7 +10,7 @@ import type { Flow } from "./packets.ts";
 
 export const TCP_MODULE_PATH = join(ROOT, "build", "wasm", "tcp.wasm");
 
-export const WISH = { noDelay: 1, probe: 2, finish: 4, reset: 8 } as const;
+export const WISH = { noDelay: 1, probe: 2, finish: 4, reset: 8, acknowledge: 16 } as const;
 export const STATUS = { established: 1, readable: 2, peerFinished: 4, dataQueued: 8, timeWait: 16, closed: 32, finQueued: 64 } as const;
 
 interface Functions {

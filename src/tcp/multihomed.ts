@@ -2,7 +2,7 @@
 // or else the one with a route. Servers listen on all NICs, also on those that come later.
 //
 // The stacks share nothing else, so no frame of one network changes the neighbours, the MTU or the connections of another.
-import { systemClock, systemTimers } from "../base/clock.ts";
+import { systemClock, systemTimers, type Timers } from "../base/clock.ts";
 import { type Address, sameAddress } from "../net/address.ts";
 import type { Connection } from "./connection.ts";
 import type { Refusal, Transport } from "./connections.ts";
@@ -12,13 +12,27 @@ import { Socket } from "./socket.ts";
 import { Stack, type StackOptions } from "./stack.ts";
 import type { TcpListenOptions, TcpServer, TcpSocket, TcpSocketOptions } from "./types.ts";
 
+/** The hosts of its peers end their connections while a program is away. It has to find out, or it would trust locks that it has lost. */
+const REMINDER_MS = 20_000;
+
 export class Multihomed implements Transport {
   readonly holds = new Holds();
   readonly clock = systemClock;
-  readonly timers = systemTimers;
+  readonly timers: Timers;
   readonly #stacks = new Set<Stack>();
   readonly #servers = new Map<number, Server>();
   readonly #closed = new AbortController();
+  #cancelReminder = (): void => {};
+
+  constructor(timers: Timers = systemTimers) {
+    this.timers = timers;
+    this.#remindPeers();
+  }
+
+  #remindPeers(): void {
+    for (const { connections } of this.#stacks) connections.remindPeers();
+    this.#cancelReminder = this.timers.after(REMINDER_MS, () => this.#remindPeers());
+  }
 
   get hasIpv6(): boolean {
     return [...this.#stacks].some(({ connections }) => connections.hasIpv6);
@@ -66,6 +80,7 @@ export class Multihomed implements Transport {
   /** Destroys all sockets and servers. Open sockets end without an error. */
   close(): void {
     this.#closed.abort();
+    this.#cancelReminder();
     for (const stack of this.#stacks) this.remove(stack);
     this.holds.close();
   }

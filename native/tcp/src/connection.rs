@@ -36,6 +36,7 @@ pub struct Wishes {
     pub probe: bool,
     pub finish: bool,
     pub reset: bool,
+    pub acknowledge: bool,
     pub mtu_bytes: usize,
 }
 
@@ -223,16 +224,21 @@ impl Connection {
             self.shake_hands(io, now, segment);
         } else if segment.control == TcpControl::Syn {
             // smoltcp ignores a SYN, which must be answered (RFC 5961 section 4.2). The engine sends one to end an idle
-            // connection that an allowlist no longer allows. An old byte gets that answer.
-            let oldest = self.unacknowledged();
-            let old_byte = self.bare_ack(self.read_seq - 1, oldest, self.peer_window);
-            self.feed(io, now, &TcpRepr { payload: &[0], ..old_byte });
+            // connection that an allowlist no longer allows.
+            self.acknowledge(io, now);
         } else if segment.control == TcpControl::Rst {
             self.feed(io, now, &TcpRepr { payload: &[], ..segment });
         } else if let Some(ack) = segment.ack_number {
             self.receive_ack(io, now, segment, ack);
         }
         true
+    }
+
+    /// Sends an acknowledgement, which is smoltcp's answer to an old byte.
+    fn acknowledge(&mut self, io: &mut Io, now: Instant) {
+        let oldest = self.unacknowledged();
+        let old_byte = self.bare_ack(self.read_seq - 1, oldest, self.peer_window);
+        self.feed(io, now, &TcpRepr { payload: &[0], ..old_byte });
     }
 
     fn shake_hands(&mut self, io: &mut Io, now: Instant, segment: TcpRepr) {
@@ -391,6 +397,9 @@ impl Connection {
             socket.close();
         }
         self.borrow_receive_buffer();
+        if wishes.acknowledge && self.socket().state() == State::Established {
+            self.acknowledge(io, now);
+        }
         self.poll_egress(io, now);
         self.has_acknowledged_fin = self.has_received_fin;
         let mut next = self.interface.poll_at(now, &self.sockets);

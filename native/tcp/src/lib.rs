@@ -16,6 +16,7 @@ const NO_DELAY: u32 = 1;
 const PROBE: u32 = 2;
 const FINISH: u32 = 4;
 const RESET: u32 = 8;
+const ACKNOWLEDGE: u32 = 16;
 
 const ESTABLISHED: u32 = 1;
 const READABLE: u32 = 2;
@@ -121,6 +122,7 @@ extern "C" fn transmit(number: usize, now_ms: f64, bits: u32, mtu_bytes: usize) 
         probe: bits & PROBE != 0,
         finish: bits & FINISH != 0,
         reset: bits & RESET != 0,
+        acknowledge: bits & ACKNOWLEDGE != 0,
         mtu_bytes,
     };
     let next = MODULE.with_borrow_mut(|module| {
