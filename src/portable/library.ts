@@ -10,6 +10,7 @@ import { frameStream } from "./library/frames.ts";
 import { checkOptions, configure, type HostOptions } from "./library/options.ts";
 import type { Program, ProgramOptions } from "./library/program.ts";
 import { temporaryState } from "./library/temporary-state.ts";
+import type { Programs } from "./programs/programs.ts";
 
 export { connect, WeftError } from "../api/library.ts";
 
@@ -46,10 +47,12 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
   checkOptions(options);
   const state = options.stateDir === undefined ? await temporaryState() : { folder: options.stateDir, remove() {} };
   let teardown: Teardown | undefined;
+  let programs: Programs | undefined;
   let closed: Promise<void> | undefined;
   const stop = async (): Promise<void> => {
     await teardown?.run();
     state.remove();
+    programs?.destroySockets();
   };
   const close = (): Promise<void> => {
     closed ??= stop();
@@ -69,7 +72,8 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
     host.cluster.onRemoved = () => process.emitWarning(`host ${config.nodeName} ${REMOVED}`, "WeftWarning");
     const api = await connect({ socket: config.socket });
     teardown.push("the program's calls", () => api.close());
-    teardown.push("programs", () => host.programs.closeAll());
+    programs = host.programs;
+    teardown.push("programs", () => host.programs.removeAll());
     return {
       ...api,
       socket: config.socket,

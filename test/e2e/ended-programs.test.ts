@@ -3,6 +3,7 @@
 // @needs namespaces bundle tcp
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
@@ -13,6 +14,7 @@ import { WITHOUT_CAPABILITIES } from "../support/portable/portable-daemon.ts";
 import { addressOf, clusterHosts, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
 
 const SERVER = `require("net").createServer((socket) => socket.on("error", () => {}).write("hello")).listen(7, () => console.log("ready"))`;
+const ON_SIGNALS = /^for \(const signal .*/m.exec(readFileSync(join(ROOT, "docs/programs.md"), "utf8"))![0];
 /** It connects in both IP versions, and throws when its input ends. */
 const PROGRAM = `(async () => {
   const [library, name, token, manager] = process.argv.slice(1);
@@ -21,6 +23,7 @@ const PROGRAM = `(async () => {
   const app = await host.createProgram({ network: "lab" });
   for (const address of ["10.53.0.9", "fd53::9"]) await require("events").once(app.connect(7, address), "data");
   process.stdin.resume().on("end", () => { throw new Error("a bug"); });
+  ${ON_SIGNALS}
   console.log("connected");
 })()`;
 
@@ -58,13 +61,20 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 
-test("after an exception, the program's own host closes them before it is missed", async () => {
-  const job = await connectedJob("failed");
-  expect(await openConnections()).toBe(2);
-  job.stdin!.end();
-  await once(job, "exit");
-  await expect.poll(openConnections, { timeout: 20_000 }).toBe(0);
-}, 120_000);
+test.each([
+  ["an exception", (job: ChildProcess) => job.stdin!.end()],
+  ["SIGTERM, with the manual's handler", (job: ChildProcess) => job.kill("SIGTERM")],
+])(
+  "after %s, the program's own host closes them before it is missed",
+  async (_, end) => {
+    const job = await connectedJob("failed");
+    expect(await openConnections()).toBe(2);
+    end(job);
+    await once(job, "exit");
+    await expect.poll(openConnections, { timeout: 20_000 }).toBe(0);
+  },
+  120_000,
+);
 
 test("after kill -9, the server's host ends them when the program is removed, and keeps those of others", async () => {
   const [killed] = await Promise.all([connectedJob("killed"), connectedJob("alive")]);

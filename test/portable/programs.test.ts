@@ -68,6 +68,17 @@ it("loses its idle connections to a program whose host is removed", async () => 
   expect(error.message).toBe("read ECONNRESET: the program at the other end is gone");
 });
 
+it("has left the cluster before its clients lose their connections, because some throw then", async () => {
+  const [a, b] = await cluster("a", "b");
+  await a.network.create({ name: "lab", driver: "overlay" });
+  const accepted = once((await a.createProgram({ name: "db", network: "lab" })).listen(ECHO), "connection");
+  const socket = (await b.createProgram({ network: "lab" })).connect(ECHO.port, "db");
+  const [[server]] = await Promise.all([accepted, once(socket, "connect")]);
+  const hostsAtClose = once(socket, "close").then(() => a.cluster.listNodes());
+  await Promise.all([b.close(), once(server.resume(), "end")]);
+  expect((await hostsAtClose).nodes.map(({ name }) => name)).toEqual(["a"]);
+});
+
 describe("as a sandbox", () => {
   it("has its name, and its connections are those that the map shows", async () => {
     const { api, app } = await lab();
@@ -216,7 +227,8 @@ it("refuses mistakes, and creates nothing for them", async () => {
     [{ networks: ["lab"] }, /unknown option networks: a program has name, network, /],
     [{ network: ["lab"] }, /invalid network \["lab"\]/],
     [{ network: "lab", attachments: [] }, /both network and attachments/],
-    [{ network: "lba" }, /lba/],
+    [{ network: "lba" }, /lba.*in no cluster: call cluster.join/],
+    [{ network: "lab", egress: "db:7" }, /invalid egress "db:7": write a list/],
     [{ name: "app", network: "lab" }, /app/],
     [{ network: "lab", egress: ["db:http"] }, /db:http/],
   ] as const)

@@ -52,6 +52,6 @@ export interface Program extends AsyncDisposable {
   readonly httpAgent: HttpAgent;
   /** For the option `agent` of node:https. */
   readonly httpsAgent: HttpsAgent;
-  /** Waits up to two seconds for written data to be acknowledged. Then it destroys all sockets, and removes the sandbox. */
+  /** Waits up to two seconds for written data to be acknowledged. Then it removes the sandbox, and destroys all sockets. */
   close(): Promise<void>;
 }

@@ -57,6 +57,15 @@ export class ProgramNics {
     }
   }
 
+  /** Ends the connections for their peers, and leaves the NICs. The program's sockets don't notice yet. */
+  hangUp(): void {
+    for (const { stack, detach } of this.#attached.values()) {
+      stack.connections.sayGoodbye();
+      detach();
+    }
+    this.#attached.clear();
+  }
+
   #add(channel: MachineChannel, lease: MachineLease): void {
     const stack = this.#sockets.add({
       ...settingsOf(lease),

@@ -13,6 +13,9 @@ export function sandboxRequest(options: ProgramOptions): CreateSandboxRequest {
   const unknown = Object.keys(options).find((key) => !OPTIONS.includes(key));
   if (unknown !== undefined) throw invalidArgument(`unknown option ${unknown}: a program has ${OPTIONS.join(", ")}`);
   const { network, ...request } = options;
+  for (const key of ["egress", "ingress"] as const) {
+    if (typeof request[key] === "string") throw invalidArgument(`invalid ${key} "${request[key]}": write a list, such as ["db:5432"]`);
+  }
   if (network !== undefined && (typeof network !== "string" || network === ""))
     throw invalidArgument(`invalid network ${JSON.stringify(network)}: ${FORM}, or list several in attachments`);
   if (network !== undefined && request.attachments !== undefined)

@@ -5,8 +5,9 @@
 //         `─ names (lookup.ts) ─ the sandbox's resolver
 import type { Weft } from "../../api/library.ts";
 import { systemTimers, within } from "../../base/clock.ts";
-import { forbidden, WeftError } from "../../base/errors.ts";
+import { forbidden, notFound, WeftError } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
+import type { Cluster } from "../../cluster/cluster.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { NamedAttachment } from "../../dns/names.ts";
 import type { MachineLease } from "../../machines/lease.ts";
@@ -33,6 +34,7 @@ const DRAIN_MS = 2000;
 
 export interface ProgramsParts {
   readonly controller: Pick<CnmController, "sandboxes" | "nameRecords">;
+  readonly cluster: Pick<Cluster, "self">;
   readonly io: PortableIo;
   readonly machines: FollowedMachines;
   readonly names: PortableNames;
@@ -44,13 +46,15 @@ interface Running {
   readonly namespacePath: string;
   readonly sockets: Multihomed;
   readonly nics: ProgramNics;
-  close(): Promise<void>;
+  remove(): Promise<void>;
 }
 
 export class Programs {
   readonly #parts: ProgramsParts;
   readonly #running = new Map<Id, Running>();
   #isClosed = false;
+  /** Those that ran when the host began to close. */
+  #last: readonly Running[] = [];
   #forgetExit: (() => void) | undefined;
 
   constructor(parts: ProgramsParts) {
@@ -78,18 +82,19 @@ export class Programs {
     const request = sandboxRequest(options);
     compiledModule();
     this.#checkOpen();
-    const { id, name } = (await api.sandbox.create(request)).sandbox!;
+    const { id, name } = (await api.sandbox.create(request).catch((error: unknown) => this.#explain(error))).sandbox!;
     this.#checkOpen();
     const sockets = new Multihomed();
     const nics = new ProgramNics(sockets, (error) => this.#parts.log.error({ sandbox: name, err: error }, "TCP has failed"));
-    let closed: Promise<void> | undefined;
-    const close = (): Promise<void> => {
-      closed ??= this.#close(id, sockets);
-      return closed;
+    let removed: Promise<void> | undefined;
+    const remove = (): Promise<void> => {
+      removed ??= this.#remove(id, sockets, nics);
+      return removed;
     };
+    const close = (): Promise<void> => remove().finally(() => sockets.close());
     const { namespacePath } = this.#parts.controller.sandboxes.inspect(id).sandbox;
-    this.#running.set(id, { namespacePath, sockets, nics, close });
-    this.#forgetExit ??= atExit(() => this.#resetAll());
+    this.#running.set(id, { namespacePath, sockets, nics, remove });
+    this.#forgetExit ??= atExit(() => this.#hangUpAll());
     this.#follow(id);
     const asker = this.#askerOf(id, nics);
     return {
@@ -103,26 +108,38 @@ export class Programs {
     };
   }
 
-  async closeAll(): Promise<void> {
+  /** Removes their sandboxes. Their sockets stay until `destroySockets`. */
+  async removeAll(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#running.values()].map((program) => program.close())).finally(this.#forgetExit);
+    this.#last = [...this.#running.values()];
+    await Promise.all(this.#last.map((program) => program.remove())).finally(this.#forgetExit);
+  }
+
+  /** This comes last, because a client such as pg throws when it loses its connection. The host would then stay in its cluster. */
+  destroySockets(): void {
+    for (const { sockets } of this.#last) sockets.close();
   }
 
   /** Tells the peers at once, as a kernel would for a process that exits. After a signal, their hosts find out (ended-programs.ts). */
-  #resetAll(): void {
-    for (const { sockets } of this.#running.values()) sockets.close();
+  #hangUpAll(): void {
+    for (const { nics } of this.#running.values()) nics.hangUp();
     this.#parts.io.forwardNow();
+  }
+
+  #explain(error: unknown): never {
+    if (!(error instanceof WeftError && error.code === "NOT_FOUND" && this.#parts.cluster.self === null)) throw error;
+    throw notFound(`${error.message}. This host is in no cluster: call cluster.join() first, or create it on this host`);
   }
 
   #checkOpen(): void {
     if (this.#isClosed) throw forbidden("the host is closed: start another with startHost()");
   }
 
-  async #close(id: Id, sockets: Multihomed): Promise<void> {
+  async #remove(id: Id, sockets: Multihomed, nics: ProgramNics): Promise<void> {
     await within(systemTimers, DRAIN_MS, sockets.drained());
     // Somebody else has removed the sandbox.
     if (!this.#running.delete(id)) return;
-    sockets.close();
+    nics.hangUp();
     // The engine forwards the last segments in its next round.
     await new Promise(setImmediate);
     await this.#parts.controller.sandboxes.remove(id, true).catch((error: unknown) => {
