@@ -1,27 +1,25 @@
 // Connects a program's stacks to the NICs of its sandbox. They take their settings straight from the leases that DHCP would hand to a
 // virtual machine, so a program is ready at once, and follows `weft network connect` and changes of the MTU.
 import type { MachineLease } from "../../machines/lease.ts";
-import { formatAddress } from "../../net/address.ts";
-import { macToNumber } from "../../net/mac.ts";
 import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../../net/service-addresses.ts";
 import { bareAddress } from "../../net/text.ts";
 import type { Multihomed } from "../../tcp/multihomed.ts";
 import type { Stack, StackSettings } from "../../tcp/stack.ts";
 import type { MachineChannel } from "../io/machine-channel.ts";
+import { withLinkLocal } from "../stations/interface.ts";
 
-const LINK_LOCAL = 0xfe80n << 112n;
 /** Health checks come from there. */
 const TO_SERVICE_INTERFACE = [{ destination: `${SERVICE_IPV4}/32` }, { destination: `${SERVICE_RESOLVER_IPV6}/128` }];
 
 function settingsOf({ mac, ipv4, ipv6, routerIpv4, routerIpv6, mtuBytes }: MachineLease): StackSettings {
-  const linkLocal = ipv6 && `${formatAddress({ family: 6, value: LINK_LOCAL | BigInt(macToNumber(mac)) })}/64`;
+  const addresses = [ipv4, ipv6].filter((address) => address !== null);
   const routes = [
     { destination: "0.0.0.0/0", gateway: routerIpv4 ?? undefined },
     { destination: "::/0", gateway: routerIpv6?.address },
   ];
   return {
     mtuBytes,
-    addresses: [ipv4, ipv6, linkLocal].filter((address) => address !== null),
+    addresses: withLinkLocal(addresses, mac),
     routes: [...TO_SERVICE_INTERFACE, ...routes.filter(({ gateway }) => gateway !== undefined)],
   };
 }

@@ -128,7 +128,7 @@ export class Programs {
 
   #explain(error: unknown): never {
     if (!(error instanceof WeftError && error.code === "NOT_FOUND" && this.#parts.cluster.self === null)) throw error;
-    throw notFound(`${error.message}. This host is in no cluster: call cluster.join() first, or create it on this host`);
+    throw notFound(`${error.message} (this host is in no cluster: call cluster.join() first to use a cluster's)`);
   }
 
   #checkOpen(): void {

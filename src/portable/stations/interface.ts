@@ -106,8 +106,8 @@ function destinationOf(frame: Buffer): Buffer | null {
   return type === ETHER_TYPE[4] ? packet.subarray(16, 20) : type === ETHER_TYPE[6] ? packet.subarray(24, 40) : null;
 }
 
-/** Machines only accept a link-local address as their IPv6 router. */
-function withLinkLocal(addresses: readonly string[], mac: string): readonly string[] {
+/** Adds a link-local address if there is IPv6. Machines and their IPv6 routers reach each other by such addresses. */
+export function withLinkLocal(addresses: readonly string[], mac: string): readonly string[] {
   if (!addresses.some(isIpv6) || addresses.some((address) => address.startsWith("fe80:"))) return addresses;
   return [...addresses, `${formatAddress({ family: 6, value: LINK_LOCAL | BigInt(macToNumber(mac)) })}/64`];
 }

@@ -152,7 +152,7 @@ export class PairKeys {
       else seed.destroy();
     }
     const self = cluster.node(cluster.self!.id);
-    // Sandboxes don't wait for hosts that are down. That isn't known of roaming ones, which are often away: jobs can't wait for them.
+    // Sandboxes don't wait for hosts that are down. A roaming host may be down unnoticed, so it is skipped if either side is short-lived.
     const isAwaited = ({ id, isRoaming, isShortLived }: NodeRow): boolean =>
       isRoaming ? !isShortLived && !self?.isShortLived : distances.get(id) !== Number.POSITIVE_INFINITY;
     const awaited = new Set(hosts.flatMap(([address, node]) => (isAwaited(node) ? address : [])));
