@@ -243,7 +243,9 @@ export function clusterHandlers(
       const warnings = existed ? [] : await cluster.join(request);
       await cluster.readFirewall?.();
       const joined = status();
-      const ofProjects = ofHost().flatMap(({ code, phrase }) => (code === "project-not-joined" ? render(phrase) : []));
+      const ofProjects = ofHost().flatMap(({ code, phrase }) =>
+        ["project-clash", "project-not-joined"].includes(code) ? render(phrase) : [],
+      );
       return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings, ...ofProjects] }, existed };
     },
     async Leave({ force }) {

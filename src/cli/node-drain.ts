@@ -78,19 +78,35 @@ async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Outp
       `warning: ${counted(open, "connection")} to members on ${name} ${open === 1 ? "is" : "are"} still open, but the drain has timed out`,
     );
   }
-  for (const service of services) session.report(await aloneWarning(session, service, name));
+  const owned = await ownedBy(session, name);
+  for (const service of services) session.report(await aloneWarning(session, service, name, owned));
+  if (owned.length > 0) {
+    const [it, stays] = owned.length === 1 ? ["it", "stays"] : ["them", "stay"];
+    session.report(
+      `warning: ${listed(owned)} ${stays} on ${name} with the data, so no host can reach ${it} while ${name} is off. To avoid that, copy the data to another host, and run \`weft project move ${owned[0]} HOST\``,
+    );
+  }
   if (state === "drained" && !session.quiet) session.report(`${name} has drained`);
 }
 
+/** The services with data that no other host's copy answers for: "shop/db". A daemon of an earlier version knows none. */
+async function ownedBy(session: CliSession, host: string): Promise<string[]> {
+  const { projects } = await session.client.call("project", "List", {}).catch(() => ({ projects: [] }));
+  return projects.flatMap(({ name, hosts, owners }) =>
+    owners.flatMap((one) => (one.host === host && hosts.includes(host) && one.copies.length === 0 ? `${name}/${one.service}` : [])),
+  );
+}
+
 /** For a service whose only members are on the host. It can't be inspected if only that host has it. */
-async function aloneWarning(session: CliSession, service: string, host: string): Promise<string> {
+async function aloneWarning(session: CliSession, service: string, host: string, owned: readonly string[]): Promise<string> {
   const { service: found } = await session.client.call("service", "Inspect", { service }).catch(() => ({ service: null }));
   const members = (found?.members ?? [])
     .filter((one) => one.host === host && one.state === "serving")
     .map(({ sandboxName }) => sandboxName);
   const shown = found?.displayName || service;
   const serving = `${members.length === 0 ? "those" : listed(members)} on ${host} ${members.length === 1 ? "keeps" : "keep"} serving`;
-  return `warning: service ${shown} has no members on other hosts, so ${serving}. ${replacement(service, found)}`;
+  const advice = owned.includes(shown) ? "A copy on another host wouldn't have its data" : replacement(service, found);
+  return `warning: service ${shown} has no members on other hosts, so ${serving}. ${advice}`;
 }
 
 /** Says whether and how another host can take over. */

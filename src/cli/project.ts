@@ -1,4 +1,4 @@
-// weft project: Compose projects, and the settings that they keep while they are down.
+// weft project: Compose projects, the owners of their data, and the settings that they keep while they are down.
 
 import type { Command } from "commander";
 import type { Project__Output } from "../api/generated/weft/v1/Project.ts";
@@ -11,7 +11,27 @@ const row = (project: Project__Output) => ({
   ...{ Name: project.name, State: project.state, Hosts: project.hosts, Services: project.services, Networks: project.networks },
   ...{ Passwords: project.passwords, Logins: project.logins, Policies: project.policies, Settings: project.settings },
   ...{ OwnServices: project.ownServices, Problem: project.problem },
+  Owners: project.owners.map((one) => ({
+    Service: one.service,
+    Host: one.host,
+    Copies: one.copies,
+    Spares: one.spares,
+    Separate: one.separate,
+  })),
+  Sharing: project.sharing,
 });
+
+/** "db on a (spare on b), uploads on a and b" */
+function dataText({ Owners, Sharing }: ReturnType<typeof row>): string {
+  const owners = Owners.map(({ Service, Host, Copies, Spares, Separate }) => {
+    const others = [
+      ...(Spares.length > 0 ? [`spare on ${someOf(Spares)}`] : []),
+      ...(Separate.length > 0 ? [`separate on ${someOf(Separate)}`] : []),
+    ];
+    return `${Service} on ${someOf([Host || "a former host", ...Copies])}${others.length > 0 ? ` (${others.join(", ")})` : ""}`;
+  });
+  return [...(Sharing === "separate" ? ["separate here"] : []), ...owners].join(", ");
+}
 
 /** "1 password, 2 policies" */
 function keepsText({ Passwords, Logins, Policies, Settings, OwnServices }: ReturnType<typeof row>): string {
@@ -26,22 +46,53 @@ function keepsText({ Passwords, Logins, Policies, Settings, OwnServices }: Retur
 }
 
 export function register(program: Command, host: CliRun): void {
-  const project = addGroup(program, "project", "Show Compose projects, and delete the settings that they keep");
+  const project = addGroup(program, "project", "Show Compose projects, and decide which host's data they use");
   addCommand(project, host, {
     usage: "ls",
-    summary: "List projects, with the passwords, policies and other settings that they keep",
+    summary: "List projects, with the owners of their data and the settings that they keep",
     examples: ["weft project ls", "weft project ls --format json"],
     async run(session) {
       const rows = (await session.client.call("project", "List", {})).projects.map(row);
       session.printList(rows, {
-        header: ["NAME", "STATE", "HOSTS", "SERVICES", "KEEPS"],
-        cells: (one) => [one.Name, one.State, one.Hosts.join(", "), one.Services.join(", "), keepsText(one)],
+        header: ["NAME", "STATE", "HOSTS", "SERVICES", "KEEPS", "DATA"],
+        cells: (one) => [one.Name, one.State, one.Hosts.join(", "), one.Services.join(", "), keepsText(one), dataText(one)],
         id: (one) => one.Name,
         whole: [0],
       });
       for (const { Problem } of rows) if (Problem !== "") session.report(`warning: ${Problem}`);
     },
   }).alias("list");
+  addCommand<{ force?: boolean }>(project, host, {
+    usage: "move <project[/service]> <host>",
+    summary: "Make another host the owner of a service with data. Copy the data yourself",
+    examples: [
+      "weft project move shop/db b     # after `docker compose stop db` on its owner",
+      "weft project move shop b     # all its services with data",
+    ],
+    async run(session, [name, target], { force = false }) {
+      const moved = await session.client.call("project", "Move", { name: name!, host: target!, force });
+      session.printObject({ Services: moved.services, Host: moved.host }, () =>
+        moved.services.map((one) => `${moved.host} owns ${one}\n`).join(""),
+      );
+      for (const warning of moved.warnings) session.report(`warning: ${warning}`);
+    },
+  }).option("-f, --force", "also while it runs on its owner, or if that host is gone");
+  const choices = [
+    ["share", "Share", "shared", "Make this host's project a part of the cluster's project with its name, and use that one's data"],
+    ["separate", "Separate", "separate", "Keep this host's project and its data apart from the cluster's project with its name"],
+  ] as const;
+  for (const [verb, call, Sharing, summary] of choices) {
+    addCommand(project, host, {
+      usage: `${verb} <project>`,
+      summary,
+      examples: [`weft project ${verb} shop`],
+      async run(session, [name]) {
+        const { warnings } = await session.client.call("project", call, { name: name! });
+        session.printObject({ Project: name, Sharing }, () => `Project ${name} is ${Sharing} on this host.\n`);
+        for (const warning of warnings) session.report(`warning: ${warning}`);
+      },
+    });
+  }
   addCommand(project, host, {
     usage: "stop <project>",
     summary: "Keep clients from waking a project's sleeping containers on this host, until Docker starts them",
@@ -67,7 +118,7 @@ export function register(program: Command, host: CliRun): void {
   });
   addCommand<{ force?: boolean }>(project, host, {
     usage: "rm <project...>",
-    summary: "Delete the settings that a project keeps, and free its domains",
+    summary: "Delete the settings that a project keeps, forget its owners, and free its domains",
     examples: ["weft project rm wiki", "weft project rm shop/admin     # only those of one service"],
     async run(session, names, { force = false }) {
       await session.forEach(names, async (name) => {

@@ -2,7 +2,7 @@
 // manager restores from it what the cluster has lost, and a host outside a cluster recreates the whole cluster (joining.ts).
 import { z } from "zod";
 import { forbidden, invalidArgument, WeftError } from "../base/errors.ts";
-import { PROJECT_PREFIX, projectIn } from "../projects/records.ts";
+import { CLAIM_PREFIX, projectIn } from "../projects/records.ts";
 import { readBy } from "../records/read.ts";
 import type { Json, Store } from "../store/store.ts";
 import type { Restored } from "./admin.ts";
@@ -90,7 +90,7 @@ export async function bringBack(
     restored.services.push(...(await create("service", after.service.name, (link) => link.changeService({ before: null, after }))));
   }
   for (const [key, after] of projectRows) {
-    if (!key.startsWith(PROJECT_PREFIX) || current.projectRows.has(key)) continue;
+    if (key.startsWith(CLAIM_PREFIX) || current.projectRows.has(key)) continue;
     await create("project", projectIn(key), (link) => link.changeProject({ key, before: null, after: after as unknown as Json }));
   }
   return { ...restored, warnings };

@@ -58,6 +58,8 @@ export const DOMAIN_OPTIONS = "domain-options";
 export const KNOWN_CLIENTS = "known-clients";
 /** Managers remove short-lived hosts that are gone (manager/expiry.ts). Only the managers that serve need this. */
 export const EXPIRY = "expiry";
+/** Services with data have an owner (src/projects/data). Only managers need this. */
+export const OWNERS = "owners";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -128,6 +130,7 @@ export const FEATURES: readonly Feature[] = [
     userIn: () => null,
   },
   { name: EXPIRY, what: "removal of short-lived hosts", userIn: () => null },
+  { name: OWNERS, what: "owners of projects' data", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },
   {
     ...{ name: DEPLOY, what: "permissions to deploy" },

@@ -6,9 +6,9 @@ import type { NodeView } from "./admin.ts";
 const SELF = "self";
 
 /** Throws NOT_FOUND with the most similar name, or INVALID_ARGUMENT if several hosts match. */
-export function findNode(views: readonly NodeView[], reference: string): NodeView {
+export function findNode<View extends Pick<NodeView, "node" | "isSelf">>(views: readonly View[], reference: string): View {
   if (reference === "") throw invalidArgument("the host's name is empty: use a name or an id from `weft node ls`");
-  const tests: ((view: NodeView) => boolean)[] = [
+  const tests: ((view: View) => boolean)[] = [
     ({ node }) => node.id === reference,
     ({ node }) => node.name === reference,
     ({ isSelf }) => isSelf && reference === SELF,

@@ -1,5 +1,7 @@
-// The cluster's rows of projects and claims (src/projects/records.ts), as this host sees and changes them.
+// The cluster's rows of projects, claims and owners (src/projects), as this host sees and changes them.
+
 import { isDeepStrictEqual } from "node:util";
+import { OWNER_PREFIX, type Owners, ownerKey } from "../projects/data/records.ts";
 import { CLAIM_PREFIX, type Claim, claimKey, PROJECT_PREFIX, type Project, projectIn, projectKey } from "../projects/records.ts";
 import type { Json } from "../store/store.ts";
 import { PROJECTS } from "./features.ts";
@@ -24,9 +26,9 @@ export class ClusterProjectRows implements ProjectRows {
     return this.#options.agent() === null;
   }
 
-  lackingManagers(): readonly string[] {
+  lackingManagers(feature: string = PROJECTS): readonly string[] {
     const managers = [...(this.#options.agent()?.replica.managers.values() ?? [])];
-    return managers.flatMap(({ name, features }) => (features?.includes(PROJECTS) ? [] : name)).sort();
+    return managers.flatMap(({ name, features }) => (features?.includes(feature) ? [] : name)).sort();
   }
 
   isLeading(): boolean {
@@ -50,6 +52,19 @@ export class ClusterProjectRows implements ProjectRows {
     return this.#rows(CLAIM_PREFIX).map(([key, claim]) => ({ project: projectIn(key), claim: claim as Claim }));
   }
 
+  owners(): ReadonlyMap<string, Owners> {
+    return new Map(this.#rows(OWNER_PREFIX).map(([key, row]) => [projectIn(key), row as Owners]));
+  }
+
+  hasUnreadableClaim(project: string): boolean {
+    const prefix = claimKey(project, "");
+    return [...(this.#options.agent()?.replica.unreadable.keys() ?? [])].some((key) => key.startsWith(prefix));
+  }
+
+  setOwners(project: string, owners: Owners | null): Promise<void> {
+    return this.#change(ownerKey(project), owners);
+  }
+
   async setClaim(project: string, claim: Claim | null): Promise<void> {
     const node = this.#options.agent()?.membership.self.id;
     if (node !== undefined) await this.#change(claimKey(project, node), claim && { ...claim, node });
@@ -59,11 +74,11 @@ export class ClusterProjectRows implements ProjectRows {
     return this.#change(projectKey(name), project);
   }
 
-  #rows(prefix: string): (readonly [string, Claim | Project])[] {
+  #rows(prefix: string): (readonly [string, Claim | Project | Owners])[] {
     return [...(this.#options.agent()?.replica.projectRows ?? [])].filter(([key]) => key.startsWith(prefix));
   }
 
-  async #change(key: string, row: Claim | Project | null): Promise<void> {
+  async #change(key: string, row: Claim | Project | Owners | null): Promise<void> {
     const agent = this.#options.agent();
     if (agent === null) return;
     const [before, after] = [agent.replica.projectRows.get(key) ?? null, row].map((one): Json => JSON.parse(JSON.stringify(one)));

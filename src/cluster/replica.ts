@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../base/clock.ts";
 import { nextGeneration } from "../base/generation.ts";
+import { OWNER_PREFIX, type Owners, readOwners } from "../projects/data/records.ts";
 import { CLAIM_PREFIX, type Claim, PROJECT_PREFIX, type Project, readClaim, readProject } from "../projects/records.ts";
 import { differOnlyInPolicies, type Id, type NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
@@ -74,7 +75,7 @@ export interface ReplicaChanges {
   readonly endpoints: readonly { readonly before: EndpointRow | null; readonly after: EndpointRow | null }[];
   /** Keys of rows that only src/doors reads. */
   readonly doorRows: ReadonlySet<string>;
-  /** Keys of projects and claims. */
+  /** Keys of projects, claims and owners. */
   readonly projects?: ReadonlySet<string>;
 }
 
@@ -100,6 +101,7 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
   [GONE_PREFIX, readGone],
   [PROJECT_PREFIX, readProject],
   [CLAIM_PREFIX, readClaim],
+  [OWNER_PREFIX, readOwners],
   [CLUSTER_KEY, readCluster],
   [NEEDS_KEY, readNeeds],
   [STORE_KEY, readStoreId],
@@ -133,8 +135,8 @@ export class Replica {
   readonly tokens = new Map<string, TokenRow>();
   /** Rows that only src/doors reads, as they are stored, by key. */
   readonly doorRows = new Map<string, Json>();
-  /** Projects and claims, by key. */
-  readonly projectRows = new Map<string, Project | Claim>();
+  /** Projects, claims and owners, by key. */
+  readonly projectRows = new Map<string, Project | Claim | Owners>();
   /** Networks and services that were removed. */
   readonly gone = new Set<Id>();
   /** Increases with every change of a host, network, service or endpoint. */
@@ -328,7 +330,8 @@ export class Replica {
         return;
       case PROJECT_PREFIX:
       case CLAIM_PREFIX:
-        replace(this.projectRows, key, row as Project | Claim | null);
+      case OWNER_PREFIX:
+        replace(this.projectRows, key, row as Project | Claim | Owners | null);
         changes.projects.add(key);
         return;
       case CERTIFICATE_PREFIX:

@@ -1,5 +1,7 @@
 // What the controller needs from the cluster, and the cluster from the controller. Neither knows the other's code.
+
 import type { NetworkPools } from "../ipam/ipam.ts";
+import type { Owners } from "../projects/data/records.ts";
 import type { Claim, Project } from "../projects/records.ts";
 import type { NetworkClaim } from "../records/network-claims.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
@@ -171,14 +173,19 @@ export interface ClusterHost extends Grantor, HostAnswers {
 export interface ProjectRows {
   /** Whether this host has no cluster any more, or is about to. It then has no rows. */
   readonly isLeaving: boolean;
-  /** The names of the managers that would lose these rows. While there are any, nothing is written. */
-  lackingManagers(): readonly string[];
+  /** The names of the managers that would lose these rows. While there are any, nothing is written. `feature`: for some of the rows. */
+  lackingManagers(feature?: string): readonly string[];
   /** Reports whether this host is the one manager that sets up the cluster's services. */
   isLeading(): boolean;
   /** By name. Null: the row can't be read. */
   projects(): ReadonlyMap<string, Project | null>;
   /** Of all hosts, including this one. */
   claims(): readonly { readonly project: string; readonly claim: Claim }[];
+  hasUnreadableClaim(project: string): boolean;
+  /** By the project's name. A row that can't be read is missing, and is then written again from the roles in the claims. */
+  owners(): ReadonlyMap<string, Owners>;
+  /** Like `setProject`. */
+  setOwners(project: string, owners: Owners | null): Promise<void>;
   /** Null removes this host's claim. */
   setClaim(project: string, claim: Claim | null): Promise<void>;
   /** For managers. Rejects with UNAVAILABLE if the row has changed since this host's copy. Null removes it. */

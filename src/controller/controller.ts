@@ -34,9 +34,9 @@ import { DOORS, FAULTS, LAN, SLEEP } from "./calls/features.ts";
 import { ALLOWLISTS, NAMES, NETWORKS, PEERS, POLICIES, ROUTES, SANDBOXES, SERVICES } from "./calls/objects.ts";
 import { joinAgain } from "./changes/endpoints/host.ts";
 import { ensurePredefined } from "./changes/networks/predefined.ts";
+import { inheritSharing } from "./changes/projects/sharing.ts";
 import { removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
 import { brokenWarnings } from "./plan/broken-interfaces.ts";
-import { copyWarnings } from "./plan/copies.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings } from "./plan/peers.ts";
 import { attempt } from "./state/commit.ts";
@@ -54,12 +54,14 @@ import { createRangeRoutes } from "./upkeep/ranges.ts";
 import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { isContainerStarting } from "./views/containers.ts";
+import { dataNotes, dataWarnings } from "./views/data-warnings.ts";
 import { declaredNames } from "./views/declared-names.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { withAllEndpoints } from "./views/networks.ts";
 import { projectNotes } from "./views/project-notes.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { countObjects } from "./views/sandboxes.ts";
+import { sharingNotes, sharingWarnings } from "./views/sharing-warnings.ts";
 
 export type { ControllerLog, ControllerOptions } from "./state/context.ts";
 export type { RestoreReport } from "./upkeep/restore.ts";
@@ -85,6 +87,7 @@ export async function openController(options: ControllerOptions): Promise<CnmCon
   const names = withMachines(options.names, () => context);
   const context = createContext({ ...options, names }, state, memberChanged, yieldsToOthers, createRangeRoutes);
   await projectsOf(context).load(options.store);
+  inheritSharing(context);
   return new CnmController(context);
 }
 
@@ -266,7 +269,8 @@ export class CnmController {
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
       ...pluginWarnings(this.#context),
-      ...copyWarnings(this.#context),
+      ...dataWarnings(this.#context),
+      ...sharingWarnings(this.#context),
       ...allLabelWarnings(this.#context),
       ...(keys?.warnings ?? []),
     ];
@@ -289,6 +293,6 @@ export class CnmController {
 
   /** What may look like a fault to the administrator, but needs no action. */
   notes(): readonly Diagnostic[] {
-    return [...routeNotes(this.#context), ...projectNotes(this.#context)];
+    return [...routeNotes(this.#context), ...projectNotes(this.#context), ...dataNotes(this.#context), ...sharingNotes(this.#context)];
   }
 }

@@ -52,6 +52,8 @@ export interface CreateNetworkRequest {
   labels?: Record<string, string>;
   /** For a project's network. It gets the policies that the project has kept for that name. */
   names?: ComposeNames;
+  /** For the overlay of a separate project: the cluster doesn't get it. */
+  staysHere?: boolean;
   /** Checked policies that a claim has brought. They are stored together with the network. */
   policies?: readonly PolicyRecord[];
 }
@@ -551,4 +553,16 @@ export interface ProjectView {
   readonly settings: number;
   readonly ownServices: number;
   readonly problem: string | null;
+  readonly owners: readonly DataOwner[];
+  /** On this host. Empty: nobody has chosen, and it isn't separate. */
+  readonly sharing: "shared" | "separate" | "";
+}
+
+/** The fields are those of DataOwner in project.proto. */
+export interface DataOwner {
+  readonly service: string;
+  readonly host: string;
+  readonly copies: string[];
+  readonly spares: string[];
+  readonly separate: string[];
 }

@@ -1,7 +1,9 @@
 // Applies what Docker knows about a container (records/engine-names.ts), so that its names mean the same as with Docker's own resolver.
+
 import { memo } from "../base/memo.ts";
 import type { EngineView, Neighbour } from "../records/engine-names.ts";
 import type { SandboxRecord } from "../records/records.ts";
+import type { Withheld } from "./names.ts";
 import { isResolver } from "./upstream.ts";
 import { type Host, type Member, type NetworkNames, networkNames, withLinks } from "./zone.ts";
 
@@ -37,9 +39,13 @@ export function withEngineNames(view: EngineView | undefined, networks: readonly
   return [{ network: "", hosts: { get }, addresses: new Map() }, ...zones, ...networks.map(withoutOthers)];
 }
 
-export const withoutContainer = (view: EngineView, container: string): EngineView => ({
+export const withoutContainer = (view: EngineView, { container, names }: Withheld): EngineView => ({
   ...view,
-  networks: view.networks.map((one) => ({ ...one, neighbours: one.neighbours.filter(({ name }) => name !== container) })),
+  networks: view.networks.map((one) => ({
+    ...one,
+    neighbours: one.neighbours.filter(({ name }) => name !== container),
+    ...(one.stopped && { stopped: one.stopped.filter((name) => !names.includes(name)) }),
+  })),
 });
 
 const zonesOf = memo((view: EngineView): readonly NetworkNames[] =>

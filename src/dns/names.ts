@@ -25,14 +25,24 @@ export interface NameRecords {
   services?(networkId: Id): readonly NamedService[];
   /** The names of a Compose project's services, in lower case. Absent: only its containers' aliases count. */
   declared?(project: string): ReadonlySet<string>;
-  /** The containers on this host that no name may lead to, with the names that Docker has for them. `members` leaves them out. */
-  withheld?(): readonly { readonly container: string; readonly project: string; readonly names: readonly string[] }[];
+  /** `members` leaves them out. */
+  withheld?(): readonly Withheld[];
   /** The addresses that this host's domains have for the sandbox, by name. With `name`, only that one's. */
   siteAddresses?(sandboxId: Id, name?: string): ReadonlyMap<string, readonly string[]>;
   /** The predefined network `bridge`, whose gateway is the address for `host-gateway`; undefined if this host has none. */
   defaultBridge?(): NetworkRecord | undefined;
   /** Lines for linked sandboxes in this sandbox's /etc/hosts. */
   links(sandboxId: Id): readonly HostsLine[];
+}
+
+/** A container on this host that no name may lead to. */
+export interface Withheld {
+  /** Empty: it is stopped. */
+  readonly container: string;
+  readonly project: string;
+  /** Those that Docker has for it. */
+  readonly names: readonly string[];
+  readonly networks: readonly Id[];
 }
 
 export interface HostsLine {

@@ -17,7 +17,7 @@ import { withEngineDns, withEngineNames, withoutContainer } from "./engine-view.
 import type { Outlook } from "./helper/snapshot.ts";
 import { LookedUpNames } from "./looked-up.ts";
 import { TYPE } from "./message.ts";
-import type { LookupLimits, NamedAttachment, NameRecords, WhereTo } from "./names.ts";
+import type { LookupLimits, NamedAttachment, NameRecords, WhereTo, Withheld } from "./names.ts";
 import {
   type ProjectNames,
   type ProjectParts,
@@ -65,7 +65,7 @@ export class Resolvers {
   readonly #zones = new Map<Id, Zone>();
   /** By the name of a Compose project: the names of its services, and its part of each network. */
   readonly #projects = new Map<string, { readonly services: ReadonlySet<string>; readonly zones: Map<Id, ProjectZone> }>();
-  #withheld: ReturnType<NonNullable<NameRecords["withheld"]>> = [];
+  #withheld: readonly Withheld[] = [];
   #zonesGeneration = -1;
   /** Names visible to all sandboxes, looked up before those of their networks. */
   readonly #added: NetworkNames[] = [];
@@ -203,17 +203,21 @@ export class Resolvers {
   }
 
   #viewOfNetworks(id: Id, ofDocker: EngineView | undefined): ReturnType<Resolvers["view"]> {
-    const engine = ofDocker && this.#withheld.reduce((rest, { container }) => withoutContainer(rest, container), ofDocker);
     const [sandbox, named] = [this.#sandbox(id), this.#named(id)];
+    const near = this.#withheld.filter(({ networks }) => named.some(({ network }) => networks.includes(network.id)));
+    const engine = ofDocker && near.reduce(withoutContainer, ofDocker);
+    // While the owner is down, Docker's resolver would answer with the spare, also for a backup job outside the project.
+    const isWithheld = (name: string): boolean => near.some(({ names }) => names.some((one) => one.toLowerCase() === name));
     const networks = named.map(({ network, endpoint }) => withLinks(seenFrom(this.#zoneOf(network), endpoint), endpoint.links));
     const view = { sandbox, networks: withEngineNames(engine, [...this.#added, ...networks]), isClosed: this.#isClosed(id) };
     const parts = this.#projectOf(id, engine);
-    if (parts === null) return view;
+    if (parts === null) return near.length === 0 ? view : { ...view, isReserved: isWithheld };
     const project = projectNames(parts);
     const own = parts.own.map((zone, at) => seenFrom(zone, named[at]!.endpoint));
     const ofProject = withEngineNames(engine && projectEngine(engine, parts.project), [...this.#added, ...own]);
     // The service may run on a network of another driver, which Docker knows best.
-    const isReserved = (name: string): boolean => (sandbox.foreign?.length ? project.isContested(name) : project.isDeclared(name));
+    const isReserved = (name: string): boolean =>
+      isWithheld(name) || (sandbox.foreign?.length ? project.isContested(name) : project.isDeclared(name));
     return { ...view, networks: withProject(view.networks, ofProject, project), isReserved, project };
   }
 

@@ -34,7 +34,7 @@ import { NetworkNames } from "./networks/network-names.ts";
 import { DockerNetworks } from "./networks/networks.ts";
 import { SharedNetworks } from "./networks/shared-networks.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
-import { labelsOfProject, listProjects } from "./projects/project-list.ts";
+import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
 import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings } from "./warnings.ts";
 
@@ -282,7 +282,10 @@ export class Integration {
         ...this.#shared.warnings.values(),
       ],
       layoutOfProject: (project) => composeLayout(context, project),
-      labelsOfProject: (project) => labelsOfProject(context, project),
+      async listProjects(mayWait) {
+        if (mayWait) await docker.promptly();
+        listProjects(context);
+      },
       remembersProject: (name) => bridgesOf(records, name).length > 0,
       forgetProject: (name) => forgetKinds(records, name),
       sharingChanged: () => this.#shared.compare().catch(this.#failed),

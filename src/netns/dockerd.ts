@@ -141,18 +141,20 @@ export function whyDockerIsHidden(socketPath: string, root = "/"): Phrase | null
   return say`no Docker runs as root at ${socketPath}, and Weft doesn't support ${other}: ${remedy`move your projects to Docker Engine's system service`}`;
 }
 
-/** The tags of the mount that contains the path, such as "shared:1" (proc_pid_mountinfo(5)). */
-function propagationAt(mountinfo: string, path: string): readonly string[] {
-  const mounts = mountinfo.split("\n").map((line) => line.split(" - ")[0]!.split(" "));
-  const around = mounts.filter(([, , , , point]) => point === "/" || `${path}/`.startsWith(`${point}/`));
+/** The fields of the mount that contains the path, before and after the separator (proc_pid_mountinfo(5)). */
+function mountAt(mountinfo: string, path: string): readonly (readonly string[])[] | undefined {
+  const mounts = mountinfo.split("\n").map((line) => line.split(" - ").map((half) => half.split(" ")));
+  const pointOf = ([fields]: readonly (readonly string[])[]): string | undefined => fields![4]?.replaceAll("\\040", " ");
+  const around = mounts.filter((one) => pointOf(one) === "/" || `${path}/`.startsWith(`${pointOf(one)}/`));
   // Of several on the same folder, the last is on top.
-  return (
-    around
-      .sort((a, b) => a[4]!.length - b[4]!.length)
-      .at(-1)
-      ?.slice(6) ?? []
-  );
+  return around.sort((a, b) => pointOf(a)!.length - pointOf(b)!.length).at(-1);
 }
+
+/** The tags of that mount, such as "shared:1". */
+const propagationAt = (mountinfo: string, path: string): readonly string[] => mountAt(mountinfo, path)?.[0]?.slice(6) ?? [];
+
+/** Its type, such as "nfs4". Null: the text has no such mount. */
+export const fileSystemAt = (mountinfo: string, path: string): string | null => mountAt(mountinfo, path)?.[1]?.[0] ?? null;
 
 /** Reports whether mounts in the folder propagate from one mount namespace to another. The texts are their mountinfo files. */
 export function mountsPropagate(from: string, to: string, folder: string): boolean {

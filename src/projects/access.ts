@@ -13,10 +13,10 @@ import { OPTION_OF, RESTRICTIONS, type Restriction } from "../net/access.ts";
 import { covering, type Domain, domainsOver, domainText, isSamePlace, parseDomains, placesIn, restrictedBy } from "../net/domain.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
-import { DOMAIN_LABEL, isPod, OPTION_LABELS, SERVICE_LABEL } from "./labels.ts";
+import { COPIES_LABEL, DOMAIN_LABEL, isPod, OPTION_LABELS, SERVICE_LABEL } from "./labels.ts";
 import type { ServiceClaim } from "./records.ts";
 
-const HARMLESS: readonly string[] = [SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS, "weft.egress"];
+const HARMLESS: readonly string[] = [SERVICE_LABEL, COPIES_LABEL, ...OPTION_LABELS, ...SETTING_LABELS, "weft.egress"];
 
 /** An image's author may choose the text, which ends up in terminals. */
 const shown = (key: string): string => key.replace(/[^\w.-]/g, "?").slice(0, 40);

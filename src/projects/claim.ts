@@ -24,8 +24,15 @@ export interface RunningContainer {
 export interface ListedContainer extends ComposeNames {
   /** Weft's networks. Empty: it is on none, or has never started. */
   readonly networks: readonly Id[];
-  /** Whether it can write to a volume. */
-  readonly hasVolume?: boolean;
+  readonly isRunning?: boolean;
+  /** Whether it is on a network with `ipam: { driver: weft }` that no container has used yet. */
+  readonly awaitsNetwork?: boolean;
+  /** Where it has data (data/mounts.ts), as a path in the container. Absent: it has none. */
+  readonly dataPath?: string;
+  /** See `copiesAskedBy`. Absent: it hasn't started yet, so its labels may be its image's. */
+  readonly copies?: string;
+  /** The names and paths in its label `weft.domain`. */
+  readonly domains?: readonly string[];
 }
 
 export interface Containers {

@@ -3,8 +3,10 @@
 // Compose names a project after its folder, so equal names on two hosts are common. On the cluster's networks they are one project, whose
 // containers share visitors and find each other's database. A copy is refused if one of its services has domains, and none of those that
 // the same service has elsewhere. Copies without differing domains can't be told from replicas.
+
 import { forbidden, type WeftError } from "../base/errors.ts";
-import { RENAME_CAUTION } from "../diagnostics/recreate.ts";
+import { AS_USUAL, RENAME_CAUTION, recreateLine } from "../diagnostics/recreate.ts";
+import type { ComposeNames } from "../records/projects.ts";
 
 /** Domains as texts, by Compose's name of their service. */
 export type DomainsByService = Readonly<Record<string, readonly string[]>>;
@@ -19,13 +21,14 @@ const overlap = (one: readonly string[] = [], other: readonly string[] = []): bo
 
 /**
  * The error for a host that has no claim for the project yet. `earlier`: the domains that it had before its last `down`. If the others
- * still serve those, the host is a replica that gets a changed file first.
+ * still serve those, the host is a replica that gets a changed file first. Without `hasIpam`, the network isn't the project's own.
  */
 export function otherDeployment(
-  project: string,
+  { project, composeName: network }: ComposeNames,
   copy: DomainsByService,
   earlier: DomainsByService,
   others: readonly Deployment[],
+  hasIpam: boolean,
 ): WeftError | undefined {
   if (others.some(({ domains }) => Object.entries(domains).some(([service, texts]) => overlap(texts, earlier[service])))) return undefined;
   for (const [service, own] of Object.entries(copy)) {
@@ -36,10 +39,11 @@ export function otherDeployment(
     const [state, more] =
       hosts.length > 0
         ? [`serves ${theirs} on ${hosts.join(" and ")}`, ""]
-        : [`is down, but keeps ${theirs}`, `, or delete the other one's settings with \`weft project rm ${project}\``];
-    return forbidden(
-      `project ${project} ${state}, but this copy asks for ${own.join(" and ")}: give it another name, with \`name:\` or \`-p\`${more}. ${RENAME_CAUTION}. To keep them, remove its \`ipam\` line instead, and recreate its network`,
-    );
+        : [`is down, but keeps ${theirs}`, `. To replace the other one, delete its settings with \`weft project rm ${project}\``];
+    const remedy = hasIpam
+      ? `to run it as a project of its own, run \`weft project separate ${project}\`, and then \`${recreateLine([network])}\` ${AS_USUAL}`
+      : `give it another name, with \`name:\` or \`-p\`. ${RENAME_CAUTION}, so to keep them, give it a network of its own instead`;
+    return forbidden(`project ${project} ${state}, but this copy asks for ${own.join(" and ")}: ${remedy}${more}`);
   }
   return undefined;
 }

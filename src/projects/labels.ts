@@ -17,6 +17,8 @@ type Labelled = Pick<SandboxRecord, "engine" | "labels">;
 export const SERVICE_LABEL = "weft.service";
 /** Names the domains that lead to the container's service, as `--domain` does. Pods have it as an annotation. */
 export const DOMAIN_LABEL = "weft.domain";
+/** Says whether all copies of a Compose service with data answer, or only the owner's (data/owners.ts). */
+export const COPIES_LABEL = "weft.copies";
 export const SLEEP = "weft.sleep";
 export const WAKE_BY = "weft.wake-by";
 export const WAKE_TIMEOUT = "weft.wake-timeout";
@@ -69,6 +71,13 @@ export function readOptions(labels: Labels): { readonly texts: OptionTexts; read
     }
   }
   return { texts, mistakes };
+}
+
+/** Returns the value of the label `weft.copies`. Without a valid one, it is "implied" if other labels ask for copies, and else "none". */
+export function copiesAskedBy(labels: Labels): string {
+  const value = labels[COPIES_LABEL]?.trim().toLowerCase();
+  if (value === "true" || value === "false") return value;
+  return labels[DOMAIN_LABEL] || labels[SERVICE_LABEL] ? "implied" : "none";
 }
 
 /** Containers of `docker compose run` and of hooks have their service's labels, but run other programs. */

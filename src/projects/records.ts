@@ -4,9 +4,11 @@
 //   claim/NAME[/NODE]   what a host's containers ask for. A host rewrites it from its containers, and it doesn't expire
 //
 // While a network or service exists, its own record has the settings. So all commands work as for other objects, also on earlier versions.
+
 import { z } from "zod";
 import { domainFields, readBy, readPolicies, readRecord, row } from "../records/read.ts";
 import type { ServiceRecord } from "../records/records.ts";
+import { claimedData } from "./data/records.ts";
 
 export const PROJECT_PREFIX = "project/";
 export const CLAIM_PREFIX = "claim/";
@@ -52,9 +54,8 @@ const serviceClaim = row({
 /** What the containers of one service of a Compose file ask for on one host, or a container outside of Compose. */
 export type ServiceClaim = Readonly<z.infer<typeof serviceClaim>>;
 
-/** A host's part in a service with a writable volume (copies.ts). `since`: when its running copy started, or was removed. */
+/** A host's role for a service with data (data/parts.ts). `since`: when its running copy started. */
 const copy = row({ name: text, role: text, since: time.exactOptional() });
-export type Copy = Readonly<z.infer<typeof copy>>;
 
 /** A restricted domain in the label of a container that may not run. */
 const awaitedPlace = row({
@@ -84,6 +85,8 @@ const claim = row({
   isListed: z.literal(true).exactOptional(),
   services: z.array(serviceClaim).max(CLAIM_LIMITS.services),
   copies: z.array(copy).max(CLAIM_LIMITS.services).exactOptional(),
+  /** Absent: it has no container on the cluster's networks, or its host's version doesn't know owners. */
+  data: claimedData.exactOptional(),
   /** Doors keep these closed until a service has them. A project that has never started has a claim with nothing else. */
   awaited: z.array(awaitedPlace).max(CLAIM_LIMITS.services).exactOptional(),
 });

@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from "node:util";
 import { compareText } from "../base/text.ts";
 import { accessOf, isRestricted } from "../net/access.ts";
 import { type Domain, domainSpec, domainsOver, domainText, isSamePlace } from "../net/domain.ts";
-import { hasPasswords, isGuarded } from "../records/domains.ts";
+import { hasPasswords, isGuarded, isNamesake } from "../records/domains.ts";
 import { DOOR } from "../records/doors.ts";
 import { shownServiceName } from "../records/projects.ts";
 import type { Id, ServiceRecord } from "../records/records.ts";
@@ -68,6 +68,7 @@ export interface Wanted {
 
 const isAmong = (domains: readonly Domain[], domain: Domain): boolean => domains.some((one) => isSamePlace(one, domain));
 const sharesNetwork = (ask: Ask, { networks }: Pick<LiveService, "networks">): boolean => ask.networks.some((id) => networks.includes(id));
+const sideOf = ({ isShared, project }: Ask): Pick<ServiceRecord, "cluster" | "project"> => ({ cluster: isShared, project });
 const byAge = (a: Ask, b: Ask): number => compareText(a.startedAt, b.startedAt) || compareText(a.host + giverOf(a), b.host + giverOf(b));
 
 export function wanted(facts: Facts): Wanted {
@@ -83,7 +84,7 @@ class Planner {
   /** The claims for each existing service. */
   readonly #asksOf = new Map<LiveService, readonly Ask[]>();
   /** The services that get a domain in this plan, by `domainText`. */
-  readonly #promised = new Map<string, string>();
+  readonly #promised = new Map<string, { readonly name: string; readonly ask: Ask }>();
 
   constructor(facts: Facts) {
     this.#facts = facts;
@@ -236,8 +237,8 @@ class Planner {
       if (ask.isStopped) continue;
       for (const domain of missing) {
         added.set(domainText(domain), domain);
-        this.#promised.set(domainText(domain), name);
-        const from = this.#holderOf(live, domain);
+        this.#promised.set(domainText(domain), { name, ask });
+        const from = this.#holderOf(live, domain, ask);
         if (from !== undefined && !isAmong(takes.get(from) ?? [], domain)) takes.set(from, [...(takes.get(from) ?? []), domain]);
       }
       if (!isOwn || !isNewest(ask)) continue;
@@ -279,8 +280,10 @@ class Planner {
     return unusedMs >= GRACE_MS ? unasked.filter(mayGo) : withdrawn;
   }
 
-  #holderOf(own: LiveService | null, domain: Domain): LiveService | undefined {
-    return this.#facts.services.find((one) => one !== own && isAmong(one.record.domains ?? [], domain));
+  #holderOf(own: LiveService | null, domain: Domain, ask: Ask): LiveService | undefined {
+    // On its own host, a separate project keeps its domain while other hosts serve it too.
+    const isOthers = ({ record, hosts }: LiveService): boolean => hosts.size > 0 && isNamesake(sideOf(ask), record);
+    return this.#facts.services.find((one) => one !== own && isAmong(one.record.domains ?? [], domain) && !isOthers(one));
   }
 
   /** Null: the service can have the domain. */
@@ -288,9 +291,9 @@ class Planner {
     const { services, kept, nowMs } = this.#facts;
     const routes = (other: string): string =>
       `${domainText(domain)} already routes to service ${other}: use another domain or a path, or join that service on one of its networks, with the label ${SERVICE_LABEL}=${other}`;
-    const promised = this.#promised.get(domainText(domain)) ?? name;
-    if (promised !== name) return routes(promised);
-    const holder = this.#holderOf(live, domain);
+    const promised = this.#promised.get(domainText(domain));
+    if (promised !== undefined && promised.name !== name && !isNamesake(sideOf(ask), sideOf(promised.ask))) return routes(promised.name);
+    const holder = this.#holderOf(live, domain, ask);
     if (holder !== undefined) {
       const asks = this.#asksOf.get(holder) ?? [];
       const isAsked = (one: Ask): boolean =>

@@ -52,6 +52,10 @@ export function memberCheck(service: Pick<ServiceRecord, "health" | "ports" | "d
 
 export const hasDomains = ({ domains = [] }: Pick<ServiceRecord, "domains">): boolean => domains.length > 0;
 
+/** Reports whether a host's own service and one of the cluster belong to projects with the same name. Each then keeps its domains. */
+export const isNamesake = (own: Pick<ServiceRecord, "cluster" | "project">, other: Pick<ServiceRecord, "cluster" | "project">): boolean =>
+  !own.cluster && other.cluster && own.project !== undefined && own.project === other.project;
+
 /** Returns the error if the service has a new domain that leads to another one, or that is one too many. */
 export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, all: Iterable<ServiceRecord>): WeftError | undefined {
   const [own, others] = [after.domains ?? [], [...all].filter(({ id }) => id !== after.id)];
@@ -60,7 +64,7 @@ export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, 
     return exhausted(tooManyDomains(`that would make ${count} domains`));
   const added = own.filter((domain) => !before?.domains?.some((one) => isSamePlace(one, domain)));
   if (added.length === 0) return undefined;
-  for (const { name, domains = [] } of others) {
+  for (const { name, domains = [] } of others.filter((other) => !isNamesake(after, other))) {
     const taken = added.find((domain) => domains.some((one) => isSamePlace(one, domain)));
     if (taken === undefined) continue;
     const text = domainText(taken);

@@ -1,6 +1,8 @@
-// Stores the rows of projects, which only managers may change, and of claims, of which each host writes its own.
+// Stores the rows of projects and their owners, which only managers may change, and of claims, of which each host writes its own.
+
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, invalidArgument } from "../../base/errors.ts";
+import { OWNER_PREFIX, ownerKey, readOwners } from "../../projects/data/records.ts";
 import { CLAIM_LIMITS, CLAIM_PREFIX, claimKey, projectIn, projectKey, readClaim, readProject } from "../../projects/records.ts";
 import type { Json } from "../../store/store.ts";
 import type { DoorRowChange } from "../protocol.ts";
@@ -34,8 +36,10 @@ function checked<T>(key: string, read: () => T): T {
 
 function checkProject({ name, role }: NodeRow, key: string, row: Json): void {
   if (role !== "manager") throw forbidden(`host ${name} is a worker, and the cluster's projects are changed only on managers`);
-  if (key !== checked(key, () => projectKey(projectIn(key)))) throw invalidArgument(`row ${key} is neither a project nor a claim`);
-  if (row !== null) checked(key, () => readProject(row));
+  const isOwners = key.startsWith(OWNER_PREFIX);
+  const keyOf = isOwners ? ownerKey : projectKey;
+  if (key !== checked(key, () => keyOf(projectIn(key)))) throw invalidArgument(`row ${key} is neither a project nor a claim`);
+  if (row !== null) checked(key, () => (isOwners ? readOwners(row) : readProject(row)));
 }
 
 function checkClaim(ledger: Ledger, { id, name }: NodeRow, key: string, row: Json): void {

@@ -1,4 +1,5 @@
 // The controller's calls for the plugins of Docker, podman and CNI runtimes.
+
 import { isDefaultSubnet } from "../../ipam/default-pools.ts";
 import type { GatewaySkips } from "../../ipam/ipam.ts";
 import { parsePrefix } from "../../net/prefix.ts";
@@ -33,8 +34,10 @@ import { admit } from "../changes/projects/admit.ts";
 import { checkNetworkClaim, claimNetwork, keepNetworks } from "../changes/projects/claimed-networks.ts";
 import { noteAwaited, noteListed } from "../changes/projects/claims.ts";
 import { keepsPolicies, nameNetwork, retireNetwork, reviveNetwork } from "../changes/projects/networks.ts";
+import { moveData } from "../changes/projects/owners.ts";
 import { applyDomainLabel, followDomainLabels, followProjects } from "../changes/projects/reconcile.ts";
 import { removeProject } from "../changes/projects/removal.ts";
+import { chooseSharing } from "../changes/projects/sharing.ts";
 import { refuseOtherOptions } from "../checks/same-options.ts";
 import { holderOf } from "../plan/address-owners.ts";
 import { hiddenRoute } from "../plan/host-conflicts.ts";
@@ -89,6 +92,8 @@ export const CONTAINERS = {
 export const PROJECTS = {
   list: listProjects,
   remove: removeProject,
+  move: moveData,
+  choose: chooseSharing,
   /** Undefined: no engine's plugin is running. */
   layout: (context: Context, project: string): Promise<ComposeLayout> | undefined =>
     enginesOf(context)

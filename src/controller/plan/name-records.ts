@@ -2,24 +2,26 @@
 //
 // Objects that aren't applied yet are left out. A sandbox's own endpoints are an exception, because its files are written while it is being
 // created.
+
 import { type EndpointRow, isOfHost, sandboxOf } from "../../cluster/rows.ts";
 import type { Member, NamedService, NameRecords } from "../../dns/names.ts";
-import { replicaNamesOf } from "../../records/compose-references.ts";
+import { composeNamesIn, replicaNamesOf } from "../../records/compose-references.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { laptopOf } from "../../records/laptops.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import { DEFAULT_BRIDGE, isEgress, policyOf } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { projectsOf } from "../state/projects.ts";
-import { isSecondElsewhere, secondCopies } from "./copies.ts";
 import { viewEndpoints } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { routeOrder } from "./interfaces.ts";
 import { leaseForNames } from "./lan-names.ts";
 import { linkedSandboxes, linkNames } from "./links.ts";
 import { isEncrypted } from "./peers.ts";
+import { answersHere, roleHere } from "./placements.ts";
 import { hasEnded } from "./programs.ts";
 import { siteAddresses } from "./site-callers.ts";
+import { spareContainers, withheldNames } from "./spares.ts";
 
 export function nameRecords(
   context: Pick<ViewContext, "state" | "pending" | "running" | "drivers" | "members" | "cluster" | "features" | "attached">,
@@ -51,20 +53,16 @@ export function nameRecords(
     siteAddresses: (sandboxId, name) =>
       siteAddresses(context, sandboxId, name === undefined ? localNames() : new Set(localNames().has(name) ? [name] : [])),
     defaultBridge: () => state.networkByName(DEFAULT_BRIDGE),
-    withheld: () =>
-      secondCopies(context).map((sandbox) => {
-        const aliases = state.endpointsOfSandbox(sandbox.id).flatMap((endpoint) => endpoint.aliases);
-        return { container: sandbox.name, ...replicaNamesOf(sandbox)!, names: [sandbox.name, sandbox.hostname, ...aliases] };
-      }),
+    withheld: () => withheldNames(context),
     members: (networkId) => {
-      const [seconds, isSecond] = [secondCopies(context), isSecondElsewhere(context)];
+      const spares = spareContainers(context).map(({ sandbox }) => sandbox);
       const own = state.endpointsOfNetwork(networkId).flatMap((endpoint): Member[] => {
         const sandbox = endpoint.sandboxId === null ? undefined : state.sandboxes.get(endpoint.sandboxId);
-        if (sandbox === undefined || pending.has(endpoint.id) || pending.has(sandbox.id) || seconds.includes(sandbox)) return [];
+        if (sandbox === undefined || pending.has(endpoint.id) || pending.has(sandbox.id) || spares.includes(sandbox)) return [];
         const project = composeNamesOf(sandbox)?.project;
         return [{ endpoint, sandbox, hasEnded: hasEnded(context, sandbox), ...(project && { project }), ...replicaNamesOf(sandbox) }];
       });
-      const remote = (cluster?.endpointsOf(networkId) ?? []).filter((row) => !isOfHost(row) && !isSecond(row));
+      const remote = (cluster?.endpointsOf(networkId) ?? []).filter((row) => !isOfHost(row) && answersHere(context, row));
       if (remote.length === 0) return own;
       const network = state.networks.get(networkId);
       const distances = cluster!.distances(network !== undefined && isEncrypted(context, network));
@@ -75,6 +73,9 @@ export function nameRecords(
       return state.endpointsOfNetwork(networkId).flatMap((endpoint): NamedService[] => {
         const service = state.services.get(endpoint.service?.id ?? "");
         if (service === undefined || endpoint.service?.entrance || pending.has(service.id)) return [];
+        const names = composeNamesIn(service);
+        // Its members have another deployment's data.
+        if (service.cluster && names !== null && roleHere(context, names) === "own") return [];
         const serving = state
           .membersOfService(service.id)
           .filter((sandbox) => !pending.has(sandbox.id) && members.state(sandbox, service.health) === "serving")

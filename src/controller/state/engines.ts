@@ -43,8 +43,8 @@ export interface EnginePlugin {
   staticAddresses?(network: Id): readonly string[] | undefined;
   /** Returns the network that was created for the engine's network with this name. */
   networkCalled?(name: string): Id | undefined;
-  /** Returns the labels of the project's containers, including stopped ones. Empty if the engine doesn't answer at once. */
-  labelsOfProject?(project: string): Promise<readonly Readonly<Record<string, string>>[]>;
+  /** Calls `noteListed` with what the engine has now, if that is known. `mayWait`: for a moment, until the engine answers. */
+  listProjects?(mayWait: boolean): Promise<void>;
   /** Also describes projects that use none of Weft's networks. Rejects if the engine doesn't answer. */
   layoutOfProject?(project: string): Promise<ComposeLayout>;
   /** Called when a user has created or removed a network with `--docker`. Never rejects. */

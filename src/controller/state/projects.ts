@@ -8,6 +8,7 @@ import { mayDeploy } from "../../cluster/deploy.ts";
 import type { ProjectRows } from "../../cluster/view.ts";
 import type { Domain } from "../../net/domain.ts";
 import type { ListedContainer } from "../../projects/claim.ts";
+import { NO_SHARING, readSharing, SHARING_PREFIX, type Sharing, sharingKey } from "../../projects/data/records.ts";
 import type { Kept } from "../../projects/holds.ts";
 import {
   type AwaitedPlace,
@@ -42,7 +43,11 @@ export class ProjectBook {
   /** By name. Null: its record is damaged. */
   readonly projects = new Map<string, Project | null>();
   claims: ReadonlyMap<string, Claim> = new Map();
-  /** Changes with `claims`. */
+  /** By the project's name. */
+  readonly sharing = new Map<string, Sharing>();
+  /** The projects whose `sharing` isn't stored yet. */
+  readonly unstored = new Set<string>();
+  /** Changes with `claims`, `sharing`, `listed`, and the cluster's rows of hosts and projects. */
   generation = 0;
   /** Docker's Compose containers. Null: it hasn't listed them since a container last started. */
   listed: readonly ListedContainer[] | null = null;
@@ -64,9 +69,19 @@ export class ProjectBook {
   readonly evicted = new Map<string, Set<Id>>();
   /** Makes the controller compare claims and services soon. */
   changed: () => void = () => {};
+  /** Makes the controller take the cluster's services whose names this host's own ones have had. */
+  nameFreed: () => void = () => {};
   readonly writes = new SerialQueue();
 
+  touch(): void {
+    this.generation = nextGeneration(this.generation);
+  }
+
   async load(store: Store): Promise<void> {
+    for (const { key, value } of (await store.survey(SHARING_PREFIX)).entries) {
+      // Without the record, a copy is judged like a new one, and a network that is separate stays so while it exists.
+      this.sharing.set(projectIn(key), readOrNull(readSharing, value) ?? NO_SHARING);
+    }
     const { entries, damaged } = await store.survey(PROJECT_PREFIX);
     for (const { key } of damaged) this.projects.set(projectIn(key), null);
     for (const { key, value } of entries) this.projects.set(projectIn(key), readOrNull(readProject, value));
@@ -165,8 +180,26 @@ export async function storeClaims(context: Writer, claims: ReadonlyMap<string, C
   if (changed.length + deletes.length === 0) return false;
   await context.store.commit({ puts: changed.map(([name, claim]) => ({ key: claimKey(name), value: asJson(claim) })), deletes });
   book.claims = claims;
-  book.generation = nextGeneration(book.generation);
+  book.touch();
   return true;
+}
+
+export const sharingOf = (context: Pick<HasProjects, "features">, project: string): Sharing =>
+  projectsOf(context).sharing.get(project) ?? NO_SHARING;
+
+/** Changes what this host remembers about the project's data. `change` returns null to delete it. */
+export function changeSharing(context: Writer, project: string, change: (before: Sharing) => Sharing | null): Promise<void> {
+  const book = projectsOf(context);
+  return book.writes.run(async () => {
+    const after = change(sharingOf(context, project)) ?? undefined;
+    if (isDeepStrictEqual(book.sharing.get(project), after) && !book.unstored.has(project)) return;
+    const key = sharingKey(project);
+    await context.store.commit(after === undefined ? { deletes: [key] } : { puts: [{ key, value: asJson(after) }] });
+    book.unstored.delete(project);
+    if (after === undefined) book.sharing.delete(project);
+    else book.sharing.set(project, after);
+    book.touch();
+  });
 }
 
 /** Deletes these kept services, as far as this host can. */

@@ -1,4 +1,5 @@
 // Collects what src/projects/wanted.ts decides from: the claims of all hosts, and the services that exist or are kept.
+
 import { mayDeploy } from "../../cluster/deploy.ts";
 import { isSamePlace } from "../../net/domain.ts";
 import { OPTION_LABELS, SERVICE_LABEL } from "../../projects/labels.ts";
@@ -6,8 +7,10 @@ import { type Ask, isMeant, type LiveService, serviceFor } from "../../projects/
 import type { AwaitedPlace, Claim, ServiceClaim } from "../../projects/records.ts";
 import type { Facts } from "../../projects/wanted.ts";
 import { sharesDockersRange } from "../../records/docker-ranges.ts";
-import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
+import { loginsOf } from "../../records/domains.ts";
+import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { policyOf } from "../../records/roles.ts";
+import { isOfCluster } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import { keptServices, otherClaims, projectRows, projectsOf } from "../state/projects.ts";
@@ -60,8 +63,6 @@ export function liveServices(context: Records): LiveService[] {
   });
 }
 
-const isOfCluster = ({ state }: Pick<Records, "state">, id: Id): boolean => state.networks.get(id)?.cluster === true;
-
 /** A claim of this host. */
 export function ownAsk(context: Records, services: readonly LiveService[], project: string, claim: ServiceClaim): Ask {
   const node = context.cluster?.node(selfOf(context));
@@ -109,6 +110,7 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
         services: shared,
         ...(claim.isRunning && { isRunning: true }),
         ...(claim.copies && { copies: claim.copies }),
+        ...(claim.data && { data: claim.data }),
         ...(awaited.length > 0 && { awaited }),
       };
 }
@@ -117,4 +119,18 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
 function awaitedPlaces({ services, awaited = [] }: Claim): AwaitedPlace[] {
   const asked = services.flatMap(({ isStopped, domains, places }) => (isStopped ? [] : (domains ?? places ?? [])));
   return awaited.filter(({ domain }) => !asked.some((one) => isSamePlace(one, domain)));
+}
+
+/** This host's services of Compose files whose name the cluster now has too. They return with a suffix, unless a login names them. */
+export function inTheWay(context: Records): LiveService[] {
+  const rows = context.cluster?.services() ?? [];
+  if (rows.length === 0) return [];
+  const services = liveServices(context);
+  const isInTheWay = ({ record: { id, name, cluster, composeName } }: LiveService): boolean =>
+    !cluster &&
+    composeName !== undefined &&
+    rows.some(({ service }) => service.name === name && service.id !== id) &&
+    !context.state.membersOfService(id).some(({ asleep }) => asleep !== undefined) &&
+    !services.some(({ record }) => loginsOf(record).some(({ service }) => service === name));
+  return services.filter(isInTheWay);
 }

@@ -1,7 +1,9 @@
 // What Compose's names mean on this host: the steps that `resolve` takes after released names (state/names.ts), and the name of a network
 // or service in a text.
+
 import { ambiguous } from "../../base/errors.ts";
 import { composeNamesIn, composeReference, parseComposeReference, replicaNamesOf } from "../../records/compose-references.ts";
+import { isProjectNetwork } from "../../records/network-claims.ts";
 import { type ComposeNames, shownNetworkName, shownServiceName } from "../../records/projects.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -15,10 +17,13 @@ type Networks = Records & Partial<Pick<ViewContext, "features">>;
 export const fits = (names: ComposeNames | null, reference: string): boolean =>
   names !== null && (names.composeName === reference || composeReference(names) === reference);
 
-/** The network with this name in Weft, or else in this host's Docker. */
+/** The network with this name in Weft, or else in this host's Docker. A separate project's network hides its namesake of the cluster. */
 export function networkCalled({ state, features }: Networks, name: string): NetworkRecord | undefined {
   const plugins = features === undefined ? [] : enginesOf({ features }).plugins;
-  return state.networkByName(name) ?? plugins.flatMap((one) => state.networks.get(one.networkCalled?.(name) ?? "") ?? [])[0];
+  const named = state.networkByName(name);
+  if (named !== undefined && !named.cluster) return named;
+  const separate = [...state.networks.values()].find((one) => !one.cluster && isProjectNetwork(one) && one.composeName === name);
+  return separate ?? named ?? plugins.flatMap((one) => state.networks.get(one.networkCalled?.(name) ?? "") ?? [])[0];
 }
 
 /** The networks that "shop_default", "shop/default" or "shop" may mean. */

@@ -23,7 +23,12 @@ export function deployWarnings({ cluster, state }: Pick<ViewContext, "cluster" |
       .map((row) => diagnostic("deploy-withheld", row.name)`service ${name} ${effect} ${row.name}, ${because(row.node)}`);
   const rows = cluster.withheld().filter(({ node }) => cluster.self?.isManager || node === cluster.self?.id);
   const members = rows.filter(({ withheld }) => withheld!.member?.service === id);
-  const others = rows.filter(({ withheld }) => project !== undefined && withheld!.project === project && withheld!.member === undefined);
+  // A host that keeps to its own data doesn't mean to be a part of the project.
+  const isApart = (node: Id): boolean =>
+    cluster.projectRows?.claims().some((one) => one.project === project && one.claim.node === node && one.claim.data?.own.length) ?? false;
+  const others = rows.filter(
+    ({ node, withheld }) => project !== undefined && withheld!.project === project && withheld!.member === undefined && !isApart(node),
+  );
   // One service speaks for its project.
   const speaks = others.length > 0 && restrictedAmong([...state.services.values()]).find((one) => one.project === project)?.id === id;
   const ofProject = Array.from(new Set(speaks ? others.map(({ node }) => node) : []), (node) => {

@@ -7,6 +7,8 @@ import { AUDIT_LABEL, asEnforced } from "../../policy/audit.ts";
 import { coversPort } from "../../policy/listed.ts";
 import { readIngress } from "../../policy/words.ts";
 import {
+  COPIES_LABEL,
+  copiesAskedBy,
   DOMAIN_LABEL,
   HEALTH,
   isPod,
@@ -22,6 +24,7 @@ import {
 import { protectingLabel, undecided } from "../../projects/traefik.ts";
 import { beforeValue, ifPlain, type MeantLabel, type MisspeltList, meantLabel, misspeltLists } from "../../records/label-spelling.ts";
 import { labelKeys } from "../../records/policies.ts";
+import { composeNamesOf } from "../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
@@ -38,6 +41,7 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnos
         ...ofDoubtful(context, sandbox),
         ...ofLists(asEnforced(sandbox)),
         ...ofAudit(sandbox),
+        ...ofCopies(sandbox),
         ...ofMisspelt(sandbox),
         ...ofIngressPorts(asEnforced(sandbox)),
         ...ofUnknown(context, sandbox),
@@ -74,7 +78,14 @@ const KEYS_MAX = 10;
 export const usedByPolicies = ({ state }: Pick<Records, "state">, id: Id): string[] =>
   state.endpointsOfSandbox(id).flatMap(({ networkId }) => labelKeys(state.networks.get(networkId)?.policies ?? []));
 
-export const KNOWN_LABELS: readonly string[] = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS, ...SETTING_LABELS, AUDIT_LABEL];
+export const KNOWN_LABELS: readonly string[] = [
+  DOMAIN_LABEL,
+  SERVICE_LABEL,
+  ...OPTION_LABELS,
+  ...SETTING_LABELS,
+  AUDIT_LABEL,
+  COPIES_LABEL,
+];
 
 const misspeltOf = ({ engine, labels, doubtful }: SandboxRecord): MisspeltList[] =>
   engine === "docker" ? misspeltLists({ ...doubtful?.labels, ...labels }).slice(0, KEYS_MAX) : [];
@@ -184,6 +195,16 @@ function ofAudit({ name, labels, audit }: SandboxRecord): Diagnostic[] {
   if (audit)
     return [warn`the allowlists of container ${name} aren't enforced, and only record what they would refuse. To enforce them, ${remove}`];
   return /^true$/i.test(labels[AUDIT_LABEL] ?? "") ? [warn`container ${name} has no allowlist of its own to audit: ${remove}`] : [];
+}
+
+function ofCopies(sandbox: SandboxRecord): Diagnostic[] {
+  const { name, labels, engine } = sandbox;
+  if (!labels[COPIES_LABEL]) return [];
+  const warn = diagnostic("label-idle", name);
+  const what = `the label ${COPIES_LABEL} of container ${name} has no effect`;
+  if (engine !== "docker" || composeNamesOf(sandbox) === null) return [warn`${what} outside of Docker Compose: ${remedy`remove it`}`];
+  if (["true", "false"].includes(copiesAskedBy(labels))) return [];
+  return [warn`${what}, because it is neither true nor false: ${remedy`use ${label(COPIES_LABEL, "false")} for one owner of its data`}`];
 }
 
 /** `weft.ingress` judges the container's port, but users often write the host's. */

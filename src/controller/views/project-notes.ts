@@ -1,16 +1,17 @@
 // What users of Compose may not expect of their projects, although it is often what they want.
+
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { RENAME_CAUTION } from "../../diagnostics/recreate.ts";
 import type { Claim } from "../../projects/records.ts";
 import type { NetworkRecord } from "../../records/records.ts";
+import { placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { otherClaims, projectsOf } from "../state/projects.ts";
 
 /** Docker reports nothing when a user stops a container that sleeps. */
 function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
   const sleeping = new Set(Array.from(context.state.sandboxes.values(), ({ asleep }) => asleep?.container?.name));
-  const withVolumes = projectsOf(context).listed?.filter((one) => one.project === project && one.hasVolume) ?? [];
+  const withVolumes = projectsOf(context).listed?.filter((one) => one.project === project && one.dataPath !== undefined) ?? [];
   const names = claim.services.flatMap(({ container, composeName }) =>
     sleeping.has(container) && withVolumes.some((one) => one.composeName === composeName) ? container : [],
   );
@@ -21,16 +22,19 @@ function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagno
 
 /** Compose names a project after its folder. If both hosts' labels ask for a service, their user means replicas. */
 function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
+  const { here } = placementOf(context, project);
+  // Projects with data get warnings of their own.
+  if (here === null || here.sharing.choice !== undefined || here.contested.length > 0) return [];
   const hosts = otherClaims(context).flatMap((other) => {
-    const { names, networks, services } = other.claim;
-    if (other.project !== project || !networks.some((id) => claim.networks.includes(id))) return [];
+    const { names, networks, services, data } = other.claim;
+    if (other.project !== project || data?.own.length || !networks.some((id) => claim.networks.includes(id))) return [];
     const isMeant = services.some(({ name }) => claim.services.some((one) => one.name === name));
     return !isMeant && names.some((name) => claim.names.includes(name)) ? other.hostName : [];
   });
   if (hosts.length === 0) return [];
   const tell = diagnostic("project-merged");
   return [
-    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, remove the \`ipam\` line of one and recreate its network, or give it another \`name:\`. ${RENAME_CAUTION}`}`,
+    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, run ${command(`weft project separate ${project}`)}. If not, ${command(`weft project share ${project}`)} ends this note`}`,
   ];
 }
 

@@ -1,14 +1,19 @@
 // What users see of projects: where they run, and what they keep.
+
 import { compareText, someOf } from "../../base/text.ts";
+import { answersForOthers } from "../../projects/data/owners.ts";
+import type { Part } from "../../projects/data/parts.ts";
 import { isSameService } from "../../projects/holds.ts";
 import { isMadeByLabels } from "../../projects/labels.ts";
 import { type Claim, hasStarted } from "../../projects/records.ts";
 import { settingsOf } from "../../projects/settings.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { EndpointRecord, ServiceRecord } from "../../records/records.ts";
+import { placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
-import { allProjects, damageOf, keptServices, otherClaims, projectsOf } from "../state/projects.ts";
-import type { ProjectView } from "../types.ts";
+import { allProjects, damageOf, keptServices, otherClaims, projectsOf, sharingOf } from "../state/projects.ts";
+import type { DataOwner, ProjectView } from "../types.ts";
+import { localNetworksOf, staysHere } from "./namesakes.ts";
 import { withoutOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
@@ -31,7 +36,8 @@ export function listProjects(context: Records): ProjectView[] {
   const isAway = ({ node }: Claim): boolean => node !== undefined && distances?.get(node) === Number.POSITIVE_INFINITY;
   const isOfContainer = ({ sandboxId }: EndpointRecord): boolean => state.sandboxes.get(sandboxId ?? "")?.engine !== undefined;
   const keeping = stored.filter(({ project }) => project === null || project.networks.length > 0).map(({ name }) => name);
-  return sorted([...claims, ...dormant].map(({ project }) => project).concat(named, keeping)).map((name): ProjectView => {
+  const owning = [...(context.cluster?.projectRows?.owners().keys() ?? [])];
+  return sorted([...claims, ...dormant].map(({ project }) => project).concat(named, keeping, owning)).map((name): ProjectView => {
     const own = claims.filter(({ project }) => project === name);
     const networks = [...state.networks.values()].filter(({ project }) => project === name);
     const kept = dormant.filter(({ project }) => project === name).map(({ record }) => record);
@@ -44,15 +50,37 @@ export function listProjects(context: Records): ProjectView[] {
     // A network from `docker network create` counts as a project, whose containers belong to others.
     const isUsed = networks.some(({ id, composeName }) => composeName === name && state.endpointsOfNetwork(id).some(isOfContainer));
     const runs = running.has(name) || isUsed || own.some(({ claim }) => claim.isRunning && !isAway(claim));
+    const owners = dataOwners(context, name);
     const idle = away.length > 0 ? "unknown" : own.length > 0 ? "stopped" : "dormant";
     return {
       ...{ name, state: runs ? "running" : idle, hosts: sorted(own.map(({ hostName }) => hostName)) },
-      services: sorted([...own.flatMap(({ claim }) => claim.names), ...services.map((one) => one.composeName ?? one.name)]),
+      services: sorted([
+        ...own.flatMap(({ claim }) => claim.names),
+        ...services.map((one) => one.composeName ?? one.name),
+        ...owners.map(({ service }) => service),
+      ]),
+      owners,
+      sharing: sharingOf(context, name).choice ?? (localNetworksOf(context, name).length > 0 && staysHere(context, name) ? "separate" : ""),
       networks: sorted(policies.keys()),
       ...{ ...countSettings(services), policies: [...policies.values()].reduce((sum, count) => sum + count, 0) },
       problem:
         damageOf(context, name)?.message ?? (away.length === 0 ? null : `project ${name} is on ${someOf(away)}, which can't be reached`),
     };
+  });
+}
+
+function dataOwners(context: Records, project: string): DataOwner[] {
+  const { owners, others, here } = placementOf(context, project);
+  const parts = here === null ? others : [here.part, ...others];
+  return owners.map((entry) => {
+    const { name, owner } = entry;
+    const rest = parts.filter(({ node, copies }) => node !== owner && copies.has(name));
+    const copies = rest.filter((part) => answersForOthers(entry, name, part.node, part));
+    const separate = rest.filter((part) => !copies.includes(part) && !part.uses.includes(name));
+    const spares = rest.filter((part) => !copies.includes(part) && !separate.includes(part));
+    const namesOf = (some: readonly Part[]): string[] => sorted(some.map((part) => part.name));
+    const host = context.cluster?.node(owner)?.name ?? "";
+    return { service: name, host, copies: namesOf(copies), spares: namesOf(spares), separate: namesOf(separate) };
   });
 }
 

@@ -1,7 +1,9 @@
 // Tells in which syntax the user of an object would change it, so that remedies can be pasted.
+
 import type { Syntax } from "../../base/phrase.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import { isMadeByLabels } from "../../projects/labels.ts";
+import { parseComposeReference } from "../../records/compose-references.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { isMadeForDocker } from "../../records/roles.ts";
@@ -24,6 +26,7 @@ function ofNetwork({ state }: Records, network: NetworkRecord): Syntax {
 
 /** A network or container that Weft doesn't have is Docker's. */
 export function syntaxOf(context: Records, { kind, name }: Diagnostic["subject"]): Syntax {
+  if (kind === "project" || (kind === "service" && parseComposeReference(name) !== null)) return "compose";
   if (kind === "service") {
     const service = context.state.serviceByName(name);
     return service === undefined || !isMadeByLabels(service) ? "weft" : service.composeName === undefined ? "docker" : "compose";

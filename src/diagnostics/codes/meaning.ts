@@ -2,7 +2,7 @@
 export type Severity = "error" | "warning" | "note";
 
 /** "host" is this host, and "node" any host of the cluster. Containers and virtual machines are sandboxes. */
-export type SubjectKind = "host" | "node" | "network" | "sandbox" | "service" | "domain" | "job";
+export type SubjectKind = "host" | "node" | "network" | "sandbox" | "service" | "domain" | "project" | "job";
 
 /** The description is for docs/diagnostics.md, which is generated from these tables. */
 export type Meaning = readonly [severity: Severity, subject: SubjectKind, description: string];

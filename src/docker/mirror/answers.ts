@@ -1,4 +1,5 @@
 // What Weft reads of the networks and containers in Docker's API. Go writes null for empty lists and maps.
+import type { Mount } from "../../projects/data/mounts.ts";
 import type { Labels } from "../../projects/labels.ts";
 
 /** An endpoint, as its network lists it. */
@@ -58,7 +59,7 @@ export interface Listed extends Connected {
   readonly Created?: number;
   readonly HostConfig?: { readonly NetworkMode?: string };
   readonly Ports?: readonly { readonly PrivatePort: number; readonly Type: string }[] | null;
-  readonly Mounts?: readonly { readonly Type: string; readonly Source: string; readonly RW: boolean }[] | null;
+  readonly Mounts?: readonly Mount[] | null;
 }
 
 type Texts = readonly string[] | null;

@@ -1,8 +1,11 @@
 // Compose projects on a controller with fakes. It makes the calls that Docker's plugin makes, in the same order.
 
+import { isDeepStrictEqual } from "node:util";
+import { domainText } from "../../../src/net/domain.ts";
 import { bareAddress } from "../../../src/net/text.ts";
+import { labelledOrMistake } from "../../../src/projects/access.ts";
 import type { ListedContainer } from "../../../src/projects/claim.ts";
-import { wantsService } from "../../../src/projects/labels.ts";
+import { copiesAskedBy, wantsService } from "../../../src/projects/labels.ts";
 import type { Bench } from "../fakes/controller.ts";
 
 /** The labels of each service. */
@@ -11,21 +14,51 @@ export type ComposeServices = Readonly<Record<string, Readonly<Record<string, st
 /** In place of a driver: `ipam: { driver: weft }`. */
 export const SPANNING = "spanning";
 
-interface Container {
+/** Among a service's labels: it has a volume. */
+export const VOLUME = { volume: "data" } as const;
+
+export interface Container {
   readonly project: string;
   readonly service: string;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly network: string;
   sandbox: string | null;
+  hasStarted: boolean;
 }
 
+/** In place of a network's id, until the claim for it has been granted. */
+const UNCLAIMED = "unclaimed";
+
 let made = 0;
+
+const labelsOf = (project: string, service: string, own: Container["labels"]): Container["labels"] => ({
+  "com.docker.compose.project": project,
+  "com.docker.compose.service": service,
+  ...own,
+});
+
+function listed({ project, service, network, labels, sandbox, hasStarted }: Container): ListedContainer {
+  const domains = labelledOrMistake(labels["weft.domain"]);
+  const dataPath = labels.volume && `/${labels.volume}`;
+  return {
+    project,
+    composeName: service,
+    networks: ["", UNCLAIMED].includes(network) ? [] : [network],
+    awaitsNetwork: network === UNCLAIMED,
+    isRunning: sandbox !== null,
+    domains: typeof domains === "string" ? [] : domains.map(domainText),
+    ...(dataPath !== undefined && { dataPath }),
+    ...(hasStarted && { copies: copiesAskedBy(labels) }),
+  };
+}
 
 export class SimCompose {
   /** Replace it after a restart of the daemon. */
   bench: Bench;
   #containers: Container[] = [];
+  /** Whether Docker has answered this daemon. */
+  #isListed = false;
   /** The networks that were created for projects. */
   readonly #networks = new Map<string, { readonly id: string; readonly driver: string }>();
 
@@ -36,41 +69,88 @@ export class SimCompose {
 
   attach(bench: Bench): void {
     this.bench = bench;
+    this.#isListed = false;
     bench.controller.engines.addPlugin({
       hostWarnings: () => [],
-      labelsOfProject: async (project) => this.#of(project).map(({ labels }) => labels),
+      listProjects: async (mayWait) => (mayWait || this.#isListed ? this.list() : undefined),
     });
   }
 
   /** `on`: the driver of a network for the project, or `{ external }` with the name of an existing one. Throws if a container is refused. */
   async up(project: string, services: ComposeServices, on: string | { readonly external: string } = "bridge", replicas = 1): Promise<void> {
+    await this.stop(project);
+    await this.#create(project, services, on, replicas, () => false);
+  }
+
+  /** `docker compose up -d --no-deps` for these services: other containers stay as they are, and so do those with the same labels. */
+  async upOnly(project: string, services: ComposeServices, on: string | { readonly external: string } = SPANNING): Promise<void> {
+    const stays = ({ service, labels }: Container): boolean =>
+      !Object.hasOwn(services, service) || isDeepStrictEqual(labels, labelsOf(project, service, services[service]!));
+    for (const one of this.#of(project)) if (!stays(one)) await this.stop(project, one.service);
+    await this.#create(project, services, on, 1, stays);
+  }
+
+  /** The steps of src/diagnostics/recreate.ts, which create another network and keep all services. */
+  async recreate(project: string, driver: string = SPANNING): Promise<void> {
+    const services = Object.fromEntries(this.#of(project).map(({ service, labels }) => [service, labels]));
+    await this.stop(project);
+    this.#containers = this.#containers.map((one) => (one.project === project ? { ...one, network: "" } : one));
+    await this.#removeNetwork(project);
+    await this.up(project, services, driver);
+  }
+
+  /** Like Compose, it creates all containers before the first start, which claims a spanning network. */
+  async #create(
+    project: string,
+    services: ComposeServices,
+    on: string | { readonly external: string },
+    replicas: number,
+    stays: (container: Container) => boolean,
+  ): Promise<void> {
+    const kept = this.#containers.filter((one) => one.project !== project || stays(one));
+    const createdOn = (network: string): Container[] =>
+      Object.entries(services).flatMap(([service, own]) => {
+        if (kept.some((one) => one.project === project && one.service === service)) return [];
+        const labels = labelsOf(project, service, own);
+        const names = Array.from({ length: replicas }, (_, at) => `${project}-${service}-${at + 1}`);
+        return names.map((name): Container => ({ project, service, name, labels, network, sandbox: null, hasStarted: false }));
+      });
+    if (on === SPANNING && !this.#networks.has(project)) this.#containers = [...kept, ...createdOn(UNCLAIMED)];
     const network =
       typeof on === "string" ? await this.#network(project, on) : this.bench.controller.networks.inspect(on.external).network.id;
-    await this.stop(project);
-    const created = Object.entries(services).flatMap(([service, own]) => {
-      const labels = { "com.docker.compose.project": project, "com.docker.compose.service": service, ...own };
-      const names = Array.from({ length: replicas }, (_, at) => `${project}-${service}-${at + 1}`);
-      return names.map((name): Container => ({ project, service, name, labels, network, sandbox: null }));
-    });
-    this.#containers = [...this.#containers.filter((one) => one.project !== project), ...created];
+    this.#containers = [...kept, ...createdOn(network)];
     this.list();
-    await this.start(project);
+    for (const service of Object.keys(services)) await this.start(project, service);
   }
 
-  async start(project: string): Promise<void> {
-    for (const container of this.#of(project)) if (container.sandbox === null) await this.#start(container);
+  /** Without `service`: all of them, like the next two. */
+  async start(project: string, service?: string): Promise<void> {
+    for (const container of this.#of(project, service))
+      if (container.sandbox === null && container.network !== UNCLAIMED) await this.#start(container);
   }
 
-  async stop(project: string): Promise<void> {
-    for (const container of this.#of(project)) {
+  async stop(project: string, service?: string): Promise<void> {
+    for (const container of this.#of(project, service)) {
       if (container.sandbox !== null) await this.bench.controller.containers.end(container.sandbox);
       container.sandbox = null;
     }
+    if (this.#isListed) this.list();
+  }
+
+  /** `docker compose rm -sf` */
+  async remove(project: string, service?: string): Promise<void> {
+    await this.stop(project, service);
+    const removed = this.#of(project, service);
+    this.#containers = this.#containers.filter((one) => !removed.includes(one));
+    this.list();
   }
 
   async down(project: string): Promise<void> {
-    await this.stop(project);
-    this.#containers = this.#containers.filter((one) => one.project !== project);
+    await this.remove(project);
+    await this.#removeNetwork(project);
+  }
+
+  async #removeNetwork(project: string): Promise<void> {
     this.list();
     const network = this.#networks.get(project);
     if (network !== undefined && network.driver !== SPANNING) await this.bench.controller.projects.retireNetwork(network.id);
@@ -93,16 +173,18 @@ export class SimCompose {
     return this.#of(project).length > 0;
   }
 
-  /** Sends Docker's list of containers. */
-  list(): void {
-    const listed = this.#containers.map(
-      ({ project, service, network }): ListedContainer => ({ project, composeName: service, networks: [network] }),
-    );
-    this.bench.controller.projects.noteListed(listed);
+  containersOf(project: string): readonly Readonly<Container>[] {
+    return this.#of(project);
   }
 
-  #of(project: string): Container[] {
-    return this.#containers.filter((one) => one.project === project);
+  /** Sends Docker's list of containers. */
+  list(): void {
+    this.#isListed = true;
+    this.bench.controller.projects.noteListed(this.#containers.map(listed));
+  }
+
+  #of(project: string, service?: string): Container[] {
+    return this.#containers.filter((one) => one.project === project && one.service === (service ?? one.service));
   }
 
   async #network(project: string, driver: string): Promise<string> {
@@ -121,6 +203,7 @@ export class SimCompose {
   async #start(container: Container): Promise<void> {
     const { name, labels, network, service } = container;
     const { containers, engines, projects, sandboxes } = this.bench.controller;
+    container.hasStarted = true;
     await projects.admit({ name, labels, network });
     const namespacePath = `/run/docker/netns/${++made}`;
     const ipv4 = bareAddress(await engines.leaseAddress(network, "ipv4", null));
@@ -130,6 +213,7 @@ export class SimCompose {
     this.bench.namespaces.moveHostLink(hostName, namespacePath, "eth0", endpoints[0]!.endpoint.mac!);
     await containers.settle();
     await containers.describe(sandbox.id, { name, hostname: name, labels, aliases: [service], network });
+    if (this.#isListed) this.list();
     if (wantsService({ engine: "docker", labels })) await containers.applyDomainLabel(sandbox.id);
     else if (labels["weft.service"]) await containers.enlist(sandbox.id, labels["weft.service"]);
     await containers.followDomainLabels();

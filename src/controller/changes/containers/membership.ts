@@ -6,6 +6,7 @@ import { whyKeptOut } from "../../../projects/access.ts";
 import type { Id } from "../../../records/records.ts";
 import { drain } from "../../apply/drain.ts";
 import { memberChanged } from "../../apply/services.ts";
+import { isHeldBack } from "../../plan/spares.ts";
 import { type Context, labelWarning } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import type { NotReady } from "../../state/members.ts";
@@ -25,8 +26,9 @@ export async function enlistContainer(context: Context, id: Id, service: string)
     // The label `weft.service: web` must not lead into another project's `web`.
     if (context.state.serviceByName(service) === undefined && !service.includes("/") && composeServices(context, service).length > 0)
       throw notFound(`service ${service} not found; list all services with \`weft service ls\``);
-    const { domains = [] } = context.state.serviceByName(service) ?? composeServices(context, service)[0] ?? {};
-    const keptOut = whyKeptOut(sandbox, domains, usedByPolicies(context, id));
+    const found = context.state.serviceByName(service) ?? composeServices(context, service)[0];
+    if (isHeldBack(context, sandbox, found)) throw forbidden("another host's copy has its data: see `weft project ls`");
+    const keptOut = whyKeptOut(sandbox, found?.domains ?? [], usedByPolicies(context, id));
     context.warnings.delete(labelWarning(id));
     if (keptOut !== null) {
       context.warnings.set(

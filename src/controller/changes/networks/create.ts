@@ -68,7 +68,7 @@ function checkedDriver(context: Context, requested: CreateNetworkRequest): Drive
   checkRequest(requested);
   const driver = context.drivers.get(requested.configOnly ? CONFIGURATION_DRIVER : requested.driver || DEFAULT_DRIVER);
   checkScope(requested, driver);
-  const whyNoManager = driver.scope === "global" ? (context.cluster?.whyNoManager() ?? null) : null;
+  const whyNoManager = driver.scope === "global" && !requested.staysHere ? (context.cluster?.whyNoManager() ?? null) : null;
   if (whyNoManager !== null) throw forbidden(`network ${requested.name} can't be created here: ${whyNoManager}`);
   return driver;
 }
@@ -115,7 +115,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
     puts.length = 0;
     return chooseSubnets(context, driver, ipam, id, { ...request, enableIpv4, enableIpv6 }, puts, used);
   };
-  const isShared = isOnAllHosts(context, driver);
+  const isShared = isOnAllHosts(context, driver) && !request.staysHere;
   const { names, policies: brought = [] } = requested;
   const kept = names === undefined ? [] : policiesFor(context, names, isShared, false);
   const policies = [...brought, ...kept.filter((one) => !brought.some((other) => other.name === one.name))];

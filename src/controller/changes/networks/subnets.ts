@@ -82,7 +82,8 @@ function networksInTheWay(
   id: Id,
   request: CreateNetworkRequest,
 ): NetworkRecord[] {
-  return [...context.state.networks.values()].filter((one) => one.id !== id && !(scope === "local" && sharesSubnet(context, one, request)));
+  const isLocal = scope === "local" || request.staysHere === true;
+  return [...context.state.networks.values()].filter((one) => one.id !== id && !(isLocal && sharesSubnet(context, one, request)));
 }
 
 /** Networks of the cluster that this host doesn't have, or doesn't have yet. Those of local drivers may have the same subnets. */

@@ -1,15 +1,19 @@
-// Refuses the containers of a second deployment that has the name of a project on the cluster's networks (src/projects/deployments.ts).
+// Prepares the start of a Compose container on the cluster's networks, so that its role is known from its first packet on. Refuses a second
+// deployment that has the name of another project there, and other domains (src/projects/deployments.ts).
+
 import { domainText } from "../../../net/domain.ts";
 import { labelledOrMistake } from "../../../projects/access.ts";
 import { type Deployment, otherDeployment } from "../../../projects/deployments.ts";
 import { GRACE_MS } from "../../../projects/holds.ts";
 import { DOMAIN_LABEL, type Labels, labelledDomains } from "../../../projects/labels.ts";
 import { isGuarded } from "../../../records/domains.ts";
-import { composeNamesOf } from "../../../records/projects.ts";
+import { isProjectNetwork } from "../../../records/network-claims.ts";
+import { composeNamesOf, shownNetworkName } from "../../../records/projects.ts";
 import type { Id } from "../../../records/records.ts";
+import { isOfCluster } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
-import { enginesOf } from "../../state/engines.ts";
-import { keptServices, otherClaims, projectRows, projectsOf } from "../../state/projects.ts";
+import { changeSharing, keptServices, otherClaims, projectRows, projectsOf } from "../../state/projects.ts";
+import { refreshProjects } from "./sharing.ts";
 
 export interface StartingContainer {
   readonly name: string;
@@ -19,20 +23,26 @@ export interface StartingContainer {
 
 /** Call this before a container gets an interface. Only a host's first containers of a project can be refused, so never a restart. */
 export async function admit(context: Context, { labels, network }: StartingContainer): Promise<void> {
-  const project = composeNamesOf({ engine: "docker", labels })?.project;
-  if (project === undefined || !context.state.networks.get(network)?.cluster) return;
+  const names = composeNamesOf({ engine: "docker", labels });
+  const record = context.state.networks.get(network);
+  if (names === null || !record?.cluster) return;
+  const { project, composeName } = names;
+  await refreshProjects(context, project, composeName);
+  // Without a record, the next daemon would take the container for one from an earlier version.
+  await changeSharing(context, project, (before) => before);
   const book = projectsOf(context);
-  const own = book.projects.get(project);
-  if (book.claims.get(project)?.networks.some((id) => context.state.networks.get(id)?.cluster)) return;
+  if (book.claims.get(project)?.networks.some((id) => isOfCluster(context, id))) return;
   const others = deploymentsOf(context, project);
   if (others.length === 0) return;
-  // Compose creates all containers before it starts the first.
-  const listed = await Promise.all(enginesOf(context).plugins.map((one) => one.labelsOfProject?.(project) ?? []));
-  const copy = [labels, ...listed.flat()].flatMap((one) => {
-    const [names, domains] = [composeNamesOf({ engine: "docker", labels: one }), labelledOrMistake(one[DOMAIN_LABEL])];
-    return names === null || typeof domains === "string" ? [] : [[names.composeName, domains.map(domainText)] as const];
-  });
-  const refusal = otherDeployment(project, Object.fromEntries(copy), own?.domains ?? {}, others);
+  const given = labelledOrMistake(labels[DOMAIN_LABEL]);
+  const listed = book.listed?.filter((one) => one.project === project) ?? [];
+  const copy = Object.fromEntries([
+    [composeName, typeof given === "string" ? [] : given.map(domainText)],
+    ...listed.map((one) => [one.composeName, one.domains ?? []]),
+  ]);
+  const hasIpam = isProjectNetwork(record) && record.project === project;
+  const earlier = book.projects.get(project)?.domains ?? {};
+  const refusal = otherDeployment({ project, composeName: shownNetworkName(record) }, copy, earlier, others, hasIpam);
   if (refusal !== undefined) throw refusal;
 }
 

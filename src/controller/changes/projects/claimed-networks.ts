@@ -2,15 +2,18 @@
 //
 //   in a cluster     claimNetwork ─> a manager (cluster/manager/network-claims.ts) ─> grantNetwork there ─> the row arrives here
 //   without one      claimNetwork ─> grantNetwork
+//   a namesake       claimNetwork ─> a network of this host (separate-networks.ts)
 //
 // The overlay of a single host is encrypted too, although it has no peers. So `weft cluster init` changes nothing for its containers.
-import { addressInUse, alreadyExists, forbidden, invalidArgument, unavailable, WeftError } from "../../../base/errors.ts";
+
+import { addressInUse, alreadyExists, forbidden, hasCode, invalidArgument, unavailable, WeftError } from "../../../base/errors.ts";
 import { render } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ClaimsView } from "../../../cluster/view.ts";
 import { AS_USUAL, RENAME_CAUTION, recreateLine, removalLine } from "../../../diagnostics/recreate.ts";
 import { type Claimant, isProjectNetwork, type NetworkClaim, PROJECT_NETWORK_LABEL } from "../../../records/network-claims.ts";
 import type { PolicyRecord } from "../../../records/policies.ts";
+import type { ComposeNames } from "../../../records/projects.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
 import { ENCRYPTED_OPTION } from "../../../records/roles.ts";
 import {
@@ -23,12 +26,17 @@ import {
 } from "../../checks/network-claim.ts";
 import type { Context } from "../../state/context.ts";
 import { keepPolicies } from "../../state/kept-policies.ts";
+import { sharingOf } from "../../state/projects.ts";
+import type { CreateNetworkRequest } from "../../types.ts";
 import { withComposeNames } from "../../views/compose-names.ts";
+import { localNetworksOf, staysHere } from "../../views/namesakes.ts";
 import { createUserNetwork } from "../networks/create.ts";
 import { letNetworkGo } from "../networks/kept-claims.ts";
 import { applyPolicies, checkPolicies } from "../networks/policies.ts";
 import { takeNetwork } from "../networks/take.ts";
 import { keptPolicies, retireNetwork } from "./networks.ts";
+import { separateName } from "./separate-networks.ts";
+import { refreshProjects } from "./sharing.ts";
 
 /** Null: this host isn't in a cluster. Throws if it is in one that takes no claims. */
 function claimsOf({ cluster }: Pick<Context, "cluster">): ClaimsView | null {
@@ -47,17 +55,47 @@ export function checkNetworkClaim(context: Context, settings: Pick<NetworkClaim,
 
 /** Returns the network once this host has it, with the policies that this host has kept for it. */
 export async function claimNetwork(context: Context, asked: Omit<NetworkClaim, "policies">): Promise<NetworkRecord> {
-  const { state, cluster } = context;
-  const { project, composeName } = asked;
+  const { state } = context;
+  const { project } = asked;
   checkClaim(context, asked);
   const claims = claimsOf(context);
   if (claims === null) return state.networks.get(await grantNetwork(context, asked, { name: "", mayDeploy: true }))!;
-  const own = state.networkByName(composeName);
-  if (own !== undefined && !own.cluster) {
-    if (!isProjectNetwork(own)) throw nameTaken(own, "this host");
-    // It is from before this host joined, and something has kept it since.
-    await retireNetwork(context, own.id);
+  await refreshProjects(context, project);
+  if (staysHere(context, project)) return await separateNetwork(context, asked);
+  try {
+    return await claimOfCluster(context, claims, asked);
+  } catch (error) {
+    // What this host has brought into the cluster keeps starting without a manager.
+    const { alone, choice } = sharingOf(context, project);
+    if (!hasCode(error, "UNAVAILABLE") || context.cluster!.isConnected || !alone?.hasIpam || choice !== undefined) throw error;
+    return await separateNetwork(context, asked);
   }
+}
+
+/** The project's earlier network with this name, which only this host has. */
+const localNetwork = (context: Context, { project, composeName }: ComposeNames): NetworkRecord | undefined =>
+  localNetworksOf(context, project).find((one) => one.composeName === composeName);
+
+async function separateNetwork(context: Context, asked: Omit<NetworkClaim, "policies">): Promise<NetworkRecord> {
+  const existing = localNetwork(context, asked);
+  if (existing !== undefined) {
+    checkSameNetwork(context, existing, asked, []);
+    return existing;
+  }
+  const request = { ...requestFor(asked, []), name: separateName(context, asked.composeName), staysHere: true };
+  return await createUserNetwork(context, request).catch((error: unknown) => {
+    throw error instanceof WeftError ? inTermsOfCompose(context, asked, error) : error;
+  });
+}
+
+async function claimOfCluster(context: Context, claims: ClaimsView, asked: Omit<NetworkClaim, "policies">): Promise<NetworkRecord> {
+  const { state, cluster } = context;
+  const { project, composeName } = asked;
+  const own = state.networkByName(composeName);
+  if (own !== undefined && !own.cluster && !isProjectNetwork(own)) throw nameTaken(own, "this host");
+  // It is from before this host joined, or from while the project was separate, and something has kept it since.
+  const earlier = own?.cluster === false ? own : localNetwork(context, asked);
+  if (earlier !== undefined) await retireNetwork(context, earlier.id);
   const policies = keptPolicies(context, { project, composeName });
   const id = await claims.claim({ ...asked, ...(policies.length > 0 && { policies }) }).catch((error: unknown) => {
     // A `down` without a manager has left this host's claim in place, so the next `up` needs none either.
@@ -126,7 +164,7 @@ export async function grantNetwork(context: Context, claim: NetworkClaim, claima
   checkClaimedSubnets(claim, claimant);
   checkPolicies(policies);
   try {
-    return (await create(context, claim, policies)).id;
+    return (await createUserNetwork(context, requestFor(claim, policies))).id;
   } catch (error) {
     if (!(error instanceof WeftError)) throw error;
     // Another manager has been faster.
@@ -142,13 +180,20 @@ function networkCalled({ cluster, state }: Pick<Context, "cluster" | "state">, n
   return networks.find((one) => one.name === name) ?? networks.find((one) => one.composeName === name);
 }
 
-function create(context: Context, claim: NetworkClaim, policies: readonly PolicyRecord[]): Promise<NetworkRecord> {
+function requestFor(claim: NetworkClaim, policies: readonly PolicyRecord[]): CreateNetworkRequest {
   const { project, composeName, enableIpv4, enableIpv6, internal, subnets, options } = claim;
-  return createUserNetwork(context, {
-    ...{ name: composeName, driver: "overlay", enableIpv4, enableIpv6, internal, ipam: [...subnets] },
-    ...{ options: { ...options, [ENCRYPTED_OPTION]: "" }, labels: { [PROJECT_NETWORK_LABEL]: "true" } },
-    ...{ names: { project, composeName }, policies },
-  });
+  return {
+    name: composeName,
+    driver: "overlay",
+    enableIpv4,
+    enableIpv6,
+    internal,
+    ipam: [...subnets],
+    options: { ...options, [ENCRYPTED_OPTION]: "" },
+    labels: { [PROJECT_NETWORK_LABEL]: "true" },
+    names: { project, composeName },
+    policies,
+  };
 }
 
 /** The reader has a Compose file, and may be on another host. */

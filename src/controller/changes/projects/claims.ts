@@ -23,7 +23,7 @@ import { protectingLabel, undecided } from "../../../projects/traefik.ts";
 import type { Facts } from "../../../projects/wanted.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
-import { copiesHere } from "../../plan/copies.ts";
+import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
 import { awaitedHere, changeProject, keptServices, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
@@ -32,6 +32,7 @@ import { declaredNames } from "../../views/declared-names.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
 import { serviceOf } from "../../views/services.ts";
 import { type DomainPort, domainPortOf, needsPort, withPort } from "./domain-port.ts";
+import { followSharing } from "./sharing.ts";
 
 /** Where each container listened at the last look. */
 const portsOf = featureState(() => new WeakMap<SandboxRecord["labels"], DomainPort | null>());
@@ -69,6 +70,7 @@ export function followsLabels(context: Context, sandbox: SandboxRecord): boolean
 export async function followContainers(context: Context, looksAt: (id: Id) => boolean): Promise<boolean> {
   const { state } = context;
   const book = projectsOf(context);
+  await followSharing(context);
   const services = liveServices(context);
   const running: RunningContainer[] = [];
   for (const sandbox of [...state.sandboxes.values()]) {
@@ -84,16 +86,18 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
   const isAsleep = ({ container }: ServiceClaim): boolean => sleeping.has(container);
   const exists = (id: Id): boolean => state.networks.has(id);
   const claims = claimsOf({ running, listed: book.listed, exists, isAsleep }, book.claims);
-  for (const [project, claim] of claims) {
-    const copies = claim.networks.some((id) => state.networks.get(id)?.cluster) ? copiesHere(context, project, context.clock.nowIso()) : [];
-    claims.set(project, { ...withOtherNames(context, project, claim), ...(copies.length > 0 && { copies }) });
-  }
+  for (const [project, claim] of claims)
+    claims.set(project, { ...withOtherNames(context, project, claim), ...placementOf(context, project).here?.claimed });
   for (const [project, awaited] of awaitedHere(context)) {
     const claim = claims.get(project) ?? { names: [], networks: [], services: [] };
     claims.set(project, { ...claim, awaited: awaited.slice(0, CLAIM_LIMITS.services) });
   }
-  book.emptied.clear();
-  return await storeClaims(context, claims);
+  const emptied = [...book.emptied];
+  const hasChanged = await storeClaims(context, claims);
+  // Until now, the placements would have taken the former claims for current.
+  for (const project of emptied) book.emptied.delete(project);
+  if (emptied.length > 0) book.touch();
+  return hasChanged;
 }
 
 /** A service whose containers are removed stays one of the project's. Otherwise its name would lead to another project's database. */
@@ -164,6 +168,7 @@ export function noteListed(context: Context, listed: readonly ListedContainer[] 
   if (isDeepStrictEqual(book.listed, listed)) return;
   book.listed = listed;
   for (const [name, { isListed }] of book.claims) if (isListed && listed?.every(({ project }) => project !== name)) book.emptied.add(name);
+  book.touch();
   if (listed !== null) book.changed();
 }
 

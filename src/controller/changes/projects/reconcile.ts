@@ -4,6 +4,7 @@
 //
 // Everything follows from stored state, so a pass can be repeated at any time, and the next daemon continues after a crash. A refusal
 // becomes a warning, the container runs anyway, and the next pass tries again.
+
 import { isDeepStrictEqual } from "node:util";
 import { systemTimers, type Timers } from "../../../base/clock.ts";
 import { WeftError } from "../../../base/errors.ts";
@@ -15,21 +16,23 @@ import { differenceOf, whyKeptOut } from "../../../projects/access.ts";
 import { DOMAIN_LABEL, isMadeByLabels, OPTION_LABELS, projectOf, serviceNameOf } from "../../../projects/labels.ts";
 import { type Ask, giverOf } from "../../../projects/matching.ts";
 import { type Wanted, type WantedService, wanted } from "../../../projects/wanted.ts";
-import { loginsOf } from "../../../records/domains.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
 import { SANDBOX_PREFIX } from "../../../store/keys.ts";
+import { isHeldBack } from "../../plan/spares.ts";
 import { type Context, labelWarning } from "../../state/context.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { allProjects, changeProject, projectRows, projectsOf } from "../../state/projects.ts";
-import { factsOf, leadsCluster } from "../../views/claims.ts";
+import { factsOf, inTheWay, leadsCluster } from "../../views/claims.ts";
 import { closedPlaces, serviceNamed } from "../../views/doors.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
 import { enlistRefused } from "../containers/membership.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 import { followContainers, followsLabels, publishClaims, readDomains, rememberDomains } from "./claims.ts";
 import { forgetOutdated, retireService, returns } from "./kept-services.ts";
+import { followOwners } from "./owners.ts";
 import { refusalOf, setUp, takeDomains } from "./services.ts";
+import { withdrawSpares } from "./spares.ts";
 
 const PAUSE_MS = 50;
 
@@ -79,11 +82,14 @@ async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<voi
     if (notePlaces(context)) await context.door.host?.follow?.();
     return;
   }
+  await withdrawSpares(context);
   const unsent = await publishClaims(context, factsOf(context));
   const leads = leadsCluster(context);
+  if (leads) await followOwners(context);
   const isOurs = (isShared: boolean): boolean => leads || !isShared;
   let plan = planOf(context);
-  const retired = [...plan.retired, ...inTheWay(context)].filter(({ record }) => isOurs(record.cluster));
+  const renamed = inTheWay(context);
+  const retired = [...plan.retired, ...renamed].filter(({ record }) => isOurs(record.cluster));
   const failures = new Map<string, WeftError>();
   const created = new Set<WantedService>();
   const apply = async (): Promise<void> => {
@@ -98,6 +104,7 @@ async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<voi
   };
   // A service that moves to another network is gone for a moment, in which the door would close its ports.
   await ((retired.length > 0 && context.door.host?.unchangedDuring(apply)) || apply());
+  if (renamed.some(({ record }) => !context.state.services.has(record.id))) projectsOf(context).nameFreed();
   for (const { from, domains } of plan.expired)
     if (isOurs(from.record.cluster)) await tidy(context, from.record.name, takeDomains(context, from.record.id, domains));
   await tidy(context, "", forgetOutdated(context));
@@ -126,20 +133,6 @@ function planOf(context: Context): Wanted {
   for (const id of unusedSince.keys()) if (!plan.unused.has(id)) unusedSince.delete(id);
   for (const id of plan.unused) if (!unusedSince.has(id)) unusedSince.set(id, facts.nowMs);
   return plan;
-}
-
-/** This host's services of Compose files whose name the cluster now has too. They return with a suffix, unless a login names them. */
-function inTheWay(context: Context): Wanted["retired"] {
-  const rows = context.cluster?.services() ?? [];
-  if (rows.length === 0) return [];
-  const { services } = factsOf(context);
-  const isInTheWay = ({ record: { id, name, cluster, composeName } }: Wanted["retired"][number]): boolean =>
-    !cluster &&
-    composeName !== undefined &&
-    rows.some(({ service }) => service.name === name && service.id !== id) &&
-    !context.state.membersOfService(id).some(({ asleep }) => asleep !== undefined) &&
-    !services.some(({ record }) => loginsOf(record).some(({ service }) => service === name));
-  return services.filter(isInTheWay);
 }
 
 /** Another manager may have been faster, or may not answer. */
@@ -246,7 +239,8 @@ async function followMembers(
       (service ?? state.services.get(sandbox.service?.id ?? ""))?.domains ?? [],
       usedByPolicies(context, id),
     );
-    const mayJoin = service !== undefined && keptOut === null && (mistake === null || isMadeByLabels(service) || ask!.isNamed);
+    const isWelcome = service !== undefined && keptOut === null && !isHeldBack(context, sandbox, service);
+    const mayJoin = isWelcome && (mistake === null || isMadeByLabels(service) || ask!.isNamed);
     const leaves = (keptOut !== null || (ask !== undefined && plan.diverged.has(ask))) && sandbox.service !== null;
     const change = leaves ? "" : mayJoin && sandbox.service?.id !== service.id ? service.id : null;
     const failure = change === null ? null : await refusalOf(updateSandbox(context, id, { service: change }));

@@ -1,17 +1,21 @@
 // Deletes what a project keeps, or one of its services.
+
+import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound } from "../../../base/errors.ts";
 import { DOWN_CAUTION } from "../../../diagnostics/recreate.ts";
+import { NO_SHARING } from "../../../projects/data/records.ts";
 import { isMadeByLabels } from "../../../projects/labels.ts";
 import type { ServiceRecord } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
-import { allProjects, changeProject, forgetServices, keptServices, projectsOf } from "../../state/projects.ts";
+import { allProjects, changeProject, changeSharing, forgetServices, keptServices, projectsOf, sharingOf } from "../../state/projects.ts";
 import { hasMembers } from "../../views/claims.ts";
 import { allClaims, listProjects } from "../../views/projects.ts";
 import { changePolicies } from "../networks/policies.ts";
 import { removeService } from "../services/change.ts";
 import { followContainers } from "./claims.ts";
+import { storeOwners } from "./owners.ts";
 
 /**
  * `reference`: "shop" or "shop/web". `force`: also while it has containers. Their services and networks then stay as they are, so nothing
@@ -35,8 +39,17 @@ export function removeProject(context: Context, reference: string, force: boolea
     const networks =
       hosts.length > 0 || service !== undefined ? [] : [...state.networks.values()].filter((one) => one.project === name && one.policies);
     const stored = service !== undefined ? [] : allProjects(context).filter((one) => one.name === name);
+    // While containers exist, their data keeps its owner.
+    const owners = hosts.length > 0 ? [] : (cluster?.projectRows?.owners().get(name)?.services ?? []);
+    const staying = owners.filter((one) => service !== undefined && one.name !== service);
+    const isRemembered = service === undefined && hosts.length === 0 && isRememberedHere(context, name);
     const whyNoManager = cluster?.whyNoManager() ?? null;
-    const parts = [...[...services, ...networks].map((one) => one.cluster), ...[...kept, ...stored].map(({ isShared }) => isShared)];
+    const parts = [
+      ...[...services, ...networks].map((one) => one.cluster),
+      ...[...kept, ...stored].map(({ isShared }) => isShared),
+      ...(staying.length < owners.length ? [true] : []),
+      ...(isRemembered ? [false] : []),
+    ];
     if (whyNoManager !== null && parts.length > 0 && parts.every(Boolean))
       throw forbidden(`${reference} can't be removed here: ${whyNoManager}`);
     const may = (isShared: boolean): boolean => !isShared || whyNoManager === null;
@@ -45,6 +58,8 @@ export function removeProject(context: Context, reference: string, force: boolea
       if (may(network.cluster) && isEmpty(context, network.id)) await changePolicies(context, network, network.id, () => []);
     await forgetServices(context, kept);
     for (const { isShared } of stored) if (may(isShared)) await changeProject(context, name, isShared, () => null);
+    if (staying.length < owners.length && may(true)) await storeOwners(context, name, staying);
+    if (isRemembered) await changeSharing(context, name, () => null);
     if (service === undefined) for (const plugin of enginesOf(context).plugins) await plugin.forgetProject?.(name);
     context.log("info", "project removed", { name: reference });
     projectsOf(context).changed();
@@ -54,13 +69,18 @@ export function removeProject(context: Context, reference: string, force: boolea
   });
 }
 
+const isRememberedHere = (context: Context, name: string): boolean => !isDeepStrictEqual(sharingOf(context, name), NO_SHARING);
+
 /** Containers of other projects may be on it, which its policies protect. */
 const isEmpty = ({ state, cluster }: Context, id: string): boolean =>
   state.endpointsOfNetwork(id).length === 0 && (cluster?.endpointsOf(id).length ?? 0) === 0;
 
 function refuseUnknown(context: Context, name: string, service: string | undefined): void {
   const project = listProjects(context).find((one) => one.name === name);
-  const isRemembered = projectsOf(context).projects.has(name) || enginesOf(context).plugins.some((one) => one.remembersProject?.(name));
+  const isRemembered =
+    projectsOf(context).projects.has(name) ||
+    isRememberedHere(context, name) ||
+    enginesOf(context).plugins.some((one) => one.remembersProject?.(name));
   if (project === undefined && !(service === undefined && isRemembered))
     throw notFound(`project ${name} not found; list all projects with \`weft project ls\``);
   if (service !== undefined && !project!.services.includes(service))

@@ -58,6 +58,10 @@ export class ClusterFollower {
     this.#keys = new PairKeys(context);
     this.#programs = new EndedPrograms(context, systemTimers, () => this.#soon());
     otherHostsOf(context).meet = (networks) => this.#meet(networks);
+    projectsOf(context).nameFreed = () => {
+      this.#due.all = true;
+      this.#soon();
+    };
     context.keys?.onPath(() => this.#pathChanged());
     context.members.onChange = () => {
       if (this.#isDrainDue) return;
@@ -85,7 +89,10 @@ export class ClusterFollower {
     const { nodes, networks, policies, services, endpoints } = changes;
     const { cluster, keyPartners, rows } = this.#context;
     rows?.rowsChanged(changes);
-    if (nodes.size + (changes.projects?.size ?? 0) > 0) projectsOf(this.#context).changed();
+    if (nodes.size + (changes.projects?.size ?? 0) > 0) {
+      projectsOf(this.#context).touch();
+      projectsOf(this.#context).changed();
+    }
     const due = this.#due;
     const relays = cluster?.node(cluster.self?.id ?? "")?.relays === true;
     for (const { before, after } of endpoints) {

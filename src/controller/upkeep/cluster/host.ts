@@ -1,4 +1,5 @@
 // The controller as the cluster's code sees it: what this host uses and has, and where changes of the shared rows arrive.
+
 import type { HostPath } from "../../../cluster/host-path.ts";
 import type { EndpointUse, LeavingEndpoint, NetworkAddress, PortAnswer, SubnetUse } from "../../../cluster/protocol.ts";
 import type { ReplicaChanges } from "../../../cluster/replica.ts";
@@ -20,6 +21,7 @@ import { hostPaths } from "../../plan/host-paths.ts";
 import { inUseHere, usedWithin } from "../../plan/in-use.ts";
 import { encryptedNetworks } from "../../plan/key-pairs.ts";
 import { memberPart } from "../../plan/member-states.ts";
+import { unpublishedContainers } from "../../plan/placements.ts";
 import { hasEnded } from "../../plan/programs.ts";
 import type { Context } from "../../state/context.ts";
 import { changeReservations, isClaimed, reservationOf, reservationsOn } from "../../state/reservations.ts";
@@ -68,6 +70,7 @@ export class ControllerHost implements ClusterHost {
   ownEndpoints(ids: Iterable<Id> = this.#context.state.networks.keys()): readonly OwnEndpoint[] {
     const { state } = this.#context;
     const networks = [...ids].flatMap((id) => state.networks.get(id) ?? []).filter(({ cluster }) => cluster);
+    const unpublished = unpublishedContainers(this.#context);
     const ofSandboxes = networks.flatMap(({ id, policies }) =>
       state.endpointsOfNetwork(id).flatMap((endpoint): OwnEndpoint[] => {
         const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
@@ -76,7 +79,7 @@ export class ControllerHost implements ClusterHost {
         const member = memberPart(this.#context, sandbox);
         return [
           {
-            endpoint,
+            endpoint: unpublished.includes(sandbox) ? { ...endpoint, aliases: [] } : endpoint,
             sandbox,
             hasEnded: hasEnded(this.#context, sandbox),
             ...(labels && { labels }),

@@ -1,18 +1,21 @@
 // Adds, changes and removes this host's copies of the cluster's networks and services, as their rows change.
+
 import { notFound, type WeftError } from "../../../base/errors.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
-import { command, type Diagnostic, diagnostic, remedy, say } from "../../../diagnostics/diagnostic.ts";
-import { removalLine } from "../../../diagnostics/recreate.ts";
+import { command, diagnostic, remedy, say } from "../../../diagnostics/diagnostic.ts";
 import { isDoor } from "../../../records/doors.ts";
 import { isOfProject } from "../../../records/project-networks.ts";
-import type { Id, NetworkRecord } from "../../../records/records.ts";
+import type { Id } from "../../../records/records.ts";
 import { retryPorts } from "../../apply/service-ports.ts";
 import { moveDisplacedHost } from "../../changes/endpoints/displaced.ts";
 import { keptInTheWay } from "../../changes/networks/kept-overlays.ts";
 import { takeNetwork } from "../../changes/networks/take.ts";
+import { vacateName } from "../../changes/projects/separate-networks.ts";
 import { shareService } from "../../changes/services/change.ts";
 import { renameOwnDoor } from "../../changes/services/door-names.ts";
 import type { Context } from "../../state/context.ts";
+import { inTheWay } from "../../views/claims.ts";
+import { staysHere } from "../../views/namesakes.ts";
 import type { Due } from "./due.ts";
 import { dropNetwork, dropService } from "./removal.ts";
 import { takeService } from "./services.ts";
@@ -27,11 +30,6 @@ const missingService = (name: string): WeftError =>
   notFound(
     say`the cluster has no service ${name}, but this host does: the manager was restored from an older backup. ${remedy`Remove it with ${command(`weft service rm ${name}`)} on this host, and create it again`}`,
   );
-
-function notJoined({ name, composeName = name, project = name }: NetworkRecord): Diagnostic {
-  const warn = diagnostic("project-not-joined", name);
-  return warn`project ${project} started before this host joined the cluster, so its network ${name} doesn't reach the other hosts: ${remedy`run ${command(removalLine([composeName]))} in that project, and start its services again with --force-recreate. It then shares its names with any other project ${project} in the cluster. To keep it apart, remove its \`ipam\` line first`}`;
-}
 
 /** A network that this host lacks, or couldn't change the last time, needs the whole step. */
 export async function followPolicies(context: Context, cluster: ClusterView, due: Due, id: Id): Promise<void> {
@@ -67,10 +65,13 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
       await dropNetwork(context, id);
     });
   }
-  // A project that runs here on its own overlay gets the cluster's with its next `up` after a `down`.
-  const waits = (network: NetworkRecord): boolean => isOfProject(network) && keptInTheWay(context, network) !== undefined;
-  const waiting = new Set(networks.filter(waits).map(({ id }) => id));
-  for (const network of networks) if (waiting.has(network.id)) warnings.set(WARNING_KEY + network.id, notJoined(network));
+  // A project that runs here on its own overlay gets the cluster's once its network is recreated, unless it is separate.
+  const waiting = new Set<Id>();
+  for (const network of networks.filter(isOfProject)) {
+    const own = keptInTheWay(context, network);
+    if (own?.project !== undefined && staysHere(context, own.project)) await guard(context, network.id, () => vacateName(context, own));
+    if (keptInTheWay(context, network) !== undefined) waiting.add(network.id);
+  }
   for (const network of networks.filter(({ id }) => (isDue(id) || !state.networks.has(id)) && !waiting.has(id))) {
     const isNew = !state.networks.has(network.id);
     due.networks.add(network.id);
@@ -81,7 +82,8 @@ export async function followRecords(context: Context, cluster: ClusterView, due:
     });
     if (isNew) added(network.id);
   }
-  for (const row of services) {
+  const leaving = new Set(inTheWay(context).map(({ record }) => record.name));
+  for (const row of services.filter(({ service }) => !leaving.has(service.name))) {
     if (!state.services.has(row.service.id) && row.vips.some(({ networkId }) => waiting.has(networkId))) continue;
     if (isDue(row.service.id) || row.vips.some(({ networkId }) => due.networks.has(networkId)))
       await guard(context, row.service.id, async () => {

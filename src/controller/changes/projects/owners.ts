@@ -1,0 +1,123 @@
+// Stores the owners of projects' data in the cluster's rows, and changes one for `weft project move`.
+import { isDeepStrictEqual } from "node:util";
+import { forbidden, notFound, unavailable } from "../../../base/errors.ts";
+import { someOf } from "../../../base/text.ts";
+import { OWNERS } from "../../../cluster/features.ts";
+import { findNode } from "../../../cluster/find-node.ts";
+import type { ProjectRows } from "../../../cluster/view.ts";
+import { movedTo } from "../../../projects/data/owners.ts";
+import { asksForCopies, defers, type Host, holdsName, type Part } from "../../../projects/data/parts.ts";
+import type { Ownership } from "../../../projects/data/records.ts";
+import { COPIES_LABEL } from "../../../projects/labels.ts";
+import { computePlacement, hostFor, mayStoreOwners, placedProjects } from "../../plan/placements.ts";
+import type { Context } from "../../state/context.ts";
+import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
+import { listProjects } from "../../views/projects.ts";
+import { refusalOf } from "./services.ts";
+
+export async function storeOwners(context: Context, project: string, services: readonly Ownership[]): Promise<void> {
+  const rows = context.cluster!.projectRows!;
+  const before = rows.owners().get(project);
+  if (isDeepStrictEqual(before?.services ?? [], services)) return;
+  await rows.setOwners(project, services.length === 0 ? null : { ...before, services: [...services] });
+  for (const { name, owner } of services) {
+    if (before?.services.find((one) => one.name === name)?.owner === owner) continue;
+    context.log("info", "a service with data has a new owner", { service: `${project}/${name}`, host: context.cluster!.node(owner)?.name });
+  }
+}
+
+/** For the leading manager. What fails is repeated with the next pass. */
+export async function followOwners(context: Context): Promise<void> {
+  for (const project of placedProjects(context)) {
+    if (!mayStoreOwners(context)) return;
+    const reason = await refusalOf(storeOwners(context, project, computePlacement(context, project, context.clock.nowIso()).owners));
+    if (reason !== null) context.log("info", "cannot store the owners of a project's data: retrying", { project, reason: reason.message });
+  }
+}
+
+export interface Moved {
+  /** "shop/db" */
+  readonly services: readonly string[];
+  readonly host: string;
+  readonly warnings: readonly string[];
+}
+
+/** `reference`: "shop/db", or "shop" for all its services with an owner. `force`: also while the owner's container runs. */
+export function moveData(context: Context, reference: string, host: string, force: boolean): Promise<Moved> {
+  const [, project = reference, service] = /^([^/]+)\/(.+)$/.exec(reference) ?? [];
+  return context.locks.run([exclusive(LABELS_LOCK)], async () => {
+    checkManager(context);
+    const now = context.clock.nowIso();
+    const { owners, others, here } = computePlacement(context, project, now);
+    const parts = here === null ? others : [here.part, ...others];
+    const chosen = findEntries(context, project, service, owners);
+    const target = findTarget(context, project, host);
+    const moving = chosen.filter(({ owner, isReplicated }) => owner !== target.node || isReplicated);
+    for (const entry of moving) checkMove(project, entry, target, parts, force);
+    const hasCopy = ({ name }: Ownership): boolean => parts.some(({ node, copies }) => node === target.node && copies.has(name));
+    await storeOwners(
+      context,
+      project,
+      owners.map((entry) => (moving.includes(entry) ? movedTo(entry, target.node, hasCopy(entry), now) : entry)),
+    );
+    const warnings = chosen.flatMap((entry) => afterMove(project, entry, target, parts));
+    return { services: chosen.map(({ name }) => `${project}/${name}`), host: target.name, warnings };
+  });
+}
+
+function checkManager({ cluster }: Context): void {
+  const rows: ProjectRows | undefined = cluster?.self ? cluster.projectRows : undefined;
+  if (rows === undefined) throw forbidden("this host isn't in a cluster, so all its data stays here: see `weft cluster status`");
+  const whyNoManager = cluster!.whyNoManager();
+  if (whyNoManager !== null) throw forbidden(`the owner can't be changed here: ${whyNoManager}`);
+  const outdated = rows.lackingManagers(OWNERS);
+  if (outdated.length > 0) throw forbidden(`owners need a newer version of Weft on all managers: upgrade ${someOf(outdated)}`);
+  if (!cluster!.isConnected) throw unavailable("no manager of the cluster answers: see `weft cluster status`");
+}
+
+function findEntries(context: Context, project: string, service: string | undefined, owners: readonly Ownership[]): Ownership[] {
+  const found = owners.filter(({ name }) => name === (service ?? name));
+  if (found.length > 0) return found;
+  if (!listProjects(context).some(({ name }) => name === project))
+    throw notFound(`project ${project} not found; list all projects with \`weft project ls\``);
+  if (owners.length === 0) throw notFound(`project ${project} has no service with data on the cluster's networks, so it runs on any host`);
+  throw notFound(`project ${project} has no service ${service} with data: it has ${owners.map(({ name }) => name).join(", ")}`);
+}
+
+function findTarget(context: Context, project: string, reference: string): Host {
+  const cluster = context.cluster!;
+  const nodes = [cluster.node(cluster.self!.id)!, ...cluster.otherNodes()];
+  const { node } = findNode(
+    nodes.map((one) => ({ node: one, isSelf: one.id === cluster.self!.id })),
+    reference,
+  );
+  const target = hostFor(context, project, node);
+  if (target.mayDeploy) return target;
+  throw forbidden(`host ${node.name} may not deploy, so it can't own data: run \`weft node update --deploy on ${node.name}\` first`);
+}
+
+function checkMove(project: string, entry: Ownership, target: Host, parts: readonly Part[], force: boolean): void {
+  const { name } = entry;
+  const successor = parts.find(({ node }) => node === target.node);
+  if (successor?.isOutdated && defers(successor.copies.get(name)?.role))
+    throw forbidden(`host ${target.name} has an earlier version of Weft, which would keep ${project}/${name} a spare: upgrade it first`);
+  const owner = parts.find(({ node }) => node === entry.owner);
+  if (force || !owner?.copies.get(name)?.isRunning || asksForCopies(entry, entry.isReplicated)) return;
+  throw forbidden(
+    `${project}/${name} still runs on ${owner.name}, where open connections would go on writing: run \`docker compose stop ${name}\` there first. If that host is gone, add --force`,
+  );
+}
+
+function afterMove(project: string, entry: Ownership, target: Host, parts: readonly Part[]): string[] {
+  const { name } = entry;
+  const copy = parts.find(({ node }) => node === target.node)?.copies.get(name);
+  const warnings = copy?.isRunning ? [] : [`${project}/${name} doesn't run on ${target.name}: start it there, with its data`];
+  if (asksForCopies(copy ?? entry))
+    return [...warnings, `other copies of ${project}/${name} still answer too: to end that, give it the label ${COPIES_LABEL}: "false"`];
+  const answered = parts.filter(
+    ({ node, copies }) => node !== target.node && holdsName(copies.get(name)?.role) && copies.get(name)!.isRunning,
+  );
+  if (answered.length === 0) return warnings;
+  const hosts = someOf(answered.map((part) => part.name).sort());
+  return [...warnings, `open connections still use the copy on ${hosts}: run \`docker compose stop ${name}\` there`];
+}

@@ -1,0 +1,198 @@
+// Applies src/projects/data to this host: who owns each project's data, and what this host's containers are.
+//
+// It is computed on demand from the containers and the rows. So a spare has no name from its Join on, before anything is stored.
+import { groupBy } from "../../base/group-by.ts";
+import { isAdmitted, mayDeploy } from "../../cluster/deploy.ts";
+import { OWNERS } from "../../cluster/features.ts";
+import type { EndpointRow, NodeRow } from "../../cluster/rows.ts";
+import { describeOwn, type OwnContainers } from "../../projects/data/own-claim.ts";
+import { answersForOthers, nextOwners } from "../../projects/data/owners.ts";
+import { type Host, type Part, partOf } from "../../projects/data/parts.ts";
+import type { Owners, Ownership } from "../../projects/data/records.ts";
+import { claimedRoles, type Role, type Roles, rolesOf } from "../../projects/data/roles.ts";
+import { CLAIM_LIMITS, type Claim } from "../../projects/records.ts";
+import { replicaNamesOf } from "../../records/compose-references.ts";
+import type { ComposeNames } from "../../records/projects.ts";
+import type { Id, SandboxRecord } from "../../records/records.ts";
+import type { ViewContext } from "../state/context.ts";
+import { featureState } from "../state/features.ts";
+import { otherClaims, projectRows, projectsOf, sharingOf } from "../state/projects.ts";
+
+export type PlacementContext = Pick<ViewContext, "state" | "cluster" | "features">;
+
+export interface OwnPlacement extends Roles {
+  readonly part: Part;
+  /** For this host's claim. */
+  readonly claimed: Pick<Claim, "copies" | "data">;
+}
+
+export interface Placement {
+  readonly owners: readonly Ownership[];
+  readonly others: readonly Part[];
+  /** Null: this host has no container of the project on the cluster's networks. */
+  readonly here: OwnPlacement | null;
+}
+
+export interface SharedContainer extends ComposeNames {
+  readonly sandbox: SandboxRecord;
+}
+
+/** What all projects are computed from, and the results so far. */
+interface Survey {
+  readonly key: string;
+  readonly containers: ReadonlyMap<string, readonly SharedContainer[]>;
+  readonly claims: ReadonlyMap<string, readonly { readonly claim: Claim }[]>;
+  readonly rows: ReadonlyMap<string, Owners>;
+  readonly placements: Map<string, Placement>;
+}
+
+const NOWHERE: Placement = { owners: [], others: [], here: null };
+const cacheOf = featureState((): { survey?: Survey } => ({}));
+
+export const isOfCluster = ({ state }: Pick<ViewContext, "state">, network: Id): boolean => state.networks.get(network)?.cluster === true;
+
+/** The Compose containers that run on the cluster's networks here. */
+export function sharedContainers(context: Pick<ViewContext, "state">): SharedContainer[] {
+  return [...context.state.sandboxes.values()].flatMap((sandbox) => {
+    const names = replicaNamesOf(sandbox);
+    const isShared = names !== null && context.state.endpointsOfSandbox(sandbox.id).some((one) => isOfCluster(context, one.networkId));
+    return isShared ? { ...names, sandbox } : [];
+  });
+}
+
+function surveyOf(context: PlacementContext): Survey {
+  const { state, cluster } = context;
+  const cache = cacheOf(context);
+  const key = `${state.generation} ${projectsOf(context).generation} ${cluster?.self?.id} ${cluster?.isConnected}`;
+  if (cache.survey?.key === key) return cache.survey;
+  cache.survey = {
+    key,
+    containers: groupBy(cluster?.self ? sharedContainers(context) : [], ({ project }) => project),
+    claims: groupBy(otherClaims(context), ({ project }) => project),
+    rows: cluster?.projectRows?.owners() ?? new Map(),
+    placements: new Map(),
+  };
+  return cache.survey;
+}
+
+/** The names of the projects that are on the cluster's networks on any host, or that have owners. */
+export function placedProjects(context: PlacementContext): string[] {
+  const { containers, claims, rows } = surveyOf(context);
+  const own = [...projectsOf(context).claims].flatMap(([project, { networks }]) =>
+    networks.some((id) => isOfCluster(context, id)) ? project : [],
+  );
+  return [...new Set([...containers.keys(), ...claims.keys(), ...rows.keys(), ...own])].sort();
+}
+
+export function placementOf(context: PlacementContext, project: string): Placement {
+  const { placements } = surveyOf(context);
+  if (!placements.has(project)) placements.set(project, computePlacement(context, project, ""));
+  return placements.get(project)!;
+}
+
+/** A host that has served a part of the project since before there was a permission to deploy is no laptop. */
+export function hostFor({ cluster }: Pick<ViewContext, "cluster">, project: string, node: NodeRow): Host {
+  const serves = (): boolean =>
+    cluster?.services()?.some(({ service }) => service.project === project && isAdmitted(node, service)) ?? false;
+  return { node: node.id, name: node.name, number: node.number, mayDeploy: mayDeploy(node) || serves() };
+}
+
+/** Reports whether a manager answers, and all of them keep the row of owners. */
+export const mayStoreOwners = (context: Pick<ViewContext, "cluster">): boolean =>
+  context.cluster?.isConnected === true && projectRows(context)?.lackingManagers(OWNERS).length === 0;
+
+/** `now`: the time of a move that this finds. */
+export function computePlacement(context: PlacementContext, project: string, now: string): Placement {
+  const { cluster } = context;
+  const node = cluster?.node(cluster.self?.id ?? "");
+  if (cluster === undefined || node === undefined) return NOWHERE;
+  const survey = surveyOf(context);
+  const others = (survey.claims.get(project) ?? []).flatMap(({ claim }) => {
+    const other = cluster.node(claim.node!);
+    return other === undefined || claim.names.length === 0 ? [] : partOf(hostFor(context, project, other), claim);
+  });
+  const before = survey.rows.get(project)?.services ?? [];
+  const ownersWith = (parts: readonly Part[]): Ownership[] =>
+    nextOwners({
+      before,
+      parts,
+      mayMove: mayStoreOwners(context) && !cluster.projectRows!.hasUnreadableClaim(project),
+      isMember: (id) => cluster.node(id) !== undefined,
+      now,
+    });
+  const containers = ownContainers(context, project, survey.containers.get(project) ?? []);
+  if (containers === null) return { owners: ownersWith(others), others, here: null };
+
+  const { data, sharing } = describeOwn(containers);
+  const host = hostFor(context, project, node);
+  const self = partOf(host, { names: [], services: [], copies: containers.before?.copies ?? [], data });
+  const owners = ownersWith([self, ...others]);
+  const recorded = before.flatMap(({ name, had }) => (had.some((one) => one.node === node.id) ? name : []));
+  const facts = { self, others, owners, sharing, recorded, isComplete: containers.listed !== null };
+  const roles = rolesOf(facts);
+  const startedAt = new Map(Array.from(containers.running, ([name, one]) => [name, one.startedAt]));
+  const copies = claimedRoles(facts, roles, startedAt).slice(0, CLAIM_LIMITS.services);
+  const claimed = { data: { ...data, own: [...roles.contested] }, ...(copies.length > 0 && { copies }) };
+  return { owners, others, here: { ...roles, claimed, part: partOf(host, { names: [], services: [], ...claimed }) } };
+}
+
+/** Null: none runs on the cluster's networks, and none that has is left. */
+function ownContainers(context: PlacementContext, project: string, shared: readonly SharedContainer[]): OwnContainers | null {
+  const book = projectsOf(context);
+  const isShared = (network: Id): boolean => isOfCluster(context, network);
+  const last = book.emptied.has(project) ? undefined : book.claims.get(project);
+  const before = last?.networks.some(isShared) ? last : undefined;
+  const running = new Map<string, { startedAt: string; labels: SandboxRecord["labels"] }>();
+  for (const { composeName, sandbox } of shared) {
+    const [startedAt = ""] = [sandbox.createdAt, running.get(composeName)?.startedAt].sort();
+    running.set(composeName, { startedAt, labels: sandbox.labels });
+  }
+  const all = book.listed?.filter((one) => one.project === project) ?? null;
+  const isOutdated = shared.some(
+    ({ composeName, sandbox }) => sandbox.engine === "docker" && !all?.some((one) => one.composeName === composeName),
+  );
+  const listed = isOutdated ? null : all;
+  const hasStopped = before?.isListed === true && (listed?.some(({ networks }) => networks.some(isShared)) ?? true);
+  if (running.size === 0 && !hasStopped) return null;
+  return { running, listed, isOfCluster: isShared, before, sharing: sharingOf(context, project) };
+}
+
+/** Undefined: the service has no owner, or nothing on this host. */
+export const roleHere = (context: PlacementContext, { project, composeName }: ComposeNames): Role | undefined =>
+  placementOf(context, project).here?.roles.get(composeName);
+
+/** Reports whether no name leads to this host's containers of the service, not even here. */
+export function isNameless(context: PlacementContext, names: ComposeNames): boolean {
+  const role = roleHere(context, names);
+  return role === "spare" || role === "pending";
+}
+
+/** Reports whether this host's containers of the service may be members of the cluster's services. */
+export function mayServe(context: PlacementContext, names: ComposeNames): boolean {
+  const { here } = placementOf(context, names.project);
+  const role = here?.roles.get(names.composeName);
+  if (role !== undefined) return role === "owner" || role === "copy";
+  // On servers, labels have asked for load balancing, and the user hasn't said yet that these are different deployments.
+  return !here?.contested.includes(names.composeName) || (here.part.mayDeploy && here.sharing.choice !== "separate");
+}
+
+/** Reports whether names lead this host's clients to another host's container. */
+export function answersHere(context: PlacementContext, row: EndpointRow): boolean {
+  const { project, composeName } = { ...row, ...row.withheld };
+  if (project === undefined || composeName === undefined) return true;
+  const { owners, others, here } = placementOf(context, project);
+  if (here?.sharing.choice === "separate" || here?.keptHere.includes(composeName)) return false;
+  const entry = owners.find(({ name }) => name === composeName);
+  const part = others.find(({ node }) => node === row.node);
+  // The managers don't count a laptop's container as the project's, but it has the same aliases.
+  const isOnServer = [...others, ...(here ? [here.part] : [])].some(({ mayDeploy, copies }) => mayDeploy && copies.has(composeName));
+  if (row.withheld?.project !== undefined && entry?.owner !== row.node && (isOnServer || entry !== undefined)) return false;
+  return answersForOthers(entry, composeName, row.node, part);
+}
+
+/** The containers whose aliases other hosts don't get, so that versions without owners or roles don't use them either. */
+export const unpublishedContainers = (context: PlacementContext): SandboxRecord[] =>
+  [...surveyOf(context).containers.values()].flat().flatMap((one) => {
+    const isOnLaptop = roleHere(context, one) === "own" && !placementOf(context, one.project).here!.part.mayDeploy;
+    return isOnLaptop || isNameless(context, one) ? one.sandbox : [];
+  });

@@ -1,0 +1,142 @@
+// Reports this host's spares, and the services whose visitors or clients may reach different data.
+
+import { someOf } from "../../base/text.ts";
+import { OWNERS } from "../../cluster/features.ts";
+import type { NodeRow } from "../../cluster/rows.ts";
+import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { answersForOthers } from "../../projects/data/owners.ts";
+import { holdsName, overlap, type Part } from "../../projects/data/parts.ts";
+import type { Ownership } from "../../projects/data/records.ts";
+import { COPIES_LABEL } from "../../projects/labels.ts";
+import { hostFor, type OwnPlacement, type Placement, placedProjects, placementOf, roleHere, sharedContainers } from "../plan/placements.ts";
+import type { ViewContext } from "../state/context.ts";
+import { projectsOf } from "../state/projects.ts";
+
+type Records = Pick<ViewContext, "state" | "cluster" | "features">;
+
+/** A project that has containers on the cluster's networks here. */
+export interface Placed extends Placement {
+  readonly project: string;
+  readonly here: OwnPlacement;
+}
+
+/** How long a note tells of a move that no command has asked for. */
+const MOVED_MS = 24 * 3600_000;
+
+const ONE = label(COPIES_LABEL, "false");
+const MANY = label(COPIES_LABEL, "true");
+
+export const placedHere = (context: Records): Placed[] =>
+  placedProjects(context).flatMap((project) => {
+    const placement = placementOf(context, project);
+    return placement.here === null ? [] : { ...placement, project, here: placement.here };
+  });
+
+export const hostName = ({ cluster }: Pick<Records, "cluster">, node: string): string => cluster?.node(node)?.name ?? "a former host";
+const namesOf = (parts: readonly Part[]): string => someOf(parts.map(({ name }) => name).sort());
+
+/** "run `weft project move shop/db b` on a manager" */
+export const moveStep = (project: string, service: string, host: string): Phrase =>
+  say`run ${command(`weft project move ${project}/${service} ${host}`)} on a manager`;
+
+export const dataWarnings = (context: Records): Diagnostic[] => [
+  ...ofSpares(context),
+  ...placedHere(context).flatMap((placed) => [
+    ...placed.owners.flatMap((entry) => ofCopies(context, placed, entry) ?? []),
+    ...ofLocalData(placed),
+  ]),
+];
+
+function ofSpares(context: Records): Diagnostic[] {
+  return sharedContainers(context).flatMap(({ sandbox, project, composeName: name }) => {
+    if (roleHere(context, { project, composeName: name }) !== "spare") return [];
+    const { owners, others, here } = placementOf(context, project);
+    const entry = owners.find((one) => one.name === name)!;
+    const owner = hostName(context, entry.owner);
+    const warn = diagnostic("second-copy", sandbox.name);
+    const what = `container ${sandbox.name} is a spare copy of ${project}/${name} with data of its own, so the name ${name}`;
+    const move = here!.part.mayDeploy ? moveStep(project, name, here!.part.name) : say`run ${command(`weft project separate ${project}`)}`;
+    if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name))) {
+      const start = context.cluster?.node(entry.owner) === undefined ? "" : `start ${name} on ${owner}. `;
+      return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`${start}To use this copy's data instead, ${move}`}`;
+    }
+    const why =
+      entry.moved?.from === here!.part.node && !entry.moved.isChosen ? ", which took over while this host had no container of it" : "";
+    const stop = command(`docker stop ${sandbox.name}`);
+    return warn`${what} stays with the one on ${owner}${why}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. To use both, each with its own data, give them ${MANY}`}`;
+  });
+}
+
+/** For a service whose copy on this host answers. */
+function ofCopies(context: Records, { project, others, here }: Placed, entry: Ownership): Diagnostic | undefined {
+  const { name } = entry;
+  const copy = here.part.copies.get(name);
+  if (!["owner", "copy"].includes(here.roles.get(name) ?? "") || copy === undefined) return undefined;
+  const service = `${project}/${name}`;
+  const answering = others.filter((part) => part.mayDeploy && part.copies.has(name) && answersForOthers(entry, name, part.node, part));
+  const unruly = others.filter(
+    (part) => part.isOutdated && !answering.includes(part) && isInUse(part, name) && overlap(part.domains, entry.domains),
+  );
+  if (unruly.length > 0) {
+    const warn = diagnostic("data-split", service);
+    return warn`${service} also runs on ${namesOf(unruly)}, whose version of Weft uses that copy's data, although ${hostName(context, entry.owner)} owns it: ${remedy`run ${command(`docker compose rm -sf ${name}`)} there, and upgrade Weft`}`;
+  }
+  if (!copy.hasData || copy.copies === "true" || copy.copies === undefined) return undefined;
+  const path = projectsOf(context).listed?.find((one) => one.project === project && one.composeName === name)?.dataPath ?? "a volume";
+  const choices = say`To use all copies, each with its own data, give it ${MANY}. If it only reads ${path}, mount that with \`:ro\`${upgradeFirst(context, project)}`;
+  const owner = hostName(context, entry.owner);
+  if (copy.copies === "implied" && hasDomain(context, project, name)) {
+    if (answering.length > 0) {
+      const warn = diagnostic("data-split", service);
+      return warn`the visitors of ${service} see different data, because it runs here and on ${namesOf(answering)}, each with its own ${path}: ${remedy`give it ${ONE} on all hosts, so that only the copy on ${owner} gets visitors. To keep this host's data instead, first ${moveStep(project, name, here.part.name)}. ${choices}`}`;
+    }
+    if (!context.cluster!.otherNodes().some((node) => hostFor(context, project, node).mayDeploy)) return undefined;
+    const warn = diagnostic("copies-undecided", service);
+    return warn`${service} has data in ${path}, and a copy on another host would get a part of its visitors without that data: ${remedy`give it ${ONE}. ${choices}`}`;
+  }
+  if (answering.length === 0 || copy.copies === "implied") return undefined;
+  const warn = diagnostic("copies-differ", service);
+  return warn`${service} runs here and on ${namesOf(answering)}, each with its own ${path}, and this host's containers use the one here: ${remedy`back up all copies. To keep only this host's in use, ${moveStep(project, name, here.part.name)}. ${choices}`}`;
+}
+
+/** Version 0.5.0 closes a site whose container has a `weft.` label that it doesn't know. */
+function upgradeFirst(context: Records, project: string): string {
+  const isOutdated = (node: NodeRow): boolean => hostFor(context, project, node).mayDeploy && !node.features?.includes(OWNERS);
+  const names = context.cluster!.otherNodes().flatMap((node) => (isOutdated(node) ? node.name : []));
+  return names.length === 0 ? "" : `. Upgrade Weft on ${someOf(names.sort())} before a container with that label starts there`;
+}
+
+/** On an outdated host, a service whose labels ask for load balancing has no role. */
+const isInUse = ({ copies }: Part, name: string): boolean =>
+  copies.has(name) && (holdsName(copies.get(name)!.role) || !copies.get(name)!.role);
+
+const hasDomain = (context: Records, project: string, name: string): boolean =>
+  projectsOf(context)
+    .claims.get(project)
+    ?.services.some(({ composeName, domains }) => composeName === name && domains?.length !== 0) ?? false;
+
+/** Weft can't make a copy a spare if the owner's is out of reach. */
+function ofLocalData({ project, others, here }: Placed): Diagnostic[] {
+  return here.part.local.flatMap(({ name, copies }) => {
+    const hosts = others.filter(
+      (part) => part.mayDeploy && part.local.some((one) => one.name === name) && overlap(part.domains, here.part.domains),
+    );
+    if (hosts.length === 0 || copies === "true" || !here.part.mayDeploy) return [];
+    const warn = diagnostic("data-split", `${project}/${name}`);
+    return warn`the visitors of ${project} may see different data, because ${name} runs here and on ${namesOf(hosts)}, on networks that don't span the hosts: ${remedy`add \`ipam: { driver: weft }\` to its network, first on the host with the right data, and recreate that network. To use all copies, each with its own data, give it ${MANY}`}`;
+  });
+}
+
+export function dataNotes(context: Records & Pick<ViewContext, "clock">): Diagnostic[] {
+  const nowMs = Date.parse(context.clock.nowIso());
+  return placedProjects(context).flatMap((project) =>
+    placementOf(context, project).owners.flatMap(({ name, owner, moved }) => {
+      if (moved === undefined || moved.isChosen || !(nowMs - Date.parse(moved.at) < MOVED_MS) || !context.cluster?.node(moved.from))
+        return [];
+      const from = hostName(context, moved.from);
+      const to = hostName(context, owner);
+      const tell = diagnostic("data-moved", `${project}/${name}`);
+      return tell`${project}/${name} now uses the data on ${to}, because it started there after its container on ${from} was removed: ${remedy`if that was a slip, stop it on ${to}, and ${moveStep(project, name, from)}`}`;
+    }),
+  );
+}

@@ -1,0 +1,144 @@
+// Says where this host's project and the cluster's project of that name are apart, and where they aren't although the user may think so.
+import { someOf } from "../../base/text.ts";
+import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { AS_USUAL, removalLine } from "../../diagnostics/recreate.ts";
+import { overlap, sorted } from "../../projects/data/parts.ts";
+import { COPIES_LABEL } from "../../projects/labels.ts";
+import { isProjectNetwork } from "../../records/network-claims.ts";
+import { shownNetworkName } from "../../records/projects.ts";
+import type { NetworkRecord } from "../../records/records.ts";
+import { type PlacementContext, placementOf } from "../plan/placements.ts";
+import { projectsOf, sharingOf } from "../state/projects.ts";
+import { hostName, moveStep, type Placed, placedHere } from "./data-warnings.ts";
+import { isLaptop, localNetworks, localNetworksOf, namesakeHosts, staysHere, whyClashingHere } from "./namesakes.ts";
+
+const share = (project: string): Phrase => [command(`weft project share ${project}`)];
+const separate = (project: string): Phrase => [command(`weft project separate ${project}`)];
+
+/** A plain `up` would also start the services that the user runs on other hosts. */
+const recreate = (networks: readonly NetworkRecord[]): Phrase =>
+  say`run ${command(removalLine(sorted(networks.map(shownNetworkName))))} ${AS_USUAL}, and start its services again with --force-recreate. That keeps its volumes`;
+
+/** The projects that have run here on a network of their own, or that do so now. */
+function localProjects(context: PlacementContext): string[] {
+  if (!context.cluster?.self) return [];
+  const remembered = [...projectsOf(context).sharing].flatMap(([project, { alone }]) => (alone?.hasIpam ? project : []));
+  const running = localNetworks(context).map(({ project, name }) => project ?? name);
+  return sorted([...remembered, ...running]);
+}
+
+/** The cluster's networks that the project has brought its containers to. */
+const spanningNetworks = (context: PlacementContext, project: string): NetworkRecord[] =>
+  (projectsOf(context).claims.get(project)?.networks ?? [])
+    .flatMap((id) => context.state.networks.get(id) ?? [])
+    .filter((one) => one.cluster && isProjectNetwork(one) && one.project === project);
+
+const ownCopies = ({ here }: Placed): string[] => [...here.roles].flatMap(([name, role]) => (role === "own" ? name : []));
+
+function ownersOf(context: PlacementContext, { owners }: Pick<Placed, "owners">, services: readonly string[]): string {
+  return someOf(sorted(owners.flatMap(({ name, owner }) => (services.includes(name) ? hostName(context, owner) : []))));
+}
+
+export const sharingWarnings = (context: PlacementContext): Diagnostic[] => [
+  ...localProjects(context).flatMap((project) => ofLocalProject(context, project) ?? []),
+  ...placedHere(context).flatMap((placed) => ofSpanningProject(context, placed) ?? []),
+];
+
+function ofLocalProject(context: PlacementContext, project: string): Diagnostic | undefined {
+  const { choice } = sharingOf(context, project);
+  if (staysHere(context, project)) {
+    const reason = whyClashingHere(context, project);
+    if (choice !== undefined || reason === null || isLaptop(context, project)) return undefined;
+    const hosts = someOf(namesakeHosts(context, project)) || "a former host";
+    const warn = diagnostic("project-clash", project);
+    return warn`project ${project} has run here on its own, and stays separate from project ${project} on ${hosts}, because ${reason}: ${remedy`to keep it so, run ${separate(project)}. If both are one project, run ${share(project)}, after which this host uses the other one's data`}`;
+  }
+  const ofCluster = new Set(context.cluster?.networks()?.map(({ name }) => name));
+  const networks = localNetworksOf(context, project).filter((one) => ofCluster.has(shownNetworkName(one)));
+  if (networks.length === 0) return undefined;
+  const name = shownNetworkName(networks[0]!);
+  const why = choice === undefined ? "started before this host joined the cluster, or while no manager answered" : "was separate";
+  const otherwise =
+    choice === undefined
+      ? say`. It then shares its names with any other project ${project} in the cluster. To keep it apart, run ${separate(project)} instead`
+      : "";
+  const warn = diagnostic("project-not-joined", name);
+  return warn`project ${project} ${why}, so its network ${name} doesn't reach the other hosts: ${remedy`${recreate(networks)}${otherwise}`}`;
+}
+
+function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnostic | undefined {
+  const { project, owners, others, here } = placed;
+  if (here.sharing.choice === "separate") {
+    const networks = spanningNetworks(context, project);
+    if (networks.length === 0) return undefined;
+    const warn = diagnostic("project-not-separated", project);
+    return warn`project ${project} is separate, but its containers are still on the cluster's network: ${remedy`${recreate(networks)}`}`;
+  }
+  if (here.sharing.choice === "shared") return undefined;
+  const own = ownCopies(placed);
+  if (!here.part.mayDeploy) {
+    const used = owners.flatMap(({ name }) => (here.roles.has(name) ? [] : name));
+    if (used.length === 0 || !projectsOf(context).claims.get(project)?.isRunning) return undefined;
+    const warn = diagnostic("project-uses-cluster", project);
+    return warn`the containers of project ${project} on this host use the cluster's ${someOf(used)}, with the data on ${ownersOf(context, placed, used)}: ${remedy`if you want that, run ${share(project)}. Otherwise run ${separate(project)}`}`;
+  }
+  if (own.length === 0) return undefined;
+  const hosts = ownersOf(context, placed, own);
+  const what = `project ${project} has its own ${someOf(own)} here, and so has project ${project} on ${hosts}`;
+  const toShare = say`run ${share(project)}, after which this host uses the data on ${hosts}`;
+  const toCopy = say`For copies that each have their own data, give ${someOf(own)} ${label(COPIES_LABEL, "true")}`;
+  if (others.some(({ mayDeploy, domains }) => mayDeploy && overlap(domains, here.part.domains))) {
+    const warn = diagnostic("data-split", `${project}/${own[0]}`);
+    return warn`${what}, so their visitors may see different data: ${remedy`back up both, and ${toShare}. To use this host's data instead, stop the other copy, and ${moveStep(project, own[0]!, here.part.name)}. ${toCopy}`}`;
+  }
+  const isLeft = owners.some(({ name, owner }) => own.includes(name) && !others.some(({ node }) => node === owner));
+  const toMove = isLeft ? say`. If the other one is gone for good, ${moveStep(project, own[0]!, here.part.name)}` : "";
+  const warn = diagnostic("project-clash", project);
+  return warn`${what}, so each host only uses its own: ${remedy`if they are different deployments, run ${separate(project)}. If they are one, ${toShare}. ${toCopy}${toMove}`}`;
+}
+
+/** On a laptop, a copy of its own is what users expect. */
+export function sharingNotes(context: PlacementContext): Diagnostic[] {
+  const isUndecided = (project: string): boolean => isLaptop(context, project) && sharingOf(context, project).choice === undefined;
+  const apart = [
+    ...localProjects(context).filter((project) => localNetworksOf(context, project).length > 0 && staysHere(context, project)),
+    ...placedHere(context).flatMap((placed) => (ownCopies(placed).length > 0 ? placed.project : [])),
+  ];
+  return sorted(apart.filter(isUndecided)).flatMap((project) => {
+    const hosts = namesakeHosts(context, project);
+    if (hosts.length === 0) return [];
+    const tell = diagnostic("project-separate", project);
+    return tell`project ${project} uses its own data on this host, and not that of ${someOf(hosts)}, because this host may not deploy: ${remedy`to use the cluster's instead, run ${share(project)}`}`;
+  });
+}
+
+/** What the user has to know after `weft project share` or `separate`. */
+export function afterChoice(context: PlacementContext, project: string): Phrase[] {
+  const { owners, others, here } = placementOf(context, project);
+  const having = (role: string): string[] => [...(here?.roles ?? [])].flatMap(([name, one]) => (one === role ? name : []));
+  if (sharingOf(context, project).choice === "separate") {
+    const networks = spanningNetworks(context, project);
+    const needed = having("owner").filter((name) => others.some(({ uses }) => uses.includes(name)));
+    return [
+      ...(needed.length === 0 ? [] : [say`other hosts use this host's ${someOf(needed)}, and lose that when its network is recreated`]),
+      ...(networks.length === 0 ? [] : [say`to take project ${project} off the cluster's network, ${recreate(networks)}`]),
+    ];
+  }
+  const networks = localNetworksOf(context, project);
+  const spares = having("spare").filter((name) => here!.part.copies.get(name)?.isRunning);
+  const apart = others.filter(({ mayDeploy, own }) => mayDeploy && own.length > 0).map(({ name }) => name);
+  const stop = command(`docker compose stop ${spares.join(" ")}`);
+  return [
+    ...(networks.length === 0 || !context.cluster?.self
+      ? []
+      : [say`to bring project ${project} to the cluster's network, ${recreate(networks)}`]),
+    ...(spares.length === 0
+      ? []
+      : [
+          say`new connections now use the data on ${ownersOf(context, { owners }, spares)}, but open ones don't: run ${stop}. Its volumes stay`,
+        ]),
+    ...(apart.length === 0
+      ? []
+      : [say`project ${project} on ${someOf(apart.sort())} still uses its own data: run ${share(project)} there too`]),
+  ];
+}

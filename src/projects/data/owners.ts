@@ -1,0 +1,131 @@
+// Computes the next row of a project's owners from the last one and the hosts' parts.
+//
+// The leading manager stores the result. Every host computes it too, so a container that starts has its role before the row has changed.
+// Time, crashes and drains aren't inputs. The owner only changes when its user has removed the container there, and then brings the project
+// up on another host, or by `movedTo`.
+import { compareText } from "../../base/text.ts";
+import { areOtherSites, asksForCopies, type Copy, defers, type Part, sorted } from "./parts.ts";
+import type { Nature, Ownership } from "./records.ts";
+
+export interface OwnerFacts {
+  readonly before: readonly Ownership[];
+  readonly parts: readonly Part[];
+  /** Whether a manager can store a change of the owner, and the parts are known to be all. */
+  readonly mayMove: boolean;
+  /** Reports whether a host is still in the cluster. */
+  readonly isMember: (node: string) => boolean;
+  readonly now: string;
+}
+
+interface Holder {
+  readonly part: Part;
+  readonly copy: Copy;
+}
+
+const needsOwner = ({ hasData, copies }: Nature): boolean => hasData === true || copies === "false";
+
+/** The result is sorted by name. */
+export function nextOwners(facts: OwnerFacts): Ownership[] {
+  const { before, parts } = facts;
+  const names = sorted([...before.map(({ name }) => name), ...parts.flatMap(({ copies }) => [...copies.keys()])]);
+  return names.flatMap((name) => {
+    const last = before.find((one) => one.name === name);
+    // A laptop never owns data by itself, and never keeps a server from owning it.
+    const holders = parts.flatMap((part): Holder | [] => {
+      const copy = part.copies.get(name);
+      return copy !== undefined && (part.mayDeploy || part.node === last?.owner) ? { part, copy } : [];
+    });
+    const isNeeded = holders.some(({ copy }) => needsOwner(copy));
+    if (last === undefined && !isNeeded) return [];
+    const next = refreshed(facts, last === undefined ? first(name, holders) : afterArrivals(facts, last, holders), holders);
+    return isNeeded || next.hasData !== false || needsOwner(next) ? next : [];
+  });
+}
+
+const ranBefore = ({ past }: Pick<Copy, "past">): boolean => past === "ran" || past === "replica";
+
+/** Reports whether two copies are known to have answered side by side, or may have because both were down at the upgrade. */
+const wereReplicas = (one: Pick<Copy, "past">, other: Pick<Copy, "past">): boolean =>
+  (ranBefore(one) && ranBefore(other)) || (one.past === "down" && other.past === "down");
+
+/** The order is the same for all services, so of two hosts that start at once, one gets everything. */
+function first(name: string, holders: readonly Holder[]): Ownership {
+  const rank = ({ copy }: Holder): number =>
+    [copy.role === "sole" || copy.role === "lent", copy.past !== undefined, needsOwner(copy), true].indexOf(true);
+  const [owner, ...others] = holders
+    .filter(({ copy }) => !defers(copy.role))
+    .sort((a, b) => rank(a) - rank(b) || compareText(a.part.upAt, b.part.upAt) || a.part.number - b.part.number);
+  if (owner === undefined) return { name, owner: "", domains: [], had: [] };
+  const ofSite = others.filter(({ part }) => !areOtherSites(part.domains, owner.part.domains));
+  const isReplicated =
+    ofSite.some(({ copy }) => wereReplicas(copy, owner.copy)) || (owner.copy.past === "replica" && ofSite.length === others.length);
+  return {
+    name,
+    owner: owner.part.node,
+    ...(owner.copy.past !== undefined && { past: owner.copy.past }),
+    ...(isReplicated && { isReplicated }),
+    domains: [],
+    had: [],
+  };
+}
+
+/** Each copy is considered once, when it appears. So a spare doesn't take over when the owner's container is removed later. */
+function afterArrivals({ parts, mayMove, now }: OwnerFacts, last: Ownership, holders: readonly Holder[]): Ownership {
+  const arrivalOn = (node: string): string | undefined => last.had.find((one) => one.node === node)?.arrival;
+  const ofSite = holders.filter(
+    ({ part }) => part.node !== last.owner && !part.own.includes(last.name) && !areOtherSites(part.domains, last.domains),
+  );
+  // Nothing shows a replica before its host is upgraded if that had no claims, or if its project was down.
+  const isLateReplica = ({ part, copy }: Holder): boolean =>
+    !part.isOutdated && arrivalOn(part.node) === undefined && wereReplicas(copy, last);
+  if (last.moved === undefined && ofSite.some(isLateReplica)) return { ...last, isReplicated: true };
+
+  const ownersPart = parts.find(({ node }) => node === last.owner);
+  const isRemoved = last.owner === "" || (arrivalOn(last.owner) !== undefined && !ownersPart?.copies.has(last.name));
+  if (!mayMove || !isRemoved) return last;
+  // After `down`, the owner's volume is still the newest. An older copy only replaces it if the user has removed just this service.
+  const isStillUp = ownersPart !== undefined && ownersPart.copies.size > 0;
+  const successor = ofSite.find(({ part, copy }) => {
+    const considered = arrivalOn(part.node);
+    return copy.arrival !== "" && copy.arrival !== considered && copy.past !== "alone" && (considered === undefined || isStillUp);
+  });
+  return successor === undefined ? last : { ...last, owner: successor.part.node, domains: [], moved: { from: last.owner, at: now } };
+}
+
+/** Takes over what the parts say now. What is unknown stays as it was. */
+function refreshed({ parts, isMember }: OwnerFacts, entry: Ownership, holders: readonly Holder[]): Ownership {
+  const { hasData = entry.hasData, copies = entry.copies } = holders.find(({ part }) => part.node === entry.owner)?.copy ?? {};
+  const dependsOnIt = ({ mayDeploy, uses, copies }: Part): boolean => mayDeploy && uses.includes(entry.name) && !copies.has(entry.name);
+  const domains = parts.flatMap((part) => (part.node === entry.owner || dependsOnIt(part) ? part.domains : []));
+  const arrivals = new Map(entry.had.flatMap(({ node }) => (node === entry.owner || isMember(node) ? [[node, ""]] : [])));
+  for (const { part, copy } of holders) arrivals.set(part.node, copy.arrival);
+  return {
+    ...entry,
+    ...(hasData !== undefined && { hasData }),
+    ...(copies !== undefined && { copies }),
+    domains: domains.length > 0 ? sorted(domains) : entry.domains,
+    had: sorted(arrivals.keys()).map((node) => ({ node, arrival: arrivals.get(node)! })),
+  };
+}
+
+/** The entry after `weft project move`. Until the new owner has a container, no other host takes it away again. */
+export function movedTo({ isReplicated: _, ...entry }: Ownership, node: string, hasCopy: boolean, now: string): Ownership {
+  return {
+    ...entry,
+    owner: node,
+    had: entry.had.filter((one) => hasCopy || one.node !== node),
+    moved: { from: entry.owner, at: now, isChosen: true },
+  };
+}
+
+/** Reports whether a copy that isn't the owner's answers too. Both have to ask for that. */
+export const isWantedCopy = (entry: Ownership, copy: Nature): boolean =>
+  asksForCopies(entry, entry.isReplicated) && asksForCopies(copy, entry.isReplicated);
+
+/** Reports whether the service's name leads other hosts to this host's containers. `part`: undefined if its claim hasn't arrived. */
+export function answersForOthers(entry: Ownership | undefined, service: string, node: string, part: Part | undefined): boolean {
+  if (entry?.owner === node) return true;
+  const copy = part?.copies.get(service);
+  if (part?.own.includes(service) || copy?.role === "second") return false;
+  return entry === undefined || (copy !== undefined && isWantedCopy(entry, copy));
+}

@@ -1,0 +1,105 @@
+// What is stored about the data of projects on the cluster's networks. docs/projects.md has the rules.
+//
+//   owner/NAME     a row of the cluster: which host owns each service with data. Only managers write it, and only a user deletes it
+//   sharing/NAME   a host's own record: what it has to remember about the project through `docker compose down`
+//   claims         have the field `data`, with what a host's containers look like now (../records.ts)
+//
+// Both have their own keys, because earlier versions delete a `project/NAME` that has no settings.
+import { z } from "zod";
+import { readBy, row } from "../../records/read.ts";
+
+export const OWNER_PREFIX = "owner/";
+export const SHARING_PREFIX = "sharing/";
+
+export const ownerKey = (project: string): string => `${OWNER_PREFIX}${encodeURIComponent(project)}`;
+export const sharingKey = (project: string): string => `${SHARING_PREFIX}${encodeURIComponent(project)}`;
+
+const names = z.array(z.string());
+
+/** What decides whether a service may have several copies. A field is absent while it is unknown. */
+const nature = {
+  hasData: z.boolean().exactOptional(),
+  /** "true" or "false" from the label `weft.copies`, "implied" by `weft.domain` or `weft.service`, or "none". */
+  copies: z.string().exactOptional(),
+};
+export type Nature = Readonly<z.infer<z.ZodObject<typeof nature>>>;
+
+/**
+ * Why a copy may have data that is older than these rules:
+ *
+ *   ran       it had a container when its host was upgraded      replica   the same, and it had run beside another copy
+ *   down      its project was down then, and has returned        alone     it has run outside the cluster's networks
+ */
+const past = z.string();
+
+const listedCopy = row({
+  name: z.string(),
+  ...nature,
+  past: past.exactOptional(),
+  /** Set if it isn't on a network of the cluster, so that each host can only use its own. */
+  isLocal: z.literal(true).exactOptional(),
+});
+export type ListedCopy = Readonly<z.infer<typeof listedCopy>>;
+
+/** The field `data` of a claim. */
+export const claimedData = row({
+  /** When the host's first container started, after it had had none of the project. Absent: that was before its upgrade. */
+  upAt: z.string().exactOptional(),
+  /** The services that came with that container. Absent: Docker hasn't listed them yet. */
+  first: names.exactOptional(),
+  services: z.array(listedCopy),
+  /** The names and paths in the labels of its containers, including those that haven't started. */
+  domains: names,
+  /** The services that other hosts have too, but that this host keeps to itself. */
+  own: names,
+});
+export type ClaimedData = Readonly<z.infer<typeof claimedData>>;
+
+const ownership = row({
+  /** Compose's name of the service. */
+  name: z.string(),
+  /** The host's id. Empty: it is unknown, because only spares were left when the row was first written. */
+  owner: z.string(),
+  /** As on the owner. */
+  ...nature,
+  past: past.exactOptional(),
+  /** Set if several copies answered before the upgrade. They go on until a user chooses one. */
+  isReplicated: z.literal(true).exactOptional(),
+  /** The domains of the owner, and of the hosts that depend on it. */
+  domains: names,
+  /** The hosts that have had a copy, each with the last `arrival` (parts.ts) that was considered. */
+  had: z.array(row({ node: z.string(), arrival: z.string() })),
+  /** The last change of the owner. `isChosen`: by `weft project move`. */
+  moved: row({ from: z.string(), at: z.string(), isChosen: z.literal(true).exactOptional() }).exactOptional(),
+});
+export type Ownership = Readonly<z.infer<typeof ownership>>;
+
+const owners = row({ services: z.array(ownership) });
+export type Owners = Readonly<z.infer<typeof owners>>;
+
+/** What a deployment has, as far as it matters for telling it from another one with its name. */
+const outline = { names, data: names, domains: names };
+export type Outline = Readonly<z.infer<z.ZodObject<typeof outline>>>;
+
+const sharing = row({
+  /** By `weft project share` or `separate`. */
+  choice: z.enum(["shared", "separate"]).exactOptional(),
+  /** What has run here outside the cluster's networks. `hasIpam`: with `ipam: { driver: weft }`. */
+  alone: row({ ...outline, hasIpam: z.boolean() }).exactOptional(),
+  /** Set once that has clashed with the cluster's project. It then stays separate while the other one is down, too. */
+  hasClashed: z.literal(true).exactOptional(),
+  /** The services for which this host has depended on another host's data. */
+  uses: names.default([]),
+  /** The services for which it never does. */
+  own: names.default([]),
+  past: z.array(row({ name: z.string(), how: past })).default([]),
+  /** Set if it was down when this host was upgraded, until its next start. */
+  wasDown: z.literal(true).exactOptional(),
+});
+export type Sharing = Readonly<z.infer<typeof sharing>>;
+
+export const NO_SHARING: Sharing = { uses: [], own: [], past: [] };
+
+/** Each function throws an error that names the invalid field. */
+export const readOwners = (value: unknown): Owners => readBy(owners, value);
+export const readSharing = (value: unknown): Sharing => readBy(sharing, value);

@@ -1,0 +1,153 @@
+// Decides what this host's copy of each service is, given the project's owners.
+//
+//   owner     it has the service's name and visitors           spare     it runs, but the owner's copy answers, also on this host
+//   copy      it answers beside the owner's, as labels ask     own       it may be another deployment's, so it only answers on this host
+//   pending   neither answers here until Docker has listed the project's containers
+//
+// Compose names a project after its folder, so the name alone doesn't make a copy a spare. That takes evidence that both hosts mean the
+// same deployment. The host remembers both outcomes, so its containers don't change their database when the evidence comes and goes.
+import type { Claim } from "../records.ts";
+import { isWantedCopy } from "./owners.ts";
+import { asksForCopies, type Copy, defers, holdsName, overlap, type Part, sorted } from "./parts.ts";
+import type { Ownership, Sharing } from "./records.ts";
+
+export type Role = "owner" | "copy" | "spare" | "own" | "pending";
+
+export interface RoleFacts {
+  readonly self: Part;
+  readonly others: readonly Part[];
+  readonly owners: readonly Ownership[];
+  readonly sharing: Sharing;
+  /** Whether `self` has all of the project's containers on this host. */
+  readonly isComplete: boolean;
+  /** The services for which the stored row knows that this host has had a copy. */
+  readonly recorded: readonly string[];
+}
+
+export interface Roles {
+  /** For the services that have an owner, and for which this host has a container or keeps to its own. */
+  readonly roles: ReadonlyMap<string, Role>;
+  /** The services whose names only lead to this host's containers here. */
+  readonly keptHere: readonly string[];
+  /** Those of them that other hosts have too, and mustn't reach here. */
+  readonly contested: readonly string[];
+  /** What this host has to remember from now on. */
+  readonly sharing: Sharing;
+}
+
+export function rolesOf(facts: RoleFacts): Roles {
+  const { self, others, owners, sharing } = facts;
+  const roles = new Map<string, Role>();
+  for (const entry of owners)
+    if (self.copies.has(entry.name) || sharing.own.includes(entry.name)) roles.set(entry.name, roleOf(facts, entry));
+  const having = (role: Role): string[] => [...roles.keys()].filter((name) => roles.get(name) === role);
+  const hasOwner = (name: string): boolean => owners.some((entry) => entry.name === name);
+  // If a proxy here fell back to the other deployment's app, it would get that one's data after all.
+  const unowned = sorted([...sharing.own, ...self.copies.keys()]).filter((name) => !hasOwner(name));
+  const isApart = having("own").length > 0 || sharing.choice === "separate";
+  const ofLaptop = isLaptop(facts) ? unowned.filter((name) => self.copies.get(name)?.hasData ?? true) : [];
+  const own = sorted([...having("own"), ...(isApart ? unowned : ofLaptop)]);
+  // Labels are only known once a container has started, and may still make it a wanted copy.
+  const isSettled = (name: string): boolean => sharing.own.includes(name) || self.copies.get(name)?.copies !== undefined;
+  const isSure = having("own").every(isSettled);
+  const accepted = [...having("spare"), ...having("copy"), ...borrowed(facts)];
+  const isElsewhere = (name: string): boolean => hasOwner(name) || others.some((part) => part.mayDeploy && part.copies.has(name));
+  // Once a copy has its place, its past mustn't speak for it again after a later move.
+  const isPlaced = ({ name, how }: Sharing["past"][number]): boolean =>
+    [...having("owner"), ...accepted].includes(name) && (how === "alone" || facts.recorded.includes(name));
+  return {
+    roles,
+    keptHere: [...own, ...having("pending")],
+    contested: own.filter(isElsewhere),
+    sharing: {
+      ...sharing,
+      own: own.filter((name) => sharing.own.includes(name) || (isSure && facts.isComplete)),
+      uses: sorted([...sharing.uses, ...accepted]).filter((name) => !own.includes(name)),
+      past: sharing.past.filter((one) => !isPlaced(one)),
+    },
+  };
+}
+
+const isLaptop = ({ self, sharing }: RoleFacts): boolean => !self.mayDeploy && sharing.choice !== "shared";
+
+function roleOf(facts: RoleFacts, entry: Ownership): Role {
+  const { self, sharing, isComplete } = facts;
+  const { name } = entry;
+  const copy = self.copies.get(name);
+  if (entry.owner === self.node) return "owner";
+  if (sharing.choice === "separate") return "own";
+  const isWanted = copy !== undefined && isWantedCopy(entry, copy);
+  const accepted = isWanted ? "copy" : "spare";
+  if (sharing.choice === "shared" || (entry.moved?.isChosen && entry.moved.from === self.node)) return accepted;
+  // A laptop's Compose file has the labels of production. A server that may no longer deploy keeps the database that it has used.
+  if (isLaptop(facts) && !facts.recorded.includes(name)) return isWanted && wasBalanced(copy) ? "copy" : "own";
+  if (sharing.uses.includes(name) || (isWanted && copy.copies === "true")) return accepted;
+  const hasCommonDomain = overlap(self.domains, entry.domains);
+  // What has been in use here isn't replaced without the user's word.
+  const wasInUse = copy?.past !== undefined && copy.past !== "down";
+  if (sharing.own.includes(name) && (wasInUse || copy === undefined || !hasCommonDomain)) return "own";
+  if (isWanted && copy.past !== "alone") return "copy";
+  if (wasInUse) return "own";
+  if (hasCommonDomain) return "spare";
+  if (!isComplete) return "pending";
+  return joinsSplitProject(facts, entry) ? "spare" : "own";
+}
+
+/** Hosts that may not deploy could have members of services before the upgrade. */
+const wasBalanced = (copy: Copy): boolean => copy.past === "ran" && copy.hasData === true && asksForCopies(copy);
+
+/** Reports whether the project already depends on one copy across hosts, and this host has nothing that tells it from them. */
+function joinsSplitProject({ self, others }: RoleFacts, entry: Ownership): boolean {
+  const servers = others.filter(({ mayDeploy }) => mayDeploy);
+  return (
+    self.domains.length + entry.domains.length === 0 &&
+    servers.some(({ uses }) => uses.includes(entry.name)) &&
+    [...self.copies.keys()].every((name) => servers.some(({ copies }) => copies.has(name)))
+  );
+}
+
+/** The services that this host's containers can only get from their owners. */
+function borrowed(facts: RoleFacts): string[] {
+  const { self, owners, sharing, isComplete } = facts;
+  const foreign = owners.flatMap(({ name, owner }) => (owner === self.node ? [] : name));
+  const hasClients = [...self.copies.keys()].some((name) => !foreign.includes(name));
+  if (!isComplete || !hasClients || isLaptop(facts) || sharing.own.length > 0) return [];
+  return foreign.filter((name) => !self.copies.has(name));
+}
+
+/** The roles for this host's claim, in the words of version 0.5.0 (parts.ts). `startedAt`: of the services that run here. */
+export function claimedRoles(
+  { self, others, owners }: RoleFacts,
+  { roles, sharing }: Roles,
+  startedAt: ReadonlyMap<string, string>,
+): NonNullable<Claim["copies"]> {
+  const servers = others.filter(({ mayDeploy }) => mayDeploy);
+  const wordFor = (name: string): string | null => {
+    const entry = owners.find((one) => one.name === name);
+    const role = roles.get(name);
+    if (!self.copies.has(name)) {
+      const dependsOnOthers = entry === undefined ? self.uses.includes(name) : entry.owner !== self.node;
+      return dependsOnOthers && sharing.uses.includes(name) ? "remote" : null;
+    }
+    if (role === undefined) return null;
+    if (role === "copy") return "replica";
+    if (role !== "owner") return startedAt.has(name) ? "second" : "remote";
+    if (servers.some(({ copies }) => holdsName(copies.get(name)?.role))) return "replica";
+    return servers.some(({ uses }) => uses.includes(name)) && !asksForCopies(entry!, entry!.isReplicated) ? "lent" : "sole";
+  };
+  return sorted([...roles.keys(), ...sharing.uses]).flatMap((name) => {
+    const role = wordFor(name);
+    const since = startedAt.get(name);
+    return role === null ? [] : { name, role, ...(since !== undefined && { since }) };
+  });
+}
+
+/** What a host knows of a project that ran under an earlier version. `running`: its services that run on the cluster's networks. */
+export function inheritedSharing(claim: Claim | undefined, running: readonly string[]): Pick<Sharing, "uses" | "past"> {
+  const roleOfName = (name: string): string | undefined => claim?.copies?.find((one) => one.name === name)?.role;
+  const held = sorted([...(claim?.names ?? []), ...running]).filter((name) => !defers(roleOfName(name)));
+  return {
+    uses: claim?.copies?.flatMap(({ name, role }) => (defers(role) ? name : [])) ?? [],
+    past: held.map((name) => ({ name, how: roleOfName(name) === "replica" ? "replica" : "ran" })),
+  };
+}
