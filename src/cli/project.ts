@@ -21,16 +21,16 @@ const row = (project: Project__Output) => ({
   Sharing: project.sharing,
 });
 
-/** "db on a (spare on b), uploads on a and b" */
+/** "cache on a, b; db on a (spare on b)" */
 function dataText({ Owners, Sharing }: ReturnType<typeof row>): string {
   const owners = Owners.map(({ Service, Host, Copies, Spares, Separate }) => {
     const others = [
       ...(Spares.length > 0 ? [`spare on ${someOf(Spares)}`] : []),
       ...(Separate.length > 0 ? [`separate on ${someOf(Separate)}`] : []),
     ];
-    return `${Service} on ${someOf([Host || "a former host", ...Copies])}${others.length > 0 ? ` (${others.join(", ")})` : ""}`;
+    return `${Service} on ${someOf([Host || "a former host", ...Copies])}${others.length > 0 ? ` (${others.join("; ")})` : ""}`;
   });
-  return [...(Sharing === "separate" ? ["separate here"] : []), ...owners].join(", ");
+  return [...(Sharing === "separate" ? ["separate here"] : []), ...owners].join("; ");
 }
 
 /** "1 password, 2 policies" */

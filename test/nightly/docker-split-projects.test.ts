@@ -107,19 +107,51 @@ it("lets the second copy take over when its user says so", async () => {
   await expectRemedy(
     "second-copy",
     () => statusOf(a),
-    ({ steps }) => onA(steps.map(({ text }) => text).join("; ")),
+    ({ steps }) => a.weft(...steps[0]!.text.split(" ").slice(1)),
   );
   await expect.poll(databases, SOON).toEqual(["db-on-a"]);
 });
 
-it("warns when the former database returns", async () => {
+it("makes the former database a spare when it returns", async () => {
   await onB("docker compose up -d db");
-  const { remedy } = await expectRemedy(
-    "copies-differ",
-    () => statusOf(a),
-    ({ steps }) => onB(steps[0]!.text),
+  await expectRemedy(
+    "second-copy",
+    () => statusOf(b),
+    async ({ steps }) => {
+      expect(await databases()).toEqual(["db-on-a"]);
+      await onB(steps[0]!.text);
+    },
   );
-  expect(remedy).toContain("docker compose rm -sf db");
+});
+
+it("keeps a backup job outside the project away from the spare, also while the owner is down", async () => {
+  await onB("docker compose start db; docker run -d --name backup --network news_default server");
+  await expect.poll(() => visit(b, "backup", "db"), SOON).toBe("db-on-a");
+  await onA("docker compose stop -t 0 db");
+  await expect.poll(() => visit(b, "backup", "db"), SOON).toBe("");
+  await onA("docker compose start db");
+  await onB("docker compose stop -t 0 db");
+  await expect.poll(() => visit(b, "backup", "db"), SOON).toBe("db-on-a");
+  await onB("docker rm -f backup");
+});
+
+it("reports a database that each host has on a network of its own", async () => {
+  const fileWith = (labels: string): string => `services:
+  web: { image: server, networks: [default, back], labels: { weft.domain: local.internal } }
+  db: { image: server, networks: [back], volumes: [/data], labels: { ${labels} } }
+networks: { default: { driver: weft, ipam: { driver: weft } }, back: { internal: true } }`;
+  const upWith = async (labels: string): Promise<void> => {
+    for (const host of [a, b]) await (await projectOn(host, "local", fileWith(labels)))("docker compose up -d -t 0");
+  };
+  await upWith("");
+  const { text } = await expectRemedy(
+    "data-split",
+    () => statusOf(b),
+    () => upWith('weft.copies: "true"'),
+  );
+  expect(text).toContain("on networks that don't span the hosts");
+  for (const host of [a, b]) await (await projectOn(host, "local", fileWith("")))("docker compose down -t 0");
+  await expect.poll(async () => (await a.cli(["project", "rm", "local"])).code, SOON).toBe(0);
 });
 
 it("says that two hosts' projects with the same name are one", async () => {
@@ -129,8 +161,14 @@ it("says that two hosts' projects with the same name are one", async () => {
   await expectRemedy(
     "project-merged",
     () => statusOf(b),
-    () => both[1]!("docker compose down -t 0; docker compose -p staging up -d"),
+    ({ steps }) => b.weft(...steps[0]!.text.split(" ").slice(1)),
   );
+  await expectRemedy(
+    "project-not-separated",
+    () => statusOf(b),
+    ({ steps }) => both[1]!(`${steps[0]!.text}; docker compose up -d --force-recreate`),
+  );
+  expect(await b.weft("project", "ls")).toMatch(/^twin .* separate here$/m);
   await both[0]!("docker compose down -t 0");
 });
 

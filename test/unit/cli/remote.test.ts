@@ -24,7 +24,7 @@ const ONLY_API = {
   node: "demote inspect ls promote rm update",
   peer: "add ls rm",
   policy: "allow apply check explain inspect ls rm suggest",
-  project: "ls stop rm",
+  project: "ls move share separate stop rm",
   route: "config ls rm",
   sandbox: "create inspect ls rename rm stop update",
   service: "create inspect ls ps rm update",

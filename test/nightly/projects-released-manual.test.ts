@@ -1,0 +1,110 @@
+// The examples for several hosts in the manual of version 0.5.0, with its files and commands, on stock systems that have today's Weft.
+// Each test continues where the last one ended. journey-tutorial.test.ts runs the tutorial, whose fifth step hasn't changed.
+import { execFileSync } from "node:child_process";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { requireCommit } from "../../scripts/tests/releases.mjs";
+import { ROOT } from "../../src/base/paths.ts";
+import { Lab } from "../support/hosts.ts";
+import { StockLan } from "../support/stock/stock-lan.ts";
+import type { StockMachine } from "../support/stock/stock-machine.ts";
+import { DOMAIN, joinCluster, shopMachine, WAITING } from "../support/stock/stock-shop.ts";
+
+vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
+
+const RELEASE = "f0f60344";
+requireCommit(RELEASE);
+
+const pageOf = (name: string): string => execFileSync("git", ["show", `${RELEASE}:docs/${name}.md`], { cwd: ROOT, encoding: "utf8" });
+const sectionOf = (page: string, heading: string): string => page.split(/^## /m).find((section) => section.startsWith(heading))!;
+const CLUSTERS = pageOf("clusters");
+const PROJECTS = pageOf("projects");
+
+const lab = new Lab();
+let lan: StockLan;
+let a: StockMachine;
+let b: StockMachine;
+
+/** Runs a command that the page has, word for word. */
+async function asOn(page: string, machine: StockMachine, command: string): Promise<void> {
+  expect(page).toContain(command);
+  await machine.must(`cd shop && ${command}`);
+}
+
+async function saveFileOf(page: string): Promise<void> {
+  for (const machine of [a, b]) await machine.write("shop/compose.yaml", /```yaml\n(.*?)```/s.exec(page)![1]!);
+}
+
+const databaseOf = async (machine: StockMachine): Promise<string> =>
+  (await machine.type("docker exec shop-web-1 wget -qO- -T 2 http://db:6379/")).output;
+
+/** `apps`: the hosts that run `web`. `database`: the host whose `db` they must all reach. */
+async function expectShop(apps: readonly StockMachine[], database: string): Promise<void> {
+  for (const machine of apps) await expect.poll(() => databaseOf(machine), WAITING).toBe(database);
+  await expect.poll(async () => (await a.must("weft service ps shop/web")).match(/\bserving\b/g)?.length, WAITING).toBe(apps.length);
+  await expect.poll(() => lan.visit(`https://${DOMAIN}/`), WAITING).toBe("hello 200");
+}
+
+async function startAfresh(): Promise<void> {
+  for (const machine of [a, b]) await machine.must("cd shop && docker compose down -v");
+  await expect.poll(() => a.must("weft project ls"), WAITING).toContain("dormant");
+  for (const machine of [b, a]) await machine.type("weft project rm shop");
+}
+
+beforeAll(async () => {
+  lan = await StockLan.start(lab);
+  [a, b] = await Promise.all([shopMachine(lan, "a"), shopMachine(lan, "b")]);
+  // The real image has an anonymous volume. This one also says on which host it runs.
+  for (const machine of [a, b]) {
+    await machine.must('docker run --name draft --entrypoint sh redis -c "echo $(hostname) > /www/index.html"');
+    await machine.must(`docker commit -c 'VOLUME /data' -c 'ENTRYPOINT ["/bin/serve"]' -c 'CMD ["6379"]' draft redis && docker rm draft`);
+  }
+  await lan.point(DOMAIN, a.address);
+  await a.must("sudo weft cluster init");
+  await joinCluster(a, b, "--deploy");
+});
+afterAll(() => lab.dispose());
+
+it("clusters.md: a Compose project on two hosts", async () => {
+  const section = sectionOf(CLUSTERS, "A Compose project on two hosts");
+  await saveFileOf(section);
+  await asOn(section, a, "docker compose up -d");
+  await asOn(section, b, "docker compose up -d web");
+  await expectShop([a, b], "a");
+  expect(await b.must("weft status")).not.toMatch(/^(warning|error)/m);
+});
+
+it("projects.md: `up -d` on each host", async () => {
+  await startAfresh();
+  await saveFileOf(PROJECTS);
+  for (const machine of [a, b]) await asOn(PROJECTS, machine, "docker compose up -d");
+  await expectShop([a, b], "a");
+});
+
+it("projects.md: a split project, and a second copy in it", async () => {
+  await startAfresh();
+  await asOn(PROJECTS, b, "docker compose up -d --no-deps db");
+  await a.must("cd shop && docker compose up -d --no-deps web");
+  await expectShop([a], "b");
+  await asOn(PROJECTS, a, "docker compose up -d");
+  await expectShop([a], "b");
+  expect(await a.must("weft status --format json")).toContain('"second-copy"');
+  await a.must("docker rm -f shop-db-1");
+});
+
+it("projects.md: moving the database", async () => {
+  await b.must("cd shop && docker compose up -d");
+  await asOn(PROJECTS, b, "docker compose rm -sf db");
+  await a.must("cd shop && docker compose down && docker compose up -d");
+  await expectShop([a, b], "a");
+});
+
+it("projects.md: several copies, with the label weft.service", async () => {
+  await a.must("weft service create --network shop_default cache");
+  for (const machine of [a, b]) {
+    await machine.write("shop/compose.override.yaml", "services: { db: { labels: { weft.service: cache } } }");
+    await machine.must("cd shop && docker compose up -d");
+  }
+  await expect.poll(async () => [await databaseOf(a), await databaseOf(b)], WAITING).toEqual(["a", "b"]);
+  await expect.poll(async () => (await a.must("weft service ps cache")).match(/\bserving\b/g)?.length, WAITING).toBe(2);
+  expect(await b.must("weft status")).not.toMatch(/^(warning|error)/m);
+});

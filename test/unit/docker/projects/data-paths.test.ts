@@ -1,0 +1,60 @@
+// Where Docker's containers have data. This process stands in for dockerd, whose files are then below its root.
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, it } from "vitest";
+import type { Listed } from "../../../../src/docker/mirror/answers.ts";
+import { dataPaths } from "../../../../src/docker/projects/data-paths.ts";
+import { fileSystemAt } from "../../../../src/netns/dockerd.ts";
+import type { Mount } from "../../../../src/projects/data/mounts.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "weft-volumes-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function volume(name: string, Destination: string, RW = true, options?: object): Mount {
+  mkdirSync(join(folder, name), { recursive: true });
+  if (options !== undefined) writeFileSync(join(folder, name, "opts.json"), JSON.stringify(options));
+  return { Type: "volume", Source: join(folder, name, "_data"), Destination, RW };
+}
+
+const container = (Id: string, project: string, Mounts: readonly Mount[], NetworkMode = "default"): Listed => ({
+  Id,
+  State: "running",
+  Labels: { "com.docker.compose.project": project },
+  HostConfig: { NetworkMode },
+  Mounts,
+});
+
+const pathsOf = (all: readonly Listed[]): (string | undefined)[] => all.map(dataPaths({ pid: () => process.pid }, all));
+
+it("counts a read-only mount if a service of the same project writes there", () => {
+  const app = container("app", "cloud", [volume("html", "/var/www/html")]);
+  const readers = ["cloud", "backup"].map((project) => container(`of-${project}`, project, [volume("html", "/srv", false)]));
+  expect(pathsOf([app, ...readers])).toEqual(["/var/www/html", "/srv", undefined]);
+});
+
+it("counts a sidecar's data for the container by whose name clients reach it", () => {
+  const all = [container("vpn", "media", []), container("client", "media", [volume("config", "/config")], "container:vpn")];
+  expect(pathsOf(all)).toEqual(["/config", "/config"]);
+});
+
+it("leaves out a volume on a file server, but not one whose options can't be read", () => {
+  const nfs = volume("nfs", "/data", true, { MountType: "nfs", MountOpts: "addr=192.0.2.9", MountDevice: ":/export", Quota: { Size: 0 } });
+  const bound = volume("bound", "/data", true, { MountType: "none", MountOpts: "bind", MountDevice: folder });
+  const damaged = volume("damaged", "/data", true, { MountType: 1 });
+  expect(pathsOf([nfs, bound, damaged].map((mount, at) => container(`${at}`, "shop", [mount])))).toEqual([undefined, "/data", "/data"]);
+});
+
+it("finds a folder's file system in mountinfo", () => {
+  const mountinfo = [
+    "29 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw",
+    "40 29 0:36 / /mnt/my\\040nas rw,relatime shared:20 - autofs systemd-1 rw,fd=52",
+    "98 40 0:52 / /mnt/my\\040nas rw,relatime shared:51 - nfs4 192.0.2.9:/export rw,vers=4.2",
+    "",
+  ].join("\n");
+  expect(["/mnt/my nas", "/mnt/my nas/films", "/mnt/my nas2"].map((path) => fileSystemAt(mountinfo, path))).toEqual([
+    "nfs4",
+    "nfs4",
+    "ext4",
+  ]);
+});
