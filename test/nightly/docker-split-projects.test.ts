@@ -135,25 +135,6 @@ it("keeps a backup job outside the project away from the spare, also while the o
   await onB("docker rm -f backup");
 });
 
-it("reports a database that each host has on a network of its own", async () => {
-  const fileWith = (labels: string): string => `services:
-  web: { image: server, networks: [default, back], labels: { weft.domain: local.internal } }
-  db: { image: server, networks: [back], volumes: [/data], labels: { ${labels} } }
-networks: { default: { driver: weft, ipam: { driver: weft } }, back: { internal: true } }`;
-  const upWith = async (labels: string): Promise<void> => {
-    for (const host of [a, b]) await (await projectOn(host, "local", fileWith(labels)))("docker compose up -d -t 0");
-  };
-  await upWith("");
-  const { text } = await expectRemedy(
-    "data-split",
-    () => statusOf(b),
-    () => upWith('weft.copies: "true"'),
-  );
-  expect(text).toContain("on networks that don't span the hosts");
-  for (const host of [a, b]) await (await projectOn(host, "local", fileWith("")))("docker compose down -t 0");
-  await expect.poll(async () => (await a.cli(["project", "rm", "local"])).code, SOON).toBe(0);
-});
-
 it("says that two hosts' projects with the same name are one", async () => {
   const file = "services: { app: { image: server } }\nnetworks: { default: { driver: weft, ipam: { driver: weft } } }";
   const both = [await projectOn(a, "twin", file), await projectOn(b, "twin", file)];
@@ -212,6 +193,25 @@ networks: { default: { driver: weft, driver_opts: { ${options} } } }`;
   await a.weft("node", "update", "--label-add", "weft.door.ports=on", b.machine.short);
   await expect.poll(takesPort, SOON).toBe(false);
   for (const on of both) await on("docker compose down -t 0");
+});
+
+it("reports a database that each host has on a network of its own", async () => {
+  const fileWith = (labels: string): string => `services:
+  web: { image: server, networks: [default, back], labels: { weft.domain: local.internal } }
+  db: { image: server, networks: [back], volumes: [/data], labels: { ${labels} } }
+networks: { default: { driver: weft, ipam: { driver: weft } }, back: { internal: true } }`;
+  const upWith = async (labels: string): Promise<void> => {
+    for (const host of [a, b]) await (await projectOn(host, "local", fileWith(labels)))("docker compose up -d -t 0");
+  };
+  await upWith("");
+  const { text } = await expectRemedy(
+    "data-split",
+    () => statusOf(b),
+    () => upWith('weft.copies: "true"'),
+  );
+  expect(text).toContain("on networks that don't span the hosts");
+  for (const host of [a, b]) await (await projectOn(host, "local", fileWith("")))("docker compose down -t 0");
+  await expect.poll(async () => (await a.cli(["project", "rm", "local"])).code, SOON).toBe(0);
 });
 
 it("keeps a sleeping database down for its backup", async () => {

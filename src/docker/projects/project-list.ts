@@ -21,7 +21,8 @@ export function listProjects(context: DockerContext): void {
     const names = isOneOff({ labels }) ? null : composeNamesOf({ engine: "docker", labels });
     if (names === null) return [];
     const own = docker.networksOf(one).flatMap((id) => records.network(id) ?? []);
-    const given = givenLabels(context, one);
+    // On other networks, labels decide nothing but whether Weft reports its copies.
+    const given = own.length === 0 && isRunning(one) ? labels : givenLabels(context, one);
     const domains = labelledOrMistake((given ?? labels)[DOMAIN_LABEL]);
     const dataPath = dataPathOf(one);
     return {
