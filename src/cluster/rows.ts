@@ -167,6 +167,8 @@ const node = row({
   relays: z.literal(true).exactOptional(),
   /** The version of its program caddy. Absent: it has none, or its daemon can't run a door. */
   caddy: z.string().exactOptional(),
+  /** What it tells the front doors of other hosts: see src/doors/host-reports.ts. Absent: nothing. */
+  doorReport: z.string().exactOptional(),
   /** Set while its disk is full, read-only or failing. */
   lacksDisk: z.literal(true).exactOptional(),
   joinedAt: z.string(),
@@ -179,6 +181,7 @@ const node = row({
   /** How far the host has drained, if its availability is "drain". Absent: it isn't, or there is no report yet. */
   drain: drain.exactOptional(),
 });
+export const DOOR_REPORT_MAX = 65_536;
 export type NodeRow = Readonly<z.infer<typeof node>>;
 
 /** A list is null if the host has more entries than a row may hold. */
