@@ -110,7 +110,8 @@ export class Cluster implements ClusterView, ClusterAdmin {
     cleared: () => this.onCleared(),
     changed: (changes) => {
       this.#host?.changed(changes);
-      if (changes.doorRows.size > 0) this.doorRows.changed();
+      const hasReports = [...changes.nodes.values()].some(({ before, after }) => before?.doorReport !== after?.doorReport);
+      if (changes.doorRows.size > 0 || hasReports) this.doorRows.changed();
     },
     takeOver: async (from, last) => {
       if (this.#isChanging) throw forbidden("this host can't take over, because it is joining or leaving a cluster");

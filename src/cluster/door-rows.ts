@@ -93,7 +93,7 @@ export class ClusterDoorRows implements DoorRows {
     );
   }
 
-  /** The listener is called after each change of such rows. Returns a function that stops this. */
+  /** The listener is called after each change of such rows, or of a host's report to the doors. Returns a function that stops this. */
   follow(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

@@ -60,6 +60,8 @@ export const KNOWN_CLIENTS = "known-clients";
 export const EXPIRY = "expiry";
 /** Services with data have an owner (src/projects/data). Only managers need this. */
 export const OWNERS = "owners";
+/** Hosts tell the front doors about their allowlists and ACME orders (src/doors/host-reports.ts). Only managers and doors need this. */
+export const DOOR_REPORTS = "door-reports";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -131,6 +133,7 @@ export const FEATURES: readonly Feature[] = [
   },
   { name: EXPIRY, what: "removal of short-lived hosts", userIn: () => null },
   { name: OWNERS, what: "owners of projects' data", userIn: () => null },
+  { name: DOOR_REPORTS, what: "private names in allowlists", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },
   {
     ...{ name: DEPLOY, what: "permissions to deploy" },

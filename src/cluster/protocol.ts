@@ -75,6 +75,8 @@ export interface HostFacts {
   readonly relays?: boolean;
   /** As in the host's row. Absent or empty: it has none. */
   readonly caddy?: string;
+  /** As in the host's row. Absent or empty: the row keeps what it has. */
+  readonly doorReport?: string;
   /** As in the host's row. */
   readonly lacksDisk?: boolean;
   /** As in the host's row. Absent: it has no public address and no site. */

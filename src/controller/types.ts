@@ -335,6 +335,8 @@ export interface DoorHost {
   isBehindProxy?(): boolean;
   /** Tells the door at once which containers have an allowlist or published ports. Throws if that fails. */
   followAllowlists?(): void;
+  /** Resolves when the doors of other hosts know these allowlists too, or won't soon. */
+  untilAllowlistsSpread?(): Promise<void>;
 }
 
 export interface Dialled {

@@ -104,6 +104,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     diagnostics: () => diagnostics(),
     faults: new ForeignFaults(faults),
     caddy: () => doors?.reconciler.caddy?.version ?? "",
+    doorReport: () => doors?.reconciler.hostReports.text ?? "",
   });
   await cluster.open();
   const keys = await startKeys(startup, store, datapath, underlay, cluster, machine);

@@ -73,7 +73,7 @@ export function createCluster(
   underlay: HostUnderlay,
   datapath: WeftDatapath,
   io: ClusterIo,
-  { caddy, ...served }: Pick<ListenOptions, "faults" | "watch" | "diagnostics"> & { readonly caddy: () => string },
+  { caddy, doorReport, ...served }: Pick<ListenOptions, "faults" | "watch" | "diagnostics"> & Record<"caddy" | "doorReport", () => string>,
 ): Cluster {
   const common = { log, clock: systemClock, timers: systemTimers, randomBytes: (count: number) => randomBytes(count) };
   const server = new EtcdServer({ ...common, stateDir: config.stateDir });
@@ -100,6 +100,7 @@ export function createCluster(
     otherAddresses: config.underlayAddresses.length > 0 ? () => [] : io.otherAddresses,
     chooseUnderlay: (advertised, towards) => underlay.choose(datapath, advertised, towards),
     ...{ clusterPort: config.cluster.port, version: VERSION, relayMbit: config.relay.mbit, caddy },
+    doorReport,
     ...(config.kubernetes.config === null ? {} : { whyUnavailable: OF_KUBERNETES }),
     managers: managerPlaces(config),
     etcd,

@@ -97,6 +97,7 @@ export async function startController({ config, log, teardown }: Common, subsyst
     drivers: new DriverRegistry(builtinDrivers(subsystems.underlay)),
     ipam: new IpamRegistry([new EmbeddedIpam(), new NullIpam()], parts.ipamPlugins, subsystems.cluster.pools),
     nameServers: () => hostNameServers(config.resolvConf),
+    door: { listed: config.door.private },
     openNames: new OpenNames(openNamesPath(resolve(config.socket)), systemClock),
     cipher: () => datapath.info().cipher,
     defaultBridge: config.bridge,

@@ -18,6 +18,7 @@ import { KEPT_BODIES } from "./proxies.ts";
 import { INTERRUPTED, LEAVING, LINGER, markerOf } from "./reloads.ts";
 import { answer, type Route, SharedRoutes, UNAVAILABLE } from "./routes.ts";
 import type { DoorSettings } from "./settings.ts";
+import { standInRoutes } from "./stand-ins.ts";
 import { VISIT_LOG } from "./visits.ts";
 
 export const NOTHING_HERE = "No site is configured for this name.";
@@ -71,6 +72,7 @@ export function doorConfig(settings: DoorSettings, version: string): Json {
       LEAVING,
       KEPT_BODIES,
       ...challengeRoutes(challenges),
+      ...standInRoutes(settings.standIns ?? []),
       ...(trust.length > 0 ? clientRoutes(proxies) : []),
       ...(dropsHeaders(version) ? [LOST_SIGNED_HEADER] : []),
       ...(compresses ? [COMPRESSING] : []),

@@ -15,6 +15,7 @@ import { withReserve } from "../base/reserve.ts";
 import { shortId } from "../base/text.ts";
 import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
+import type { LimitedCaller } from "../controller/plan/site-callers.ts";
 import { bareAddress } from "../net/text.ts";
 import { isWorking, processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
@@ -71,6 +72,8 @@ export interface DoorOptions {
   readonly user: User;
   /** The setting `door.private`. */
   readonly listed: readonly string[];
+  /** The stand-in addresses with which containers of any host arrive here. */
+  readonly standIns: () => readonly LimitedCaller[];
   /** Whether the setting `door.trust` lists any. */
   readonly hasProxies: boolean;
   readonly log: Logger;
@@ -175,9 +178,9 @@ export class Door {
 
   /** What the door knows of the containers that may call it. */
   #callerSigns(): Signs {
-    const { controller, listed, hasProxies } = this.#options;
+    const { controller, listed, standIns, hasProxies } = this.#options;
     return new Map([
-      [LIMITED_SIGN, limitedText(controller.doors.limitedCallers(listed))],
+      [LIMITED_SIGN, limitedText([...controller.doors.limitedCallers(listed), ...standIns()])],
       [CONTAINERS_SIGN, containersText(hasProxies ? controller.doors.portCallers() : [])],
     ]);
   }

@@ -36,6 +36,7 @@ import { Door, type DoorOptions, type WantedDoor } from "./door.ts";
 import { CaddyFinder } from "./find-caddy.ts";
 import { Guesses } from "./guesses.ts";
 import { HiddenClients } from "./hidden-clients.ts";
+import { HostReports } from "./host-reports.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clusterHosts, type DoorHostView, issuerOf, lackOfCaddy, loneHost, serviceManagerOf } from "./hosts.ts";
 import { Issuer, needsChallenge } from "./issuer.ts";
@@ -112,6 +113,7 @@ export class Reconciler {
   readonly user: User;
   readonly tlsMembers: TlsMembers;
   readonly reports: Reports;
+  readonly hostReports: HostReports;
   readonly targets: Targets;
   readonly #guesses: Guesses;
   readonly #options: ReconcilerOptions;
@@ -145,6 +147,7 @@ export class Reconciler {
     this.targets = new Targets(options.native);
     this.#guesses = new Guesses(log);
     this.reports = new Reports(options.controller);
+    this.hostReports = new HostReports(options.controller.doors, cluster);
     this.#copies = new KeyCopies(own, cluster.doorRows);
     const issuerFor = (isShared: boolean): Issuer =>
       new Issuer({
@@ -165,6 +168,7 @@ export class Reconciler {
         socket,
         user: this.user,
         listed: config.door.private,
+        standIns: () => (isShared ? this.hostReports.standIns : []),
         hasProxies: config.door.trust.length > 0,
         changed: () => void this.follow(),
       }),
@@ -180,7 +184,13 @@ export class Reconciler {
     void onAbort(this.#ending.signal, onAnyChange(unsettle));
     // Not in the rounds, which may be waiting for that Caddy.
     this.#watchdog = job("door-watchdog", () => Promise.all(this.#sides.map(({ door }) => door.killIfHung())), { everyMs: 2 * ROUND_MS });
-    cluster.doorRows.follow(() => void this.follow());
+    cluster.doorRows.follow(() => {
+      // A container on another host may be waiting for this, and a round for Caddy. That round reports a failure.
+      this.#readReports();
+      orNull(() => this.followAllowlists());
+      void this.follow();
+    });
+    this.#readReports();
     own.onChange = () => void this.follow();
     void this.#followEvents();
   }
@@ -362,6 +372,8 @@ export class Reconciler {
     this.#isInUse = this.#options.controller.doors.isInUse();
     // One more round removes what remains of the last door.
     if (!wasInUse && !this.#isInUse && this.#errors.size === 0) return this.#keepFiles(new Map());
+    this.#readReports();
+    this.hostReports.followLists();
     for (const side of this.#sides) await this.#attempt("service", () => this.#keepService(side), side.isShared);
     void this.#issuerRounds.next();
     this.#askMembers();
@@ -389,7 +401,13 @@ export class Reconciler {
 
   /** Tells this host's doors which containers have an allowlist or published ports. Throws if that fails. */
   followAllowlists(): void {
+    if (this.#options.controller.doors.service(true) !== null) this.hostReports.followLists();
     for (const { door } of this.#sides) door.followAllowlists();
+  }
+
+  #readReports(): void {
+    const { cluster } = this.#options;
+    this.hostReports.read(cluster.self === null ? [] : cluster.nodes());
   }
 
   #keepChallenges({ isShared, door, challenges }: Side): void {

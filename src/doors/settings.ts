@@ -3,6 +3,7 @@ import type { Challenges } from "./challenges.ts";
 import type { Proxies } from "./clients.ts";
 import type { Handshakes } from "./handshakes.ts";
 import type { Sites } from "./sites.ts";
+import type { StandInRange } from "./stand-ins.ts";
 
 export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
@@ -14,6 +15,8 @@ export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosur
   /** The hosts' ports for HTTP and HTTPS. Absent: 80 and 443. */
   readonly ports?: readonly [http: number, https: number];
   readonly proxies: Proxies;
+  /** Absent: no container arrives with a stand-in address. */
+  readonly standIns?: readonly StandInRange[];
   /** The addresses that count as local, or may visit private names: prefixes. */
   readonly near: readonly string[];
   /** Who may visit private names: prefixes. */

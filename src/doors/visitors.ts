@@ -7,6 +7,7 @@ import type { Json } from "../store/store.ts";
 import { hiddenRefusal, isHidden } from "./hidden-clients.ts";
 import { answer, type Route, subroute } from "./routes.ts";
 import { hasSign, signText } from "./signs.ts";
+import { FROM_STAND_IN } from "./stand-ins.ts";
 
 /** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
 const PRIVATE = [
@@ -159,7 +160,12 @@ export const limitedText = (callers: readonly LimitedCaller[]): string =>
 
 const NOT_LISTED = "This site is only for local clients, and your allowlist doesn't have its name. The operator can add it to weft.egress.";
 
-/** One name in an allowlist opens the door's ports, which all sites share. That mustn't open the other sites of the LAN. */
+const LACKS_NAME = '!{http.vars.limited}.contains({http.vars.caller} + "=" + {http.vars.name} + " ")';
+
+/**
+ * One name in an allowlist opens the door's ports, which all sites share. That mustn't open the other sites of the LAN. A stand-in address
+ * always has an allowlist, even if the door hasn't heard of it.
+ */
 export const LIMITED_ROUTE: Route = {
   match: [{ vars: { private: ["true"] } }],
   handle: [
@@ -167,9 +173,8 @@ export const LIMITED_ROUTE: Route = {
     subroute([
       {
         match: [
-          {
-            expression: `{http.vars.limited}.contains({http.vars.caller} + " ") && !{http.vars.limited}.contains({http.vars.caller} + "=" + {http.vars.name} + " ")`,
-          },
+          { expression: `{http.vars.limited}.contains({http.vars.caller} + " ") && ${LACKS_NAME}` },
+          { ...FROM_STAND_IN, expression: LACKS_NAME },
         ],
         handle: [UNLESS_OF_CONTAINER, answer(403, NOT_LISTED)],
       },

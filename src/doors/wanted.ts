@@ -3,6 +3,7 @@ import { join } from "node:path";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
+import { isForLan } from "../controller/plan/own-sites.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
@@ -17,6 +18,7 @@ import { needsChallenge } from "./issuer.ts";
 import type { DomainKinds } from "./kinds.ts";
 import type { DoorSettings } from "./settings.ts";
 import { sitesOf, tunnelNetworks } from "./sites.ts";
+import { standInRanges } from "./stand-ins.ts";
 import { privateVisitors, type Surroundings, trustsLoopback } from "./visitors.ts";
 
 interface Options {
@@ -64,6 +66,8 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
       : null;
   const enclosures = trustsHost ? tunnelNetworks(kinds.servedBy(isShared), controller.doors.allNetworks(), config.door.private) : [];
   const isMoved = hostPort(HTTP_PORT) !== HTTP_PORT || hostPort(HTTPS_PORT) !== HTTPS_PORT;
+  const services = kinds.servedBy(isShared).servicesWithDomains();
+  const hasStandIns = isShared && services.some(({ domains = [] }) => domains.some((one) => isForLan(domains, one)));
   const settings: DoorSettings = {
     ...(trust.length > 0 && { placeholder: await placeholderOf(own) }),
     ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)],
@@ -74,12 +78,13 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
     near: privateVisitors([LOCAL_VISITORS, ...config.door.private], around),
     insiders: privateVisitors(config.door.private, around),
     ...(narrowed && { narrowed }),
+    ...(hasStandIns && { standIns: standInRanges(options.cluster.nodes().map(({ node }) => node)) }),
     hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
     keepsConnections: config.door.keepConnections,
     compresses: config.door.compression,
     accessLogPath: config.door.accessLog && join(config.door.accessLog, `${service.name}.log`),
   };
-  return { ...sites, service, network, hostName: self.name, caddy, services: kinds.servedBy(isShared).servicesWithDomains(), settings };
+  return { ...sites, service, network, hostName: self.name, caddy, services, settings };
 }
 
 function certificatesOf(

@@ -36,6 +36,7 @@ import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
 import { besideRules, isolationChains, otherNetworkSets } from "./other-networks.ts";
 import { parentRules, stationChains, stationSets } from "./parents.ts";
 import { secondPortChains, secondPortSets } from "./second-port.ts";
+import { detourRules, standInMaps, standInRules } from "./stand-ins.ts";
 import { type Collection, chain, collection, collectionLines, outermost, prefixSet, quoted, TABLE } from "./table.ts";
 import type { GatewayMode, NatFamily, NatNetwork, NatPlan, NearRange, Opened, Publication } from "./types.ts";
 
@@ -78,6 +79,7 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...callerSets(plan),
       ...stationSets(plan),
       ...departureMaps(plan),
+      ...standInMaps(plan),
       ...proxySets(plan),
       ...otherNetworkSets(plan),
     ],
@@ -338,7 +340,7 @@ function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
     // and must not take the clients of a container that is still waking.
     ...chain(
       "prerouting",
-      ["ip daddr 127.0.0.0/8 return", "fib daddr type local jump published"],
+      ["ip daddr 127.0.0.0/8 return", "fib daddr type local jump published", ...detourRules(plan)],
       "type nat hook prerouting priority -101",
     ),
     // A strict firewalld would reject the host's own clients, which docker-proxy can serve instead.
@@ -493,6 +495,7 @@ function sourceChains(plan: NatPlan, linux: number): string[] {
               "oifname @transits accept",
             ]
           : []),
+        ...standInRules(plan),
         ...ownSources,
         // Sandboxes on other hosts answer through these, and so do sandboxes here that have another default route.
         ...(own === undefined ? [] : PROTOCOLS.map(([ip, , digit]) => `oifname @shared ${ip} daddr != @returning${digit} masquerade`)),

@@ -149,6 +149,13 @@ export interface Departure {
   readonly as: string;
 }
 
+/** Packets from one address to another, and what one of the two becomes. */
+export interface Rewrite {
+  readonly from: string;
+  readonly to: string;
+  readonly as: string;
+}
+
 /** The address that docker-proxy has for a container, and the container's real one. */
 export interface Stub {
   readonly address: string;
@@ -186,6 +193,10 @@ export interface NatPlan {
   readonly stations?: readonly Station[];
   /** Absent: all sandboxes leave as their networks say. */
   readonly departures?: readonly Departure[];
+  /** New sources for packets to the cluster's front door. Absent: there are none. */
+  readonly standIns?: readonly Rewrite[];
+  /** New destinations for packets to the front door's ports on other hosts. Absent: there are none. */
+  readonly detours?: readonly Rewrite[];
   /** Absent: no such packets arrive. */
   readonly near?: readonly NearRange[];
   /** Absent: no network is shared with other hosts' sandboxes. */

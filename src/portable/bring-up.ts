@@ -100,6 +100,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     diagnostics: () => diagnostics(),
     faults: new ForeignFaults(faults),
     caddy: () => "",
+    doorReport: () => "",
   });
   await cluster.open();
   const keys = await startKeys(startup, store, datapath, underlay, cluster, clusterIo.machine);

@@ -72,6 +72,8 @@ const FULL: NatPlan = {
   unproxied: [PORT4, PORT6],
   stations: [...SAMPLE_PLAN.stations, { parent: "eth0", address: "2001:db8::3" }],
   departures: [...SAMPLE_PLAN.departures, { from: ADDRESS6, as: HOST6 }],
+  standIns: [...SAMPLE_PLAN.standIns, { from: ADDRESS6, to: "fd00:3::9", as: "100::1:1:1" }],
+  detours: [...SAMPLE_PLAN.detours, { from: ADDRESS6, to: PEER6.address, as: "fd00:3::9" }],
   near: [...SAMPLE_PLAN.near, { ...SAMPLE_PLAN.near[0]!, range: "fd00:2:0:0:1::/80" }],
   own: [...SAMPLE_PLAN.own, { address: "fd00:3::2", returns: true }],
   tunnels: [...SAMPLE_PLAN.tunnels, PEER6],

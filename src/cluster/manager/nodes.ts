@@ -11,6 +11,7 @@ import type { RandomBytes } from "../random-id.ts";
 import {
   absentGuard,
   CLUSTER_KEY,
+  DOOR_REPORT_MAX,
   EXPOSED_RING_GUARD,
   GOSSIP_KEYS,
   type InUse,
@@ -301,6 +302,7 @@ function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
     // Others have no other way to a manager, even while it runs a version that doesn't report this.
     ...(before.role === "manager" && before.isRoaming && !knowsSites(facts) ? locationOf(before) : acceptableLocation(facts.location)),
     ...(facts.relays ? { relays: true } : {}),
+    ...(facts.doorReport && facts.doorReport.length <= DOOR_REPORT_MAX ? { doorReport: facts.doorReport } : {}),
     ...(facts.lacksDisk ? { lacksDisk: true } : {}),
     ...(facts.caddy && isWord(facts.caddy) ? { caddy: facts.caddy } : {}),
   };

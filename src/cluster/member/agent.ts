@@ -505,6 +505,7 @@ export class Agent {
       relays: this.relayMbit > 0,
       lacksDisk: Boolean(this.#options.store.warning),
       caddy: this.#options.caddy?.() ?? "",
+      doorReport: this.#options.doorReport?.() ?? "",
       ...(location && { location }),
       ...this.#host?.link(),
     };

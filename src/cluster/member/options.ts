@@ -43,6 +43,8 @@ export interface AgentOptions {
   readonly relayMbit?: number | null;
   /** Returns the version of this host's Caddy; empty if it has none. */
   readonly caddy?: () => string;
+  /** Returns what this host tells the front doors of other hosts; empty if it has nothing new. */
+  readonly doorReport?: () => string;
   /** Absent: this host never doubts that it is the one that wrote its state directory. */
   readonly machine?: Machine;
   /** Reports whether this host has the address. */

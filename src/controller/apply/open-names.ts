@@ -13,10 +13,13 @@ import type { Id, SandboxRecord } from "../../records/records.ts";
 import { belongsTo, nameRules, opensName } from "../plan/allowlists.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { isOwnSite } from "../plan/own-sites.ts";
+import { doorRewrites, leadsToOtherHost } from "../plan/stand-ins.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { endpointOwner, nameOwner, neighboursOwner } from "../state/declared.ts";
 import { featureState } from "../state/features.ts";
+import { HOST_PART } from "../state/inputs.ts";
+import { requireRules } from "./host-rules.ts";
 import { allInUse, excess, OverShare, oldest } from "./name-shares.ts";
 import { settleOwners } from "./settle.ts";
 
@@ -47,11 +50,13 @@ export async function openAddresses(
     ownersOf(context, id, one).some((owner) => !declared.has(owner) || declared.errors.has(owner));
   const missing = looked.filter(isMissing);
   const closed = missing.filter(({ address }) => openNames.find(id, name, address) === undefined);
+  const isNewAtDoor = missing.some(({ address }) => isSite || leadsToOtherHost(context, name, address));
   try {
     // The door must know of the list before the sandbox can reach it.
-    if (isSite && missing.length > 0) context.door.host?.followAllowlists?.();
+    if (isNewAtDoor) context.door.host?.followAllowlists?.();
     await makeRoom(context, sandbox, missing);
     openNames.open(id, looked);
+    if (isNewAtDoor) await prepareDoor(context, sandbox);
     follow(context, id, missing);
     // Another query may be opening some of them.
     await settleOwners(context, new Set(looked.flatMap((one) => ownersOf(context, id, one))));
@@ -65,6 +70,15 @@ export async function openAddresses(
     );
     throw error;
   }
+}
+
+/** Throws unless the sandbox will arrive at the cluster's door with its stand-in address (plan/stand-ins.ts). */
+async function prepareDoor(context: ApplyContext, sandbox: SandboxRecord): Promise<void> {
+  if (doorRewrites(context.forPlan, sandbox).standIns.length === 0) return;
+  context.inputs.due.add(HOST_PART + sandbox.id);
+  await settleOwners(context, new Set([HOST_PART + sandbox.id]));
+  await requireRules(context);
+  await context.door.host?.untilAllowlistsSpread?.();
 }
 
 const ownersOf = ({ state }: Pick<ApplyContext, "state">, sandbox: Id, looked: Pick<LookedUp, "name" | "address">): string[] =>
@@ -203,6 +217,9 @@ async function close(context: ApplyContext, over: readonly OpenAddress[]): Promi
 }
 
 async function withdraw(context: ApplyContext, over: readonly OpenAddress[]): Promise<void> {
-  for (const one of over) follow(context, one.sandbox, [one]);
+  for (const one of over) {
+    follow(context, one.sandbox, [one]);
+    if (leadsToOtherHost(context, one.name, one.address)) context.inputs.due.add(HOST_PART + one.sandbox);
+  }
   await settleOwners(context, new Set(over.flatMap((one) => ownersOf(context, one.sandbox, one))));
 }

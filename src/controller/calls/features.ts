@@ -22,6 +22,7 @@ import { noteRefusedClient, refusedClient } from "../changes/sleep/refused.ts";
 import { backendsBehind } from "../plan/backends.ts";
 import { placedStations } from "../plan/faults.ts";
 import { limitedCallers, portCallers } from "../plan/site-callers.ts";
+import { standInLists } from "../plan/stand-ins.ts";
 import { type Context, sleepWarning } from "../state/context.ts";
 import type { DoorHost, Sleeper } from "../types.ts";
 import { followBandwidths } from "../upkeep/bandwidth.ts";
@@ -80,6 +81,7 @@ export const DOORS = {
   gateways: doorGateways,
   backendsBehind,
   limitedCallers,
+  standInLists,
   portCallers,
   visitingWakers,
   whileHeld,

@@ -47,13 +47,17 @@ import { returningAddresses } from "./return-routes.ts";
 import { secondariesOf } from "./secondary-addresses.ts";
 import { entranceTargets, judgesClients, vipTargets } from "./service-ports.ts";
 import { departuresOf } from "./settings.ts";
+import { type DoorRewrites, doorRewrites, NO_REWRITES } from "./stand-ins.ts";
 import { relayedWakers } from "./wakers.ts";
 
-type PartContext = Pick<PlanContext, "state" | "drivers" | "members" | "openPorts" | "cluster" | "further">;
+type PartContext = Pick<
+  PlanContext,
+  "state" | "drivers" | "members" | "openPorts" | "cluster" | "further" | "attached" | "names" | "openNames" | "door"
+>;
 type RulesContext = Pick<PlanContext, "attached" | "cluster" | "state" | "drivers" | "ranges" | "underlay">;
 
 /** What the plan contains because of one sandbox or service. */
-export interface HostPart {
+export interface HostPart extends DoorRewrites {
   /** By the endpoint's role: the ports of a service lead to its VIP, and those with mode=host to a member. */
   readonly published: readonly Published[];
   readonly own: readonly OwnAddress[];
@@ -96,6 +100,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
           proxied: [],
           confined: [],
           dockerSources: [],
+          ...NO_REWRITES,
         }
       : rulesOfSandbox(context, sandbox)),
   };
@@ -116,6 +121,8 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
   const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
   const proxiedPorts = parts.flatMap((part) => part.proxied);
+  const standIns = parts.flatMap((part) => part.standIns);
+  const detours = parts.flatMap((part) => part.detours);
   const beside = parts.flatMap((part) => part.beside);
   const confined = parts.flatMap((part) => part.confined);
   const dockerSources = new Map(parts.flatMap((part) => part.dockerSources).map((one) => [`${one.interfaceName} ${one.address}`, one]));
@@ -137,6 +144,8 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(judging.size === 0 ? {} : { judging: [...judging], hostAddresses: hostAddresses(context, all) }),
     ...(stations.length === 0 ? {} : { stations }),
     ...(departures.length === 0 ? {} : { departures }),
+    ...(standIns.length === 0 ? {} : { standIns }),
+    ...(detours.length === 0 ? {} : { detours }),
     ...(stubs.length === 0 ? {} : { stubs }),
     ...(unproxied.length === 0 ? {} : { unproxied }),
     ...(proxiedPorts.length === 0 ? {} : { proxied: proxiedPorts }),
@@ -193,6 +202,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
         : [];
     }),
     departures: departuresOf(context, sandbox, endpoints),
+    ...doorRewrites(context, sandbox),
     stubs: stubsOf(context, sandbox),
     beside: besideTargets(context, sandbox),
     confined: confinedPorts(context, sandbox),

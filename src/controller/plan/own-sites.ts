@@ -4,7 +4,7 @@
 //   an allowlist needs only the name it opens the door's ports, and those that the site's service publishes
 //
 // All sites share the door's ports, so the door keeps a sandbox with an allowlist from the other private sites (src/doors/visitors.ts). The
-// cluster's door can't, because it sees the host's address. There, a public site's name opens nothing while there are private sites.
+// cluster's door recognises it by a stand-in address (stand-ins.ts).
 
 import { IS_ROOTLESS } from "../../base/platform.ts";
 import { covering, type Domain, isPrivateName, restrictedBy } from "../../net/domain.ts";
@@ -18,7 +18,7 @@ import { viewEndpoints } from "./endpoints.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers" | "attached">;
 
-const servicesAt = ({ state }: Records, name: string): ServiceRecord[] =>
+export const servicesAt = ({ state }: Pick<Records, "state">, name: string): ServiceRecord[] =>
   [...state.services.values()].filter(({ domains }) => domains !== undefined && covering(domains, name).length > 0);
 
 export const isForLan = (domains: readonly Domain[], domain: Domain): boolean =>
@@ -40,9 +40,6 @@ export function portsOfSite(context: Records, name: string): readonly PublishedP
   const { state } = context;
   const [door, services] = [doorServices(context).at(-1), servicesAt(context, name)];
   if (door === undefined || services.length === 0) return [];
-  const isPrivate = services.some(({ domains }) => covering(domains!, name).some((one) => isForLan(domains!, one)));
-  const hasPrivate = (): boolean => [...state.services.values()].some(({ domains = [] }) => domains.some((one) => isForLan(domains, one)));
-  if (door.cluster && !isPrivate && hasPrivate()) return [];
   return [door, ...services, ...services.flatMap(({ id }) => state.membersOfService(id))].flatMap(({ ports }) => ports);
 }
 

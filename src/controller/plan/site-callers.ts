@@ -6,12 +6,12 @@ import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { type Allowed, allowedFor } from "../../policy/words.ts";
 import { HTTPS_PORT, hasDomains } from "../../records/domains.ts";
 import { isAtLoopback, isDoor } from "../../records/doors.ts";
-import type { Id, PublishedPort, SandboxRecord } from "../../records/records.ts";
+import type { Id, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { isLimited, listsOf } from "./allowlists.ts";
 import { doorServices } from "./door-ports.ts";
 import { viewEndpoints } from "./endpoints.ts";
-import { gatewaysOf, isForLan, portsOfSite } from "./own-sites.ts";
+import { gatewaysOf, isForLan } from "./own-sites.ts";
 import { closingPolicies } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers" | "attached">;
@@ -34,8 +34,7 @@ export function siteAddresses(context: Records, id: Id, names: ReadonlySet<strin
   const here = [...state.services.values()]
     .filter((service) => addresses.length > 0 && (!service.cluster || state.membersOfService(service.id).length > 0))
     .flatMap(({ domains = [] }) => domains.filter(({ name, path }) => path === "" && names.has(name)));
-  const reachable = isLimited(context, sandbox) ? here.filter(({ name }) => portsOfSite(context, name).length > 0) : here;
-  return new Map(reachable.map(({ name }) => [name, addresses]));
+  return new Map(here.map(({ name }) => [name, addresses]));
 }
 
 export interface LimitedCaller {
@@ -49,16 +48,33 @@ export interface LimitedCaller {
  * the setting `door.private`, may exempt them.
  */
 export function limitedCallers(context: Records & Pick<PlanContext, "names">, listed: readonly string[]): LimitedCaller[] {
+  return callersAmong(context, context.state.sandboxes.values(), [...context.state.services.values()], listed);
+}
+
+/** Reports whether the sandbox has an egress allowlist, or is on a network with policies. */
+export function mayBeLimited(context: Pick<Records, "state" | "drivers">, sandbox: SandboxRecord): boolean {
+  const { state } = context;
+  if (isDoor(sandbox)) return false;
+  return (
+    isLimited(context, sandbox) ||
+    state.endpointsOfSandbox(sandbox.id).some(({ networkId }) => state.networks.get(networkId)?.policies?.length)
+  );
+}
+
+/** The same for some sandboxes, and the sites of some services. */
+export function callersAmong(
+  context: Records & Pick<PlanContext, "names">,
+  sandboxes: Iterable<SandboxRecord>,
+  services: readonly ServiceRecord[],
+  listed: readonly string[],
+): LimitedCaller[] {
   const { state, attached } = context;
   const prefixes = listed.flatMap((word) => tryParsePrefix(word.includes("/") ? word : `${word}/${isIpv6(word) ? 128 : 32}`) ?? []);
-  const sites = [...state.services.values()].flatMap(({ id, domains = [] }) => {
+  const sites = services.flatMap(({ id, domains = [] }) => {
     const names = domains.flatMap((one) => (isForLan(domains, one) ? one.name : []));
     return names.length === 0 ? [] : { names, networks: state.endpointsOfService(id).map(({ networkId }) => networkId) };
   });
-  const beside = new Set(
-    [...state.services.values()].filter(hasDomains).flatMap(({ id }) => state.endpointsOfService(id).map(({ networkId }) => networkId)),
-  );
-  const hasPolicies = [...beside].some((id) => state.networks.get(id)?.policies?.length);
+  const beside = new Set(services.filter(hasDomains).flatMap(({ id }) => state.endpointsOfService(id).map(({ networkId }) => networkId)));
   const callersOf = (sandbox: SandboxRecord): LimitedCaller[] => {
     const views = viewEndpoints(context, sandbox);
     const ofHost = (context.names.extraHosts?.(sandbox) ?? []).filter(({ address }) => attached.addresses.includes(address));
@@ -84,9 +100,7 @@ export function limitedCallers(context: Records & Pick<PlanContext, "names">, li
       return addresses.flatMap((address) => (exempt.some((one) => containsAddress(one, parseAddress(address))) ? [] : { address, names }));
     });
   };
-  return sites.length === 0
-    ? []
-    : [...state.sandboxes.values()].filter((one) => !isDoor(one) && (hasPolicies || isLimited(context, one))).flatMap(callersOf);
+  return sites.length === 0 ? [] : [...sandboxes].filter((one) => mayBeLimited(context, one)).flatMap(callersOf);
 }
 
 export interface PortCaller {

@@ -89,6 +89,8 @@ export interface ControllerOptions extends HasRights {
   readonly underlay: Underlay;
   /** Addresses of the DNS servers that the host itself asks. */
   readonly nameServers?: () => readonly string[];
+  /** `listed`: the setting `door.private`, whose addresses allowlists don't keep from private sites. */
+  readonly door?: { readonly listed: readonly string[] };
   /** The keys of peers. Absent: no peer has keys, so encrypted networks have no peers. */
   readonly keys?: KeyService;
   /** Faults between sandboxes. Absent: there are never any. */
@@ -212,7 +214,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
 /** The dependencies for applying records to the host and the engine. The records themselves aren't changed. */
 export interface ApplyContext extends ViewContext {
   /** Null: the daemon is starting, or has no front door. */
-  readonly door: { host: DoorHost | null };
+  readonly door: { host: DoorHost | null; readonly listed: readonly string[] };
   readonly datapath: ControllerOptions["datapath"];
   readonly namespaces: NetworkNamespaces;
   readonly names: NameService;
@@ -243,7 +245,8 @@ export interface ApplyContext extends ViewContext {
 }
 
 /** What changes need in addition: the store, and addresses. */
-export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Omit<ControllerOptions, "cipher" | "healthProbe"> {
+export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Omit<ControllerOptions, "cipher" | "healthProbe" | "door"> {
+  readonly door: ApplyContext["door"];
   readonly state: State;
   readonly pending: PendingIds;
   readonly running: RunningPrograms;
@@ -299,7 +302,7 @@ export function createContext(
     openNames,
     overShare: new OverShare(),
     sleepers: new Map(),
-    door: { host: null },
+    door: { host: null, listed: options.door?.listed ?? [] },
     warnings: new HeldWarnings(),
     keyPartners: new Set(),
     host: {

@@ -66,5 +66,7 @@ export interface PlanContext extends HasRights {
   };
   readonly declared: Pick<DeclaredOwners, "isMissing">;
   /** Each address of a name has an owner of its own, which is computed whenever that entry changes (apply/open-names.ts). */
-  readonly openNames: Pick<OpenNames, "find">;
+  readonly openNames: Pick<OpenNames, "find" | "of">;
+  /** `listed`: the setting `door.private`. */
+  readonly door?: { readonly listed: readonly string[] };
 }

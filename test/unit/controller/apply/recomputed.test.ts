@@ -87,7 +87,7 @@ it("a change recomputes only the owners that it concerns", { timeout: 120_000 },
     a name is looked up: 2, 2
     a member fails its check here: 2, 2
     a member's weight changes there: 3, 3
-    a service is created: 9, 9
+    a service is created: 10, 10
     a network is created: 5, 5
     a policy closes one sandbox: 21, 21
     a host claims a range: 1, 1
@@ -103,6 +103,6 @@ it("a change recomputes only the owners that it concerns", { timeout: 120_000 },
     this host gets an address: 8, 8
     the audit finds nothing: 0, 0
     the round of each minute: 7, 14
-    this host's MTU changes: 18, 45"
+    this host's MTU changes: 17, 44"
   `);
 });

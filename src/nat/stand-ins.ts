@@ -1,0 +1,37 @@
+// How containers with an allowlist reach the cluster's front door, which must tell them from the host (src/net/stand-ins.ts).
+//
+//   detours    prerouting: a domain of the cluster may resolve to another host, where the container would arrive with this host's
+//              address. It goes to the door's VIP on this host instead
+//   standins   postrouting: gives the container its stand-in address on the way to that VIP
+import { isIpv6 } from "../net/text.ts";
+import { type Collection, collection } from "./table.ts";
+import type { NatPlan, Rewrite } from "./types.ts";
+
+type Plan = Pick<NatPlan, "standIns" | "detours">;
+
+function maps(name: string, all: readonly Rewrite[] | undefined): Collection[] {
+  if (all === undefined) return [];
+  return [4, 6].map((digit) => {
+    const ofFamily = all.filter(({ from }) => isIpv6(from) === (digit === 6));
+    // The record of a container that has ended may still have the address.
+    const byKey = new Map(ofFamily.map(({ from, to, as }) => [`${from} . ${to}`, as]));
+    const type = `ipv${digit}_addr`;
+    const elements = Array.from(byKey, ([key, as]) => `${key} : ${as}`);
+    return collection("map", `${name}${digit}`, `${type} . ${type} : ${type}`, elements);
+  });
+}
+
+export const standInMaps = ({ standIns, detours }: Plan): Collection[] => [...maps("standins", standIns), ...maps("detours", detours)];
+
+/** For the prerouting hook. */
+export function detourRules({ detours }: Plan): string[] {
+  if (detours === undefined) return [];
+  const toDoor = "iifname @bridges meta l4proto { 6, 17 } th dport { 80, 443 }";
+  return [`${toDoor} dnat ip to ip saddr . ip daddr map @detours4`, `${toDoor} dnat ip6 to ip6 saddr . ip6 daddr map @detours6`];
+}
+
+/** For the postrouting hook, before the rules that give the host's address. */
+export function standInRules({ standIns }: Plan): string[] {
+  if (standIns === undefined) return [];
+  return ["snat ip to ip saddr . ip daddr map @standins4", "snat ip6 to ip6 saddr . ip6 daddr map @standins6"];
+}

@@ -1,0 +1,31 @@
+// The addresses with which containers with an allowlist arrive at the cluster's front door.
+//
+// Other hosts have the same private subnets, so a container can't keep its own address there. The host's address would make it a local
+// visitor of all private sites. So it gets a *stand-in*: a reserved address that says which host it is on, and which private names it may
+// visit. A door that doesn't know the address, as one of an earlier version, takes it for a stranger's.
+import { createHash } from "node:crypto";
+import { type Family, formatAddress } from "./address.ts";
+import { formatPrefix, parsePrefix } from "./prefix.ts";
+
+/** Parts of the reserved blocks that roaming-address.ts doesn't reach. */
+export const STAND_IN_BLOCKS: Readonly<Record<Family, string>> = { 4: "248.0.0.0/5", 6: "100::1:0:0/101" };
+
+const HOSTS_MAX = 2 ** 11;
+const LIST_BITS = 16;
+
+/** `host`: its number in the cluster. */
+function firstOf(host: number, family: Family): bigint {
+  return parsePrefix(STAND_IN_BLOCKS[family]).value + (BigInt(host % HOSTS_MAX) << BigInt(LIST_BITS));
+}
+
+/** The prefix that has all of a host's stand-ins. */
+export function standInsOfHost(host: number, family: Family): string {
+  return formatPrefix({ family, value: firstOf(host, family), length: (family === 4 ? 32 : 128) - LIST_BITS });
+}
+
+/** A list without private names never shares its address with one that has some. */
+export function standInAddress(host: number, names: readonly string[], family: Family): string {
+  const digest = createHash("sha256").update(names.toSorted().join(" ")).digest();
+  const list = names.length === 0 ? 1 : 2 + (digest.readUInt32BE() % (2 ** LIST_BITS - 3));
+  return formatAddress({ family, value: firstOf(host, family) + BigInt(list) });
+}
