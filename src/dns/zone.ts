@@ -2,6 +2,7 @@
 // its members, so a lost event can't leave a stale name.
 //
 //   member of network `web`: sandbox api, alias db, id 3f2a..., hostname h   answers to api, db, 3f2a..., h and each with .web
+//   the same, as a container of a Compose project                            tasks.db too, which local replicas don't hide from others
 //   service shop on it, with a VIP                                           the VIP answers to shop, and its members to tasks.shop
 //   its members sleep, and all have the alias db                             the VIP answers to db too, so that a client can wake them
 //   the same with a laptop among the members                                 likewise, so that the laptop gets those clients
@@ -89,6 +90,14 @@ function memberNames({ endpoint, sandbox }: Member): string[] {
   return [...new Set([endpoint.name, ...endpoint.aliases, sandbox.id.slice(0, SHORT_ID_DIGITS), sandbox.hostname])];
 }
 
+/** As in Swarm, this name lists the replicas on all hosts. */
+export const tasksOf = (name: string): string => `tasks.${name}`;
+
+/** Only for the aliases of Compose containers. Docker's own resolver has no such names. */
+function taskNames({ endpoint, project }: Member): string[] {
+  return project === undefined ? [] : endpoint.aliases.filter((alias) => alias !== endpoint.name).map(tasksOf);
+}
+
 const bytesOf = (address: string | null): Uint8Array | null => (address === null ? null : addressBytes(parseAddress(bareAddress(address))));
 
 /** A host outside the networks, with at most one address of each family. */
@@ -127,7 +136,7 @@ export function networkNames(
       ...(member.project !== undefined && { project: member.project }),
     };
     if (distance > 0 || hasEnded) places.set(host, { distance, hasEnded });
-    for (const name of new Set(memberNames(member).map((one) => one.toLowerCase()))) {
+    for (const name of new Set([...memberNames(member), ...taskNames(member)].map((one) => one.toLowerCase()))) {
       const others = hosts.get(name);
       if (others === undefined) hosts.set(name, [host]);
       else others.push(host);
@@ -232,7 +241,7 @@ function addService(
   const members = found.length === 0 ? [{ ...vip, ipv4: null, ipv6: null }] : found;
   for (const name of [service.name, ...service.aliases].map((one) => one.toLowerCase())) {
     hosts.set(name, service.mode === "vip" ? [vip] : members);
-    hosts.set(`tasks.${name}`, members);
+    hosts.set(tasksOf(name), members);
   }
   for (const address of [vip.ipv4, vip.ipv6]) if (address !== null) addresses.set(addressKey(address), vip);
 }
