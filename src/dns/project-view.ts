@@ -13,7 +13,7 @@
 import { memo } from "../base/memo.ts";
 import type { EngineView } from "../records/engine-names.ts";
 import type { NetworkRecord } from "../records/records.ts";
-import { type Host, type Member, type NamedService, type NetworkNames, networkNames, type Zone } from "./zone.ts";
+import { type Host, type Member, type NamedService, type NetworkNames, networkNames, tasksOf, type Zone } from "./zone.ts";
 
 /** A project's part of a network. */
 export interface ProjectZone extends Zone {
@@ -83,8 +83,11 @@ export interface ProjectParts {
   readonly withheld?: ReadonlySet<string>;
 }
 
+const taskNamesOf = memo((names: ReadonlySet<string>): ReadonlySet<string> => new Set([...names].map(tasksOf)));
+
 export function projectNames({ project, services, zones, own, linkAliases, withheld = new Set() }: ProjectParts): ProjectNames {
-  const sets = [services, withheld, ...own.map(({ declared }) => declared)];
+  const plain = [services, withheld, ...own.map(({ declared }) => declared)];
+  const sets = [...plain, ...plain.map(taskNamesOf)];
   const isDeclared = (name: string): boolean =>
     sets.some((set) => set.has(name)) && !linkAliases.some((alias) => alias.toLowerCase() === name);
   const hostsIn = (some: readonly Zone[], name: string): Host[] => some.flatMap(({ hosts }) => hosts.get(name) ?? []);

@@ -79,6 +79,17 @@ it("answers with this host's replicas while one runs, and with all hosts' for ta
   expect(ask(web, "api", stopped)).toBe(far.address);
 });
 
+it("answers tasks.NAME with the project's own replicas on all hosts, also without a service", async () => {
+  const near = await start(a, "shop/exporter", "shared");
+  const far = await start(b, "shop/exporter", "shared");
+  await start(b, "blog/exporter", "shared");
+  const neighbours = [{ ...near, hostname: "h", aliases: ["exporter"], ipv4: `${near.address}/24`, ipv6: null, project: "shop" }];
+  const dns = { servers: [], search: [], options: [] };
+  const engine = { networks: [{ name: "shared", neighbours, links: [] }], dns, hasOtherEgress: false };
+  expect(ask(web, "exporter", engine)).toBe(near.address);
+  expect(ask(web, "tasks.exporter", engine)).toBe([near.address, far.address].sort().join());
+});
+
 it("denies a name of the project that the client can't reach, unless it names the network", async () => {
   const other = await start(a, "blog/db", "shared");
   const own = await start(b, "shop/db", "back");
