@@ -85,8 +85,7 @@ export function folded(all: readonly Shown[], names: Names): Shown[] {
 }
 
 async function askHost({ id, place, identity, isAway }: CalledHost): Promise<readonly Message[]> {
-  if (place === null) throw new WeftError("UNAVAILABLE", "it is behind NAT, or accepts no connections");
-  if (isAway) throw new WeftError("UNAVAILABLE", "it is down, or this host can't reach it");
+  if (isAway || place === null) throw new WeftError("UNAVAILABLE", "it is down, or this host can't reach it");
   // Hosts outside a cluster don't have to load it.
   const peer = (await import("./hosts/client.ts")).connectPeer(place, identity, { node: id });
   return await peer.diagnostics().finally(() => peer.close());
@@ -94,9 +93,13 @@ async function askHost({ id, place, identity, isAway }: CalledHost): Promise<rea
 
 /** The diagnostics of all hosts. One that several hosts report is listed once. `own`: this host's. */
 export async function ofCluster(hosts: readonly CalledHost[], own: readonly Message[], names: Names, ask = askHost): Promise<Message[]> {
-  const unasked = ({ name, isShortLived }: CalledHost, error: Error): Shown[] => {
+  const unasked = ({ name, isShortLived, place, isAway }: CalledHost, error: Error): Shown[] => {
     if (isShortLived) return [];
     const advice = remedy`run ${command("weft status")} there`;
+    if (place === null && !isAway)
+      return [
+        show(diagnostic("host-behind-nat", name)`host ${name} is up, but behind NAT, so its warnings aren't listed: ${advice}`, names),
+      ];
     return [show(diagnostic("host-unasked", name)`its warnings are unknown: ${error}; ${advice}`, names)];
   };
   const answers = await Promise.all(hosts.map((host) => (host.isSelf ? own : ask(host).catch((error: Error) => unasked(host, error)))));

@@ -82,6 +82,18 @@ it("an object whose warnings can't be computed has a diagnostic instead, until i
   }
 });
 
+it("only notes that a host behind NAT can't be asked, unless it is down", async () => {
+  let host = { name: "home", isSelf: false, place: null, isAway: true } as CalledHost;
+  const read = async (): Promise<Shown[]> => (await ofCluster([host], [], NAMES)) as Shown[];
+  expect(await read()).toMatchObject([{ code: "host-unasked", severity: "warning" }]);
+  host = { ...host, isAway: false };
+  expect(await read()).toMatchObject([{ code: "host-behind-nat", severity: "note" }]);
+  const { steps } = await expectRemedy("host-behind-nat", read, () => {
+    host = { ...host, isSelf: true };
+  });
+  expect(steps[0]!.text).toBe("weft status");
+});
+
 it("lists once what several hosts report, and names a host that doesn't answer until it does", async () => {
   const hosts = ["a", "b", "c"].map((name) => ({ name, isSelf: name === "a" }) as CalledHost);
   const own = [show(failing("it fails"), NAMES)];
