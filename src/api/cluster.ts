@@ -216,7 +216,7 @@ function hostHandlers(
 
 export function clusterHandlers(
   cluster: ClusterAdmin,
-  doors: Pick<DoorAdmin, "warningsAboutHost">,
+  doors: Pick<DoorAdmin, "warningsAboutHost" | "aroundJoin">,
   ofHost: () => readonly Diagnostic[],
 ): AllHandlers["cluster"] {
   const status = (): ClusterStatusResponse => clusterStatusMessage(cluster.status());
@@ -240,7 +240,7 @@ export function clusterHandlers(
       if (managers.length === 0) throw invalidArgument("no manager address: specify at least one, such as 192.0.2.1:7946");
       const request = { token: token.trim(), managers, isRoaming, ...advertising };
       const existed = ifMissing && hasJoined(cluster, request);
-      const warnings = existed ? [] : await cluster.join(request);
+      const warnings = existed ? [] : await doors.aroundJoin(() => cluster.join(request));
       await cluster.readFirewall?.();
       const joined = status();
       const ofProjects = ofHost().flatMap(({ code, phrase }) =>

@@ -14,9 +14,11 @@ import { type Route, subroute } from "./routes.ts";
 export interface Challenges {
   readonly thumbprint: string;
   readonly names: readonly string[];
+  /** Set if these names are another account's. The door then only answers this one's own checks and orders (accounts.ts). */
+  readonly isGuest?: true;
 }
 
-/** How the tokens of checks begin. */
+/** How the tokens of checks begin. The account's thumbprint follows, except with issuers of earlier versions. */
 export const CHECK = "weft-check-";
 /** The key authorization that a door shows by TLS while there is no order. */
 export const checkAuthorization = (thumbprint: string): string => `${CHECK}tls.${thumbprint}`;
@@ -29,9 +31,12 @@ export const CHALLENGE_FOLDERS = [ANSWERING, TOKENS];
 /** Caddy's `automation`. It only names the folder of the challenges: a door manages no certificate, so it never calls this issuer. */
 export const CHALLENGE_AUTOMATION: Json = { policies: [{ issuers: [{ module: "acme", ca: `https://${ISSUER}` }] }] };
 
-function challengeRoute({ thumbprint, names }: Challenges): Route {
-  const isCheck = { path: [`/.well-known/acme-challenge/${CHECK}*`] };
-  const isOrdered = { file: { root: `${FOLDER}/${ANSWERING}`, try_files: ["/{http.request.host}"] } };
+/** The file that says that a guest orders the name. */
+export const guestFile = (thumbprint: string, name: string): string => `${ANSWERING}/${thumbprint}.${name}`;
+
+function challengeRoute({ thumbprint, names, isGuest }: Challenges): Route {
+  const isCheck = { path: [`/.well-known/acme-challenge/${CHECK}${isGuest ? thumbprint : ""}*`] };
+  const isOrdered = { file: { root: `${FOLDER}/${ANSWERING}`, try_files: [`/${isGuest ? `${thumbprint}.` : ""}{http.request.host}`] } };
   const answer = { handler: "static_response", status_code: 200, body: `{http.regexp.token.1}.${thumbprint}` };
   return {
     match: [{ path_regexp: { name: "token", pattern: "^/\\.well-known/acme-challenge/([A-Za-z0-9_-]+)$" } }],

@@ -15,7 +15,7 @@ import { someOf } from "../base/text.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { Dialled, DomainPorts, DoorHost } from "../controller/types.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../diagnostics/diagnostic.ts";
-import { checkDomainName, covers, isPrivateName } from "../net/domain.ts";
+import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domain.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { permits } from "../trust/site-authority.ts";
@@ -138,7 +138,7 @@ export class Doors implements DoorHost {
   list(): DomainView[] {
     const kinds = this.reconciler.kinds();
     // On a worker with its own door, the cluster's domains have that door's certificates.
-    const isBeside = kinds.has(false) && !kinds.hasKeys;
+    const { isBeside } = kinds;
     const views = [true, false].flatMap((isShared) => {
       const services = this.#options.controller.doors.servicesWithDomains().filter(({ cluster }) => (cluster && !isBeside) === isShared);
       return services.length === 0 ? [] : this.#view(services, isShared);
@@ -160,6 +160,8 @@ export class Doors implements DoorHost {
     const lack = lackOfCaddy(hosts);
     const hasIssuer = issuerOf(hosts) !== undefined && (!isShared || cluster.isConnected);
     const starting = `no front door is serving yet: see \`weft service ps ${door?.name ?? DOOR}\``;
+    // The certificates' problems say where DNS leads.
+    const whyClosed = !isShared && reconciler.ownDoorAwaits === "dns" ? null : starting;
     return viewDomains({
       ...{ services, certificates: reconciler.certificates(isShared), zones: this.#zones(isShared), nowMs: Date.now() },
       whyClosed: (service, domain) =>
@@ -168,7 +170,7 @@ export class Doors implements DoorHost {
       whyUnchecked: (service, port) => reconciler.reports.whyUnchecked(service, port),
       whyNoDoor: isServed
         ? (controller.doors.firewall() ?? (isShared ? reconciler.reports.firewallElsewhere() : null))
-        : (textOf(lack ?? reconciler.errors[0] ?? (isShared ? this.#whyApart() : null)) ?? starting),
+        : (textOf(lack ?? reconciler.errors[0] ?? (isShared ? this.#whyApart() : null)) ?? whyClosed),
       whyNoIssuer: hasIssuer ? null : (textOf(lack) ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
   }
@@ -384,9 +386,28 @@ export class Doors implements DoorHost {
       ...reconciler.logWarnings(),
       ...outdatedDoors(hosts, controller.doors.servicesWithDomains()),
       ...this.#refusingHosts(),
+      this.#lackOfKeys(),
       ...domainWarnings(domains),
       ...reconciler.fileProblems,
     ].filter((one) => one !== null);
+  }
+
+  /** Names the sites with containers here that this host's own door can't serve as other hosts do. Their visitors may never come here. */
+  #lackOfKeys(): Diagnostic | null {
+    const { reconciler } = this;
+    const kinds = reconciler.kinds();
+    if (!kinds.isBeside) return null;
+    const rows = reconciler.certificates(false);
+    const isAffected = (name: string): boolean =>
+      isPrivateName(name)
+        ? !kinds.isBrought(name)
+        : rows.forName(name) === undefined && (isWildcard(name) || rows.orderOf(name).problem !== null);
+    const names = [...reconciler.namesWithoutKeys()].filter(isAffected);
+    if (names.length === 0) return null;
+    const host = reconciler.hosts(true).find(({ isSelf }) => isSelf)?.name ?? "HOST";
+    const advice = remedy`if visitors come to this host, run ${command(`weft node update --door on ${host}`)} on a manager`;
+    const note = diagnostic("door-lacks-keys");
+    return note`this host's own front door has no certificate for ${someOf(names)}, or one from another CA than the cluster's: ${advice}`;
   }
 
   /** This host's own door sees the containers' addresses, and needs no other host to judge them. */
@@ -413,6 +434,17 @@ export class Doors implements DoorHost {
     if (!(await this.#isUnvisited([...new Set(names)], this.reconciler.hosts(true)))) return all;
     const note = diagnostic("door-ports-unused")`a firewall closes the front door's ports on this host, but no domain leads here`;
     return [...all.filter((one) => !blocked.includes(one)), note];
+  }
+
+  /** Runs `join`, and returns its warnings with what it changes for this host's domains. */
+  async aroundJoin(join: () => Promise<readonly string[]>): Promise<string[]> {
+    const { cluster } = this.#options;
+    const { brought } = this.reconciler;
+    // A member's request is refused, and mustn't change what it has brought.
+    if (cluster.self === null) await brought.note();
+    const warnings = await join();
+    const self = cluster.nodes().find(({ isSelf }) => isSelf)?.node;
+    return [...warnings, ...(self === undefined ? [] : brought.afterJoin(self))];
   }
 
   /** What an administrator should know after changing a host. `after`: null if it was removed. */
@@ -445,4 +477,5 @@ export type DoorAdmin = Pick<
   | "authority"
   | "warnings"
   | "warningsAboutHost"
+  | "aroundJoin"
 > & { readonly reconciler: Pick<Reconciler, "follow" | "visitors"> };

@@ -1,9 +1,11 @@
 // What each host tells the front doors of the others, as a text in its row that managers only store:
 //
-//   lists     the sets of private names that its containers' allowlists have. Doors derive the stand-in addresses from them
-//   account   the ACME account of a worker's own door, whose challenges they answer (accounts.ts)
+//   lists        the sets of private names that its containers' allowlists have. Doors derive the stand-in addresses from them
+//   hasOwnDoor   whether its ports lead to its own door, which must learn of an order before the authority calls
+//   account      the ACME account of a worker's own door, whose challenges they answer (accounts.ts)
 //
 // A list grants nothing that the host lacks, because its own address counts as local.
+import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
 import { orNull } from "../base/errors.ts";
@@ -22,6 +24,7 @@ const LISTS_KEPT = 32;
 const names = z.array(z.string().regex(/^[\w*.-]+$/));
 const report = z.object({
   lists: z.array(names),
+  hasOwnDoor: z.boolean().optional(),
   account: z.object({ thumbprint: z.string().regex(/^[\w-]{43}$/), names, ordering: names }).optional(),
 });
 export type HostReport = z.infer<typeof report>;
@@ -62,6 +65,16 @@ export class HostReports {
     this.#cluster = cluster;
   }
 
+  /** Whether `read` has found this host's row. */
+  get isRead(): boolean {
+    return this.#self !== undefined;
+  }
+
+  /** The other hosts that have reported anything. */
+  get others(): readonly NodeRow[] {
+    return this.#others;
+  }
+
   /** The stand-in addresses of all hosts, with the names that each may visit. */
   get standIns(): readonly LimitedCaller[] {
     const own = this.#self === undefined ? [] : [{ number: this.#self.number, lists: this.#own.lists }];
@@ -93,9 +106,10 @@ export class HostReports {
     this.#publish(JSON.stringify(all).length > DOOR_REPORT_MAX ? { ...this.#own, lists: current } : all);
   }
 
-  /** Undefined: this host orders no certificates for the cluster's names. */
-  followAccount(account: ReportedAccount | undefined): void {
-    if (this.#self !== undefined && JSON.stringify(account) !== JSON.stringify(this.#own.account)) this.#publish({ ...this.#own, account });
+  /** `account`: undefined if this host orders no certificates for the cluster's names. */
+  followOwnDoor(hasOwnDoor: boolean, account: ReportedAccount | undefined): void {
+    const isSame = hasOwnDoor === (this.#own.hasOwnDoor ?? false) && isDeepStrictEqual(account, this.#own.account);
+    if (this.#self !== undefined && !isSame) this.#publish({ ...this.#own, hasOwnDoor, account });
   }
 
   /** Resolves when a manager has this host's report, or won't get it soon. */

@@ -11,6 +11,7 @@ import { isPrivateName } from "../net/domain.ts";
 import { mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { isUsable, NEEDED } from "./caddy.ts";
+import { reportOf } from "./host-reports.ts";
 import type { KnownHost } from "./reach.ts";
 
 export interface DoorHostView extends KnownHost {
@@ -23,6 +24,8 @@ export interface DoorHostView extends KnownHost {
   readonly hasChallenges: boolean;
   /** Set if its version of Weft takes the visitors of some proxies for local. */
   readonly admitsHidden?: boolean;
+  /** Set if it has a door of its own that answers the challenges of the cluster's names. */
+  readonly hasOwnDoor?: boolean;
   /** The version of its Caddy. Undefined: it has none. */
   readonly caddy: string | undefined;
   /** Why installing one wouldn't help, such as a wrong `door.caddy`. Only known of this host. */
@@ -41,6 +44,7 @@ export function clusterHosts(nodes: readonly NodeView[], caddy: string | undefin
       ...{ isManager: node.role === "manager", mayBeDoor: mayBeDoor(node), isAble: isSelf || (node.features?.includes(DOORS) ?? false) },
       hasChallenges: isSelf || (node.features?.includes(CHALLENGES) ?? false),
       admitsHidden: !isSelf && !node.features?.includes(KNOWN_CLIENTS),
+      hasOwnDoor: reportOf(node).hasOwnDoor === true,
       caddy: isSelf ? caddy : node.caddy,
       ...(node.public && { public: { address: node.public.address, name: node.public.name, isNear: isNear(node) } }),
     }));

@@ -8,7 +8,8 @@
 // its interface in the host's firewall while the cluster's domains come and go.
 //
 // The own door shows the cluster's certificates if the host may have their keys. Otherwise it gets its own for the cluster's names, which
-// succeeds if DNS leads to this host.
+// succeeds if DNS leads to this host, or the site has containers here (accounts.ts). It also stays for the sites that the host brought
+// into the cluster (brought.ts).
 import { command, type Phrase, remedy, say } from "../base/phrase.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { ServiceAddress } from "../controller/types.ts";
@@ -17,10 +18,11 @@ import { loginsOf } from "../records/domains.ts";
 import { subnetsOverlap } from "../records/project-networks.ts";
 import { shownNetworkName, shownServiceName } from "../records/projects.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
+import { type BroughtNames, NOTHING_BROUGHT } from "./brought.ts";
 import type { Services } from "./sites.ts";
 import type { DomainView } from "./states.ts";
 
-type Source = Services & Pick<CnmController["doors"], "network">;
+type Source = Services & Pick<CnmController["doors"], "network" | "service">;
 
 const namesOf = (services: readonly ServiceRecord[]): string[] => services.flatMap(({ domains = [] }) => domains.map(({ name }) => name));
 
@@ -32,19 +34,36 @@ export class DomainKinds {
   readonly own: readonly ServiceRecord[];
   readonly #shared: readonly ServiceRecord[];
   readonly #source: Source;
+  readonly #brought: BroughtNames;
   #ownNetworks: readonly NetworkRecord[] | undefined;
 
-  constructor(source: Source, hasKeys: boolean) {
+  constructor(source: Source, hasKeys: boolean, brought = NOTHING_BROUGHT) {
     const all = source.servicesWithDomains();
     this.hasKeys = hasKeys;
     this.own = all.filter(({ cluster }) => !cluster);
     this.#shared = all.filter(({ cluster }) => cluster);
     this.#source = source;
+    this.#brought = brought;
   }
 
-  /** Reports whether there is a domain of this kind. */
+  /** Reports whether there is a domain for this kind of door. */
   has(isShared: boolean): boolean {
-    return (isShared ? this.#shared : this.own).length > 0;
+    return isShared ? this.#shared.length > 0 : this.own.length > 0 || this.keepsBrought;
+  }
+
+  /** Whether this host keeps its own door for a site that has become the cluster's. */
+  get keepsBrought(): boolean {
+    return this.#brought.kept.size > 0;
+  }
+
+  /** Reports whether this host served the name before it joined the cluster. */
+  isBrought(name: string): boolean {
+    return this.#brought.all.has(name);
+  }
+
+  /** Whether visitors of this host get its own certificates for all of the cluster's names. */
+  get isBeside(): boolean {
+    return !this.hasKeys && this.has(false) && this.#source.service(false) !== null;
   }
 
   /** The names whose certificates the cluster gets, or this host. */
@@ -52,7 +71,8 @@ export class DomainKinds {
     const shared = new Set(namesOf(this.#shared));
     if (isShared) return shared;
     if (!this.has(false)) return new Set();
-    return new Set(this.hasKeys ? namesOf(this.own).filter((name) => !shared.has(name)) : [...namesOf(this.own), ...shared]);
+    const own = namesOf(this.own).filter((name) => !shared.has(name));
+    return new Set([...own, ...(this.hasKeys ? this.#brought.kept : shared)]);
   }
 
   /** The services as a door may know them. */
@@ -60,7 +80,9 @@ export class DomainKinds {
     if (isShared) return { ...this.#source, servicesWithDomains: () => [...this.#shared] };
     const isOwn = (domain: Domain): boolean => this.#winner(domain) === undefined;
     const own = this.own.map((one) => (one.domains!.every(isOwn) ? one : { ...one, domains: one.domains!.filter(isOwn) }));
-    return { ...this.#source, servicesWithDomains: () => [...own, ...this.#shared], addressesOfService: (id) => this.#reachable(id) };
+    const isClusters = (domain: Domain): boolean => !this.#isReplaced(domain);
+    const shared = this.#shared.map((one) => (one.domains!.every(isClusters) ? one : { ...one, domains: one.domains!.filter(isClusters) }));
+    return { ...this.#source, servicesWithDomains: () => [...own, ...shared], addressesOfService: (id) => this.#reachable(id) };
   }
 
   /** Why visitors of this host don't reach the domain, because of the other kind. Null: nothing of that sort. */
@@ -72,22 +94,29 @@ export class DomainKinds {
       if (winner === undefined) return null;
       return say`${domainText(domain)} routes to service ${shownServiceName(winner)} of the cluster, not to ${shownServiceName(service)} on this host: ${remedy`give one of them another domain`}`;
     }
+    if (this.#isReplaced(domain)) return say`this host serves the site that it had at ${domainText(domain)} before it joined the cluster`;
     const [first] = this.#source.addressesOfService(service.id);
     if (first !== undefined && domain.redirect === null && this.#reachable(service.id).length === 0) {
       const [theirs, ours] = [first.network, this.#overlapping(first.network)!].map(shownNetworkName);
       return say`this host can't serve it, because network ${theirs!} has the subnet of its own network ${ours!}: ${remedy`point DNS to other hosts only, or give one of them another subnet, which a Compose file sets in \`ipam.config\``}`;
     }
-    if (this.hasKeys || certificate !== null) return null;
+    if (!this.isBeside || certificate !== null) return null;
     return say`this host serves its own domains, and lacks the keys of the cluster's: ${remedy`point DNS to other hosts only, or run ${command("weft node update --door on")} for this host on a manager`}`;
   }
 
   /** Reports whether `whyNotHere` is worth a warning. Nobody expects the cluster's domains on a worker that has no keys for them. */
-  concernsStatus({ service }: DomainView): boolean {
-    return this.hasKeys || this.own.some(({ name }) => name === service);
+  concernsStatus({ service, domain }: DomainView): boolean {
+    return (this.hasKeys && !this.#isReplaced(domain)) || this.own.some(({ name }) => name === service);
   }
 
-  /** The cluster's service that has this domain, too. */
+  /** Reports whether a host-only site that this host brought has this domain. Its visitors mustn't get another site's data. */
+  #isReplaced(domain: Domain): boolean {
+    return this.#brought.all.has(domain.name) && this.own.some(({ domains = [] }) => domains.some((one) => isSamePlace(one, domain)));
+  }
+
+  /** The cluster's service that has this domain too, and gets its visitors. */
   #winner(domain: Domain): ServiceRecord | undefined {
+    if (this.#isReplaced(domain)) return undefined;
     return this.#shared.find(({ domains = [] }) => domains.some((one) => isSamePlace(one, domain)));
   }
 

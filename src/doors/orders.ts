@@ -29,6 +29,9 @@ export interface OrdersOptions {
   /** The rows whose DNS providers count. */
   readonly zoneRows: () => readonly DoorRows[];
   readonly hosts: () => readonly DoorHostView[];
+  /** The cluster's other hosts, which `hosts` lacks for a host's own domains. */
+  readonly otherHosts: () => readonly DoorHostView[];
+  readonly isHostOnly: (name: string) => boolean;
   /** The warning about a firewall on this host that drops visitors of this port of the door. */
   readonly firewall: (port: number) => string | null;
   readonly nameServers: () => readonly string[];
@@ -60,7 +63,9 @@ export function authorityFor(options: OrdersOptions): Authority {
 
   async function untilDoorsAnswer(names: readonly string[], probe: Probe): Promise<void> {
     await options.follow();
-    const count = otherDoors().length;
+    const hasDoor = (host: DoorHostView): boolean =>
+      !host.isDown && (host.mayBeDoor || host.hasOwnDoor === true) && host.caddy !== undefined;
+    const count = names.every(options.isHostOnly) ? 0 : options.otherHosts().filter(hasDoor).length;
     if (count === 0) return;
     if (!acme.check) return await delay(SPREAD_MS, undefined, { signal });
     const { untilAnswered } = await reach();
@@ -96,7 +101,10 @@ export function authorityFor(options: OrdersOptions): Authority {
       const certificates = new Certificates(rows);
       const { failures, isWanted, notBefore } = certificates.orderOf(name);
       const triesRouter = failures === 0 || (isWanted && notBefore === null) || certificates.forName(name) !== undefined;
-      return await (await reach()).whyUnreachable(name, probe, { ...surroundings(port), triesRouter });
+      // A router's address may lead to any of the hosts behind it.
+      const apart = (): DoorHostView[] => options.otherHosts().filter((host) => !host.public?.isNear);
+      const others = options.isHostOnly(name) ? apart() : [];
+      return await (await reach()).whyUnreachable(name, probe, { ...surroundings(port), triesRouter, others });
     },
 
     async order(names, accountKey, take) {

@@ -33,9 +33,12 @@ export interface KnownHost {
   readonly firewall?: string | null;
 }
 
-/** What an address says about a challenge. "early": a door that doesn't know the name yet. "redirect": to HTTPS, where no door answers. */
+/**
+ * What an address says about a challenge. "early": a door that doesn't know the name yet. "redirect": to HTTPS, where no door answers.
+ * "foreign": a door that answers for another account.
+ */
 export type Reply =
-  | { readonly kind: "door" | "early" | "redirect" | "refused" | "silent" }
+  | { readonly kind: "door" | "early" | "foreign" | "redirect" | "refused" | "silent" }
   | { readonly kind: "other"; readonly server: string };
 
 const addressesOfHost = (host: KnownHost): readonly string[] => [...(host.public ? [host.public.address] : []), ...host.addresses];
@@ -59,16 +62,22 @@ const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
   isGlobalAddress(address) &&
   !hosts.some((host) => addressesOfHost(host).some((one) => isIpv6(one) === isIpv6(address) && isGlobalAddress(one)));
 
+function whyForeign(name: string, address: string, host: KnownHost | undefined, pointIt: string): string {
+  if (host === undefined) return `${name} resolves to ${address}, whose front door gets its own certificate for that name: ${pointIt}`;
+  return `host ${host.name} answers for ${name} with its own front door, which doesn't answer the cluster's challenges: upgrade Weft there, or run \`weft node update --door on ${host.name}\``;
+}
+
 /**
  * Returns what would make the authority fail; null if nothing is known to. `replies`: by address.
  * `triesRouter`: an address that may be this host's router is worth an order whatever it answers, because from the LAN many
- * routers show their own page there, or refuse.
+ * routers show their own page there, or refuse. `others`: the cluster's other hosts, if the name is host-only.
  */
 export function whyUnreachableIn(
   asked: string,
   replies: ReadonlyMap<string, Reply>,
   hosts: readonly KnownHost[],
   triesRouter = false,
+  others: readonly KnownHost[] = [],
 ): string | null {
   const name = domainText({ name: asked, path: "" });
   const pointIt = whereToPoint(asked, hosts);
@@ -80,6 +89,10 @@ export function whyUnreachableIn(
     const { firewall = null } = host ?? (hosts.length === 1 && reply.kind !== "other" ? hosts[0]! : {});
     if (firewall !== null && (host !== undefined || reply.kind === "door" || mayBeRouter(address, hosts))) return firewall;
     if (reply.kind === "door") continue;
+    const other = host === undefined ? others.find((one) => addressesOfHost(one).includes(address)) : undefined;
+    if (other !== undefined)
+      return `${name} resolves to ${address}, which is host ${other.name}, but only this host serves a domain with to= or on a host-only network: ${pointIt}. Or serve the name from a container on a network of the cluster, which other hosts forward to`;
+    if (reply.kind === "foreign") return whyForeign(name, address, host, pointIt);
     if (reply.kind === "early") return `the front door at ${address} doesn't know ${name} yet, or belongs to another cluster`;
     if (reply.kind === "redirect")
       return `${bracketed(address)}:80 redirects the challenge for ${name} to HTTPS, where it doesn't reach a front door. If that is your reverse proxy, let it forward /.well-known/acme-challenge/ over HTTP, or list it in the setting door.trust and let it accept any certificate. Otherwise ${pointIt}`;
@@ -144,7 +157,7 @@ function replyTo({ code = "" }: NodeJS.ErrnoException): Reply {
 
 async function askByHttp(name: string, address: string, probe: HttpProbe, isSecure = false): Promise<Reply> {
   const { thumbprint, isOrdered } = probe;
-  const token = `${isOrdered ? "" : CHECK}${randomBytes(16).toString("base64url")}`;
+  const token = `${isOrdered ? "" : CHECK + thumbprint}${randomBytes(16).toString("base64url")}`;
   const path = `/.well-known/acme-challenge/${token}`;
   const options = { host: address, path, headers: { Host: name }, agent: false, signal: AbortSignal.timeout(ANSWER_MS) };
   try {
@@ -161,13 +174,14 @@ async function askByHttp(name: string, address: string, probe: HttpProbe, isSecu
       if (body.length > BODY_MAX) break;
     }
     if (body === `${token}.${thumbprint}`) return { kind: "door" };
+    if (body.startsWith(`${token}.`)) return { kind: "foreign" };
     if (body.trim() === NOTHING_HERE || body.trim().endsWith(" has no certificate yet")) return { kind: "early" };
     const other = { kind: "other", server: /^[\w./-]{1,40}/.exec(String(answer.headers.server ?? ""))?.[0] ?? "" } as const;
     // A proxy in front may lead everything to HTTPS.
     const isRedirected = !isSecure && [name, `${name}:443`].some((place) => answer.headers.location === `https://${place}${path}`);
     if (!isRedirected) return other;
     const secure = await askByHttp(name, address, probe, true);
-    return secure.kind === "door" || secure.kind === "early" ? secure : { kind: "redirect" };
+    return ["door", "early", "foreign"].includes(secure.kind) ? secure : { kind: "redirect" };
   } catch (error) {
     return replyTo(error as NodeJS.ErrnoException);
   }
@@ -177,11 +191,12 @@ export interface Surroundings {
   readonly nameServers: readonly string[];
   readonly hosts: readonly KnownHost[];
   readonly triesRouter?: boolean;
+  readonly others?: readonly KnownHost[];
 }
 
 /** Returns what would make the authority fail; null if nothing is known to. The text is about port 80, for either probe. */
 export async function whyUnreachable(name: string, probe: Probe, surroundings: Surroundings): Promise<string | null> {
-  const { nameServers, hosts, triesRouter } = surroundings;
+  const { nameServers, hosts, triesRouter, others } = surroundings;
   let addresses: string[];
   try {
     addresses = await addressesOf(name, nameServers);
@@ -189,7 +204,7 @@ export async function whyUnreachable(name: string, probe: Probe, surroundings: S
     return `cannot look up ${name} (${(error as NodeJS.ErrnoException).code}): check this host's DNS servers, and those of the domain`;
   }
   const replies = await Promise.all(addresses.sort().map(async (address) => [address, await ask(name, address, probe)] as const));
-  return whyUnreachableIn(name, new Map(replies), hosts, triesRouter);
+  return whyUnreachableIn(name, new Map(replies), hosts, triesRouter, others);
 }
 
 /**

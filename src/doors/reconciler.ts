@@ -7,7 +7,7 @@
 //
 // All of that exists twice: for the cluster's networks, and for this host's own (kinds.ts).
 import { isDeepStrictEqual } from "node:util";
-import { systemTimers } from "../base/clock.ts";
+import { systemClock, systemTimers } from "../base/clock.ts";
 import { orNull } from "../base/errors.ts";
 import { announceChange, onAnyChange } from "../base/generation.ts";
 import { type Job, job } from "../base/jobs.ts";
@@ -21,17 +21,19 @@ import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { ControllerEvent, Dialled } from "../controller/types.ts";
 import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
+import { isWildcard } from "../net/domain.ts";
 import type { Connector } from "../netns/health-probe.ts";
 import type { ProgramHost } from "../netns/programs.ts";
 import { hasDomains } from "../records/domains.ts";
 import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
+import { type Answers, accountFor, answersOf, guestAccounts, isClustersTurn, namesServedBy } from "./accounts.ts";
 import { forgetApart } from "./apart.ts";
+import { Brought } from "./brought.ts";
 import { type Caddy, isUsable, type User, userWith } from "./caddy.ts";
 import { type FileSources, keepCertificateFiles } from "./certificate-files.ts";
 import { Certificates, type Pair } from "./certificates.ts";
 import { ChallengeFiles } from "./challenge-files.ts";
-import { challengeFiles } from "./challenges.ts";
 import { Door, type DoorOptions, type WantedDoor } from "./door.ts";
 import { CaddyFinder } from "./find-caddy.ts";
 import { Guesses } from "./guesses.ts";
@@ -39,7 +41,7 @@ import { HiddenClients } from "./hidden-clients.ts";
 import { HostReports } from "./host-reports.ts";
 import type { HostRows } from "./host-rows.ts";
 import { clusterHosts, type DoorHostView, issuerOf, lackOfCaddy, loneHost, serviceManagerOf } from "./hosts.ts";
-import { Issuer, needsChallenge } from "./issuer.ts";
+import { Issuer } from "./issuer.ts";
 import { KeyCopies } from "./key-copies.ts";
 import { DomainKinds } from "./kinds.ts";
 import { authorityFor } from "./orders.ts";
@@ -47,6 +49,7 @@ import { Reports } from "./reports.ts";
 import { shareCertificates } from "./sharing.ts";
 import { Targets } from "./targets.ts";
 import { type Asked, TlsMembers } from "./tls-members.ts";
+import { leadElsewhere } from "./unvisited.ts";
 import { trustsLoopback } from "./visitors.ts";
 import { Visits } from "./visits.ts";
 import { wantedDoor } from "./wanted.ts";
@@ -110,7 +113,10 @@ export class Reconciler {
   localNames: ReadonlySet<string> = new Set();
   /** Why folders in certificates/ don't get their files. */
   fileProblems: readonly Diagnostic[] = [];
+  /** Why this host's own door isn't open yet: its names lead to other hosts, or it is getting certificates. Null: nothing delays it. */
+  ownDoorAwaits: "dns" | "certificates" | null = null;
   readonly user: User;
+  readonly brought: Brought;
   readonly tlsMembers: TlsMembers;
   readonly reports: Reports;
   readonly hostReports: HostReports;
@@ -148,6 +154,7 @@ export class Reconciler {
     this.#guesses = new Guesses(log);
     this.reports = new Reports(options.controller);
     this.hostReports = new HostReports(options.controller.doors, cluster);
+    this.brought = new Brought(own, options.controller);
     this.#copies = new KeyCopies(own, cluster.doorRows);
     const issuerFor = (isShared: boolean): Issuer =>
       new Issuer({
@@ -157,6 +164,8 @@ export class Reconciler {
           ...{ config, nameServers, rows: isShared ? cluster.doorRows : own, caddyUser: this.user, signal: this.#ending.signal },
           ...{ zoneRows: () => this.zoneRows(isShared), hosts: () => this.hosts(isShared), caddy: () => this.caddy! },
           ...{ firewall: (port) => options.controller.doors.firewall(undefined, port), follow: () => this.follow() },
+          otherHosts: () => this.hosts(true).filter(({ isSelf }) => !isSelf),
+          isHostOnly: (name) => !isShared && !this.kinds().certified(true).has(name),
         }),
       });
     this.#sides = [true, false].map((isShared) => ({
@@ -190,7 +199,6 @@ export class Reconciler {
       orNull(() => this.followAllowlists());
       void this.follow();
     });
-    this.#readReports();
     own.onChange = () => void this.follow();
     void this.#followEvents();
   }
@@ -257,8 +265,10 @@ export class Reconciler {
   /** The domains as they are now. */
   kinds(): DomainKinds {
     const { cluster, controller } = this.#options;
-    const hasKeys = cluster.self !== null && cluster.nodes().some(({ isSelf, node }) => isSelf && mayBeDoor(node));
-    return new DomainKinds(controller.doors, hasKeys);
+    if (cluster.self === null) return new DomainKinds(controller.doors, false);
+    const self = cluster.nodes().find(({ isSelf }) => isSelf)?.node;
+    const brought = this.brought.names(self, () => this.certificates(true), systemClock.monotonicMs());
+    return new DomainKinds(controller.doors, self !== undefined && mayBeDoor(self), brought);
   }
 
   /** Why this host's door isn't on any network of the service. Null: it is, or no reason is known. */
@@ -278,6 +288,7 @@ export class Reconciler {
 
   hosts(isShared: boolean): DoorHostView[] {
     const { cluster, config } = this.#options;
+    if (isShared && cluster.self === null) return [];
     const hosts = isShared ? clusterHosts(cluster.nodes(), this.caddy?.version) : [loneHost(config.nodeName, this.caddy?.version)];
     // A copy would read a lone host's addresses.
     return hosts.map((host) => (host.isSelf ? Object.assign(host, { caddyError: this.#errors.get("caddy") }) : host));
@@ -374,7 +385,9 @@ export class Reconciler {
     if (!wasInUse && !this.#isInUse && this.#errors.size === 0) return this.#keepFiles(new Map());
     this.#readReports();
     this.hostReports.followLists();
+    this.ownDoorAwaits = await this.#whyOwnDoorWaits();
     for (const side of this.#sides) await this.#attempt("service", () => this.#keepService(side), side.isShared);
+    this.#reportOwnDoor();
     void this.#issuerRounds.next();
     this.#askMembers();
     for (const service of this.#readVisits()) this.#noteSleep(service, false);
@@ -401,8 +414,13 @@ export class Reconciler {
 
   /** Tells this host's doors which containers have an allowlist or published ports. Throws if that fails. */
   followAllowlists(): void {
-    if (this.#options.controller.doors.service(true) !== null) this.hostReports.followLists();
-    for (const { door } of this.#sides) door.followAllowlists();
+    const { hostReports } = this;
+    if (this.#options.controller.doors.service(true) !== null) {
+      if (!hostReports.isRead) this.#readReports();
+      hostReports.followLists();
+    }
+    // The daemon may not have its copy of the rows yet. The cluster's door then goes on with the stand-ins that it knows.
+    for (const { door, isShared } of this.#sides) if (!isShared || hostReports.isRead) door.followAllowlists();
   }
 
   #readReports(): void {
@@ -410,18 +428,46 @@ export class Reconciler {
     this.hostReports.read(cluster.self === null ? [] : cluster.nodes());
   }
 
-  #keepChallenges({ isShared, door, challenges }: Side): void {
-    const kinds = this.kinds();
-    const files = [...(kinds.hasKeys ? [true] : []), ...(isShared ? [] : [false])].flatMap((isOfCluster) => {
-      const rows = this.certificates(isOfCluster);
-      const thumbprint = rows.publicPart("account");
-      if (thumbprint === null) return [];
+  #answersOf({ isShared }: Side): Answers {
+    return answersOf({
+      kinds: this.kinds(),
+      ofCluster: this.certificates(true),
+      ofHost: isShared ? null : this.certificates(false),
+      guests: guestAccounts(this.#options.controller, this.hostReports.others),
       // Any manager may become the issuer before this host hears of it.
-      const isAlways = isOfCluster && this.hosts(true).some(({ isManager, caddy, hasChallenges }) => isManager && caddy && !hasChallenges);
-      const names = [...kinds.certified(isOfCluster)].filter((name) => needsChallenge(name, rows.forName(name)));
-      return names.flatMap((name) => challengeFiles(name, rows.orderOf(name), thumbprint, isAlways));
+      isIssuerSilent: this.hosts(true).some(({ isManager, caddy, hasChallenges }) => isManager && caddy && !hasChallenges),
     });
-    challenges.keep(door.folders, new Map(files));
+  }
+
+  #keepChallenges(side: Side): void {
+    const { folders } = side.door;
+    side.challenges.keep(folders, folders.length === 0 ? new Map() : this.#answersOf(side).files);
+  }
+
+  /** The cluster's names with containers here, for which this host needs certificates of its own. */
+  namesWithoutKeys(): Set<string> {
+    const kinds = this.kinds();
+    return kinds.hasKeys || !kinds.has(false) ? new Set() : namesServedBy(this.#options.controller, ({ isHere }) => isHere);
+  }
+
+  #reportOwnDoor(): void {
+    const hasOwnDoor = this.#options.controller.doors.service(false) !== null && this.kinds().has(true);
+    this.hostReports.followOwnDoor(hasOwnDoor, accountFor(this.certificates(false), this.namesWithoutKeys()));
+  }
+
+  /** A worker's own door takes the ports from the cluster's, whose keys it lacks. So it waits until that costs as little as possible. */
+  async #whyOwnDoorWaits(): Promise<Reconciler["ownDoorAwaits"]> {
+    const { controller, nameServers } = this.#options;
+    const kinds = this.kinds();
+    if (kinds.hasKeys || kinds.keepsBrought || !kinds.has(true) || !kinds.has(false) || controller.doors.service(false) !== null)
+      return null;
+    const rows = this.certificates(false);
+    const names = [...new Set(kinds.own.flatMap(({ domains = [] }) => domains.map(({ name }) => name)))];
+    const lookUp = async (name: string): Promise<string[]> => (await import("./reach.ts")).addressesOf(name, nameServers());
+    if (names.every((name) => rows.forName(name) === undefined) && (await leadElsewhere(names, this.hosts(true), lookUp))) return "dns";
+    const isComing = (name: string): boolean =>
+      !isWildcard(name) && rows.forName(name) === undefined && rows.orderOf(name).problem === null;
+    return !this.#errors.has("issuer") && [...this.namesWithoutKeys()].some(isComing) ? "certificates" : null;
   }
 
   /** `pairs`: the keys that this host has of the cluster's certificates. */
@@ -451,7 +497,7 @@ export class Reconciler {
   /** Until a name has a certificate, its site may still be on another server. One of the user's own may only be good for a CDN in front. */
   #noteLocalNames(): void {
     const { trust } = this.#options.config.door;
-    const names = [true, false].flatMap((isShared) => {
+    const names = (this.kinds().isBeside ? [false] : [true, false]).flatMap((isShared) => {
       const rows = this.certificates(isShared);
       const sources = Array.from(this.kinds().certified(isShared), (name) => [name, rows.forName(name)?.source] as const);
       return sources.flatMap(([name, source]) => (source === undefined || (source === "own" && trust.length > 0) ? [] : name));
@@ -522,6 +568,7 @@ export class Reconciler {
     if (isShared && !(cluster.self !== null && cluster.isConnected && serviceManagerOf(this.hosts(true))?.isSelf)) return;
     // A host that comes back takes the cluster's services one by one, and may have the door before any domain.
     const isWanted = isShared ? (cluster.services()?.some(({ service }) => hasDomains(service)) ?? true) : this.kinds().has(false);
+    if (!isShared && this.ownDoorAwaits !== null) return;
     if (isWanted) await controller.doors.openService(isShared, config.door);
     else if (!this.kinds().has(isShared)) await controller.doors.closeService(isShared);
   }
@@ -541,7 +588,8 @@ export class Reconciler {
     return new Map(pairs.flatMap(([id, pair]) => (pair === null ? [] : [[id, pair] as const])));
   }
 
-  async #wantedDoor({ isShared, door }: Side, pairs: ReadonlyMap<string, Pair>): Promise<WantedDoor | null> {
+  async #wantedDoor(side: Side, pairs: ReadonlyMap<string, Pair>): Promise<WantedDoor | null> {
+    const { isShared, door } = side;
     const kinds = this.kinds();
     if (!kinds.has(isShared) || (isShared && !kinds.hasKeys)) return null;
     // A new door would take visitors from others that have certificates for them.
@@ -549,7 +597,16 @@ export class Reconciler {
     return await wantedDoor(this.#options, {
       ...{ isShared, kinds, pairs, joined: door.joined, self: this.hosts(isShared).find(({ isSelf }) => isSelf)! },
       caddy: isUsable(this.caddy?.version) ? this.caddy : null,
+      challenges: this.#answersOf(side).challenges,
     });
+  }
+
+  /** The names that this host's own issuer may work on now. */
+  #ownOrders(kinds: DomainKinds): Set<string> {
+    const shared = kinds.certified(true);
+    const rows = this.certificates(true);
+    const hasIssuer = shared.size > 0 && this.#options.cluster.isConnected && issuerOf(this.hosts(true)) !== undefined;
+    return new Set([...kinds.certified(false)].filter((name) => !shared.has(name) || !isClustersTurn(rows, name, hasIssuer, Date.now())));
   }
 
   /** One after the other, because their orders use the same folder. */
@@ -563,7 +620,7 @@ export class Reconciler {
         if (isShared && !(cluster.isConnected && cluster.doorRows.mayChange)) return;
         // A domain may have changed its kind since the last round, which reports failures.
         await this.share(kinds).catch(() => {});
-        nextMs = Math.min(nextMs, await issuer.work(kinds.certified(isShared)));
+        nextMs = Math.min(nextMs, await issuer.work(isShared ? kinds.certified(true) : this.#ownOrders(kinds)));
       };
       await this.#attempt("issuer", work, isShared);
     }

@@ -8,7 +8,7 @@ const ANSWER_KEPT_MS = 60_000;
 type LookUp = (name: string) => Promise<readonly string[]>;
 
 /** Reports whether each name is known to lead only to other hosts of the cluster. A proxy or CDN might forward to this one. */
-async function leadElsewhere(names: readonly string[], hosts: readonly DoorHostView[], lookUp: LookUp): Promise<boolean> {
+export async function leadElsewhere(names: readonly string[], hosts: readonly DoorHostView[], lookUp: LookUp): Promise<boolean> {
   if (names.length === 0 || names.some((name) => isPrivateName(name) || name.startsWith("*"))) return false;
   const isOfOthers = (address: string): boolean => {
     const owners = hosts.filter((host) => host.addresses.includes(address) || host.public?.address === address);

@@ -14,7 +14,6 @@ import type { WantedDoor } from "./door.ts";
 import { type DoorCertificate, placeholderOf } from "./handshakes.ts";
 import type { HostRows } from "./host-rows.ts";
 import type { DoorHostView } from "./hosts.ts";
-import { needsChallenge } from "./issuer.ts";
 import type { DomainKinds } from "./kinds.ts";
 import type { DoorSettings } from "./settings.ts";
 import { sitesOf, tunnelNetworks } from "./sites.ts";
@@ -38,6 +37,7 @@ export interface DoorSituation {
   readonly joined: ReadonlySet<Id>;
   readonly self: DoorHostView;
   readonly caddy: Caddy | null;
+  readonly challenges: DoorSettings["challenges"];
 }
 
 /** Null: the door's service doesn't exist. */
@@ -58,7 +58,7 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   const ownNetworks = networks.filter(({ cluster }) => !cluster);
   const around = surroundings(options, networks, hasClusters);
   const narrowed =
-    hasClusters && !isShared
+    hasClusters && !isShared && kinds.own.length > 0
       ? {
           services: kinds.own.map(({ name }) => name),
           insiders: privateVisitors(config.door.private, surroundings(options, ownNetworks, false)),
@@ -73,6 +73,7 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
     ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)],
     ...sites,
     ...certificatesOf(options, situation),
+    challenges: situation.challenges,
     trust: [...trust, ...enclosures.flatMap(({ subnets }) => subnets)],
     proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), enclosures, server: isMoved ? ofHost : [] },
     near: privateVisitors([LOCAL_VISITORS, ...config.door.private], around),
@@ -90,23 +91,22 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
 function certificatesOf(
   { own, cluster }: Options,
   { isShared, kinds, pairs }: DoorSituation,
-): Pick<DoorSettings, "certificates" | "ready" | "challenges"> {
+): Pick<DoorSettings, "certificates" | "ready"> {
   const shown = new Map<string, DoorCertificate>();
   const sources = [...(kinds.hasKeys ? [true] : []), ...(isShared ? [] : [false])];
-  const challenges = sources.flatMap((isOfCluster) => {
+  const ofHost = isShared ? new Set<string>() : kinds.certified(false);
+  for (const isOfCluster of sources) {
     const rows = new Certificates(isOfCluster ? cluster.doorRows : own);
-    const names = [...kinds.certified(isOfCluster)];
+    const names = isOfCluster ? [...kinds.certified(true)].filter((name) => !ofHost.has(name)) : ofHost;
     for (const name of names) {
       const held = rows.forName(name);
       const pair = held && (isOfCluster ? pairs.get(held.id) : rows.pairOf(held));
       if (held && pair)
         shown.set(held.id, { ...pair, id: held.id, names: held.names, shownFor: [...(shown.get(held.id)?.shownFor ?? []), name] });
     }
-    const thumbprint = rows.publicPart("account");
-    return thumbprint === null ? [] : { thumbprint, names: names.filter((name) => needsChallenge(name, rows.forName(name))) };
-  });
+  }
   const certificates = [...shown.values()];
-  return { certificates, challenges, ready: new Set(certificates.flatMap(({ shownFor }) => shownFor)) };
+  return { certificates, ready: new Set(certificates.flatMap(({ shownFor }) => shownFor)) };
 }
 
 /** What counts as local. `isOfCluster`: visitors may come through any host, so the surroundings of all count. */

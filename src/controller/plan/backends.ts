@@ -11,12 +11,16 @@
 import { type EndpointRow, sandboxOf } from "../../cluster/rows.ts";
 import { type BackendDeclaration, type Declaration, hostBackend, type VipDeclaration } from "../../datapath/declarations.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { hasDomains } from "../../records/domains.ts";
+import { mayBeDoor } from "../../records/doors.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { laptopOf } from "../../records/laptops.ts";
 import { WEIGHT_MAX } from "../../records/read.ts";
 import type { EndpointRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
+import { isGuarded } from "./allowlists.ts";
+import { doorServices } from "./door-ports.ts";
 import { viewEndpoint } from "./endpoints.ts";
 import { awayOn } from "./host-paths.ts";
 import { leaves } from "./member-states.ts";
@@ -99,7 +103,15 @@ function membersOf(context: BackendContext, service: ServiceRecord): Members {
     isAway: isAway(row.node, row.networkId) || leaves(context, row),
     hasEnded: row.member?.state === "ended",
   }));
-  return { here, elsewhere, prefersNear: service.prefersNear };
+  return { here, elsewhere, prefersNear: service.prefersNear || admitsOnlyOwnDoor(context, service) };
+}
+
+/** Members with an allowlist accept a worker's own door only on that worker (door-name.ts). Their replicas have the same list. */
+function admitsOnlyOwnDoor(context: BackendContext, service: ServiceRecord): boolean {
+  const { state, cluster } = context;
+  if (!service.cluster || !hasDomains(service) || !state.membersOfService(service.id).some((one) => isGuarded(context, one))) return false;
+  const self = cluster?.node(cluster.self?.id ?? "");
+  return self !== undefined && !mayBeDoor(self) && doorServices(context).some((door) => !door.cluster);
 }
 
 /**

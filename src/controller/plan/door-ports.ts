@@ -1,8 +1,8 @@
 // Which front door gets this host's ports, if it has its own and the cluster's. Its own does, because that serves both kinds of domain.
-// Until its Caddy has started, the cluster's keeps them, so a new domain on a host-only network interrupts no other.
+// Until it has passed its health check, the cluster's keeps them, so a new domain on a host-only network interrupts no other.
 import { DOOR, HOST_DOOR, isDoor } from "../../records/doors.ts";
 import { portsOverlap } from "../../records/published-ports.ts";
-import type { PublishedPort, ServiceRecord } from "../../records/records.ts";
+import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 
 type Ports = readonly PublishedPort[];
@@ -15,10 +15,15 @@ export const doorServices = ({ state }: Pick<PlanContext, "state">): ServiceReco
 const remainders = new WeakMap<Ports, { readonly taken: Ports; readonly rest: Ports }>();
 
 /** Returns `ports` of a door's service, without those that lead to the other door. */
-export function withoutOtherDoors(context: Pick<PlanContext, "state" | "openPorts">, service: ServiceRecord, ports: Ports): Ports {
+export function withoutOtherDoors(
+  context: Pick<PlanContext, "state" | "members" | "openPorts">,
+  service: ServiceRecord,
+  ports: Ports,
+): Ports {
   const [shared, own] = doorServices(context);
   if (shared === undefined || own === undefined) return ports;
-  const holder = context.state.membersOfService(own.id).some(({ program }) => program) ? own : shared;
+  const hasStarted = (one: SandboxRecord): boolean => Boolean(one.program) && context.members.state(one, own.health) !== "starting";
+  const holder = context.state.membersOfService(own.id).some(hasStarted) ? own : shared;
   if (holder.id === service.id) return ports;
   const taken = context.openPorts.get(holder.id) ?? holder.ports;
   if (remainders.get(ports)?.taken !== taken)

@@ -11,7 +11,7 @@ import { withoutOtherDoors } from "./door-ports.ts";
 type Records = Pick<PlanContext, "state" | "members" | "openPorts">;
 
 /** The ports that this host opens for the service, except those with mode=host. Returns the same list as long as it doesn't change. */
-export function openPortsOf(context: Pick<PlanContext, "state" | "openPorts">, service: ServiceRecord): readonly PublishedPort[] {
+export function openPortsOf(context: Records, service: ServiceRecord): readonly PublishedPort[] {
   const ports = context.openPorts.get(service.id) ?? service.ports;
   if (isDoor(service)) return withoutOtherDoors(context, service, ports);
   return ports.some(({ hostMode }) => hostMode) ? listOf(ports, false) : ports;

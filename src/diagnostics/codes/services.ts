@@ -30,6 +30,7 @@ export const SERVICES = {
   "door-log-failed": ["warning", "host", "The front door can't write its access log, and serves without it."],
   "door-old-manager": ["error", "node", "Only one host answers for domains, because it has an earlier version of Weft."],
   "door-ports-unused": ["note", "host", "A firewall closes the front door's ports on a host to which no domain leads."],
+  "door-lacks-keys": ["note", "host", "A worker's own front door can't show the cluster's certificate for a site that runs there."],
   "door-trust-ignored": ["error", "host", "The loopback address in the setting door.trust has no effect."],
   "door-client-hidden": ["warning", "host", "A proxy hides the clients of a restricted site, or may do so."],
   "door-outdated": ["warning", "node", "A front door of an earlier version may take the visitors of a proxy for local."],

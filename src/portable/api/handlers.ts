@@ -55,6 +55,7 @@ export const NO_DOORS: Served["doors"] = {
   authority: refuseDomains,
   warnings: () => [],
   warningsAboutHost: () => [],
+  aroundJoin: async (join) => [...(await join())],
   withoutFalseAlarms: async (all) => [...all],
   reconciler: { follow: async () => {}, visitors: () => ({ first: "", last: "", ownDoors: [] }) },
 };

@@ -227,6 +227,7 @@ describe("what would make a challenge fail", () => {
     ["10.0.0.1", "10.9.9.9", { kind: "silent" }, "resolves to 10.9.9.9, which isn't a host of this cluster"],
     ["10.0.0.1", PUBLIC, { kind: "other", server: "" }, "which isn't a host of this cluster"],
     ["10.0.0.1", "10.0.0.1", { kind: "other", server: "nginx" }, "10.0.0.1:80 (host a) answers for shop.example.com with nginx"],
+    ["10.0.0.1", "10.0.0.1", { kind: "foreign" }, "with its own front door, which doesn't answer the cluster's challenges: upgrade Weft"],
     ["10.0.0.1", PUBLIC, { kind: "redirect" }, `${PUBLIC}:80 redirects the challenge for shop.example.com to HTTPS`],
     ["10.0.0.1", "10.0.0.1", { kind: "silent" }, "doesn't answer: open port 80 in its firewall"],
     ["10.0.0.1", "10.0.0.1", { kind: "refused" }, "refuses connections: open port 80"],
@@ -239,6 +240,14 @@ describe("what would make a challenge fail", () => {
     const why = (own: string, triesRouter: boolean) => whyUnreachableIn(NAME, new Map([[PUBLIC, reply]]), hosts(own), triesRouter);
     expect([why("10.0.0.1", true), why("10.0.0.1", false)]).toEqual([null, expect.stringContaining("set acme.check to false")]);
     expect(why(OTHER_PUBLIC, true)).toContain("which isn't a host of this cluster");
+  });
+
+  it("says that a host-only domain can't work at another host, whatever that answers", () => {
+    const others = [{ name: "vps", addresses: [PUBLIC], isDown: false }];
+    for (const kind of ["early", "silent", "redirect"] as const) {
+      const why = whyUnreachableIn(NAME, new Map([[PUBLIC, { kind }]]), hosts("10.0.0.1").slice(0, 1), true, others);
+      expect(why).toContain("which is host vps, but only this host serves a domain with to=");
+    }
   });
 
   const node = (number: number, name: string, address: string, more: object) => ({

@@ -258,6 +258,18 @@ describe("the front door", () => {
     );
   });
 
+  it("names the private sites whose CA a worker's own door changes, until it has the keys", async () => {
+    await done(worker.controller.networks.create({ name: "home", ipam: [{ subnet: "10.70.0.0/24" }] }));
+    await site(worker, "wiki", "home", "wiki.example.com");
+    await site(manager, "web", "apps", "shop.internal");
+    await done(worker.controller.sandboxes.create({ name: "web-1", service: "web" }));
+    await done(worker.controller.doors.openService(false));
+    const doors = await doorsOf(worker);
+    const allow = () => done(manager.host.cluster!.updateNode(worker.host.nodeId, { labelsAdd: { "weft.door": "on" } }));
+    const { steps } = await expectRemedy("door-lacks-keys", () => doors.warnings(), allow);
+    expect(steps[0]!.text).toBe(`weft node update --door on ${worker.host.name}`);
+  });
+
   it("serves a host's own service under another domain than the cluster's", async () => {
     await done(worker.controller.networks.create({ name: "home", ipam: [{ subnet: "10.70.0.0/24" }] }));
     await site(worker, "wiki", "home", "shop.example.com");
