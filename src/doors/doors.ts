@@ -30,7 +30,7 @@ import { whyNoHook, whyNoLego } from "./lego.ts";
 import { checkOwnCertificate } from "./own-certificate.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 import { ownWith, removeOwn, renew, retryIn, storeOwn } from "./requests.ts";
-import { refusingHosts } from "./stand-ins.ts";
+import { lenientHosts } from "./stand-ins.ts";
 import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./states.ts";
 import { unvisitedBy } from "./unvisited.ts";
 import { trustsLoopback } from "./visitors.ts";
@@ -385,7 +385,7 @@ export class Doors implements DoorHost {
       ...reconciler.proxyWarnings(),
       ...reconciler.logWarnings(),
       ...outdatedDoors(hosts, controller.doors.servicesWithDomains()),
-      ...this.#refusingHosts(),
+      ...this.#lenientHosts(),
       this.#lackOfKeys(),
       ...domainWarnings(domains),
       ...reconciler.fileProblems,
@@ -411,11 +411,11 @@ export class Doors implements DoorHost {
   }
 
   /** This host's own door sees the containers' addresses, and needs no other host to judge them. */
-  #refusingHosts(): Diagnostic[] {
+  #lenientHosts(): Diagnostic[] {
     const { controller, cluster } = this.#options;
     if (cluster.self === null || controller.doors.service(false) !== null) return [];
     const others = cluster.nodes().flatMap(({ isSelf, node }) => (isSelf ? [] : node));
-    return refusingHosts(others, [...new Set(controller.doors.standInLists().flat())]);
+    return lenientHosts(others, [...new Set(controller.doors.standInLists().flat())]);
   }
 
   /**

@@ -14,7 +14,7 @@ import { command, type Phrase, remedy, say } from "../base/phrase.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { ServiceAddress } from "../controller/types.ts";
 import { type Domain, domainText, isSamePlace } from "../net/domain.ts";
-import { loginsOf } from "../records/domains.ts";
+import { isNamesake, loginsOf } from "../records/domains.ts";
 import { subnetsOverlap } from "../records/project-networks.ts";
 import { shownNetworkName, shownServiceName } from "../records/projects.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
@@ -94,7 +94,8 @@ export class DomainKinds {
       if (winner === undefined) return null;
       return say`${domainText(domain)} routes to service ${shownServiceName(winner)} of the cluster, not to ${shownServiceName(service)} on this host: ${remedy`give one of them another domain`}`;
     }
-    if (this.#isReplaced(domain)) return say`this host serves the site that it had at ${domainText(domain)} before it joined the cluster`;
+    if (this.#isReplaced(domain))
+      return say`this host has its own site at ${domainText(domain)}, from before it joined or of a separate project`;
     const [first] = this.#source.addressesOfService(service.id);
     if (first !== undefined && domain.redirect === null && this.#reachable(service.id).length === 0) {
       const [theirs, ours] = [first.network, this.#overlapping(first.network)!].map(shownNetworkName);
@@ -109,9 +110,11 @@ export class DomainKinds {
     return (this.hasKeys && !this.#isReplaced(domain)) || this.own.some(({ name }) => name === service);
   }
 
-  /** Reports whether a host-only site that this host brought has this domain. Its visitors mustn't get another site's data. */
+  /** Reports whether a host-only site has this domain, and was brought or is a separate project's. Its visitors mustn't get other data. */
   #isReplaced(domain: Domain): boolean {
-    return this.#brought.all.has(domain.name) && this.own.some(({ domains = [] }) => domains.some((one) => isSamePlace(one, domain)));
+    const hasIt = ({ domains = [] }: ServiceRecord): boolean => domains.some((one) => isSamePlace(one, domain));
+    const isSeparate = (own: ServiceRecord): boolean => this.#shared.some((other) => isNamesake(own, other) && hasIt(other));
+    return this.own.some((own) => hasIt(own) && (this.#brought.all.has(domain.name) || isSeparate(own)));
   }
 
   /** The cluster's service that has this domain too, and gets its visitors. */

@@ -1,12 +1,12 @@
 // What a door makes of stand-in addresses (src/net/stand-ins.ts). Their client is the host, as for its other containers, so `from=`,
 // `door.private` and the members see no difference. Only the check of the allowlist reads the stand-in itself (visitors.ts).
+
 import { someOf } from "../base/text.ts";
-import { DOOR_REPORTS } from "../cluster/features.ts";
 import type { NodeRow } from "../cluster/rows.ts";
+import { ignoresStandIns } from "../controller/plan/stand-ins.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { STAND_IN_BLOCKS, standInsOfHost } from "../net/stand-ins.ts";
 import { isIpv6 } from "../net/text.ts";
-import { mayBeDoor } from "../records/doors.ts";
 import { type Route, subroute } from "./routes.ts";
 
 export interface StandInRange {
@@ -39,14 +39,10 @@ export function standInRoutes(all: readonly StandInRange[]): Route[] {
 }
 
 /** `names`: the cluster's private names in the allowlists of this host's containers. */
-export function refusingHosts(nodes: readonly NodeRow[], names: readonly string[]): Diagnostic[] {
+export function lenientHosts(nodes: readonly NodeRow[], names: readonly string[]): Diagnostic[] {
   if (names.length === 0) return [];
-  const isNeeded = (node: NodeRow): boolean => node.role === "manager" || (mayBeDoor(node) && node.caddy !== undefined);
-  const effect = `containers with an allowlist on this host may get status 403 at ${someOf(names)}`;
-  return nodes
-    .filter((node) => isNeeded(node) && !node.features?.includes(DOOR_REPORTS))
-    .map(({ name }) => {
-      const warn = diagnostic("door-refuses-allowlists", name);
-      return warn`${effect}, because host ${name} can't tell which private names they may visit: ${remedy`upgrade Weft there`}`;
-    });
+  return nodes.filter(ignoresStandIns).map(({ name }) => {
+    const warn = diagnostic("door-ignores-allowlists", name);
+    return warn`an allowlist on this host that has ${someOf(names)} opens all of the cluster's private sites, because host ${name} can't tell which ones a container may visit: ${remedy`upgrade Weft there`}`;
+  });
 }

@@ -61,7 +61,18 @@ export function mayBeLimited(context: Pick<Records, "state" | "drivers">, sandbo
   );
 }
 
-/** The same for some sandboxes, and the sites of some services. */
+const allName = (lists: readonly (readonly Allowed[])[], site: string): boolean =>
+  lists.length > 0 &&
+  lists.every((list) => allowedFor(list, site, false).length > 0 || list.some((one) => one.kind === "name" && covers(site, one.name)));
+
+/** Reports whether the sandbox's allowlists have one of these names. */
+export const listsAnyOf = (context: Records, sandbox: SandboxRecord, sites: readonly string[]): boolean =>
+  viewEndpoints(context, sandbox).some((view) => {
+    const lists = listsOf(context, sandbox, view).map(({ allowed }) => allowed);
+    return sites.some((site) => allName(lists, site));
+  });
+
+/** Like `limitedCallers`, for some sandboxes and the sites of some services. */
 export function callersAmong(
   context: Records & Pick<PlanContext, "names">,
   sandboxes: Iterable<SandboxRecord>,
@@ -87,11 +98,7 @@ export function callersAmong(
       const lists = listsOf(context, sandbox, view).map(({ allowed }) => allowed);
       const isConfined = beside.has(view.network.id) && closingPolicies(context, sandbox, view, "egress").length > 0;
       if (!isConfined && lists.every(allowsHost)) return [];
-      const isNamed = (name: string): boolean =>
-        lists.length > 0 &&
-        lists.every(
-          (list) => allowedFor(list, name, false).length > 0 || list.some((one) => one.kind === "name" && covers(name, one.name)),
-        );
+      const isNamed = (name: string): boolean => allName(lists, name);
       const names = sites.flatMap((site) =>
         views.some(({ network }) => site.networks.includes(network.id)) ? site.names : site.names.filter(isNamed),
       );

@@ -1,14 +1,18 @@
 // What the host rewrites so that the cluster's front door recognises a sandbox with an allowlist (src/nat/stand-ins.ts).
+
+import { DOOR_REPORTS } from "../../cluster/features.ts";
 import type { Rewrite } from "../../nat/types.ts";
 import { standInAddress } from "../../net/stand-ins.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { HTTPS_PORT } from "../../records/domains.ts";
+import { mayBeDoor } from "../../records/doors.ts";
 import type { SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
+import type { PlanHost } from "../state/tracked-rows.ts";
 import { doorServices } from "./door-ports.ts";
 import { servicesAt } from "./own-sites.ts";
 import { entranceTargets } from "./service-ports.ts";
-import { callersAmong, type LimitedCaller, mayBeLimited } from "./site-callers.ts";
+import { callersAmong, type LimitedCaller, listsAnyOf, mayBeLimited } from "./site-callers.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers" | "attached" | "names" | "cluster" | "door">;
 
@@ -41,9 +45,19 @@ export function leadsToOtherHost(context: Pick<PlanContext, "state" | "cluster">
   return (context.cluster?.otherNodes() ?? []).some((node) => node.addresses.includes(address) || node.public?.address === address);
 }
 
+/** Reports whether the host's version keeps the doors from recognising stand-ins. A manager passes the hosts' lists on to them. */
+export const ignoresStandIns = (node: Pick<PlanHost, "role" | "labels" | "features">): boolean =>
+  !node.features?.includes(DOOR_REPORTS) && (node.role === "manager" || mayBeDoor(node));
+
+/** Only the rows of outdated hosts are read, so that others can change without concerning the sandbox. */
+const hasOutdatedDoor = ({ cluster }: Pick<Records, "cluster">): boolean =>
+  (cluster?.otherNodes() ?? []).some(({ id, features }) => !features?.includes(DOOR_REPORTS) && ignoresStandIns(cluster!.node(id)!));
+
 /** The detours follow the sandbox's lookups, so apply/open-names.ts has this computed again after these. */
 export function doorRewrites(context: Records & Pick<PlanContext, "openNames">, sandbox: SandboxRecord): DoorRewrites {
-  const callers = callersAtDoor(context, [sandbox]);
+  // An earlier version's door would refuse the site that the list allows, so the sandbox keeps the host's address until that is upgraded.
+  const keepsAddress = ({ names }: LimitedCaller): boolean => listsAnyOf(context, sandbox, names) && hasOutdatedDoor(context);
+  const callers = callersAtDoor(context, [sandbox]).filter((caller) => !keepsAddress(caller));
   if (callers.length === 0) return NO_REWRITES;
   const door = clustersDoor(context)!;
   // A host that doesn't know its number yet must still not lend its own address.

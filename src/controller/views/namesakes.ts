@@ -39,11 +39,13 @@ export function isLaptop(context: Pick<PlacementContext, "cluster">, project: st
 
 /** Reports whether the project's next network with `ipam: { driver: weft }` stays on this host. */
 export function staysHere(context: PlacementContext, project: string): boolean {
-  const { choice, hasClashed } = sharingOf(context, project);
+  const { choice, hasClashed, alone } = sharingOf(context, project);
   if (choice !== undefined) return choice === "separate";
   if (placementOf(context, project).here !== null) return false;
   if (hasClashed || whyClashingHere(context, project) !== null) return true;
   if (!isLaptop(context, project)) return false;
+  // On the cluster's network, it would lose the sites that it brought.
+  if (alone?.hasIpam && alone.domains.length > 0) return true;
   // A laptop only needs the cluster's network for the services that it lacks.
   const here = outlineOf(projectsOf(context).listed?.filter((one) => one.project === project) ?? []);
   const there = namesake(context, project);

@@ -34,7 +34,7 @@ export const SERVICES = {
   "door-trust-ignored": ["error", "host", "The loopback address in the setting door.trust has no effect."],
   "door-client-hidden": ["warning", "host", "A proxy hides the clients of a restricted site, or may do so."],
   "door-outdated": ["warning", "node", "A front door of an earlier version may take the visitors of a proxy for local."],
-  "door-refuses-allowlists": ["warning", "node", "A host of an earlier version keeps containers with allowlists from private sites."],
+  "door-ignores-allowlists": ["warning", "node", "A host of an earlier version lets one private name in an allowlist open all."],
   "door-blocked-by-network": ["warning", "network", "The allowlist of a network keeps the front door from a service with domains."],
   "door-blocked-by-member": ["warning", "sandbox", "An allowlist or a policy keeps the front door from a member."],
   "domain-certificate": ["error", "domain", "A domain has no certificate, or one that expires soon and isn't renewed."],

@@ -21,7 +21,7 @@ function withOwners(owners: readonly DataOwner[]): void {
 
 beforeAll(async () => {
   api = await serveApi();
-  compose = new SimCompose(api);
+  compose = new SimCompose({ ...api, logged: [] });
   await compose.up("shop", { db: VOLUME, web: {} }, SPANNING);
 });
 afterEach(() => vi.restoreAllMocks());

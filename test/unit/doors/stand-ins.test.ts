@@ -1,9 +1,9 @@
 // A worker's containers with allowlists at the cluster's door: the addresses that they get, and what the manager's door learns of them.
 // test/nightly/domains-joined.test.ts has the real Caddy.
 import { beforeEach, expect, it } from "vitest";
-import { DOOR_REPORTS } from "../../../src/cluster/features.ts";
+import { DOOR_REPORTS, FEATURES, type Feature } from "../../../src/cluster/features.ts";
 import { HostReports, standInsOf } from "../../../src/doors/host-reports.ts";
-import { refusingHosts, standInRanges } from "../../../src/doors/stand-ins.ts";
+import { lenientHosts, standInRanges } from "../../../src/doors/stand-ins.ts";
 import { privateVisitors } from "../../../src/doors/visitors.ts";
 import { parseAddress } from "../../../src/net/address.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
@@ -11,7 +11,7 @@ import { containsAddress, parsePrefix } from "../../../src/net/prefix.ts";
 import { standInAddress } from "../../../src/net/stand-ins.ts";
 import { bareAddress } from "../../../src/net/text.ts";
 import { expectRemedy } from "../../support/diagnostics.ts";
-import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
+import { ControlledCluster, type ControlledHost, startControlled } from "../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let manager: ControlledHost;
@@ -86,12 +86,25 @@ it("opens only the common names if two lists get the same address", () => {
   }
 });
 
-it("names a manager of an earlier version, whose door refuses all stand-ins", async () => {
+it("keeps an allowed private name working while the manager has an earlier version, and opens none for a public name", async () => {
+  await addPrivateNames();
+  const addresses = [await start("private", ["one.internal:443"]), await start("public", ["shop.example.com:443"])];
+  const withVersion = async (features: readonly Feature[]): Promise<(string | undefined)[]> => {
+    manager.host.features = features;
+    await done(startControlled(manager.host, cluster.world.random.bytes));
+    await cluster.compare();
+    return addresses.map(standInOf);
+  };
+  expect(await withVersion(FEATURES.filter(({ name }) => name !== DOOR_REPORTS))).toEqual([undefined, expect.any(String)]);
+  expect(await withVersion(FEATURES)).toEqual([expect.any(String), expect.any(String)]);
+});
+
+it("names such a manager", async () => {
   const { node } = worker.host.cluster!.nodes().find(({ isSelf }) => !isSelf)!;
   let features = node.features!.filter((name) => name !== DOOR_REPORTS);
-  expect(refusingHosts([{ ...node, features }], [])).toEqual([]);
+  expect(lenientHosts([{ ...node, features }], [])).toEqual([]);
   const upgrade = (): void => {
     features = node.features!;
   };
-  await expectRemedy("door-refuses-allowlists", () => refusingHosts([{ ...node, features }], ["one.internal"]), upgrade);
+  await expectRemedy("door-ignores-allowlists", () => lenientHosts([{ ...node, features }], ["one.internal"]), upgrade);
 });
