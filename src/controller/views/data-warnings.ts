@@ -75,7 +75,7 @@ function ofCopies(context: Records, { project, others, here }: Placed, entry: Ow
   const service = `${project}/${name}`;
   const answering = others.filter((part) => part.mayDeploy && part.copies.has(name) && answersForOthers(entry, name, part.node, part));
   const unruly = others.filter(
-    (part) => part.isOutdated && !answering.includes(part) && isInUse(part, name) && overlap(part.domains, entry.domains),
+    (part) => part.isOutdated && part.mayDeploy && !answering.includes(part) && isInUse(part, name) && overlap(part.domains, entry.domains),
   );
   if (unruly.length > 0) {
     const warn = diagnostic("data-split", service);

@@ -1,9 +1,11 @@
 // Finds where Docker's Compose containers have data (src/projects/data/mounts.ts).
 //
 // It reads dockerd's mountinfo and the options of volumes, and never touches a mounted folder, which would hang with a dead NFS server.
+
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 import { orNull } from "../../base/errors.ts";
+import { groupBy } from "../../base/group-by.ts";
 import { memo } from "../../base/memo.ts";
 import { fileSystemAt } from "../../netns/dockerd.ts";
 import { isData, type Mount } from "../../projects/data/mounts.ts";
@@ -30,20 +32,26 @@ const writableData = memo((container: Listed, pid: () => number | null): readonl
   (container.Mounts ?? []).filter((mount) => isData(mount, (one) => fileSystemOf(pid(), one))),
 );
 
-/** Returns a function that returns the first such path of a container. Undefined: it has none. */
-export function dataPaths(dockerd: Pick<Dockerd, "pid">, all: readonly Listed[]): (container: Listed) => string | undefined {
+/** The first such path of each container that has one. */
+export function dataPaths(dockerd: Pick<Dockerd, "pid">, all: readonly Listed[]): ReadonlyMap<Listed, string> {
   let found: number | null | undefined;
   const pid = (): number | null => {
     if (found === undefined) found = dockerd.pid();
     return found;
   };
-  const projectOf = ({ Labels }: Listed): string | undefined => Labels?.[PROJECT_LABEL];
-  return (container) => {
-    const project = all.filter((one) => projectOf(one) === projectOf(container));
+  const paths = new Map<Listed, string>();
+  for (const project of groupBy(all, ({ Labels }) => Labels?.[PROJECT_LABEL] ?? "").values()) {
+    // nginx serves nothing but what an app writes to their volume, so a read-only mount of that counts too.
     const sources = new Set(project.flatMap((one) => writableData(one, pid).map(({ Source }) => Source)));
-    // Clients reach an app behind a VPN container by that one's name. And nginx serves nothing but what an app writes to their volume.
-    const mounts = project.flatMap((one) => (one === container || ownerAmong(project, one) === container ? (one.Mounts ?? []) : []));
-    const data = mounts.filter(({ Type, Source }) => Type !== "tmpfs" && sources.has(Source));
-    return data.map(({ Source, Destination = Source }) => Destination).sort()[0];
-  };
+    const pathsIn = ({ Mounts }: Listed): string[] =>
+      (Mounts ?? []).flatMap(({ Type, Source, Destination = Source }) => (Type !== "tmpfs" && sources.has(Source) ? Destination : []));
+    for (const container of project) {
+      // Clients reach an app behind a VPN container by that one's name.
+      for (const one of [container, ownerAmong(project, container) ?? container]) {
+        const [first] = [...pathsIn(container), ...(paths.has(one) ? [paths.get(one)!] : [])].sort();
+        if (first !== undefined) paths.set(one, first);
+      }
+    }
+  }
+  return paths;
 }

@@ -15,7 +15,7 @@ export function listProjects(context: DockerContext): void {
   const { host, docker, records } = context;
   const all = completeLists(context)?.containers;
   if (all === undefined) return;
-  const dataPathOf = dataPaths(docker.dockerd, all);
+  const paths = dataPaths(docker.dockerd, all);
   const containers = all.flatMap((one): ListedContainer | [] => {
     const labels = one.Labels ?? {};
     const names = isOneOff({ labels }) ? null : composeNamesOf({ engine: "docker", labels });
@@ -24,7 +24,7 @@ export function listProjects(context: DockerContext): void {
     // On other networks, labels decide nothing but whether Weft reports its copies.
     const given = own.length === 0 && isRunning(one) ? labels : givenLabels(context, one);
     const domains = labelledOrMistake((given ?? labels)[DOMAIN_LABEL]);
-    const dataPath = dataPathOf(one);
+    const dataPath = paths.get(one);
     return {
       ...names,
       networks: own.flatMap(({ network }) => network || []),

@@ -25,7 +25,7 @@ const container = (Id: string, project: string, Mounts: readonly Mount[], Networ
   Mounts,
 });
 
-const pathsOf = (all: readonly Listed[]): (string | undefined)[] => all.map(dataPaths({ pid: () => process.pid }, all));
+const pathsOf = (all: readonly Listed[]): (string | undefined)[] => all.map((one) => dataPaths({ pid: () => process.pid }, all).get(one));
 
 it("counts a read-only mount if a service of the same project writes there", () => {
   const app = container("app", "cloud", [volume("html", "/var/www/html")]);
