@@ -7,6 +7,7 @@ import { checkCargo, debianPackages, missingPackages } from "../setup.mjs";
 import { report, step } from "../steps.mjs";
 import { confinement, confinementProblem } from "./confinement.mjs";
 import { packagesFor } from "./needs.mjs";
+import { LATEST_RELEASE, requireCommit } from "./releases.mjs";
 
 /** What the tests with real traffic use of the kernel. */
 const KERNEL = {
@@ -39,6 +40,15 @@ function accountProblem() {
   }
 }
 
+function historyProblem() {
+  try {
+    requireCommit(LATEST_RELEASE);
+    return null;
+  } catch (error) {
+    return /** @type {Error} */ (error).message;
+  }
+}
+
 /** @param {readonly string[]} prefix @returns {Promise<string | null>} */
 async function ipv6Problem(prefix) {
   const listen = 'const server = net.createServer().listen(0, "::1", () => server.close())';
@@ -60,6 +70,7 @@ export async function examineMachine(needs) {
   note("namespaces", problem);
   if (needs.includes("cargo")) await checkCargo().catch((/** @type {Error} */ error) => note("cargo", error.message));
   note("openssh-client", accountProblem());
+  if (needs.includes("history")) note("history", historyProblem());
 
   const packages = packagesFor(needs);
   if (!lacks.has("root") && Object.keys(packages).length > 0) await step("Debian packages", () => debianPackages(packages)).catch(report);

@@ -23,6 +23,8 @@ const NAMED = {
   /** The address ::1, and sockets of that family. */
   ipv6: {},
   cargo: {},
+  /** The commit of the latest release, which a source archive or a shallow clone lacks. */
+  history: { also: ["git"] },
   engine: { stages: ["wasm", "wasm-tests"] },
   addon: { also: ["cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
   /** smoltcp, compiled to WebAssembly. */

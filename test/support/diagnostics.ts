@@ -17,7 +17,7 @@ export interface Shown {
 export const sentence = (one: Diagnostic | null | undefined, syntax?: Syntax): string | null => (one ? render(one.phrase, syntax) : null);
 export const sentences = (all: Iterable<Diagnostic>, syntax?: Syntax): string[] => Array.from(all, ({ phrase }) => render(phrase, syntax));
 
-const shown = (one: Diagnostic | Shown, syntax: Syntax): Shown =>
+export const shown = (one: Diagnostic | Shown, syntax: Syntax): Shown =>
   "phrase" in one ? show(one, { syntaxOf: () => syntax, shown: (text) => text }) : one;
 
 /** Reads the output of `weft status --format json`. */

@@ -1,6 +1,7 @@
 // Compose projects on a controller with fakes. It makes the calls that Docker's plugin makes, in the same order.
 
 import { isDeepStrictEqual } from "node:util";
+import { hasCode } from "../../../src/base/errors.ts";
 import { domainText } from "../../../src/net/domain.ts";
 import { bareAddress } from "../../../src/net/text.ts";
 import { labelledOrMistake } from "../../../src/projects/access.ts";
@@ -24,7 +25,9 @@ export interface Container {
   readonly labels: Readonly<Record<string, string>>;
   readonly network: string;
   sandbox: string | null;
+  /** Whether Docker has tried to start it, and whether that has ever worked. */
   hasStarted: boolean;
+  hasRun: boolean;
 }
 
 /** In place of a network's id, until the claim for it has been granted. */
@@ -53,26 +56,39 @@ function listed({ project, service, network, labels, sandbox, hasStarted }: Cont
   };
 }
 
+/** The same in the words of version 0.5.0. */
+const listedEarlier = (container: Container): ListedContainer & { hasVolume: boolean; domainLabel: string | undefined } => ({
+  project: container.project,
+  composeName: container.service,
+  networks: listed(container).networks,
+  hasVolume: container.labels.volume !== undefined,
+  domainLabel: container.labels["weft.domain"],
+});
+
 export class SimCompose {
   /** Replace it after a restart of the daemon. */
   bench: Bench;
   #containers: Container[] = [];
   /** Whether Docker has answered this daemon. */
   #isListed = false;
+  #isEarlier = false;
   /** The networks that were created for projects. */
   readonly #networks = new Map<string, { readonly id: string; readonly driver: string }>();
 
-  constructor(bench: Bench) {
+  constructor(bench: Bench, isEarlier = false) {
     this.bench = bench;
-    this.attach(bench);
+    this.attach(bench, isEarlier);
   }
 
-  attach(bench: Bench): void {
+  /** `isEarlier`: the controller is that of version 0.5.0 (earlier-hosts.ts). */
+  attach(bench: Bench, isEarlier = false): void {
     this.bench = bench;
     this.#isListed = false;
+    this.#isEarlier = isEarlier;
     bench.controller.engines.addPlugin({
       hostWarnings: () => [],
       listProjects: async (mayWait) => (mayWait || this.#isListed ? this.list() : undefined),
+      ...(isEarlier && { labelsOfProject: async (project: string) => this.#of(project).map(({ labels }) => labels) }),
     });
   }
 
@@ -113,7 +129,9 @@ export class SimCompose {
         if (kept.some((one) => one.project === project && one.service === service)) return [];
         const labels = labelsOf(project, service, own);
         const names = Array.from({ length: replicas }, (_, at) => `${project}-${service}-${at + 1}`);
-        return names.map((name): Container => ({ project, service, name, labels, network, sandbox: null, hasStarted: false }));
+        return names.map(
+          (name): Container => ({ project, service, name, labels, network, sandbox: null, hasStarted: false, hasRun: false }),
+        );
       });
     if (on === SPANNING && !this.#networks.has(project)) this.#containers = [...kept, ...createdOn(UNCLAIMED)];
     const network =
@@ -159,9 +177,12 @@ export class SimCompose {
     await this.bench.controller.containers.followDomainLabels();
   }
 
-  /** Gives up the spanning networks that Docker no longer has, as the plugin does from time to time. */
+  /** Gives up the spanning networks that Docker no longer has, as the plugin does from time to time. That can wait for a manager. */
   async review(): Promise<void> {
-    await this.bench.controller.projects.keepNetworks(new Set(Array.from(this.#networks.values(), ({ id }) => id)));
+    const needed = new Set(Array.from(this.#networks.values(), ({ id }) => id));
+    await this.bench.controller.projects.keepNetworks(needed).catch((error: unknown) => {
+      if (!hasCode(error, "UNAVAILABLE")) throw error;
+    });
   }
 
   /** The driver of the project's network, if Docker has one. */
@@ -180,7 +201,7 @@ export class SimCompose {
   /** Sends Docker's list of containers. */
   list(): void {
     this.#isListed = true;
-    this.bench.controller.projects.noteListed(this.#containers.map(listed));
+    this.bench.controller.projects.noteListed(this.#containers.map(this.#isEarlier ? listedEarlier : listed));
   }
 
   #of(project: string, service?: string): Container[] {
@@ -200,16 +221,27 @@ export class SimCompose {
     return id;
   }
 
+  /** As for Docker 29, which says whose address it requests. */
+  async #lease({ name, network }: Container): Promise<string> {
+    const { engines } = this.bench.controller;
+    const owner = { engine: "docker", name } as const;
+    const address = (await engines.leaseKept(network, "ipv4", owner)) ?? (await engines.leaseAddress(network, "ipv4", null));
+    await engines.keepAddresses(network, owner, [{ address, isChosen: false }]);
+    return address;
+  }
+
   async #start(container: Container): Promise<void> {
     const { name, labels, network, service } = container;
-    const { containers, engines, projects, sandboxes } = this.bench.controller;
+    const { containers, projects, sandboxes } = this.bench.controller;
     container.hasStarted = true;
     await projects.admit({ name, labels, network });
     const namespacePath = `/run/docker/netns/${++made}`;
-    const ipv4 = bareAddress(await engines.leaseAddress(network, "ipv4", null));
+    const ipv4 = bareAddress(await this.#lease(container));
+    this.bench.namespaces.addForeign(namespacePath);
     const hostName = await containers.attach({ engine: "docker", namespacePath, name: `docker-${made}`, attach: { network, ipv4 } });
     const { sandbox, endpoints } = sandboxes.list().find((one) => one.sandbox.namespacePath === namespacePath)!;
     container.sandbox = sandbox.id;
+    container.hasRun = true;
     this.bench.namespaces.moveHostLink(hostName, namespacePath, "eth0", endpoints[0]!.endpoint.mac!);
     await containers.settle();
     await containers.describe(sandbox.id, { name, hostname: name, labels, aliases: [service], network });
