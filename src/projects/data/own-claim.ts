@@ -5,7 +5,7 @@ import { groupBy } from "../../base/group-by.ts";
 import type { ListedContainer } from "../claim.ts";
 import { copiesAskedBy, type Labels } from "../labels.ts";
 import { CLAIM_LIMITS, type Claim } from "../records.ts";
-import { sorted } from "./parts.ts";
+import { domainsIn, sorted } from "./parts.ts";
 import type { ClaimedData, ListedCopy, Sharing } from "./records.ts";
 
 export interface OwnContainers {
@@ -37,13 +37,20 @@ export function describeOwn(containers: OwnContainers): { readonly data: Claimed
   });
   const upAt = before === undefined ? sorted(Array.from(running.values(), ({ startedAt }) => startedAt))[0] : before.data?.upAt;
   const first = (before?.data?.first ?? (listed === null ? undefined : names))?.filter((name) => names.includes(name));
-  const domains = listed?.flatMap((one) => one.domains ?? []) ?? before?.data?.domains ?? [];
+  const domains = listed?.flatMap((one) => one.domains ?? []) ?? (before === undefined ? [] : domainsIn(before));
   const data = { ...(upAt !== undefined && { upAt }), ...(first && { first }), services, domains: sorted(domains), own: sharing.own };
   return { data, sharing };
 }
 
-const lastKnown = ({ before }: OwnContainers): readonly ListedCopy[] =>
-  before?.data?.services ?? before?.names.map((name) => ({ name })) ?? [];
+function lastKnown({ before, running }: OwnContainers): readonly ListedCopy[] {
+  if (before?.data !== undefined) return before.data.services;
+  // In a claim of version 0.5.0, only services with data have a role.
+  return (before?.names ?? []).map((name) => {
+    const hasData = before?.copies?.some((one) => one.name === name);
+    const labels = running.get(name)?.labels;
+    return { name, ...(hasData && { hasData }), ...(labels !== undefined && { copies: copiesAskedBy(labels) }) };
+  });
+}
 
 /** A container that Docker has just created doesn't say yet which labels are the user's, so those of its predecessor count. */
 function fromList(containers: OwnContainers, listed: readonly ListedContainer[]): ListedCopy[] {

@@ -55,6 +55,9 @@ export function asksForCopies({ copies, hasData }: Nature, isReplicated = false)
   return copies === "implied" || hasData === false || isReplicated;
 }
 
+export const domainsIn = ({ data, services }: Pick<Claim, "services" | "data">): readonly string[] =>
+  data?.domains ?? sorted(services.flatMap(({ domains }) => domains?.map(domainText) ?? []));
+
 export function partOf(host: Host, claim: Pick<Claim, "names" | "services" | "copies" | "data">): Part {
   const { data, copies: roles = [] } = claim;
   const copies = new Map<string, Copy>();
@@ -74,7 +77,7 @@ export function partOf(host: Host, claim: Pick<Claim, "names" | "services" | "co
     local: data?.services.filter(({ isLocal, hasData }) => isLocal && hasData) ?? [],
     uses: roles.flatMap(({ name, role }) => (defers(role) && !own.includes(name) ? name : [])),
     own,
-    domains: data?.domains ?? sorted(claim.services.flatMap(({ domains }) => domains?.map(domainText) ?? [])),
+    domains: domainsIn(claim),
   };
 }
 

@@ -28,6 +28,8 @@ describe.each([MANAGER_FIRST, MANAGER_LAST, DOCKER_LAST])("no step of %s changes
     [TWINS, BOTH, ["a copies-differ", "b copies-differ"]],
     [SPLIT, "a>b", []],
     [`${SPLIT}, a up db app`, "a>b", ["a second-copy"]],
+    [`${SPLIT}, a up db app, b down`, "a>", ["a second-copy"]],
+    ["a up db app:site, b up db api, b up app:other", "a>a b>b", ["b labels-refused", "b project-clash"]],
   ])("after %s", async (steps, databases, codes) => {
     const story = await told(steps);
     for (const step of upgrade.split(", ")) {
@@ -67,6 +69,8 @@ describe("a split project keeps its database", () => {
   it.each([
     [`${SPLIT}, ${MANAGER_FIRST}, a up db app`, "a>b"],
     [`${SPLIT}, a up db app, ${MANAGER_LAST}, ${DOWN}, a up db app`, "a>"],
+    [`${SPLIT}, a up db app, b down, ${MANAGER_FIRST}, b up db`, "a>b"],
+    [`${SPLIT}, b upgrade, c up db app`, "a>b c>b"],
   ])("%s", async (steps, databases) => {
     expect((await told(steps, "a b c")).databases()).toBe(databases);
   });
