@@ -53,7 +53,7 @@ function first(name: string, holders: readonly Holder[]): Ownership {
   const rank = ({ copy }: Holder): number =>
     [copy.role === "sole" || copy.role === "lent", copy.past !== undefined, needsOwner(copy), true].indexOf(true);
   const [owner, ...others] = holders
-    .filter(({ copy }) => !defers(copy.role))
+    .filter(({ copy }) => !defers(copy.role) || copy.past === "replica")
     .sort((a, b) => rank(a) - rank(b) || compareText(a.part.upAt, b.part.upAt) || a.part.number - b.part.number);
   if (owner === undefined) return { name, owner: "", domains: [], had: [] };
   const ofSite = others.filter(({ part }) => !areOtherSites(part.domains, owner.part.domains));
@@ -77,7 +77,7 @@ function afterArrivals({ parts, mayMove, now }: OwnerFacts, last: Ownership, hol
   );
   // Nothing shows a replica before its host is upgraded if that had no claims, or if its project was down.
   const isLateReplica = ({ part, copy }: Holder): boolean =>
-    !part.isOutdated && arrivalOn(part.node) === undefined && wereReplicas(copy, last);
+    !part.isOutdated && arrivalOn(part.node) === undefined && (copy.past === "replica" || wereReplicas(copy, last));
   if (last.moved === undefined && ofSite.some(isLateReplica)) return { ...last, isReplicated: true };
 
   const ownersPart = parts.find(({ node }) => node === last.owner);

@@ -47,6 +47,8 @@ describe("replicas stay replicas", () => {
     `${SITE}, ${DOWN}, ${MANAGER_FIRST}, b up db app:site, a up db app:site`,
     `${SITE}, b down, ${MANAGER_FIRST}, b up db app:site`,
     `${SITE}, b crash, ${MANAGER_FIRST}`,
+    `${TWINS}, b upgrade, b lists, ${DOWN}, a upgrade, ${TWINS}`,
+    `${TWINS}, b upgrade, b lists, b rm db, b up db app`,
   ])("%s", async (steps) => {
     const story = await told(steps);
     expect(story.databases()).toBe(BOTH);
