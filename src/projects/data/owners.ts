@@ -118,14 +118,17 @@ export function movedTo({ isReplicated: _, ...entry }: Ownership, node: string, 
   };
 }
 
-/** Reports whether a copy that isn't the owner's answers too. Both have to ask for that. */
-export const isWantedCopy = (entry: Ownership, copy: Nature): boolean =>
-  asksForCopies(entry, entry.isReplicated) && asksForCopies(copy, entry.isReplicated);
+/** Reports whether a host's copy answers beside the owner's. Both have to ask for that. */
+export function isWantedCopy(entry: Ownership, { copies, mayDeploy, domains }: Part): boolean {
+  const copy = copies.get(entry.name);
+  if (copy === undefined || !asksForCopies(entry, entry.isReplicated)) return false;
+  // A laptop needs labels, and the managers keep it out of projects with domains.
+  return mayDeploy ? asksForCopies(copy, entry.isReplicated) : asksForCopies(copy) && domains.length === 0;
+}
 
 /** Reports whether the service's name leads other hosts to this host's containers. `part`: undefined if its claim hasn't arrived. */
 export function answersForOthers(entry: Ownership | undefined, service: string, node: string, part: Part | undefined): boolean {
   if (entry?.owner === node) return true;
-  const copy = part?.copies.get(service);
-  if (part?.own.includes(service) || copy?.role === "second") return false;
-  return entry === undefined || (copy !== undefined && isWantedCopy(entry, copy));
+  if (part?.own.includes(service) || part?.copies.get(service)?.role === "second") return false;
+  return entry === undefined || (part !== undefined && isWantedCopy(entry, part));
 }

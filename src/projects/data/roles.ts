@@ -76,7 +76,7 @@ function roleOf(facts: RoleFacts, entry: Ownership): Role {
   const copy = self.copies.get(name);
   if (entry.owner === self.node) return "owner";
   if (sharing.choice === "separate") return "own";
-  const isWanted = copy !== undefined && isWantedCopy(entry, copy);
+  const isWanted = copy !== undefined && isWantedCopy(entry, self);
   const accepted = isWanted ? "copy" : "spare";
   if (sharing.choice === "shared" || (entry.moved?.isChosen && entry.moved.from === self.node)) return accepted;
   // A laptop's Compose file has the labels of production. A server that may no longer deploy keeps the database that it has used.
@@ -94,7 +94,7 @@ function roleOf(facts: RoleFacts, entry: Ownership): Role {
 }
 
 /** Hosts that may not deploy could have members of services before the upgrade. */
-const wasBalanced = (copy: Copy): boolean => copy.past === "ran" && copy.hasData === true && asksForCopies(copy);
+const wasBalanced = (copy: Copy): boolean => copy.past === "ran" && copy.hasData !== false && asksForCopies(copy);
 
 /** Reports whether the project already depends on one copy across hosts, and this host has nothing that tells it from them. */
 function joinsSplitProject({ self, others }: RoleFacts, entry: Ownership): boolean {

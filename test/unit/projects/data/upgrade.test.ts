@@ -78,6 +78,25 @@ describe("a split project keeps its database", () => {
   });
 });
 
+describe("a laptop", () => {
+  it("is no replica of the servers' database, although they have replicas", async () => {
+    const story = await told(`${TWINS}, ${MANAGER_FIRST}, l up db app`, "a b l");
+    expect([story.finds("a", "db"), story.finds("b", "db")]).toEqual(["a b", "a b"]);
+    await story.tell("l upgrade, l lists, l share");
+    expect(story.finds("a", "db")).toBe("a b");
+  });
+
+  it("stops using the data of a site", async () => {
+    const story = await told("a up db:vault app, l up db:vault app, a upgrade, a lists, l upgrade, l lists", "a l");
+    expect([story.databases(), story.codes()]).toEqual(["a>a l>l", []]);
+  });
+
+  it("stays a member of a service without a domain, also before Docker has answered", async () => {
+    const story = await told("a up db:service app, l up db:service app, a upgrade, a lists, l upgrade", "a l");
+    expect(story.databases()).toBe("a>a l l>a l");
+  });
+});
+
 it("names an outdated host that starts a copy, and the advice ends the split", async () => {
   const story = await told(SITE, "a b", "b");
   expect(story.databases()).toBe("a>a b>a b");
