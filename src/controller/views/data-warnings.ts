@@ -55,14 +55,16 @@ function ofSpares(context: Records): Diagnostic[] {
     const owner = hostName(context, entry.owner);
     const warn = diagnostic("second-copy", sandbox.name);
     const what = `container ${sandbox.name} is a spare copy of ${project}/${name} with data of its own, so the name ${name}`;
-    const move = here!.part.mayDeploy ? moveStep(project, name, here!.part.name) : say`run ${command(`weft project separate ${project}`)}`;
+    const stop = command(`docker stop ${sandbox.name}`);
+    if (!here!.part.mayDeploy)
+      return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${command(`weft project separate ${project}`)}`}`;
+    const move = moveStep(project, name, here!.part.name);
     if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name))) {
       const start = context.cluster?.node(entry.owner) === undefined ? "" : `start ${name} on ${owner}. `;
       return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`${start}To use this copy's data instead, ${move}`}`;
     }
     const why =
       entry.moved?.from === here!.part.node && !entry.moved.isChosen ? ", which took over while this host had no container of it" : "";
-    const stop = command(`docker stop ${sandbox.name}`);
     return warn`${what} stays with the one on ${owner}${why}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. To use both, each with its own data, give them ${MANY}`}`;
   });
 }

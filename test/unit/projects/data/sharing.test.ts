@@ -198,6 +198,17 @@ describe("a laptop", () => {
     expect(story.databases()).toBe(verb === "share" ? "a>a l>a" : "a>a l>");
   });
 
+  it("is only advised to change its own copy, if that is a spare", async () => {
+    const story = await told("a up db app, l up db app, l share, l recreate", "a l");
+    const { remedy } = await expectRemedy(
+      "second-copy",
+      () => story.diagnostics("l"),
+      () => story.tell("l separate"),
+    );
+    expect(remedy).toBe("run `docker stop shop-db-1`. To use this copy's data instead, run `weft project separate shop`");
+    expect(story.databases()).toBe("a>a l>l");
+  });
+
   it("uses the cluster's after `share`, although it has had its own", async () => {
     const story = await told("a up db app, l up db app", "a l");
     await expectRemedy(
