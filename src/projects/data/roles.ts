@@ -53,8 +53,8 @@ export function rolesOf(facts: RoleFacts): Roles {
   const accepted = [...having("spare"), ...having("copy"), ...borrowed(facts)];
   const isElsewhere = (name: string): boolean => hasOwner(name) || others.some((part) => part.mayDeploy && part.copies.has(name));
   // Once a copy has its place, its past mustn't speak for it again after a later move.
-  const isPlaced = ({ name, how }: Sharing["past"][number]): boolean =>
-    [...having("owner"), ...accepted].includes(name) && (how === "alone" || facts.recorded.includes(name));
+  const isPlaced = ({ name }: Sharing["past"][number]): boolean =>
+    [...having("owner"), ...accepted].includes(name) && facts.recorded.includes(name);
   return {
     roles,
     keptHere: [...own, ...having("pending")],

@@ -129,6 +129,11 @@ describe("a project from before the join", () => {
     expect([story.databases(), story.codes(), await story.members("shop-app")]).toEqual(["a>a b>a", ["b second-copy"], "a b"]);
   });
 
+  it("doesn't become the owner by `share`, even while the owner is down", async () => {
+    const story = await told("a up db app:site, b up db app:site, b join, b waits, a down, b share, b recreate, a up db app:site", "a");
+    expect([story.databases(), story.codes()]).toEqual(["a>a b>a", ["b second-copy"]]);
+  });
+
   it("merges if only one side has data", async () => {
     const story = await told("a up app, b up db, b join", "a");
     expect(story.codes()).toEqual(["b project-not-joined"]);
