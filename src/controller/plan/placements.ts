@@ -125,7 +125,7 @@ export function computePlacement(context: PlacementContext, project: string, now
 
   const { data, sharing } = describeOwn(containers);
   const host = hostFor(context, project, node);
-  const self = partOf(host, { names: [], services: [], copies: containers.before?.copies ?? [], data });
+  const self = partOf(host, { names: [], services: [], ...containers.before, data });
   const owners = ownersWith([self, ...others]);
   const recorded = before.flatMap(({ name, had }) => (had.some((one) => one.node === node.id) ? name : []));
   const facts = { self, others, owners, sharing, recorded, isComplete: containers.listed !== null };

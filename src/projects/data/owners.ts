@@ -69,12 +69,14 @@ function first(name: string, holders: readonly Holder[]): Ownership {
   };
 }
 
+/** Reports whether the host has other domains, or the site's app without its domain. Outdated hosts list domains only after a start. */
+const isOtherDeployment = ({ domains, copies, isOutdated }: Part, { sites = [], domains: served }: Ownership): boolean =>
+  areOtherSites(domains, served) || (domains.length === 0 && !isOutdated && sites.some((name) => copies.has(name)));
+
 /** Each copy is considered once, when it appears. So a spare doesn't take over when the owner's container is removed later. */
 function afterArrivals({ parts, mayMove, now }: OwnerFacts, last: Ownership, holders: readonly Holder[]): Ownership {
   const arrivalOn = (node: string): string | undefined => last.had.find((one) => one.node === node)?.arrival;
-  const ofSite = holders.filter(
-    ({ part }) => part.node !== last.owner && !part.own.includes(last.name) && !areOtherSites(part.domains, last.domains),
-  );
+  const ofSite = holders.filter(({ part }) => part.node !== last.owner && !part.own.includes(last.name) && !isOtherDeployment(part, last));
   // Nothing shows a replica before its host is upgraded if that had no claims, or if its project was down.
   const isLateReplica = ({ part, copy }: Holder): boolean =>
     !part.isOutdated && arrivalOn(part.node) === undefined && (copy.past === "replica" || wereReplicas(copy, last));
@@ -96,14 +98,17 @@ function afterArrivals({ parts, mayMove, now }: OwnerFacts, last: Ownership, hol
 function refreshed({ parts, isMember }: OwnerFacts, entry: Ownership, holders: readonly Holder[]): Ownership {
   const { hasData = entry.hasData, copies = entry.copies } = holders.find(({ part }) => part.node === entry.owner)?.copy ?? {};
   const dependsOnIt = ({ mayDeploy, uses, copies }: Part): boolean => mayDeploy && uses.includes(entry.name) && !copies.has(entry.name);
-  const domains = parts.flatMap((part) => (part.node === entry.owner || dependsOnIt(part) ? part.domains : []));
+  const users = parts.filter((part) => part.node === entry.owner || dependsOnIt(part));
+  const domains = sorted(users.flatMap((part) => part.domains));
+  const sites = sorted(users.flatMap((part) => part.sites));
   const arrivals = new Map(entry.had.flatMap(({ node }) => (node === entry.owner || isMember(node) ? [[node, ""]] : [])));
   for (const { part, copy } of holders) arrivals.set(part.node, copy.arrival);
   return {
     ...entry,
     ...(hasData !== undefined && { hasData }),
     ...(copies !== undefined && { copies }),
-    domains: domains.length > 0 ? sorted(domains) : entry.domains,
+    ...(domains.length > 0 && { domains }),
+    ...(sites.length > 0 && { sites }),
     had: sorted(arrivals.keys()).map((node) => ({ node, arrival: arrivals.get(node)! })),
   };
 }

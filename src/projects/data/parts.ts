@@ -37,6 +37,8 @@ export interface Part extends Host {
   readonly uses: readonly string[];
   readonly own: readonly string[];
   readonly domains: readonly string[];
+  /** The services that have run with one of these. */
+  readonly sites: readonly string[];
 }
 
 export const holdsName = (role: string | undefined): boolean => role === "sole" || role === "lent" || role === "replica";
@@ -78,6 +80,7 @@ export function partOf(host: Host, claim: Pick<Claim, "names" | "services" | "co
     uses: roles.flatMap(({ name, role }) => (defers(role) && !own.includes(name) ? name : [])),
     own,
     domains: domainsIn(claim),
+    sites: claim.services.flatMap(({ composeName, domains }) => (composeName && domains?.length ? composeName : [])),
   };
 }
 

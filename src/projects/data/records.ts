@@ -67,6 +67,8 @@ const ownership = row({
   isReplicated: z.literal(true).exactOptional(),
   /** The domains of the owner, and of the hosts that depend on it. */
   domains: names,
+  /** The services that have these domains. */
+  sites: names.exactOptional(),
   /** The hosts that have had a copy, each with the last `arrival` (parts.ts) that was considered. */
   had: z.array(row({ node: z.string(), arrival: z.string() })),
   /** The last change of the owner. `isChosen`: by `weft project move`. */

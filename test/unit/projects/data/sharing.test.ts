@@ -37,6 +37,14 @@ describe("a new namesake without a common domain", () => {
     expect(story.finds("b", "api")).toBe("");
   });
 
+  it.each([
+    ["a up db app:site, b up app:site, a down, c up db app, a up db app:site", "a>a b>a c>c"],
+    ["a up db app:site, a down, c up db app, b up app:site, a up db app:site", "a>a b>a c>c"],
+  ])("doesn't get a site's data while its owner is down: %s", async (steps, databases) => {
+    const story = await told(steps, "a b c");
+    expect([story.databases(), story.codes()]).toEqual([databases, ["c project-clash"]]);
+  });
+
   it("still gets the services that it lacks", async () => {
     const story = await told("a up db cache app, b up cache app");
     expect([story.databases(), story.finds("a", "cache"), story.finds("b", "cache")]).toEqual(["a>a b>a", "a", "b"]);
