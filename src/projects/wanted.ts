@@ -281,8 +281,9 @@ class Planner {
   }
 
   #holderOf(own: LiveService | null, domain: Domain, ask: Ask): LiveService | undefined {
-    // On its own host, a separate project keeps its domain while other hosts serve it too.
-    const isOthers = ({ record, hosts }: LiveService): boolean => hosts.size > 0 && isNamesake(sideOf(ask), record);
+    // On its own host, a separate project keeps its domain, also while it can't take it from its namesake.
+    const isOthers = (one: LiveService): boolean =>
+      isNamesake(sideOf(ask), one.record) && (one.hosts.size > 0 || !one.isChangeable || Boolean(this.#asksOf.get(one)?.length));
     return this.#facts.services.find((one) => one !== own && isAmong(one.record.domains ?? [], domain) && !isOthers(one));
   }
 
