@@ -1,0 +1,81 @@
+// What a user can see of project `shop` on one host: Docker's containers, DNS answers, backends, `weft project ls` and `weft status`.
+import { type Shown, shown } from "../../diagnostics.ts";
+import type { DataStory } from "../data-stories.ts";
+
+/** As `docker ps --all` shows it. */
+export interface Container {
+  readonly isRunning: boolean;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+export interface Site {
+  readonly domain: string;
+  readonly isRestricted: boolean;
+  readonly isOfCluster: boolean;
+  /** The hosts whose containers get the visitors that arrive here. */
+  readonly backends: readonly string[];
+}
+
+export interface Sight {
+  /** By their service. */
+  readonly containers: ReadonlyMap<string, Container>;
+  /** Whether they are on a network of the cluster. */
+  readonly spans: boolean;
+  /** The hosts whose containers the names `db` and `app` lead to. Null: no container runs that could ask. */
+  readonly db: readonly string[] | null;
+  readonly app: readonly string[] | null;
+  /** The hosts behind the VIP of the cluster's service for `db`, if its labels ask for one. */
+  readonly vip: readonly string[];
+  readonly sites: readonly Site[];
+  /** Of `db`. Undefined: it has none. Empty: that host has left the cluster. */
+  readonly owner: string | undefined;
+  readonly messages: readonly Shown[];
+}
+
+/** `reaches` reports whether packets get from this host to another. */
+export function look(story: DataStory, host: string, reaches: (other: string) => boolean): Sight {
+  const { controller } = story.at(host).on;
+  const containers = story.at(host).compose.containersOf("shop");
+  const client = containers.find(({ sandbox }) => sandbox !== null)?.name;
+  const found = (name: string): string[] | null =>
+    client === undefined
+      ? null
+      : story
+          .finds(host, name, client)
+          .split(" ")
+          .filter((other) => story.has(other) && reaches(other));
+  const behind = (service: string): string[] =>
+    controller.doors
+      .addressesOfService(service)
+      .flatMap(({ network, address }) => story.hostsAt(host, network.id, [address]))
+      .filter(reaches);
+  const sites = controller.doors.servicesWithDomains().flatMap(({ id, domains = [], cluster }) => {
+    const backends = behind(id);
+    return domains.map(({ name, from }): Site => ({ domain: name, isRestricted: from !== undefined, isOfCluster: cluster, backends }));
+  });
+  const ofDb = controller.doors.serviceNamed("shop-db");
+  // Version 0.5.0 has no owners.
+  const owners = controller.projects.list().find(({ name }) => name === "shop")?.owners ?? [];
+  return {
+    containers: new Map(containers.map(({ service, sandbox, labels }) => [service, { isRunning: sandbox !== null, labels }])),
+    spans: controller.networks.list().some(({ id, cluster }) => cluster && containers.some(({ network }) => network === id)),
+    db: found("db"),
+    app: found("app"),
+    vip: ofDb?.cluster ? behind(ofDb.id) : [],
+    sites,
+    owner: owners.find(({ service }) => service === "db")?.host,
+    messages: story.diagnostics(host).map((one) => shown(one, "compose")),
+  };
+}
+
+export const runs = (sight: Sight | undefined, service: string): boolean => sight?.containers.get(service)?.isRunning === true;
+
+/** The names in the labels of its containers. */
+export const domainsOf = (sight: Sight | undefined): string[] =>
+  [...(sight?.containers.values() ?? [])].flatMap(({ labels }) => labels["weft.domain"]?.split(",")[0] ?? []);
+
+/** Reports whether the labels of its `db` ask for copies, as docs/projects.md says. */
+export function asksForCopies(labels: Container["labels"] | undefined): boolean {
+  if (labels?.["weft.copies"] !== undefined) return labels["weft.copies"] === "true";
+  return labels?.["weft.domain"] !== undefined || labels?.["weft.service"] !== undefined;
+}
