@@ -1,7 +1,7 @@
 // The cluster's rows of projects, claims and owners (src/projects), as this host sees and changes them.
 
 import { isDeepStrictEqual } from "node:util";
-import { OWNER_PREFIX, type Owners, ownerKey } from "../projects/data/records.ts";
+import { OWNER_PREFIX, type Owners, ownerKey } from "../projects/data-records.ts";
 import { CLAIM_PREFIX, type Claim, claimKey, PROJECT_PREFIX, type Project, projectIn, projectKey } from "../projects/records.ts";
 import type { Json } from "../store/store.ts";
 import { PROJECTS } from "./features.ts";

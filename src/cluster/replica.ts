@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../base/clock.ts";
 import { nextGeneration } from "../base/generation.ts";
-import { OWNER_PREFIX, type Owners, readOwners } from "../projects/data/records.ts";
+import { OWNER_PREFIX, type Owners, readOwners } from "../projects/data-records.ts";
 import { CLAIM_PREFIX, type Claim, PROJECT_PREFIX, type Project, readClaim, readProject } from "../projects/records.ts";
 import { differOnlyInPolicies, type Id, type NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";

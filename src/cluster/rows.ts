@@ -16,7 +16,7 @@
 //   service/<id>                a service of all hosts, with its VIPs, as it is stored on each of them
 //   project/<name>              what users have attached to a project that is down: see src/projects/records.ts
 //   claim/<name>/<id>           what a host's containers of that project ask for
-//   owner/<name>                which host has the data of each of its services: see src/projects/data/records.ts
+//   owner/<name>                which host has the data of each of its services: see src/projects/data-records.ts
 //   in-use/<id>                 the subnets and ports that a host uses for other things. Only managers read it
 //   network-claim/<id>          the names of the projects' networks that a host needs: see manager/network-claims.ts
 //   gone/<id>                   a removed network or service. If one is only missing, it may be newer than a restored store

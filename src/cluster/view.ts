@@ -1,7 +1,7 @@
 // What the controller needs from the cluster, and the cluster from the controller. Neither knows the other's code.
 
 import type { NetworkPools } from "../ipam/ipam.ts";
-import type { Owners } from "../projects/data/records.ts";
+import type { Owners } from "../projects/data-records.ts";
 import type { Claim, Project } from "../projects/records.ts";
 import type { NetworkClaim } from "../records/network-claims.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";

@@ -8,7 +8,7 @@
 import { z } from "zod";
 import { domainFields, readBy, readPolicies, readRecord, row } from "../records/read.ts";
 import type { ServiceRecord } from "../records/records.ts";
-import { claimedData } from "./data/records.ts";
+import { claimedData } from "./data-records.ts";
 
 export const PROJECT_PREFIX = "project/";
 export const CLAIM_PREFIX = "claim/";

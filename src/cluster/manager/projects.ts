@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, invalidArgument } from "../../base/errors.ts";
-import { OWNER_PREFIX, ownerKey, readOwners } from "../../projects/data/records.ts";
+import { OWNER_PREFIX, ownerKey, readOwners } from "../../projects/data-records.ts";
 import { CLAIM_LIMITS, CLAIM_PREFIX, claimKey, projectIn, projectKey, readClaim, readProject } from "../../projects/records.ts";
 import type { Json } from "../../store/store.ts";
 import type { DoorRowChange } from "../protocol.ts";

@@ -8,7 +8,7 @@ import { mayDeploy } from "../../cluster/deploy.ts";
 import type { ProjectRows } from "../../cluster/view.ts";
 import type { Domain } from "../../net/domain.ts";
 import type { ListedContainer } from "../../projects/claim.ts";
-import { NO_SHARING, readSharing, SHARING_PREFIX, type Sharing, sharingKey } from "../../projects/data/records.ts";
+import { NO_SHARING, readSharing, SHARING_PREFIX, type Sharing, sharingKey } from "../../projects/data-records.ts";
 import type { Kept } from "../../projects/holds.ts";
 import {
   type AwaitedPlace,

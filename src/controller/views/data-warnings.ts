@@ -6,7 +6,7 @@ import type { NodeRow } from "../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { answersForOthers } from "../../projects/data/owners.ts";
 import { holdsName, overlap, type Part } from "../../projects/data/parts.ts";
-import type { Ownership } from "../../projects/data/records.ts";
+import type { Ownership } from "../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../projects/labels.ts";
 import { hostFor, type OwnPlacement, type Placement, placedProjects, placementOf, roleHere, sharedContainers } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";

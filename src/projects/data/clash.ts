@@ -1,7 +1,7 @@
 // Tells whether a project that has run on this host alone may merge with the cluster's project of that name.
 import type { ListedContainer } from "../claim.ts";
+import type { Outline, Ownership } from "../data-records.ts";
 import { areOtherSites, overlap, type Part, sorted } from "./parts.ts";
-import type { Outline, Ownership } from "./records.ts";
 
 /** Data that the label `weft.copies` calls replicated doesn't count, on either side. */
 export const outlineOf = (containers: readonly ListedContainer[]): Outline => ({

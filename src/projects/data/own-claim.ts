@@ -3,10 +3,10 @@
 // Docker's list is the only source that has mounts, and containers that haven't started. While it is unknown, the last claim counts.
 import { groupBy } from "../../base/group-by.ts";
 import type { ListedContainer } from "../claim.ts";
+import type { ClaimedData, ListedCopy, Sharing } from "../data-records.ts";
 import { copiesAskedBy, type Labels } from "../labels.ts";
 import { CLAIM_LIMITS, type Claim } from "../records.ts";
 import { domainsIn, sorted } from "./parts.ts";
-import type { ClaimedData, ListedCopy, Sharing } from "./records.ts";
 
 export interface OwnContainers {
   /** Those that run on the cluster's networks, by their service. */

@@ -4,8 +4,8 @@
 // Time, crashes and drains aren't inputs. The owner only changes when its user has removed the container there, and then brings the project
 // up on another host, or by `movedTo`.
 import { compareText } from "../../base/text.ts";
+import type { Nature, Ownership } from "../data-records.ts";
 import { areOtherSites, asksForCopies, type Copy, defers, type Part, sorted } from "./parts.ts";
-import type { Nature, Ownership } from "./records.ts";
 
 export interface OwnerFacts {
   readonly before: readonly Ownership[];

@@ -6,8 +6,8 @@
 //   sole, lent   it has the only copy; other hosts depend on it      second    its copy mustn't answer
 //   replica      its copy answers, and so does another               remote    it uses another host's copy
 import { domainText } from "../../net/domain.ts";
+import type { ListedCopy, Nature } from "../data-records.ts";
 import type { Claim } from "../records.ts";
-import type { ListedCopy, Nature } from "./records.ts";
 
 export interface Host {
   readonly node: string;

@@ -6,10 +6,11 @@
 //
 // Compose names a project after its folder, so the name alone doesn't make a copy a spare. That takes evidence that both hosts mean the
 // same deployment. The host remembers both outcomes, so its containers don't change their database when the evidence comes and goes.
+
+import type { Ownership, Sharing } from "../data-records.ts";
 import type { Claim } from "../records.ts";
 import { isWantedCopy } from "./owners.ts";
 import { asksForCopies, type Copy, defers, holdsName, overlap, type Part, sorted } from "./parts.ts";
-import type { Ownership, Sharing } from "./records.ts";
 
 export type Role = "owner" | "copy" | "spare" | "own" | "pending";
 

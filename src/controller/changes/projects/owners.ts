@@ -7,7 +7,7 @@ import { findNode } from "../../../cluster/find-node.ts";
 import type { ProjectRows } from "../../../cluster/view.ts";
 import { movedTo } from "../../../projects/data/owners.ts";
 import { asksForCopies, defers, type Host, holdsName, type Part } from "../../../projects/data/parts.ts";
-import type { Ownership } from "../../../projects/data/records.ts";
+import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
 import { computePlacement, hostFor, mayStoreOwners, placedProjects } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";

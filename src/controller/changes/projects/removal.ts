@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound } from "../../../base/errors.ts";
 import { DOWN_CAUTION } from "../../../diagnostics/recreate.ts";
-import { NO_SHARING } from "../../../projects/data/records.ts";
+import { NO_SHARING } from "../../../projects/data-records.ts";
 import { isMadeByLabels } from "../../../projects/labels.ts";
 import type { ServiceRecord } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";

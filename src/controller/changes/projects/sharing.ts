@@ -1,11 +1,11 @@
-// Keeps what this host remembers about each project's data (src/projects/data/records.ts), and stores a user's `share` or `separate`.
+// Keeps what this host remembers about each project's data (src/projects/data-records.ts), and stores a user's `share` or `separate`.
 import { notFound } from "../../../base/errors.ts";
 import { groupBy } from "../../../base/group-by.ts";
 import { render } from "../../../base/phrase.ts";
 import type { ListedContainer } from "../../../projects/claim.ts";
 import { outlineOf, united } from "../../../projects/data/clash.ts";
-import { NO_SHARING, type Sharing } from "../../../projects/data/records.ts";
 import { inheritedSharing } from "../../../projects/data/roles.ts";
+import { NO_SHARING, type Sharing } from "../../../projects/data-records.ts";
 import { CLAIM_LIMITS } from "../../../projects/records.ts";
 import { isOfCluster, placedProjects, placementOf, sharedContainers } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";

@@ -2,11 +2,11 @@
 //
 //   owner/NAME     a row of the cluster: which host owns each service with data. Only managers write it, and only a user deletes it
 //   sharing/NAME   a host's own record: what it has to remember about the project through `docker compose down`
-//   claims         have the field `data`, with what a host's containers look like now (../records.ts)
+//   claims         have the field `data`, with what a host's containers look like now (records.ts)
 //
 // Both have their own keys, because earlier versions delete a `project/NAME` that has no settings.
 import { z } from "zod";
-import { readBy, row } from "../../records/read.ts";
+import { readBy, row } from "../records/read.ts";
 
 export const OWNER_PREFIX = "owner/";
 export const SHARING_PREFIX = "sharing/";
@@ -69,7 +69,7 @@ const ownership = row({
   domains: names,
   /** The services that have these domains. */
   sites: names.exactOptional(),
-  /** The hosts that have had a copy, each with the last `arrival` (parts.ts) that was considered. */
+  /** The hosts that have had a copy, each with the last `arrival` (data/parts.ts) that was considered. */
   had: z.array(row({ node: z.string(), arrival: z.string() })),
   /** The last change of the owner. `isChosen`: by `weft project move`. */
   moved: row({ from: z.string(), at: z.string(), isChosen: z.literal(true).exactOptional() }).exactOptional(),
