@@ -4,7 +4,7 @@ import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.t
 import type { NodeDrain__Output } from "../api/generated/weft/v1/NodeDrain.ts";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { linkedController } from "../base/waiting.ts";
-import { DOOR_LABEL } from "../records/doors.ts";
+import { DOOR_LABEL, HOST_DOOR } from "../records/doors.ts";
 import type { CliSession } from "./session.ts";
 
 const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
@@ -79,11 +79,12 @@ async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Outp
     );
   }
   const owned = await ownedBy(session, name);
-  for (const service of services) session.report(await aloneWarning(session, service, name, owned));
+  // The host's own front door only serves sites that get a warning themselves.
+  for (const service of services.filter((one) => one !== HOST_DOOR)) session.report(await aloneWarning(session, service, name, owned));
   if (owned.length > 0) {
     const [it, stays] = owned.length === 1 ? ["it", "stays"] : ["them", "stay"];
     session.report(
-      `warning: ${listed(owned)} ${stays} on ${name} with the data, so no host can reach ${it} while ${name} is off. To avoid that, copy the data to another host, and run \`weft project move ${owned[0]} HOST\``,
+      `warning: ${listed(owned)} ${stays} on ${name} with the data, so no host can reach ${it} while ${name} is off. To avoid that, copy the data to another host, and run \`weft project move ${owned.length === 1 ? owned[0] : "PROJECT/SERVICE"} HOST\``,
     );
   }
   if (state === "drained" && !session.quiet) session.report(`${name} has drained`);

@@ -79,6 +79,7 @@ const endpoint = z.object({
   path: z.enum(["stub", "gateway", "shared"]).exactOptional(),
   /** Why it doesn't have the path that users expect. */
   whyPath: z.string().exactOptional(),
+  pathRemedy: z.string().exactOptional(),
   /** Set if the container starts with a stub or on one of Docker's bridges. */
   hasDockersVeth: z.literal(true).exactOptional(),
   /** Set if the container's programs may change its routes. */

@@ -25,11 +25,12 @@ function ofPaths({ host, records }: Known, { name, namespacePath, foreign = [] }
   const shared = `container ${name} sends its traffic through Docker's bridge ${GATEWAY_BRIDGE}, past Weft's rules`;
   const isOnBridge = foreign.some((one) => one.name === GATEWAY_BRIDGE);
   const byCause = new Map<string, Diagnostic>();
-  for (const [, { networkId, path, whyPath }] of records.endpointsIn(namespacePath)) {
+  for (const [, { networkId, path, whyPath, pathRemedy }] of records.endpointsIn(namespacePath)) {
     const record = records.network(networkId);
     if (whyPath !== undefined) {
       const effect = path === "shared" ? shared : `\`docker ps\` doesn't show the ports of container ${name}`;
-      byCause.set(`${path} ${whyPath}`, warn`${effect}, because ${whyPath}. ${remedy`Once that is solved, run ${restart}`}`);
+      const cause = pathRemedy === undefined ? whyPath : `${whyPath}: ${pathRemedy}`;
+      byCause.set(`${path} ${whyPath}`, warn`${effect}, because ${cause}. ${remedy`Once that is solved, run ${restart}`}`);
     } else if (isOnBridge && path === undefined) {
       const network = networkOf(host, record?.network);
       if (network !== undefined && mayBeGateway(network, networkId, record!))

@@ -4,6 +4,7 @@
 //
 // Doors are the members of an ordinary service, `door`. So published ports, health checks, draining and the visitor's address need no code
 // of their own. reconciler.ts starts and configures them. A domain on a host-only network is served by its own host alone (kinds.ts).
+
 import { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -12,10 +13,12 @@ import { forbidden, invalidArgument, notFound, unavailable, WeftError } from "..
 import { render } from "../base/phrase.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { someOf } from "../base/text.ts";
+import { mayDeploy } from "../cluster/deploy.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { Dialled, DomainPorts, DoorHost } from "../controller/types.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../diagnostics/diagnostic.ts";
 import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domain.ts";
+import { isNamesake } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { permits } from "../trust/site-authority.ts";
@@ -387,9 +390,18 @@ export class Doors implements DoorHost {
       ...outdatedDoors(hosts, controller.doors.servicesWithDomains()),
       ...this.#lenientHosts(),
       this.#lackOfKeys(),
-      ...domainWarnings(domains),
+      ...domainWarnings(domains.filter((one) => !this.#isLaptopsCopy(one))),
       ...reconciler.fileProblems,
     ].filter((one) => one !== null);
+  }
+
+  /** A laptop's copy of a project has production's domain, whose DNS must not be pointed here. */
+  #isLaptopsCopy({ domain }: DomainView): boolean {
+    const { controller, cluster } = this.#options;
+    const self = cluster.self === null ? undefined : cluster.nodes().find(({ isSelf }) => isSelf)?.node;
+    if (self === undefined || mayDeploy(self)) return false;
+    const named = controller.doors.servicesWithDomains().filter(({ domains = [] }) => domains.some(({ name }) => name === domain.name));
+    return named.some((own) => named.some((other) => isNamesake(own, other)));
   }
 
   /** Names the sites with containers here that this host's own door can't serve as other hosts do. Their visitors may never come here. */

@@ -71,6 +71,8 @@ const ownership = row({
   sites: names.exactOptional(),
   /** The hosts that have had a copy, each with the last `arrival` (data/parts.ts) that was considered. */
   had: z.array(row({ node: z.string(), arrival: z.string() })),
+  /** The hosts that have used the owner's copy without having one. */
+  clients: names.exactOptional(),
   /** The last change of the owner. `isChosen`: by `weft project move`. */
   moved: row({ from: z.string(), at: z.string(), isChosen: z.literal(true).exactOptional() }).exactOptional(),
 });
@@ -90,6 +92,8 @@ const sharing = row({
   alone: row({ ...outline, hasIpam: z.boolean() }).exactOptional(),
   /** Set once that has clashed with the cluster's project. It then stays separate while the other one is down, too. */
   hasClashed: z.literal(true).exactOptional(),
+  /** Set if it came to the cluster's networks as what seems to be another deployment, with other services for its data. */
+  isApart: z.literal(true).exactOptional(),
   /** The services for which this host has depended on another host's data. */
   uses: names.default([]),
   /** The services for which it never does. */

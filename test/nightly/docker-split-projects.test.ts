@@ -18,6 +18,8 @@ const newsOn = (host: string): string => `services:
 volumes: { data: }
 networks: { default: { driver: weft, ipam: { driver: weft } } }`;
 
+const EARLY = "services: { job: { image: server } }\nnetworks: { default: { driver: weft, ipam: { driver: weft } } }";
+
 let world: DockerHosts;
 let a: DockerHost;
 let b: DockerHost;
@@ -48,6 +50,8 @@ afterAll(() => world?.end());
 
 it("names a project that started before its host joined", async () => {
   const [token] = /WEFT-1-\S+/.exec(await a.weft("cluster", "init", "--advertise-address", a.address))!;
+  // It gets the first subnet on its host, like the cluster's first project.
+  await (await projectOn(b, "early", EARLY))("docker compose up -d");
   await Promise.all([onA("docker compose up -d --no-deps app listed"), onB("docker compose up -d db")]);
   const { stderr } = await b.cli(["cluster", "join", "--token", token, a.address]);
   await expectRemedy(
@@ -57,6 +61,17 @@ it("names a project that started before its host joined", async () => {
   );
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
   expect(stderr).toContain("project news started before this host joined");
+});
+
+it("says which network to recreate if one from before the join has the subnet of the cluster's", async () => {
+  const refusal = await onB("docker compose up -d --no-deps listed 2>&1 || true");
+  const [, line] = /run `(docker compose [^`]* early_default[^`]*)`/.exec(refusal) ?? [];
+  expect(line, refusal).toBeDefined();
+  const early = await projectOn(b, "early", EARLY);
+  await early(line!);
+  await onB("docker compose up -d --no-deps listed; docker compose rm -sf listed; docker compose restart -t 0 db");
+  await early("docker compose down -t 0");
+  await expect.poll(databases, SOON).toEqual(["db-on-b"]);
 });
 
 it("knows the other host's services when it suggests and checks lists", async () => {

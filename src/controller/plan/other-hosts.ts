@@ -1,6 +1,7 @@
 // What this host needs to reach endpoints on the cluster's other hosts: a VTEP, a MAC behind it and the addresses.
 
 import { someOf } from "../../base/text.ts";
+import { asPublished } from "../../cluster/deploy.ts";
 import { isLost, overlayAddress, peerAddress, placeOf } from "../../cluster/node-places.ts";
 import type { EndpointRow } from "../../cluster/rows.ts";
 import { callAddresses, isSameSite } from "../../cluster/sites.ts";
@@ -138,7 +139,8 @@ function rowsWithName(cluster: Cluster, networkId: Id, name: string): readonly E
 /** Compose numbers a service's containers on each host. Hosts of earlier versions report no project, but the service's name as an alias. */
 function isReplica(row: EndpointRow, own: ComposeNames | null): boolean {
   if (own === null) return false;
-  if (row.project !== undefined) return isSameService(own, composeNamesIn(row));
+  const names = composeNamesIn(asPublished(row));
+  if (names !== null) return isSameService(own, names);
   return row.name.startsWith(own.project) && row.aliases.includes(own.composeName);
 }
 

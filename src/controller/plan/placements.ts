@@ -1,10 +1,11 @@
 // Applies src/projects/data to this host: who owns each project's data, and what this host's containers are.
 //
 // It is computed on demand from the containers and the rows. So a spare has no name from its Join on, before anything is stored.
+
 import { groupBy } from "../../base/group-by.ts";
 import { isAdmitted, mayDeploy } from "../../cluster/deploy.ts";
 import { OWNERS } from "../../cluster/features.ts";
-import type { EndpointRow, NodeRow } from "../../cluster/rows.ts";
+import { type EndpointRow, isOfHost, type NodeRow } from "../../cluster/rows.ts";
 import { describeOwn, type OwnContainers } from "../../projects/data/own-claim.ts";
 import { answersForOthers, nextOwners } from "../../projects/data/owners.ts";
 import { type Host, type Part, partOf } from "../../projects/data/parts.ts";
@@ -12,6 +13,7 @@ import { claimedRoles, type Role, type Roles, rolesOf } from "../../projects/dat
 import type { Owners, Ownership } from "../../projects/data-records.ts";
 import { CLAIM_LIMITS, type Claim } from "../../projects/records.ts";
 import { replicaNamesOf } from "../../records/compose-references.ts";
+import { DOOR } from "../../records/doors.ts";
 import type { ComposeNames } from "../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -118,6 +120,7 @@ export function computePlacement(context: PlacementContext, project: string, now
       parts,
       mayMove: mayStoreOwners(context) && !cluster.projectRows!.hasUnreadableClaim(project),
       isMember: (id) => cluster.node(id) !== undefined,
+      hasNetwork: (id) => hasIdleNetwork(cluster, project, id),
       now,
     });
   const containers = ownContainers(context, project, survey.containers.get(project) ?? []);
@@ -134,6 +137,18 @@ export function computePlacement(context: PlacementContext, project: string, now
   const copies = claimedRoles(facts, roles, startedAt).slice(0, CLAIM_LIMITS.services);
   const claimed = { data: { ...data, own: [...roles.contested] }, ...(copies.length > 0 && { copies }) };
   return { owners, others, here: { ...roles, claimed, part: partOf(host, { names: [], services: [], ...claimed }) } };
+}
+
+/** A network that another project's container is on also outlasts `down`, so it says nothing. */
+function hasIdleNetwork(cluster: NonNullable<PlacementContext["cluster"]>, project: string, node: string): boolean {
+  const name = cluster.node(node)?.name ?? "";
+  const isContainer = (row: EndpointRow): boolean => row.node === node && !isOfHost(row) && !row.aliases.includes(DOOR);
+  return (cluster.networks() ?? []).some(
+    (network) =>
+      network.project === project &&
+      cluster.networkClaims?.claimants(network.name).includes(name) &&
+      ![...cluster.endpointsOf(network.id), ...cluster.publishedOn(network.id)].some(isContainer),
+  );
 }
 
 /** Null: none runs on the cluster's networks, and none that has is left. */

@@ -43,6 +43,7 @@ export const dataWarnings = (context: Records): Diagnostic[] => [
   ...ofSpares(context),
   ...placedHere(context).flatMap((placed) => [
     ...placed.owners.flatMap((entry) => ofCopies(context, placed, entry) ?? []),
+    ...placed.owners.flatMap((entry) => ofDownOwner(context, placed, entry) ?? []),
     ...ofLocalData(placed),
   ]),
 ];
@@ -59,14 +60,28 @@ function ofSpares(context: Records): Diagnostic[] {
     if (!here!.part.mayDeploy)
       return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${command(`weft project separate ${project}`)}`}`;
     const move = moveStep(project, name, here!.part.name);
-    if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name))) {
-      const start = context.cluster?.node(entry.owner) === undefined ? "" : `start ${name} on ${owner}. `;
-      return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`${start}To use this copy's data instead, ${move}`}`;
-    }
-    const why =
-      entry.moved?.from === here!.part.node && !entry.moved.isChosen ? ", which took over while this host had no container of it" : "";
-    return warn`${what} stays with the one on ${owner}${why}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. To use both, each with its own data, give them ${MANY}`}`;
+    const toUse = say`check that it has the right data, and ${move}`;
+    if (context.cluster?.node(entry.owner) === undefined)
+      return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`to use this copy instead, restore a backup into it, and ${move}`}`;
+    if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name)))
+      return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`start ${name} on ${owner}. To use this copy instead, ${toUse}`}`;
+    if (entry.moved?.from === here!.part.node && !entry.moved.isChosen)
+      return warn`${what} leads to the one on ${owner}, which took over while this host had no container of it: ${remedy`if you didn't mean to move the data, back up both copies, stop the other one, and ${move}. If you did, run ${stop}`}`;
+    return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. To use both, each with its own data, give them ${MANY}`}`;
   });
+}
+
+/** On the hosts that run a part of the project. A spare doesn't take over, so only a person ends this. */
+function ofDownOwner(context: Records, { project, here, others }: Placed, entry: Ownership): Diagnostic | undefined {
+  const { name, owner } = entry;
+  const isDown = (node: string): boolean => context.cluster!.distances(true).get(node) === Number.POSITIVE_INFINITY;
+  const isNeeded = here.part.mayDeploy && here.sharing.uses.includes(name) && (here.roles.get(name) ?? "spare") === "spare";
+  const hasCopy = others.some((part) => part.copies.has(name) && answersForOthers(entry, name, part.node, part) && !isDown(part.node));
+  if (!isNeeded || hasCopy || owner === here.part.node || !isDown(owner)) return undefined;
+  const host = hostName(context, owner);
+  const move = command(`weft project move --force ${project}/${name} ${here.part.name}`);
+  const warn = diagnostic("owner-down", `${project}/${name}`);
+  return warn`${project}/${name} can't be reached, because its data is on host ${host}, which is down or unreachable: ${remedy`start that host. If it is gone for good, restore a backup into a copy here, and run ${move} on a manager`}`;
 }
 
 /** For a service whose copy on this host answers. */
@@ -131,10 +146,15 @@ function ofLocalData({ project, others, here }: Placed): Diagnostic[] {
 
 export function dataNotes(context: Records & Pick<ViewContext, "clock">): Diagnostic[] {
   const nowMs = Date.parse(context.clock.nowIso());
-  return placedProjects(context).flatMap((project) =>
-    placementOf(context, project).owners.flatMap(({ name, owner, moved }) => {
+  // A former owner that keeps its own data says that itself.
+  const isApart = ({ here, others }: Placed, name: string, node: string): boolean =>
+    [here.part, ...others].some((part) => part.node === node && part.own.includes(name));
+  return placedHere(context).flatMap((placed) =>
+    placed.owners.flatMap(({ name, owner, moved }) => {
+      const { project } = placed;
       if (moved === undefined || moved.isChosen || !(nowMs - Date.parse(moved.at) < MOVED_MS) || !context.cluster?.node(moved.from))
         return [];
+      if (isApart(placed, name, moved.from)) return [];
       const from = hostName(context, moved.from);
       const to = hostName(context, owner);
       const tell = diagnostic("data-moved", `${project}/${name}`);

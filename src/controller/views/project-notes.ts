@@ -2,7 +2,7 @@
 
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { defers } from "../../projects/data/parts.ts";
+import { areOtherSites, type Part } from "../../projects/data/parts.ts";
 import type { Claim } from "../../projects/records.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { placementOf } from "../plan/placements.ts";
@@ -23,14 +23,18 @@ function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagno
 
 /** Compose names a project after its folder. If both hosts' labels ask for a service, their user means replicas. */
 function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
-  const { here } = placementOf(context, project);
-  // Hosts that share data, or that have kept it apart, get other messages.
-  if (here === null || here.sharing.choice !== undefined || here.contested.length + here.part.uses.length > 0) return [];
+  const { here, owners, others } = placementOf(context, project);
+  // Hosts that have kept their data apart get other messages.
+  if (here === null || here.sharing.choice !== undefined || here.contested.length > 0) return [];
+  const ownsData = ({ node }: Part): boolean => owners.some(({ owner }) => owner === node);
   const hosts = otherClaims(context).flatMap((other) => {
-    const { names, networks, services, copies = [] } = other.claim;
-    if (other.project !== project || copies.some(({ role }) => defers(role))) return [];
-    if (!networks.some((id) => claim.networks.includes(id))) return [];
-    const isMeant = services.some(({ name }) => claim.services.some((one) => one.name === name));
+    const { node, names, networks, services } = other.claim;
+    const part = others.find((one) => one.node === node);
+    if (other.project !== project || part === undefined || part.own.length > 0 || !networks.some((id) => claim.networks.includes(id)))
+      return [];
+    if (ownsData(part) && ownsData(here.part) && areOtherSites(part.domains, here.part.domains)) return other.hostName;
+    const isMeant =
+      part.uses.length + here.part.uses.length > 0 || services.some(({ name }) => claim.services.some((one) => one.name === name));
     return !isMeant && names.some((name) => claim.names.includes(name)) ? other.hostName : [];
   });
   if (hosts.length === 0) return [];

@@ -82,7 +82,7 @@ function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnosti
     const warn = diagnostic("project-uses-cluster", project);
     return warn`the containers of project ${project} on this host use the cluster's ${someOf(used)}, with the data on ${ownersOf(context, placed, used)}: ${remedy`if you want that, run ${share(project)}. Otherwise run ${separate(project)}`}`;
   }
-  if (own.length === 0) return undefined;
+  if (own.length === 0) return ofOtherProject(context, placed);
   const hosts = ownersOf(context, placed, own);
   const what = `project ${project} has its own ${someOf(own)} here, and so has project ${project} on ${hosts}`;
   const toShare = say`run ${share(project)}, after which this host uses the data on ${hosts}`;
@@ -94,7 +94,17 @@ function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnosti
   const isLeft = owners.some(({ name, owner }) => own.includes(name) && !others.some(({ node }) => node === owner));
   const toMove = isLeft ? say`. If the other one is gone for good, ${moveStep(project, own[0]!, here.part.name)}` : "";
   const warn = diagnostic("project-clash", project);
+  const lost = owners.find(({ name, moved }) => own.includes(name) && moved?.from === here.part.node && !moved.isChosen);
+  if (lost !== undefined)
+    return warn`${what}, where it started while the project was down here, so each host only uses its own: ${remedy`if they are one project, and this host has its data, stop the other copy, and ${moveStep(project, lost.name, here.part.name)}. If they are different deployments, run ${separate(project)}`}`;
   return warn`${what}, so each host only uses its own: ${remedy`if they are different deployments, run ${separate(project)}. If they are one, ${toShare}. ${toCopy}${toMove}`}`;
+}
+
+function ofOtherProject(context: PlacementContext, { project, here }: Placed): Diagnostic | undefined {
+  if (!here.sharing.isApart || here.contested.length === 0) return undefined;
+  const hosts = someOf(namesakeHosts(context, project));
+  const warn = diagnostic("project-clash", project);
+  return warn`project ${project} on ${hosts} also has ${someOf(here.contested)}, but other data and no common domain, so each host only uses its own: ${remedy`if they are different deployments, run ${separate(project)}. If they are one, run ${share(project)}`}`;
 }
 
 /** On a laptop, a copy of its own is what users expect. */

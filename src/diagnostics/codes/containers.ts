@@ -26,6 +26,7 @@ export const CONTAINERS = {
   "rules-bypassed": ["warning", "sandbox", "Another network carries a container's traffic past its allowlists or policies."],
   "fault-bypassed": ["warning", "sandbox", "One of Docker's networks carries a container's traffic past a fault."],
   "second-copy": ["error", "sandbox", "A container is a spare: another host owns the data of its service."],
+  "owner-down": ["error", "service", "A service can't be reached, because the host that owns its data is down."],
   "data-split": ["error", "service", "The visitors of one site reach different copies of its data."],
   "copies-undecided": ["warning", "service", "A domain's service has data, and no label says whether other hosts may have copies."],
   "data-moved": ["note", "service", "A service with data has a new owner, because it was removed on one host and started on another."],

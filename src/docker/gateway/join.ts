@@ -33,7 +33,7 @@ interface Request extends Pick<Message<typeof join>, "Options"> {
 
 const FULL = `the subnet of ${GATEWAY_BRIDGE} is full. The ports still work. To list them, recreate that network with a larger subnet`;
 
-type Path = Pick<DockerEndpoint, "path" | "whyPath" | "hasDockersVeth">;
+type Path = Pick<DockerEndpoint, "path" | "whyPath" | "pathRemedy" | "hasDockersVeth">;
 
 export interface JoinPlan extends Path, Pick<DockerEndpoint, "renamed" | "hasNetAdmin"> {
   /** For the interface's name. Absent: it is `renamed`. */
@@ -93,7 +93,9 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
     await host.engines.requireGateway(network);
   } catch (error) {
     if (!(error instanceof WeftError)) throw error;
-    return { path: "shared", whyPath: parted(error.phrase)[0] };
+    const [whyPath, pathRemedy] = parted(error.phrase, "compose");
+    // Its other remedies are for users who have asked for a gateway.
+    return { path: "shared", whyPath, ...(error.code === "ADDRESS_IN_USE" && { pathRemedy }) };
   }
   if (container instanceof Error) {
     const whyPath = `Weft can't read Docker's files (${container.message})`;
@@ -128,7 +130,7 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
 function refuseOpenWay(
   { records }: Plugin,
   { lists, network, endpoint }: Request,
-  { path, whyPath }: Path,
+  { path, whyPath, pathRemedy }: Path,
   known: StoredContainer | null,
 ): void {
   if ((lists.egress ?? lists.ingress) === undefined) return;
@@ -137,7 +139,7 @@ function refuseOpenWay(
   const cannot = `weft.${lists.egress === undefined ? "ingress" : "egress"} can't restrict this container`;
   if (path === "shared" || (path === undefined && !needsNoHost && !network.internal))
     throw invalidArgument(
-      say`${cannot}, because Docker's bridge docker_gwbridge would carry its traffic${whyPath ? ` (${whyPath})` : ""}: ${remedy`use a network with ${option("weft.gateway", "true")}`}`,
+      say`${cannot}, because Docker's bridge docker_gwbridge would carry its traffic${whyPath ? ` (${whyPath})` : ""}: ${remedy`${pathRemedy ?? say`use a network with ${option("weft.gateway", "true")}`}`}`,
     );
   const ways = (known?.planned ?? []).flatMap((one) => (one.network === undefined || one.network.isInternal ? [] : one.network));
   if (

@@ -14,6 +14,8 @@ export interface OwnerFacts {
   readonly mayMove: boolean;
   /** Reports whether a host is still in the cluster. */
   readonly isMember: (node: string) => boolean;
+  /** Reports whether a host still has the project's network, which `docker compose down` removes and `rm` doesn't. */
+  readonly hasNetwork: (node: string) => boolean;
   readonly now: string;
 }
 
@@ -74,7 +76,8 @@ const isOtherDeployment = ({ domains, copies, isOutdated }: Part, { sites = [], 
   areOtherSites(domains, served) || (domains.length === 0 && !isOutdated && sites.some((name) => copies.has(name)));
 
 /** Each copy is considered once, when it appears. So a spare doesn't take over when the owner's container is removed later. */
-function afterArrivals({ parts, mayMove, now }: OwnerFacts, last: Ownership, holders: readonly Holder[]): Ownership {
+function afterArrivals(facts: OwnerFacts, last: Ownership, holders: readonly Holder[]): Ownership {
+  const { parts, mayMove, now } = facts;
   const arrivalOn = (node: string): string | undefined => last.had.find((one) => one.node === node)?.arrival;
   const ofSite = holders.filter(({ part }) => part.node !== last.owner && !part.own.includes(last.name) && !isOtherDeployment(part, last));
   // Nothing shows a replica before its host is upgraded if that had no claims, or if its project was down.
@@ -89,9 +92,16 @@ function afterArrivals({ parts, mayMove, now }: OwnerFacts, last: Ownership, hol
   const isStillUp = ownersPart !== undefined && ownersPart.copies.size > 0;
   const successor = ofSite.find(({ part, copy }) => {
     const considered = arrivalOn(part.node);
-    return copy.arrival !== "" && copy.arrival !== considered && copy.past !== "alone" && (considered === undefined || isStillUp);
+    if (copy.arrival === "" || copy.arrival === considered || copy.past === "alone") return false;
+    return isStillUp || (considered === undefined && !isRestart(facts, last, part));
   });
   return successor === undefined ? last : { ...last, owner: successor.part.node, domains: [], moved: { from: last.owner, at: now } };
+}
+
+/** Reports whether a host that has used the owner's copy has merely come up first after `down` everywhere, with a plain `up`. */
+function isRestart({ before, isMember, hasNetwork }: OwnerFacts, { owner, clients = [] }: Ownership, part: Part): boolean {
+  const hasApps = [...part.copies.keys()].some((name) => !before.some((entry) => entry.name === name));
+  return clients.includes(part.node) && hasApps && !part.isOutdated && isMember(owner) && !hasNetwork(owner);
 }
 
 /** Takes over what the parts say now. What is unknown stays as it was. */
@@ -101,6 +111,7 @@ function refreshed({ parts, isMember }: OwnerFacts, entry: Ownership, holders: r
   const users = parts.filter((part) => part.node === entry.owner || dependsOnIt(part));
   const domains = sorted(users.flatMap((part) => part.domains));
   const sites = sorted(users.flatMap((part) => part.sites));
+  const clients = sorted([...(entry.clients ?? []), ...parts.filter(dependsOnIt).map(({ node }) => node)]).filter(isMember);
   const arrivals = new Map(entry.had.flatMap(({ node }) => (node === entry.owner || isMember(node) ? [[node, ""]] : [])));
   for (const { part, copy } of holders) arrivals.set(part.node, copy.arrival);
   return {
@@ -109,6 +120,7 @@ function refreshed({ parts, isMember }: OwnerFacts, entry: Ownership, holders: r
     ...(copies !== undefined && { copies }),
     ...(domains.length > 0 && { domains }),
     ...(sites.length > 0 && { sites }),
+    ...(clients.length > 0 && { clients }),
     had: sorted(arrivals.keys()).map((node) => ({ node, arrival: arrivals.get(node)! })),
   };
 }

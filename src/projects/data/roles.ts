@@ -9,6 +9,7 @@
 
 import type { Ownership, Sharing } from "../data-records.ts";
 import type { Claim } from "../records.ts";
+import { namesakeOf, whyClashing } from "./clash.ts";
 import { isWantedCopy } from "./owners.ts";
 import { asksForCopies, type Copy, defers, holdsName, overlap, type Part, sorted } from "./parts.ts";
 
@@ -45,23 +46,26 @@ export function rolesOf(facts: RoleFacts): Roles {
   const hasOwner = (name: string): boolean => owners.some((entry) => entry.name === name);
   // If a proxy here fell back to the other deployment's app, it would get that one's data after all.
   const unowned = sorted([...sharing.own, ...self.copies.keys()]).filter((name) => !hasOwner(name));
-  const isApart = having("own").length > 0 || sharing.choice === "separate";
+  const isOther = isOtherProject(facts, roles);
+  const isApart = having("own").length > 0 || isOther || sharing.choice === "separate";
   const ofLaptop = isLaptop(facts) ? unowned.filter((name) => self.copies.get(name)?.hasData ?? true) : [];
   const own = sorted([...having("own"), ...(isApart ? unowned : ofLaptop)]);
   // Labels are only known once a container has started, and may still make it a wanted copy.
   const isSettled = (name: string): boolean => sharing.own.includes(name) || self.copies.get(name)?.copies !== undefined;
   const isSure = having("own").every(isSettled);
-  const accepted = [...having("spare"), ...having("copy"), ...borrowed(facts)];
+  const accepted = [...having("spare"), ...having("copy"), ...(isOther ? [] : borrowed(facts))];
   const isElsewhere = (name: string): boolean => hasOwner(name) || others.some((part) => part.mayDeploy && part.copies.has(name));
   // Once a copy has its place, its past mustn't speak for it again after a later move.
   const isPlaced = ({ name }: Sharing["past"][number]): boolean =>
     [...having("owner"), ...accepted].includes(name) && facts.recorded.includes(name);
+  const { isApart: _, ...remembered } = sharing;
   return {
     roles,
     keptHere: [...own, ...having("pending")],
     contested: own.filter(isElsewhere),
     sharing: {
-      ...sharing,
+      ...remembered,
+      ...(isOther && { isApart: true }),
       own: own.filter((name) => sharing.own.includes(name) || (isSure && facts.isComplete)),
       uses: sorted([...sharing.uses, ...accepted]).filter((name) => !own.includes(name)),
       past: sharing.past.filter((one) => !isPlaced(one)),
@@ -92,6 +96,20 @@ function roleOf(facts: RoleFacts, entry: Ownership): Role {
   if (hasCommonDomain) return "spare";
   if (!isComplete) return "pending";
   return joinsSplitProject(facts, entry) ? "spare" : "own";
+}
+
+/**
+ * Reports whether this host clashes with the others although their data has other names, as with `db` and `postgres`. A proxy would still
+ * reach the other deployment's data while its own `app` is stopped.
+ */
+function isOtherProject({ self, others, owners, sharing, recorded, isComplete }: RoleFacts, roles: ReadonlyMap<string, Role>): boolean {
+  const there = namesakeOf(self.node, others, owners);
+  if (sharing.choice !== undefined || !self.mayDeploy || overlap(self.domains, there.domains)) return false;
+  if (sharing.isApart) return true;
+  const owned = [...roles].flatMap(([name, role]) => (role === "owner" ? name : []));
+  const isNew = isComplete && sharing.uses.length + recorded.length === 0 && owned.length === roles.size;
+  const here = { names: [...self.copies.keys()], data: owned, domains: [...self.domains] };
+  return isNew && there.data.length > 0 && overlap(here.names, there.names) && whyClashing(here, there) !== null;
 }
 
 /** Hosts that may not deploy could have members of services before the upgrade. */

@@ -34,6 +34,7 @@ const SERVICES: ComposeServices = {
   "db:vault": { ...DOMAIN, ...VOLUME },
   cache: VOLUME,
   blog: {},
+  "blog:site": { "weft.domain": "blog.example.com" },
 };
 
 export const serviceIn = (word: string): string => word.replace(/[:=].*/, "");

@@ -9,10 +9,14 @@
 // Where the host can't have an address, its sandboxes leave through `weft_gwbridge` (gwbridge.ts), and a warning says why.
 
 import { addressInUse, forbidden, WeftError } from "../../../base/errors.ts";
+import type { Phrase } from "../../../base/phrase.ts";
 import { diagnostic, option, remedy, say } from "../../../diagnostics/diagnostic.ts";
+import { recreateCommand } from "../../../diagnostics/recreate.ts";
 import type { AddressLease } from "../../../ipam/ipam.ts";
 import { canonicalAddress } from "../../../net/address.ts";
 import { bareAddress } from "../../../net/text.ts";
+import { subnetsOverlap } from "../../../records/project-networks.ts";
+import { shownNetworkName } from "../../../records/projects.ts";
 import type { HostEndpoint, Id, NetworkRecord } from "../../../records/records.ts";
 import { networkKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
@@ -25,6 +29,7 @@ import { type Context, newId } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { featureState } from "../../state/features.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
+import { localNetworks } from "../../views/namesakes.ts";
 import { heldNetwork, withAllEndpoints } from "../../views/networks.ts";
 import { reservedForHost } from "./reserved.ts";
 
@@ -116,7 +121,7 @@ async function joinHost(context: Context, id: Id): Promise<void> {
     if (network === undefined || network.host !== undefined) return;
     try {
       const reason = await hiddenBy(context, network);
-      if (reason !== null) throw addressInUse(say`${reason}; ${remedy`create the network again with another ${option("subnet")}`}`);
+      if (reason !== null) throw addressInUse(say`${reason}; ${howToFreeSubnet(context, network)}`);
       await joinHeld(context, network);
       context.warnings.delete(WARNING_KEY + id);
     } catch (error) {
@@ -142,6 +147,14 @@ export async function joinAgain(context: Context): Promise<void> {
   }
 }
 
+/** Hosts choose the same subnets before they join. A project of this host gives way more easily than one that spans the cluster. */
+function howToFreeSubnet(context: Context, network: NetworkRecord): Phrase {
+  const own = network.cluster ? localNetworks(context).find((one) => subnetsOverlap(one, network)) : undefined;
+  if (own === undefined) return remedy`create the network again with another ${option("subnet")}`;
+  const name = shownNetworkName(own);
+  return remedy`network ${name} gets a free subnet when it is recreated, unless its file sets one: run ${recreateCommand(name)}`;
+}
+
 /** Throws if this host can't have the endpoint on the network that the user asks for. */
 export async function requireHost(context: Context, network: NetworkRecord): Promise<void> {
   const { name, driver } = network;
@@ -160,9 +173,7 @@ export async function requireHost(context: Context, network: NetworkRecord): Pro
     );
   const reason = await hiddenBy(context, network);
   if (reason !== null) {
-    throw addressInUse(
-      say`this host can't have an address on network ${name}: ${reason}; ${remedy`create the network again with another ${option("subnet")}`}`,
-    );
+    throw addressInUse(say`this host can't have an address on network ${name}: ${reason}; ${howToFreeSubnet(context, network)}`);
   }
 }
 

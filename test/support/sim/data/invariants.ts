@@ -74,7 +74,8 @@ function firstAndHeirOwn({ model, name, host, sight }: Subject): void {
   const isKnownRemoved = !former.isJoined || model.isCurrent(model.owner!);
   const isPlain = !host.isApart && !host.hasRunAlone && !host.hasEarlierPast && host.choice !== "separate" && !model.isAwaited;
   const heirs = model.named(({ isHeir }) => isHeir);
-  if (isKnownRemoved && isPlain && heirs.length === 1 && !former.has("db"))
+  const mayBeRestart = host.hasLackedDb && !former.isUp && former.isJoined;
+  if (isKnownRemoved && isPlain && heirs.length === 1 && !former.has("db") && !mayBeRestart)
     assert.equal(sight.owner, name, `2: the manual's steps haven't moved db to ${name}`);
 }
 

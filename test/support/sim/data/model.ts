@@ -36,6 +36,11 @@ export class HostFacts {
   hasEarlierPast = false;
   /** Whether its containers have used the data of an owner on another host, or its user has asked for that. */
   isBound = false;
+  /** Whether they have done so without a copy of their own, and whether the project has been up here without one at all. */
+  hasDepended = false;
+  hasLackedDb = false;
+  /** Whether its last command was `down`, as opposed to `rm`. */
+  isDown = false;
   /** Whether they have used their own data although another host owned `db`. */
   isApart = false;
   /** Whether it has been the owner, and whether it has run a container with a domain since it last became that. */
@@ -111,7 +116,7 @@ export class Model {
   /** Call this before a step is taken. */
   willDo(name: string, verb: string, words: readonly string[]): void {
     const host = this.at(name);
-    if (verb === "up" && !host.isUp && words.some((word) => word.startsWith("db"))) host.isHeir = this.#mayInherit(name);
+    if (verb === "up" && !host.isUp && words.some((word) => word.startsWith("db"))) host.isHeir = this.#mayInherit(name, words);
     if (verb === "up" && !host.isUp && this.#clashes(name)) host.hasClashed = true;
   }
 
@@ -124,12 +129,14 @@ export class Model {
   }
 
   /** Rule 2: the owner's container was removed. An older copy needs `move`, unless the rest of the owner's part is still up. */
-  #mayInherit(name: string): boolean {
+  #mayInherit(name: string, words: readonly string[]): boolean {
     const owner = this.ownerFacts;
     if (owner === undefined || name === LAPTOP || owner === this.at(name)) return false;
     if (owner.hasServedSite && owner.deployment !== this.at(name).deployment) return false;
     if (!owner.isJoined) return !this.at(name).isRecorded;
     if (owner.has("db") && owner.sight!.spans) return false;
+    // After `down` everywhere, a plain `up` on a host that has used the owner's data is a restart.
+    if (owner.isDown && this.at(name).hasDepended && owner.deployment === this.at(name).deployment && words.length > 1) return false;
     return !this.at(name).isRecorded || (owner.isUp && owner.sight!.spans);
   }
 
@@ -140,6 +147,7 @@ export class Model {
     if (["restart", "upgrade", "reboot"].includes(verb)) host.isAlive = true;
     if (["restart", "upgrade"].includes(verb)) host.isSilent = true;
     if (["lists", "reboot", "up", "bridge", "rm", "down", "recreate"].includes(verb)) host.isSilent = false;
+    if (["up", "bridge", "recreate", "down"].includes(verb)) host.isDown = verb === "down";
     if (verb === "waits") this.isStirred = false;
     if (verb === "join") host.isJoined = true;
     if (verb === "crash") host.isAlive = false;
@@ -213,12 +221,14 @@ export class Model {
       host.hasRunAlone ||= !spans && !host.hasSpanned;
       if (!host.isJoined && name !== MANAGER) host.brought ??= domainsOf(sight)[0];
     }
+    host.hasLackedDb ||= host.isUp && !host.has("db");
     if (host.isEarlier) host.hasEarlierPast ||= host.isUp;
     if (host.isEarlier && name !== LAPTOP) this.#learnReplicas(name, sight);
     if (!this.isCurrent(name) || !spans || db === null || !owner || owner === name || this.mayCopy(name)) return;
     if (db.includes(name)) host.isApart = true;
     else if (db.includes(owner) && name !== LAPTOP) host.isBound = true;
     if (host.isBound) host.isApart = false;
+    host.hasDepended ||= db.includes(owner) && name !== LAPTOP && !host.has("db");
   }
 
   #learnReplicas(name: string, { db, spans }: Sight): void {

@@ -32,6 +32,7 @@ const OPENINGS: readonly Opening[] = [
   { files: ["db:vault=false app"], steps: "l up, X up & Y up" },
   { files: ANY, namesake: OTHER_SITE, alone: "c", steps: "X up, l up" },
   { files: ["db:checked app:site", "db:service app", "db:vault app"], steps: "X up, Y up" },
+  { files: [...SITES, ...PLAIN], steps: "X up, Y up REST, X down, Y down, Y up" },
 ];
 
 const WITH_UPGRADES: readonly Opening[] = [

@@ -23,6 +23,10 @@ describe("a later copy is a spare", () => {
     [`${SITE}, a down, b down, b up db app:site`, "b>", "b"],
     [`${SITE}, a down, b down, b up db app:site, a up db app:site`, "a>a b>a", "b"],
     [`${SITE}, a down, b down, b up db app:site, a up app:site`, "a> b>", "b"],
+    ["a up db app:site, b up app:site, a down, b down, b up db app:site", "b>", "b"],
+    ["a up db app:site, b up app:site, a down, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
+    ["a up db app, b up app, a down, b down, b up db app, a up db app", "a>a b>a", "b"],
+    [`${SPLIT}, b down, a down, a up db app, b up db`, "a>b", "a"],
     [`${SITE}, a restart, b restart`, "a>a b>a", "b"],
     [`${SITE}, a crash, b restart`, "b>a", "b"],
     [`${SITE}, a permit b off`, "a>a b>a", "b"],
@@ -83,6 +87,8 @@ describe("the manual's steps move a database", () => {
     ["a up db app:site, a rm db, b up db", "a>b"],
     [`${SITE}, a rm db, b down, b up db app:site`, "a>b b>b"],
     [`${SPLIT}, b rm db, a down, a up db app`, "a>a"],
+    ["a up db app:site, b up app:site, a down, b down, b up db, a up app:site", "a>b"],
+    [`${SPLIT}, b crash, a expel b, a down, a up db app`, "a>a"],
     [`${SPLIT}, b down, c up db`, "a>c"],
     [`${SPLIT}, b crash, a expel b, c up db`, "a>c"],
   ])("%s", async (steps, databases) => {
@@ -95,7 +101,7 @@ describe("the manual's steps move a database", () => {
     expect([story.databases(), sentences(story.diagnostics("a"))[0]]).toEqual(["a>b b>b", expect.stringContaining("which took over")]);
     const { steps } = await expectRemedy(
       "data-moved",
-      () => story.diagnostics("c"),
+      () => story.diagnostics("b"),
       () => story.tell("b stop db, a move shop/db a"),
     );
     expect([steps[0]!.text, story.databases()]).toEqual(["weft project move shop/db a", "a>a b>a"]);
@@ -142,6 +148,18 @@ describe("weft project move", () => {
     await story.tell("a forget, b up db app:site");
     expect([story.databases(), story.codes()]).toEqual(["b>b", []]);
   });
+});
+
+it("says that the owner is down, until its data is restored elsewhere", async () => {
+  const story = await DataStory.begin("a");
+  story.cluster.world.network.hasProbes = true;
+  await story.tell("a restart, b join, b up db app:site, a up db app:site, b crash, a waits");
+  const { steps } = await expectRemedy(
+    "owner-down",
+    () => story.diagnostics("a"),
+    () => story.tell("a move shop/db a force"),
+  );
+  expect([steps[0]!.text, story.databases()]).toEqual(["weft project move --force shop/db a", "a>a"]);
 });
 
 describe("labels", () => {

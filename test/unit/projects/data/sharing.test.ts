@@ -45,6 +45,19 @@ describe("a new namesake without a common domain", () => {
     expect([story.databases(), story.codes()]).toEqual([databases, ["c project-clash"]]);
   });
 
+  it.each([
+    ["db api app", "cache api app"],
+    ["db api app:site", "cache api app blog:site"],
+    ["db api app:site", "api app blog:site"],
+  ])("nor if a has %s, and b %s", async (onA, onB) => {
+    const story = await told(`a up ${onA}, b up ${onB}, b down, b up ${onB}, a stop api`);
+    expect([story.finds("a", "api"), story.codes()]).toEqual(["", ["b project-clash"]]);
+    await story.tell("a start api, b stop api");
+    expect(story.finds("b", "api")).toBe("");
+    await story.tell("b share");
+    expect([story.finds("b", "api"), story.codes()]).toEqual(["a", []]);
+  });
+
   it("still gets the services that it lacks", async () => {
     const story = await told("a up db cache app, b up cache app");
     expect([story.databases(), story.finds("a", "cache"), story.finds("b", "cache")]).toEqual(["a>a b>a", "a", "b"]);
