@@ -14,4 +14,4 @@
 import { it } from "vitest";
 import { seeds, simulate } from "../support/sim/data/simulation.ts";
 
-it.each(seeds(8))("keeps each app with its data, with seed %i", (seed) => simulate(seed));
+it.each(seeds(9))("keeps each app with its data, with seed %i", (seed) => simulate(seed));
