@@ -73,6 +73,8 @@ const ownership = row({
   had: z.array(row({ node: z.string(), arrival: z.string() })),
   /** The hosts that have used the owner's copy without having one. */
   clients: names.exactOptional(),
+  /** The services without data that the owner has had beside this one. */
+  apps: names.exactOptional(),
   /** The last change of the owner. `isChosen`: by `weft project move`. */
   moved: row({ from: z.string(), at: z.string(), isChosen: z.literal(true).exactOptional() }).exactOptional(),
 });

@@ -77,10 +77,14 @@ function ofDownOwner(context: Records, { project, here, others }: Placed, entry:
   const isDown = (node: string): boolean => context.cluster!.distances(true).get(node) === Number.POSITIVE_INFINITY;
   const isNeeded = here.part.mayDeploy && here.sharing.uses.includes(name) && (here.roles.get(name) ?? "spare") === "spare";
   const hasCopy = others.some((part) => part.copies.has(name) && answersForOthers(entry, name, part.node, part) && !isDown(part.node));
-  if (!isNeeded || hasCopy || owner === here.part.node || !isDown(owner)) return undefined;
+  if (!isNeeded || hasCopy || owner === here.part.node) return undefined;
+  const warn = diagnostic("owner-down", `${project}/${name}`);
+  // The warning about a running spare already says this.
+  if (owner !== "" && context.cluster!.node(owner) === undefined && !here.part.copies.get(name)?.isRunning)
+    return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`restore a backup into a copy here, and ${moveStep(project, name, here.part.name)}`}`;
+  if (!isDown(owner)) return undefined;
   const host = hostName(context, owner);
   const move = command(`weft project move --force ${project}/${name} ${here.part.name}`);
-  const warn = diagnostic("owner-down", `${project}/${name}`);
   return warn`${project}/${name} can't be reached, because its data is on host ${host}, which is down or unreachable: ${remedy`start that host. If it is gone for good, restore a backup into a copy here, and run ${move} on a manager`}`;
 }
 
@@ -105,7 +109,9 @@ function ofCopies(context: Records, { project, others, here }: Placed, entry: Ow
   if (copy.copies === "implied" && hasDomain(context, project, name)) {
     if (answering.length > 0) {
       const warn = diagnostic("data-split", service);
-      return warn`the visitors of ${service} see different data, because it runs here and on ${namesOf(answering)}, each with its own ${path}: ${remedy`give it ${ONE} on all hosts, so that only the copy on ${owner} gets visitors. To keep this host's data instead, first ${moveStep(project, name, here.part.name)}. ${choices}`}`;
+      const toMove =
+        entry.owner === here.part.node ? "" : say`To keep this host's data instead, first ${moveStep(project, name, here.part.name)}. `;
+      return warn`the visitors of ${service} see different data, because it runs here and on ${namesOf(answering)}, each with its own ${path}: ${remedy`give it ${ONE} on all hosts, so that only the copy on ${owner} gets visitors. ${toMove}${choices}`}`;
     }
     if (!context.cluster!.otherNodes().some((node) => hostFor(context, project, node).mayDeploy)) return undefined;
     const warn = diagnostic("copies-undecided", service);
@@ -154,7 +160,7 @@ export function dataNotes(context: Records & Pick<ViewContext, "clock">): Diagno
       const { project } = placed;
       if (moved === undefined || moved.isChosen || !(nowMs - Date.parse(moved.at) < MOVED_MS) || !context.cluster?.node(moved.from))
         return [];
-      if (isApart(placed, name, moved.from)) return [];
+      if (isApart(placed, name, moved.from) || !context.cluster.node(owner)) return [];
       const from = hostName(context, moved.from);
       const to = hostName(context, owner);
       const tell = diagnostic("data-moved", `${project}/${name}`);

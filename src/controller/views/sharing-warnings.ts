@@ -50,8 +50,11 @@ function ofLocalProject(context: PlacementContext, project: string): Diagnostic 
     const reason = whyClashingHere(context, project);
     if (choice !== undefined || reason === null || isLaptop(context, project)) return undefined;
     const hosts = someOf(namesakeHosts(context, project)) || "a former host";
+    const move = command(`weft project move ${project} ${hostName(context, context.cluster!.self!.id)}`);
+    const hasOwner = placementOf(context, project).owners.some(({ owner }) => owner !== context.cluster!.self!.id);
+    const toKeep = hasOwner ? say`. If the right data is here, take the other one down, run ${move} on a manager, and then share it` : "";
     const warn = diagnostic("project-clash", project);
-    return warn`project ${project} has run here on its own, and stays separate from project ${project} on ${hosts}, because ${reason}: ${remedy`to keep it so, run ${separate(project)}. If both are one project, run ${share(project)}, after which this host uses the other one's data`}`;
+    return warn`project ${project} has run here on its own, and stays separate from project ${project} on ${hosts}, because ${reason}: ${remedy`to keep it so, run ${separate(project)}. If both are one project, run ${share(project)}, after which this host uses the other one's data${toKeep}`}`;
   }
   const ofCluster = new Set(context.cluster?.networks()?.map(({ name }) => name));
   const networks = localNetworksOf(context, project).filter((one) => ofCluster.has(shownNetworkName(one)));
@@ -91,13 +94,12 @@ function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnosti
     const warn = diagnostic("data-split", `${project}/${own[0]}`);
     return warn`${what}, so their visitors may see different data: ${remedy`back up both, and ${toShare}. To use this host's data instead, stop the other copy, and ${moveStep(project, own[0]!, here.part.name)}. ${toCopy}`}`;
   }
-  const isLeft = owners.some(({ name, owner }) => own.includes(name) && !others.some(({ node }) => node === owner));
-  const toMove = isLeft ? say`. If the other one is gone for good, ${moveStep(project, own[0]!, here.part.name)}` : "";
+  const toMove = say`. To use this host's data instead, stop the other copy, and ${moveStep(project, own[0]!, here.part.name)}`;
   const warn = diagnostic("project-clash", project);
   const lost = owners.find(({ name, moved }) => own.includes(name) && moved?.from === here.part.node && !moved.isChosen);
   if (lost !== undefined)
     return warn`${what}, where it started while the project was down here, so each host only uses its own: ${remedy`if they are one project, and this host has its data, stop the other copy, and ${moveStep(project, lost.name, here.part.name)}. If they are different deployments, run ${separate(project)}`}`;
-  return warn`${what}, so each host only uses its own: ${remedy`if they are different deployments, run ${separate(project)}. If they are one, ${toShare}. ${toCopy}${toMove}`}`;
+  return warn`${what}, so each host only uses its own: ${remedy`if they are different deployments, run ${separate(project)}. If they are one, ${toShare}${toMove}. ${toCopy}`}`;
 }
 
 function ofOtherProject(context: PlacementContext, { project, here }: Placed): Diagnostic | undefined {

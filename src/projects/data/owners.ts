@@ -89,29 +89,39 @@ function afterArrivals(facts: OwnerFacts, last: Ownership, holders: readonly Hol
   const isRemoved = last.owner === "" || (arrivalOn(last.owner) !== undefined && !ownersPart?.copies.has(last.name));
   if (!mayMove || !isRemoved) return last;
   // After `down`, the owner's volume is still the newest. An older copy only replaces it if the user has removed just this service.
-  const isStillUp = ownersPart !== undefined && ownersPart.copies.size > 0;
+  const hasContainers = ownersPart !== undefined && ownersPart.copies.size > 0;
   const successor = ofSite.find(({ part, copy }) => {
     const considered = arrivalOn(part.node);
     if (copy.arrival === "" || copy.arrival === considered || copy.past === "alone") return false;
-    return isStillUp || (considered === undefined && !isRestart(facts, last, part));
+    if (hasContainers && !hasOnlyLeftovers(ownersPart, last, part)) return true;
+    const isDown = hasContainers || !facts.hasNetwork(last.owner);
+    return considered === undefined && !(isDown && isRestart(facts, last, part));
   });
-  return successor === undefined ? last : { ...last, owner: successor.part.node, domains: [], moved: { from: last.owner, at: now } };
+  if (successor === undefined) return last;
+  return { ...last, owner: successor.part.node, domains: [], apps: [], moved: { from: last.owner, at: now } };
 }
 
+/** `down` leaves orphans and the services of other profiles. It shows in that the owner has also lost an app that `up` starts elsewhere. */
+const hasOnlyLeftovers = (ownersPart: Part, { apps = [] }: Ownership, { copies }: Part): boolean =>
+  apps.some((name) => copies.has(name) && !ownersPart.copies.has(name));
+
 /** Reports whether a host that has used the owner's copy has merely come up first after `down` everywhere, with a plain `up`. */
-function isRestart({ before, isMember, hasNetwork }: OwnerFacts, { owner, clients = [] }: Ownership, part: Part): boolean {
+function isRestart({ before, isMember }: OwnerFacts, { owner, clients = [] }: Ownership, part: Part): boolean {
   const hasApps = [...part.copies.keys()].some((name) => !before.some((entry) => entry.name === name));
-  return clients.includes(part.node) && hasApps && !part.isOutdated && isMember(owner) && !hasNetwork(owner);
+  return clients.includes(part.node) && hasApps && !part.isOutdated && isMember(owner);
 }
 
 /** Takes over what the parts say now. What is unknown stays as it was. */
-function refreshed({ parts, isMember }: OwnerFacts, entry: Ownership, holders: readonly Holder[]): Ownership {
+function refreshed({ before, parts, isMember }: OwnerFacts, entry: Ownership, holders: readonly Holder[]): Ownership {
   const { hasData = entry.hasData, copies = entry.copies } = holders.find(({ part }) => part.node === entry.owner)?.copy ?? {};
   const dependsOnIt = ({ mayDeploy, uses, copies }: Part): boolean => mayDeploy && uses.includes(entry.name) && !copies.has(entry.name);
   const users = parts.filter((part) => part.node === entry.owner || dependsOnIt(part));
   const domains = sorted(users.flatMap((part) => part.domains));
   const sites = sorted(users.flatMap((part) => part.sites));
   const clients = sorted([...(entry.clients ?? []), ...parts.filter(dependsOnIt).map(({ node }) => node)]).filter(isMember);
+  const ownersServices = holders.find(({ part }) => part.node === entry.owner)?.part.copies ?? [];
+  const isApp = ([name, copy]: [string, Copy]): boolean => !needsOwner(copy) && !before.some((one) => one.name === name);
+  const apps = sorted([...(entry.apps ?? []), ...[...ownersServices].filter(isApp).map(([name]) => name)]);
   const arrivals = new Map(entry.had.flatMap(({ node }) => (node === entry.owner || isMember(node) ? [[node, ""]] : [])));
   for (const { part, copy } of holders) arrivals.set(part.node, copy.arrival);
   return {
@@ -121,12 +131,13 @@ function refreshed({ parts, isMember }: OwnerFacts, entry: Ownership, holders: r
     ...(domains.length > 0 && { domains }),
     ...(sites.length > 0 && { sites }),
     ...(clients.length > 0 && { clients }),
+    ...(apps.length > 0 && { apps }),
     had: sorted(arrivals.keys()).map((node) => ({ node, arrival: arrivals.get(node)! })),
   };
 }
 
 /** The entry after `weft project move`. Until the new owner has a container, no other host takes it away again. */
-export function movedTo({ isReplicated: _, ...entry }: Ownership, node: string, hasCopy: boolean, now: string): Ownership {
+export function movedTo({ isReplicated: _, apps: _apps, ...entry }: Ownership, node: string, hasCopy: boolean, now: string): Ownership {
   return {
     ...entry,
     owner: node,

@@ -51,6 +51,7 @@ export function waysOut(model: Model, host: string, { text, remedy, steps }: Sho
     const [, outdated] = /also runs on (.*), whose version/.exec(text) ?? [];
     if (outdated !== undefined) return outdated.split(/, | and /).map((other) => stepFor(other, step));
     if (!step.includes(" move ")) return [stepFor(host, step)];
+    if (remedy.includes("take the other one down")) return [`${owner} down`, `${MANAGER} move shop/db ${host}`, `${host} share`];
     const mustStop = /stop the other|stop it on/.test(remedy) && runs(model.hosts.get(owner ?? "")?.sight, "db");
     const stop = mustStop ? [`${owner} stop db`] : [];
     return [...stop, stepFor(host, step), ...(remedy.includes("instead, first") ? relabel(model, host, "false") : [])];

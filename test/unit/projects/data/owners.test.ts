@@ -26,6 +26,10 @@ describe("a later copy is a spare", () => {
     ["a up db app:site, b up app:site, a down, b down, b up db app:site", "b>", "b"],
     ["a up db app:site, b up app:site, a down, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
     ["a up db app, b up app, a down, b down, b up db app, a up db app", "a>a b>a", "b"],
+    // `down` leaves the services of other profiles, and orphans.
+    ["a up db app:site api, b up app:site, a rm app db, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
+    ["a up db app:site api, b up db app:site, a rm app db, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
+    ["a up db app api, b up app, a rm db app, b down, b up db app, a up db app", "a>a b>a", "b"],
     [`${SPLIT}, b down, a down, a up db app, b up db`, "a>b", "a"],
     [`${SITE}, a restart, b restart`, "a>a b>a", "b"],
     [`${SITE}, a crash, b restart`, "b>a", "b"],
@@ -207,4 +211,21 @@ describe("labels", () => {
     );
     expect(await story.members("shop-app")).toBe(members);
   });
+});
+
+it("goes on saying so when the owner has been removed from the cluster", async () => {
+  const story = await told("b up db app:site, a up db app:site, a stop db, b crash, a expel b", "a b");
+  const { steps } = await expectRemedy(
+    "owner-down",
+    () => story.diagnostics("a"),
+    () => story.tell("a start db, a move shop/db a"),
+  );
+  expect([steps[0]!.text, story.databases()]).toEqual(["weft project move shop/db a", "a>a"]);
+});
+
+it("tells a host that joins with the right data how to keep it", async () => {
+  const story = await told("a up db app:site, b up db app:site, b join", "a");
+  expect(sentences(story.diagnostics("b"))).toEqual([expect.stringContaining("run `weft project move shop b` on a manager")]);
+  await story.tell("a down, a move shop b, b share, b recreate, b up db app:site, a up app:site");
+  expect([story.databases(), story.codes()]).toEqual(["a>b b>b", []]);
 });
