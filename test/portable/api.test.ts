@@ -77,6 +77,7 @@ async function useDiagnostics(api: Api): Promise<void> {
 async function lookForAbsent(api: Api): Promise<void> {
   expect((await api.project.list()).projects).toEqual([]);
   await expect(api.project.remove({ name: "shop" })).rejects.toThrow(/shop not found/);
+  await expect(api.project.move({ name: "shop/db", host: "manager" })).rejects.toThrow(/cluster/);
   expect((await api.route.list()).routes).toEqual([]);
   await expect(api.route.remove({ subnet: "10.9.0.0/24" })).rejects.toThrow(/10\.9\.0\.0/);
   await expect(api.network.hide({ network: "one" })).rejects.toThrow(/isn't exposed/);
@@ -121,6 +122,8 @@ const refusedMethods = (api: Api): (() => Promise<unknown>)[] => [
   () => api.network.expose({ network: "one" }),
   () => api.sandbox.started({ sandbox: "vm" }),
   () => api.project.describe({ name: "shop" }),
+  () => api.project.share({ name: "shop" }),
+  () => api.project.separate({ name: "shop" }),
   () => api.node.startSession({ socketPath: "/nowhere" }),
   () => api.cluster.moveStore({ etcd: {} }),
   () => api.staticPeer.add({ address: "192.0.2.1", espTransport: "raw" }),

@@ -121,7 +121,11 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
         checkService({ publish: publishAdd, domains: domainAdd, passwords: passwordAdd, auth, sleep, health, labels: labelAdd });
       },
     },
-    project: { Describe: () => refuse("describe Compose projects", "it doesn't follow Docker") },
+    project: {
+      Describe: () => refuse("describe Compose projects", "it doesn't follow Docker"),
+      Share: () => refuse("share Compose projects", "it doesn't follow Docker"),
+      Separate: () => refuse("separate Compose projects", "it doesn't follow Docker"),
+    },
     node: {
       StartSession: () => refuse("serve `weft forward`", "the forwarder needs a network namespace"),
       SetObservation: ({ on }) =>
