@@ -8,7 +8,7 @@ import { delimiter, join } from "node:path";
 import { ROOT, run } from "../steps.mjs";
 import { programEnvironment, programPath } from "./packages.mjs";
 
-const MOBY = "v2.0.0-beta.24";
+export const MOBY = "v2.0.0-beta.24";
 const RUNC = "v1.3.3";
 const FOLDER = join(ROOT, `build/oracle-moby-${MOBY}`);
 const BUILT = ["dockerd", "docker-proxy", "runc"];

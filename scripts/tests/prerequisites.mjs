@@ -106,7 +106,11 @@ const WITH_VALUE = {
     return edition === undefined ? [] : [partner(name, edition)];
   },
   stock: (suite) => [
-    { name: `a stock system (${suite})`, seconds: 60, make: () => support("stock/stock-systems.ts", "stockSystem", suite) },
+    {
+      name: `a stock system (${suite})`,
+      seconds: suite === "current" ? 480 : 60,
+      make: () => support("stock/stock-systems.ts", "stockSystem", suite),
+    },
   ],
   image: (name) => [{ name: `the image ${name}`, seconds: 30, make: () => support("apps/images.ts", "imageFolder", name) }],
 };

@@ -13,6 +13,7 @@ import { Background, must } from "../hosts.ts";
 import { caddyPackage } from "../packages/caddy-package.ts";
 import { debianPackage } from "../packages/debian-package.ts";
 import { ServiceHost } from "../weft-host.ts";
+import { USE_CURRENT_DOCKER } from "./current-docker.ts";
 import { importImages } from "./stock-images.ts";
 import { ACME_DIRECTORY, ROUTER, type StockLan } from "./stock-lan.ts";
 import { DOCKER, type Suite, stockSystem } from "./stock-systems.ts";
@@ -59,12 +60,14 @@ export class StockMachine extends ServiceHost {
   readonly address: string;
   /** Runs programs as root, and reboots. */
   readonly system: SystemdHost;
+  readonly #suite: Suite;
 
-  private constructor(lan: StockLan, address: string, system: SystemdHost) {
+  private constructor(lan: StockLan, address: string, system: SystemdHost, suite: Suite) {
     super();
     this.lan = lan;
     this.address = address;
     this.system = system;
+    this.#suite = suite;
   }
 
   /** The machines of a LAN get 192.0.2.1, 192.0.2.2 and so on, in the order of the calls. `hasCgroupV2`: even if this machine has v1. */
@@ -79,7 +82,7 @@ export class StockMachine extends ServiceHost {
     const system = await SystemdHost.boot(lan.shared, `${layer}:${await stockSystem(suite)}`, plug, hasCgroupV2, isLxc);
     lan.lab.defer(() => system.end());
     await system.must("sh", "-ec", FIRST_BOOT);
-    return new StockMachine(lan, address, system);
+    return new StockMachine(lan, address, system, suite);
   }
 
   execute(argv: readonly string[]): ReturnType<SystemdHost["execute"]> {
@@ -111,8 +114,9 @@ export class StockMachine extends ServiceHost {
     await this.system.must("apt-get", "install", "--yes", "--no-download", "--no-install-recommends", ...packages);
   }
 
-  /** Installs Debian's Docker and Compose with the images of stock-images.ts, and adds the user to the group docker. */
+  /** Installs the suite's Docker and Compose with the images of stock-images.ts, and adds the user to the group docker. */
   async installDocker(): Promise<void> {
+    if (this.#suite === "current") await this.system.must("sh", "-ec", USE_CURRENT_DOCKER);
     await this.install(...DOCKER);
     await this.system.must("usermod", "--append", "--groups", "docker", USER);
     await this.system.must("sh", "-c", importImages("docker"));

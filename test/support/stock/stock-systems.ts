@@ -6,6 +6,7 @@ import { makeOnce } from "../../../scripts/make-once.mjs";
 import { debianPackages } from "../../../scripts/setup.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { currentDockerLayer } from "./current-docker.ts";
 
 interface Recipe {
   readonly mirror: string;
@@ -40,9 +41,10 @@ const STOCK = {
   jammy: { ...UBUNTU, installed: [...BASE, "apt"], cached: [FOR_WEFT] },
 } as const satisfies Readonly<Record<string, Recipe>>;
 
-export type Suite = keyof typeof STOCK;
+/** `current` is Debian 13 with Docker 29 and Compose 5. */
+export type Suite = keyof typeof STOCK | "current";
 
-async function make(folder: string, suite: Suite): Promise<void> {
+async function make(folder: string, suite: keyof typeof STOCK): Promise<void> {
   await debianPackages({ mmdebstrap: "mmdebstrap", gpgv: "gpgv", "debian-archive-keyring": null });
   const { mirror, keys, installed, cached } = STOCK[suite];
   const download = "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -q -y install --download-only --no-install-recommends";
@@ -59,8 +61,9 @@ async function make(folder: string, suite: Suite): Promise<void> {
   ]);
 }
 
-/** Returns the root folder. */
-export function stockSystem(suite: Suite): Promise<string> {
+/** Returns the root folder. For `current`, that is two layers, as overlayfs takes them. */
+export async function stockSystem(suite: Suite): Promise<string> {
+  if (suite === "current") return (await Promise.all([currentDockerLayer(), stockSystem("trixie")])).join(":");
   const key = createHash("sha256").update(JSON.stringify(STOCK[suite])).digest("hex").slice(0, 8);
   return makeOnce(join(ROOT, "build/stock", `${suite}-${key}`), (made) => make(made, suite));
 }
