@@ -5,6 +5,7 @@ import type { Project__Output } from "../api/generated/weft/v1/Project.ts";
 import { forbidden, notFound } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { addCommand, addGroup } from "./command.ts";
+import { registerConvert } from "./converting/command.ts";
 import type { CliRun } from "./session.ts";
 
 const row = (project: Project__Output) => ({
@@ -46,7 +47,7 @@ function keepsText({ Passwords, Logins, Policies, Settings, OwnServices }: Retur
 }
 
 export function register(program: Command, host: CliRun): void {
-  const project = addGroup(program, "project", "Show Compose projects, and decide which host's data they use");
+  const project = addGroup(program, "project", "Convert and show Compose projects, and decide which host's data they use");
   addCommand(project, host, {
     usage: "ls",
     summary: "List projects, with the owners of their data and the settings that they keep",
@@ -62,6 +63,7 @@ export function register(program: Command, host: CliRun): void {
       for (const { Problem } of rows) if (Problem !== "") session.report(`warning: ${Problem}`);
     },
   }).alias("list");
+  registerConvert(project, host);
   addCommand<{ force?: boolean }>(project, host, {
     usage: "move <project[/service]> <host>",
     summary: "Make another host the owner of a service with data. Copy the data yourself",

@@ -130,7 +130,7 @@ describe("see, learn, lock down", () => {
   });
 
   it("enforces them: orders still work, and a call to a new name is refused and reported", async () => {
-    await host.must(`cd store && ${applying}`);
+    await host.must(`cd store && echo y | ${applying}`);
     await expectOrder(host);
     expect(await callStranger()).toEqual({ code: 1, output: expect.stringContaining("bad address") });
     await expect

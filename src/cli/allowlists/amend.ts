@@ -1,18 +1,25 @@
 // `weft policy suggest --write`: adds a suggestion to a Compose file. Everything else in it stays, with its comments and variables.
-import { chmodSync, chownSync, existsSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { type Document, isAlias, isCollection, isMap, isScalar, isSeq, parse, parseDocument, Scalar } from "yaml";
-import { cannotWrite, orNull } from "../../base/errors.ts";
+import { parse } from "yaml";
 import { SERVES_HOST } from "../../base/platform.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import { type Files, fieldsOf, variablesIn } from "./compose-files.ts";
+import { editable, printed, setAt, valueAt } from "./editing.ts";
 import type { Suggestion } from "./override.ts";
 import { shortName } from "./project.ts";
 
 /** In Compose's order. */
 const MAIN_FILES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const OVERRIDES = ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
+
+/** The files that Compose reads in a folder. The override needn't exist. Null: there is no main file. */
+export function defaultFiles(folder: string): [main: string, override: string] | null {
+  const first = (names: readonly string[]): string | undefined => names.find((name) => existsSync(join(folder, name)));
+  const main = first(MAIN_FILES);
+  return main === undefined ? null : [join(folder, main), join(folder, first(OVERRIDES) ?? main.replace(".", ".override."))];
+}
 
 /** The file to write, and those to read, the later overriding the earlier. `given` true: the override in the current folder. */
 export function pathsFor(
@@ -22,10 +29,8 @@ export function pathsFor(
   const chosen = variablesIn(given === true ? "." : dirname(given), env).COMPOSE_FILE;
   if (chosen && (given === true || !chosen.includes(basename(given))))
     throw new UsageError(`COMPOSE_FILE is ${chosen}, so Compose reads no other file: name the last of these with --write FILE`);
-  const first = (names: readonly string[]): string | undefined =>
-    names.map((name) => join(given === true ? "." : dirname(given), name)).find(existsSync);
-  const main = first(MAIN_FILES);
-  const target = given === true ? main && (first(OVERRIDES) ?? main.replace(".", ".override.")) : join(given);
+  const [main, override] = defaultFiles(given === true ? "." : dirname(given)) ?? [];
+  const target = given === true ? override : join(given);
   const paths = [...new Set([main, target])].filter((path): path is string => path !== undefined && existsSync(path));
   if (SERVES_HOST && paths.length === 0)
     throw new UsageError(
@@ -38,49 +43,13 @@ export function pathsFor(
   return { target, paths };
 }
 
-const valueAt = (root: unknown, path: readonly string[]): unknown => path.reduce((value, key) => fieldsOf(value)[key], root);
-
-/** Sets a value without changing what other services share with this one by anchors. */
-function setAt(document: Document, path: readonly string[], value: unknown): void {
-  const [before, key] = [document.toJS(), path.at(-1)!];
-  for (let depth = 1; depth < path.length; depth++) {
-    const start = path.slice(0, depth);
-    const [node, fields] = [document.getIn(start, true), fieldsOf(valueAt(before, start))];
-    if (isCollection(node) && node.anchor)
-      throw new UsageError(
-        `${start.join(".")} has the anchor &${node.anchor}, which others share: move it to a top-level key such as x-labels`,
-      );
-    if (isSeq(node) && start.at(-1) === "labels") {
-      const item = node.items.find((one) => isScalar(one) && String(one.value).startsWith(`${key}=`));
-      if (isScalar(item)) item.value = `${key}=${value}`;
-      else node.add(document.createNode(`${key}=${value}`));
-      return;
-    }
-    const own = isAlias(node) && isMap(node.resolve(document)) ? { "<<": node } : fields;
-    if (!isMap(node)) document.setIn(start, document.createNode(own, { keepUndefined: true }));
-  }
-  const old = document.getIn(path, true);
-  if (isScalar(old) && old.anchor)
-    throw new UsageError(
-      `${path.join(".")} has the anchor &${old.anchor}, which others share: move it to a top-level key such as x-labels`,
-    );
-  const isNewList = key === "weft.egress" && !isScalar(old);
-  document.setIn(path, isNewList ? Object.assign(new Scalar(value), { type: Scalar.QUOTE_DOUBLE }) : value);
-}
-
 /** Returns the new text of `target`, which is the last of the files if it exists. Null: it needs no change. */
 export function amended(target: string, files: Files, { suggested }: Suggestion, override: string): string | null {
   const roots = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)).map(([root]) => root));
   const present = (...path: string[]): unknown => roots.map((root) => valueAt(root, path)).findLast((value) => value !== undefined);
   const own = files.find(([name]) => name === target);
   const old = own === undefined ? "" : textOf(...own);
-  // With this schema, all values stay text, so 022 doesn't become 22.
-  const document: Document = parseDocument(old, {
-    merge: true,
-    schema: "failsafe",
-    customTags: ["null", "bool"],
-  });
-  if (document.errors.length > 0) throw new UsageError(`${target} has several documents: write to another file`);
+  const document = editable(target, old);
   const changes = suggested.flatMap(({ service, entries, added, places }) => {
     const name = shortName(service.name);
     if (present("services", name) === undefined && present("include") === undefined)
@@ -102,24 +71,6 @@ export function amended(target: string, files: Files, { suggested }: Suggestion,
   for (const [name, fields] of Object.entries(fieldsOf(parse(override).networks)))
     for (const [key, value] of present("networks", name, "driver") === "weft" ? [] : Object.entries(fieldsOf(fields)))
       changes.push([["networks", name, key], value]);
-  if (!isMap(document.contents)) document.contents = document.createNode({});
   for (const [path, value] of changes) setAt(document, path, value);
-  const text = document.toString({ lineWidth: 0, indent: /^ +(?=\w)/m.exec(old)?.[0].length ?? 2 });
-  return changes.length === 0 ? null : text.replace(/\r?\n/g, own?.[1].includes("\r".charCodeAt(0)) ? "\r\n" : "\n");
-}
-
-/** A full disk or a crash leaves the old file. */
-export function replaceFile(given: string, text: string): void {
-  const [path, old] = existsSync(given) ? [realpathSync(given), statSync(given)] : [given, undefined];
-  const next = join(dirname(path), `.${basename(path)}.new`);
-  try {
-    // With sudo, a link of that name could otherwise lead to any file.
-    rmSync(next, { force: true });
-    writeFileSync(next, text, { flag: "wx", mode: old?.mode, flush: true });
-    if (old) chmodSync(next, old.mode);
-    if (old) orNull(() => chownSync(next, old.uid, old.gid));
-    renameSync(next, path);
-  } catch (error) {
-    throw cannotWrite(given, error);
-  }
+  return changes.length === 0 ? null : printed(document, old, own?.[1].includes("\r".charCodeAt(0)) === true);
 }

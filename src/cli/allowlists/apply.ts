@@ -24,6 +24,9 @@ export const isOfFirstCompose = ({ suggested }: Changed): boolean =>
 /** Docker's names of the networks that get another driver. */
 export const movedNetworks = ({ networks }: Changed): string[] => networks.flatMap(({ name, driver }) => (driver === "weft" ? [] : name));
 
+/** Reports whether `weft project convert` is the way to apply it. With Compose 1, that can't tell new lists from other changes. */
+export const canConvert = (suggestion: Changed): boolean => movedNetworks(suggestion).length > 0 && !isOfFirstCompose(suggestion);
+
 const namesOf = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
 
 export function applyLine(suggestion: Changed, { profiled, givenName }: Usage = { profiled: [] }): string {

@@ -39,7 +39,9 @@ function registerSuggest(parent: Command, host: CliRun): void {
     ],
     async run(session, [name], { since, write, labels = false }) {
       // These have large libraries.
-      const [{ overrideText, suggest }, { amended, pathsFor, replaceFile }] = [await import("./override.ts"), await import("./amend.ts")];
+      const { overrideText, suggest } = await import("./override.ts");
+      const { amended, pathsFor } = await import("./amend.ts");
+      const { replaceFile } = await import("./editing.ts");
       const [{ filesAt }, { changesIn }] = [await import("../policy-files.ts"), await import("./compose-files.ts")];
       const { summary, usageOf } = await import("./summary.ts");
       const { target = "", paths = [] } = write === undefined ? {} : pathsFor(write, session.host.env);
@@ -61,7 +63,7 @@ function registerSuggest(parent: Command, host: CliRun): void {
       if (text !== null) replaceFile(target, text);
       const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
       session.printObject(fields, () =>
-        target === "" ? Override : summary(target, text !== null, suggestion, usageOf(project, target, files)),
+        target === "" ? Override : summary(name!, target, text !== null, suggestion, usageOf(project, target, files)),
       );
       if (!session.host.stdoutIsTerminal || target !== "") session.reportWarnings([...skipped, ...warnings]);
     },

@@ -6,7 +6,7 @@
 //   - It leaves `weft.driver` to the project's own file, where it would otherwise overrule or contradict a later change.
 //   - A list stays where the service has one now, because two differing values would stop the container.
 import { allowlistWords } from "../../policy/words.ts";
-import { applyLine, type Changed, isOfFirstCompose } from "./apply.ts";
+import { applyLine, type Changed, canConvert, isOfFirstCompose } from "./apply.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
 import { type Network, type Project, type Service, shortName } from "./project.ts";
@@ -157,10 +157,14 @@ const FOR_PANEL = [
 export function overrideText(project: string, suggestion: Suggestion, isForPanel = false): string {
   const { suggested, networks, skipped, warnings, steps } = suggestion;
   const isFirstCompose = isOfFirstCompose(suggestion);
-  const applying = [
-    `In the project's folder, run \`weft policy suggest ${project} --write\`, and then the command that it prints. Usually that is:`,
-    `  ${applyLine(suggestion)}`,
-  ];
+  const writing = `\`weft policy suggest ${project} --write\`, and then the command that it prints.`;
+  const advice = canConvert(suggestion)
+    ? [
+        `In the project's folder, run \`weft project convert\` first. Then run ${writing}`,
+        "If you save this text instead, apply it at once:",
+      ]
+    : [`In the project's folder, run ${writing} Usually that is:`];
+  const applying = [...advice, `  ${applyLine(suggestion)}`];
   const head = [
     `Allowlists for project ${project}, from its history. Read them: they also allow what an intruder did.`,
     ...(isForPanel ? FOR_PANEL : applying),

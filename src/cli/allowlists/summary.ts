@@ -1,6 +1,6 @@
 // What `weft policy suggest --write` prints: the new entries, the notes that a printed override has as comments, and how to apply the file.
 import { basename, dirname, resolve } from "node:path";
-import { applyLine, movedNetworks, type Usage } from "./apply.ts";
+import { applyLine, canConvert, movedNetworks, type Usage } from "./apply.ts";
 import { type Files, namingIn } from "./compose-files.ts";
 import type { Suggestion } from "./override.ts";
 import { type Project, shortName } from "./project.ts";
@@ -20,7 +20,7 @@ export function usageOf(project: Project, file: string, files: Files): Usage {
   };
 }
 
-export function summary(file: string, isChanged: boolean, suggestion: Suggestion, usage: Usage): string {
+export function summary(project: string, file: string, isChanged: boolean, suggestion: Suggestion, usage: Usage): string {
   const lines = suggestion.suggested.flatMap(({ service, entries, added, notes, isNew }) => [
     `${shortName(service.name)}: ${isNew ? entries.join(", ") : `added ${added.join(", ") || "nothing"}`}`,
     ...notes.map((note) => `  ${note}`),
@@ -32,6 +32,7 @@ export function summary(file: string, isChanged: boolean, suggestion: Suggestion
   } else lines.push(`${file} needs no change.`);
   const isMoving = movedNetworks(suggestion).length > 0;
   if (isMoving) lines.push(...PENDING);
-  if (isMoving || isChanged) lines.push(`To apply it, run \`${applyLine(suggestion, usage)}\``);
+  const line = canConvert(suggestion) ? `weft project convert ${project}` : applyLine(suggestion, usage);
+  if (isMoving || isChanged) lines.push(`To apply it, run \`${line}\``);
   return `${lines.join("\n")}\n`;
 }

@@ -24,6 +24,7 @@ export interface LayoutService extends Readonly<Record<"name" | "composeVersion"
   readonly extraHosts: Record<string, string>;
   readonly dnsServers: string[];
   readonly audited: boolean;
+  readonly hasData: boolean;
 }
 
 export interface LayoutNetwork extends Readonly<Record<"name" | "key" | "driver" | "ipamDriver" | "project", string>> {

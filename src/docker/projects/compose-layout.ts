@@ -18,6 +18,7 @@ import {
   ownerAmong,
   userNetworksOf,
 } from "../mirror/answers.ts";
+import { dataPaths } from "./data-paths.ts";
 
 /** Compose also writes its project and service into the images that it builds, but not the hash. */
 const projectOf = ({ Labels }: Listed): string => (Labels?.["com.docker.compose.config-hash"] && Labels[PROJECT_LABEL]) || "";
@@ -41,6 +42,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   for (const one of all)
     if (isNear(one) || isNear(ownerAmong(all, one))) replicas.set(serviceOf(one), [...(replicas.get(serviceOf(one)) ?? []), one]);
 
+  const withData = dataPaths(docker.dockerd, all);
   const services: LayoutService[] = [];
   // Docker lists the newest container first.
   for (const [name, members] of replicas) {
@@ -48,7 +50,9 @@ export async function composeLayout(context: DockerContext, project: string): Pr
     const owner = ownerAmong(all, members[0]!);
     const { Id, Labels } = members[0]!;
     const audited = /^true$/i.test(Labels?.[AUDIT_LABEL] ?? "") && records.givenLabels(Id)?.includes(AUDIT_LABEL) === true;
-    if (inspected !== null) services.push({ name, audited, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
+    const hasData = members.some((one) => withData.has(one));
+    if (inspected !== null)
+      services.push({ name, audited, hasData, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
   }
   const described = networks
     .filter(({ Name }) => used.has(Name))
@@ -80,7 +84,7 @@ function keyOf(name: string, labels: NonNullable<NetworkAnswer["Labels"]>): stri
   return key === name && labels["com.docker.compose.version"]?.startsWith("1.") ? "" : key;
 }
 
-function describe(members: readonly Listed[], inspected: Inspected): Omit<LayoutService, "name" | "audited" | "sharesWith"> {
+function describe(members: readonly Listed[], inspected: Inspected): Omit<LayoutService, "name" | "audited" | "hasData" | "sharesWith"> {
   const [{ Labels, HostConfig }] = members as [Listed];
   const mode = HostConfig?.NetworkMode ?? "";
   const places = Object.entries(inspected.NetworkSettings?.Networks ?? {}).map(

@@ -13,6 +13,7 @@ export const service = (name: string, more: Partial<LayoutService> = {}): Layout
   extraHosts: {},
   dnsServers: [],
   audited: false,
+  hasData: false,
   ...more,
 });
 

@@ -331,18 +331,28 @@ describe("suggest --write", () => {
   const applying = async (main: string): Promise<string | undefined> =>
     /^To apply it, run `(.*)`$/m.exec((await write("", main)).stdout)?.[1];
 
-  it("advises commands that keep the volumes, with -p if the files and the folder don't name the project", async () => {
-    const steps = "COMPOSE --profile '*' stop; docker network rm shop_default; COMPOSE up -d --force-recreate";
-    expect(await applying("name: shop\nservices: { app: {}, db: {} }")).toBe(steps.replaceAll("COMPOSE", "docker compose"));
-    expect(await applying("services: { app: {}, db: {} }")).toBe(steps.replaceAll("COMPOSE", "docker compose -p shop"));
+  it("advises the command that converts, if a network gets another driver", async () => {
+    expect(await applying("services: { app: {}, db: {} }")).toBe("weft project convert shop");
   });
 
-  it("advises commands that bring the services of profiles back as they were", async () => {
+  const createdByFirstCompose = (): void => {
+    services = services.map((one) => ({ ...one, composeVersion: "1.29.2" }));
+  };
+
+  it("advises steps that keep the volumes for Compose 1, with -p if the files and the folder don't name the project", async () => {
+    createdByFirstCompose();
+    const steps = "COMPOSE --profile '*' stop; docker network rm shop_default; COMPOSE up -d --force-recreate";
+    expect(await applying("name: shop\nservices: { app: {}, db: {} }")).toBe(steps.replaceAll("COMPOSE", "docker-compose"));
+    expect(await applying("services: { app: {}, db: {} }")).toBe(steps.replaceAll("COMPOSE", "docker-compose -p shop"));
+  });
+
+  it("advises steps that bring the services of profiles back as they were", async () => {
     services.push(service("shop/admin", { addresses: ["10.1.0.9"] }), service("shop/job", { addresses: [] }));
+    createdByFirstCompose();
     const line = await applying("name: shop\nservices: { app: {}, db: {}, admin: { profiles: [a] }, job: { profiles: [b] } }");
     expect(line?.split("; ").slice(3)).toEqual([
-      "docker compose up -d --force-recreate --no-deps admin",
-      "docker compose up --no-start --force-recreate --no-deps job",
+      "docker-compose up -d --force-recreate --no-deps admin",
+      "docker-compose up --no-start --force-recreate --no-deps job",
     ]);
   });
 

@@ -53,6 +53,7 @@ async function start(isRootless: boolean, startObserving: Observing["startObserv
     ...{ networks: ["shop_default"], lists: [], extraHosts: {} },
     dnsServers: [],
     audited: false,
+    hasData: false,
   }));
   const addressing = { ipv6: false, pools: [], ipamDriver: "default" };
   const networks = [

@@ -1,0 +1,99 @@
+// Carries out a plan, checks the result, and goes back if that fails or the user interrupts it.
+import { rmSync } from "node:fs";
+import { forbidden } from "../../base/errors.ts";
+import { linkedController } from "../../base/waiting.ts";
+import type { CliSession } from "../session.ts";
+import { check, type Fault } from "./check.ts";
+import { newProblems, problems } from "./daemon.ts";
+import { nameOf, subnetsOf } from "./docker.ts";
+import { type Side, writePlan } from "./plan.ts";
+import { type Environment, runProgram } from "./programs.ts";
+import { type Job, recreate, start } from "./recreate.ts";
+
+const LOG_LINES = 8;
+
+/** Going back removes the container with its log. */
+async function described({ text, container }: Fault, env: Environment): Promise<string[]> {
+  if (container === undefined) return [text];
+  const { stdout, stderr } = await runProgram(["docker", "logs", "--tail", String(LOG_LINES), container.Id], { env });
+  const log = `${stdout}${stderr}`.split("\n").filter((line) => line.trim() !== "");
+  return [text, ...log.map((line) => `  ${nameOf(container)} | ${line}`)];
+}
+
+/** Returns what has failed. `interrupted` only ends the waiting, never a step. */
+async function attempt(job: Job, side: Side, env: Environment, limitMs: number, interrupted?: AbortSignal): Promise<string[]> {
+  try {
+    await recreate(job, side);
+    if (interrupted?.aborted) return ["it was interrupted"];
+    const limit = linkedController(interrupted);
+    const timer = setTimeout(() => limit.abort(), limitMs).unref();
+    const refusal = await start(job, limit.signal);
+    job.progress("Checking the result");
+    const faults = await check(job, env, limit.signal);
+    clearTimeout(timer);
+    if (faults.length === 0) return [];
+    if (interrupted?.aborted) return ["it was interrupted"];
+    const lines = (await Promise.all(faults.map((one) => described(one, env)))).flat();
+    if (limit.signal.aborted) return [...lines, `Weft has waited for ${Math.round(limitMs / 1000)} s. If it needs longer, use --timeout.`];
+    return refusal === null ? lines : [...lines, refusal];
+  } catch (error) {
+    return [(error as Error).message];
+  }
+}
+
+/** The SSH session may pass through one of the project's containers, such as a VPN server. Its end mustn't leave the project down. */
+function outliveTerminal(): void {
+  process.on("SIGHUP", () => {});
+  process.stderr.on("error", () => {});
+}
+
+export interface Applied {
+  /** Apps and firewall rules may name a subnet. */
+  readonly changedSubnets: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** `path`: the plan's file. Throws if the project isn't in the wanted state afterwards. */
+export async function apply(session: CliSession, job: Job, side: Side, path: string, limitMs: number): Promise<Applied> {
+  const { docker, plan, compose } = job;
+  const { env } = session.host;
+  const knownProblems = await problems(session);
+  const oldNetworks = await docker.networks();
+  outliveTerminal();
+  const interrupted = session.host.interrupted();
+  interrupted.addEventListener("abort", () => job.progress("Interrupted: going back after this step"));
+  writePlan(path, plan);
+
+  const failures = await attempt(job, side, env, limitMs, interrupted);
+  const warnings = await newProblems(session, knownProblems);
+  if (failures.length > 0) {
+    const what = [...failures, ...warnings.map((one) => `warning: ${one}`)].map((line) => `  ${line}`);
+    job.progress(`That has failed: ${failures[0]}\nRestoring the previous state`);
+    const left = await attempt(job, "from", env, limitMs);
+    const { name } = compose.invocation;
+    if (left.length === 0) {
+      rmSync(path);
+      throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
+    }
+    const again = "Repair that. Then run the same command to try again, or the opposite one, with or without --undo, to go back.";
+    const lines = [
+      `project ${name} has failed:`,
+      ...what,
+      "In its previous state, it fails too:",
+      ...left.map((line) => `  ${line}`),
+      again,
+    ];
+    throw forbidden(lines.join("\n"));
+  }
+  rmSync(path);
+
+  const networks = await docker.networks();
+  const changedSubnets = plan.networks.flatMap(({ name, [side]: drivers }) => {
+    const subnetsIn = (all: typeof networks): string => all.flatMap((one) => (one.Name === name ? subnetsOf(one) : [])).join(" and ");
+    if (subnetsIn(oldNetworks) === "" || subnetsIn(oldNetworks) === subnetsIn(networks) || subnetsIn(networks) === "") return [];
+    // Docker doesn't know the subnet of a cluster's network.
+    const now = drivers.ipam === "weft" ? "another subnet" : subnetsIn(networks);
+    return `the network ${name} had ${subnetsIn(oldNetworks)}, and now has ${now}: check the firewall rules and trusted proxies that name it`;
+  });
+  return { changedSubnets, warnings };
+}

@@ -1,0 +1,109 @@
+// Runs Compose for one project, with the folder, files and variables that it was started with.
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parse } from "yaml";
+import { forbidden, unavailable } from "../../base/errors.ts";
+import type { Config } from "./config.ts";
+import { type Environment, runProgram } from "./programs.ts";
+
+/** Compose's options that choose a project. All paths are absolute. */
+export interface Invocation {
+  readonly name: string;
+  readonly folder: string;
+  /** The last one is the one to amend, and needn't exist. */
+  readonly files: readonly string[];
+  readonly envFiles: readonly string[];
+}
+
+/** A file, or the text that stands in for one. */
+export type Source = string | { readonly text: string };
+
+const PROGRAMS = [["docker", "compose"], ["docker-compose"]] as const;
+/** What Compose prints besides its errors. */
+const NO_ERROR = /level=warning|^WARN|^\s*(Container|Network|Volume|Image) \S+\s+\w+\s*$|^\S+ \S+\s+\.\.\. (done)?\s*$|^\s*$/;
+
+export class Compose {
+  readonly invocation: Invocation;
+  /** As users type it. */
+  readonly program: string;
+  readonly version: string;
+  readonly #env: Environment;
+
+  private constructor(invocation: Invocation, program: string, version: string, env: Environment) {
+    this.invocation = invocation;
+    this.program = program;
+    this.version = version;
+    // The user's settings mustn't let `up` remove containers.
+    this.#env = { ...env, COMPOSE_REMOVE_ORPHANS: "false", COMPOSE_PROGRESS: "plain" };
+  }
+
+  /** `createdWith`: the version of the Compose that has created the containers. Compose 1 names them differently, so it comes first then. */
+  static async find(invocation: Invocation, createdWith: string, env: Environment): Promise<Compose> {
+    for (const program of createdWith.startsWith("1.") ? PROGRAMS.toReversed() : PROGRAMS) {
+      const { code, stdout } = await runProgram([...program, "version", "--short"], { env });
+      if (code === 0) return new Compose(invocation, program.join(" "), stdout.trim(), env);
+    }
+    throw unavailable("this host has neither `docker compose` nor `docker-compose`: install Compose");
+  }
+
+  get isFirst(): boolean {
+    return this.version.startsWith("1.");
+  }
+
+  /** The project's files, if the last one has this text. Null: it doesn't exist. */
+  sourcesWith(text: string | null): Source[] {
+    const others = this.invocation.files.slice(0, -1);
+    return text === null ? others : [...others, { text }];
+  }
+
+  /** Returns its output. Throws with Compose's own error. */
+  async run(sources: readonly Source[], argv: readonly string[], signal?: AbortSignal): Promise<string> {
+    const { name, folder, envFiles } = this.invocation;
+    const input = sources.find((one) => typeof one !== "string")?.text;
+    // Compose 1 only reads standard input if there is no other file.
+    const scratch = this.isFirst && input !== undefined ? mkdtempSync(join(tmpdir(), "weft-convert-")) : null;
+    try {
+      const standIn = scratch === null ? "-" : join(scratch, "compose.yaml");
+      if (scratch !== null) writeFileSync(standIn, input!);
+      const options = [
+        ...["--ansi", "never", "--project-name", name, "--project-directory", folder],
+        ...sources.flatMap((one) => ["--file", typeof one === "string" ? one : standIn]),
+        ...envFiles.flatMap((one) => ["--env-file", one]),
+      ];
+      const line = [...this.program.split(" "), ...options, ...argv];
+      const { code, stdout, stderr } = await runProgram(line, { env: this.#env, cwd: folder, input, signal });
+      if (code === 0) return stdout;
+      const said = stderr.split(/[\r\n]/).filter((one) => !NO_ERROR.test(one));
+      throw forbidden(`Compose says: ${[...new Set(said.slice(-3))].join("; ").trim() || "it was ended"}`);
+    } finally {
+      if (scratch !== null) rmSync(scratch, { recursive: true });
+    }
+  }
+
+  /**
+   * Runs a command for services of any profile. Naming a service only activates its own profiles, but not those of its dependencies. All
+   * profiles together fail if an unused one lacks its env_file.
+   */
+  async #inProfiles(sources: readonly Source[], argv: readonly string[], services: readonly string[]): Promise<[string, string[]]> {
+    if (this.isFirst) return [await this.run(sources, argv), []];
+    const all = ["--profile", "*"];
+    try {
+      return [await this.run(sources, [...all, ...argv]), all];
+    } catch (error) {
+      return [await this.run(sources, [...argv, ...services]).catch(() => Promise.reject(error)), []];
+    }
+  }
+
+  /** Returns the files as Compose resolves them, and the options with which other commands see the same services. */
+  async config(sources: readonly Source[], services: readonly string[]): Promise<{ config: Config; profiles: string[] }> {
+    const [text, profiles] = await this.#inProfiles(sources, this.isFirst ? ["config"] : ["config", "--format", "json"], services);
+    return { config: (this.isFirst ? parse(text) : JSON.parse(text)) as Config, profiles };
+  }
+
+  /** Returns the hash by which Compose recognises an unchanged container, for each service. */
+  async hashes(sources: readonly Source[], argv: readonly string[]): Promise<Map<string, string>> {
+    const text = await this.run(sources, [...argv, "--hash", "*"]);
+    return new Map(text.split("\n").map((line) => line.split(" ") as [string, string]));
+  }
+}

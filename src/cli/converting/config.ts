@@ -1,0 +1,97 @@
+// What `docker compose config` prints. Compose 1 leaves out more defaults than later versions, and has volumes in their short form.
+import type { Labels } from "./docker.ts";
+
+type Volume = { readonly type: string; readonly source?: string; readonly target: string };
+
+export interface ServiceConfig {
+  readonly labels?: Labels;
+  readonly environment?: Readonly<Record<string, string | null>>;
+  readonly networks?: Readonly<Record<string, { readonly driver_opts?: Labels } | null>>;
+  readonly network_mode?: string;
+  readonly volumes?: readonly (Volume | string)[];
+  readonly volumes_from?: readonly string[];
+  readonly depends_on?: Readonly<Record<string, unknown>>;
+  readonly scale?: number;
+  readonly deploy?: { readonly replicas?: number };
+  readonly [key: string]: unknown;
+}
+
+export interface NetworkConfig {
+  readonly name?: string;
+  readonly external?: unknown;
+  readonly internal?: boolean;
+  readonly driver?: string;
+  readonly driver_opts?: Labels;
+  readonly ipam?: { readonly driver?: string; readonly config?: readonly { readonly subnet?: string }[] };
+}
+
+export interface Config {
+  readonly services: Readonly<Record<string, ServiceConfig>>;
+  readonly networks?: Readonly<Record<string, NetworkConfig | null>>;
+  readonly volumes?: Readonly<Record<string, { readonly name?: string; readonly external?: unknown } | null>>;
+}
+
+export interface Drivers {
+  readonly driver: string;
+  readonly ipam: string;
+}
+
+export const BRIDGE: Drivers = { driver: "bridge", ipam: "default" };
+
+export const driversOf = (network: NetworkConfig | null | undefined): Drivers => ({
+  driver: network?.driver || BRIDGE.driver,
+  ipam: network?.ipam?.driver || BRIDGE.ipam,
+});
+
+export const sameDrivers = (a: Drivers, b: Drivers): boolean => a.driver === b.driver && a.ipam === b.ipam;
+
+/** The keys of the networks that a service is on. */
+export const networkKeysOf = ({ networks, network_mode: mode }: ServiceConfig): string[] =>
+  mode === undefined ? Object.keys(networks ?? { default: null }) : [];
+
+/** The project's networks by their keys. */
+export function networksIn(config: Config): Map<string, NetworkConfig> {
+  const keys = [...Object.keys(config.networks ?? {}), ...Object.values(config.services).flatMap(networkKeysOf)];
+  return new Map(keys.map((key) => [key, config.networks?.[key] ?? {}]));
+}
+
+/** Docker's name of a network or volume. */
+export const dockerName = (project: string, key: string, defined?: Pick<NetworkConfig, "name" | "external"> | null): string =>
+  defined?.name ?? (defined?.external ? key : `${project}_${key}`);
+
+export function volumesOf({ volumes = [] }: ServiceConfig): Volume[] {
+  return volumes.map((one) => {
+    if (typeof one !== "string") return one;
+    const [source = "", target] = one.split(":");
+    if (target === undefined) return { type: "volume", target: source };
+    return { type: source.includes("/") ? "bind" : "volume", source, target };
+  });
+}
+
+export const isWeftKey = (key: string): boolean => key.startsWith("weft.");
+
+/** A service's labels and options for Weft. */
+export function weftSettingsOf({ labels, networks = {} }: ServiceConfig): Labels {
+  const places = [labels, ...Object.values(networks).map((one) => one?.driver_opts)];
+  return Object.fromEntries(places.flatMap((place) => Object.entries(place ?? {})).filter(([key]) => isWeftKey(key)));
+}
+
+/** Removes Weft's keys, and the maps that only they have filled. */
+function stripped(value: unknown): unknown {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+  const entries = Object.entries(value)
+    .filter(([key]) => !isWeftKey(key))
+    .map(([key, inner]) => [key, stripped(inner)] as const)
+    .filter(([key, inner]) => inner !== null || !["labels", "driver_opts", "ipam", "networks"].includes(key));
+  return entries.length === 0 ? null : Object.fromEntries(entries);
+}
+
+/** Returns a text that only changes with the settings that converting must leave alone. */
+export function apartFromWeft(config: Config): string {
+  const networks = [...networksIn(config)].sort().map(([key, { driver, ipam, ...rest }]) => {
+    const { driver: ipamDriver, ...pools } = ipam ?? {};
+    return [key, stripped({ ...rest, ipam: pools })];
+  });
+  const { networks: listed, ...rest } = config;
+  return JSON.stringify([stripped(rest), networks]);
+}

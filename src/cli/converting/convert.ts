@@ -1,0 +1,108 @@
+// The course of `weft project convert`: find the project, make a plan, ask, apply it, and say what has come of it.
+import { once } from "node:events";
+import { rmSync } from "node:fs";
+import { createServer, type Server } from "node:net";
+import { forbidden, hasCode } from "../../base/errors.ts";
+import { printable } from "../../base/text-output.ts";
+import { ReportedError } from "../errors.ts";
+import type { CliSession } from "../session.ts";
+import { apply } from "./apply.ts";
+import { startPeriodMs } from "./check.ts";
+import { askDaemon } from "./daemon.ts";
+import { Docker } from "./docker.ts";
+import { planPath, readPlan } from "./plan.ts";
+import { type Prepared, prepare, type Request, resume } from "./prepare.ts";
+import { type Preview, previewOf, previewText } from "./preview.ts";
+import { findProject, invocationOf } from "./project.ts";
+import type { Goal } from "./scope.ts";
+
+export interface Wish {
+  /** Undefined: the one in the current folder. */
+  readonly project: string | undefined;
+  readonly goal: Goal;
+  /** Empty: those that it was started with. */
+  readonly files: readonly string[];
+  readonly mustAsk: boolean;
+  readonly isDryRun: boolean;
+  /** How long the containers may take to work again. */
+  readonly timeoutMs: number;
+}
+
+/** An abstract socket is free again when its process ends, however that happens. */
+async function lock(project: string): Promise<Server> {
+  const server = createServer((client) => client.destroy()).listen(`\0weft/convert/${project}`.slice(0, 100));
+  await once(server, "listening").catch(() => {
+    throw forbidden(`another command is converting project ${project}: wait until it has ended`);
+  });
+  return server;
+}
+
+function unchangedText({ scope }: Prepared, { project, goal }: Request): string {
+  const used = project.networks.filter(({ Name }) => project.containers.some((one) => Name in (one.NetworkSettings.Networks ?? {})));
+  const external = (scope?.external ?? []).map(
+    (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/own-proxy.md has the steps for it.\n`,
+  );
+  const isOnWeft = used.some(({ Driver }) => Driver === "weft");
+  if (external.length > 0) return `Project ${project.name} has no network of its own to change.\n${external.join("")}`;
+  if (goal === "bridge") return `Project ${project.name} doesn't use Weft's networks.\n`;
+  if (isOnWeft) return `Project ${project.name} is already converted. \`docker compose up -d\` applies new labels.\n`;
+  return `Project ${project.name} has no bridge of its own to convert. Its containers use ${used.map(({ Name }) => Name).join(", ")}.\n`;
+}
+
+function doneText({ Project, Networks }: Preview, goal: Goal): string {
+  if (goal === "bridge") return `Project ${Project} is on Docker's bridge again, and works.\n`;
+  const lines = [`Project ${Project} runs on Weft, and works as before. \`weft project convert --undo\` goes back.`];
+  if (goal === "cluster" && !Networks.some(({ To }) => To.endsWith("cluster")))
+    lines.push("That was the interrupted conversion. Run this command again for --cluster.");
+  if (goal === "weft") lines.push(`Now you can add a domain, or lock it down with \`weft policy suggest ${Project} --write\`.`);
+  return `${lines.join("\n")}\n`;
+}
+
+async function convertLocked(session: CliSession, wish: Wish, docker: Docker, name: string): Promise<void> {
+  const { env, stderr } = session.host;
+  const { goal } = wish;
+  const project = await findProject(docker, name);
+  const invocation = invocationOf(project, wish.files, env);
+  const facts = await askDaemon(session, name).catch((error) => {
+    if (goal === "bridge" && hasCode(error, "UNAVAILABLE")) return null;
+    throw error;
+  });
+  const request = { docker, project, invocation, goal, facts, env };
+  const path = planPath(invocation.folder, name);
+  const interrupted = readPlan(path);
+  const resumed = interrupted && (await resume(request, interrupted, path));
+  if (interrupted !== null && resumed === null && !wish.isDryRun) rmSync(path);
+  const prepared = resumed ?? (await prepare(request));
+  const { compose, config, profiles, plan } = prepared;
+  const side = (plan.goal === "bridge") === (goal === "bridge") ? "to" : "from";
+  const preview = previewOf(prepared, side, facts);
+  const print = (Changed: boolean, text: string): void =>
+    session.quiet ? session.print(`${name}\n`) : session.printObject({ ...preview, Changed }, () => text);
+
+  if (plan.networks.length === 0) return print(false, unchangedText(prepared, request));
+  if (wish.isDryRun) return print(false, `${previewText(preview)}\n`);
+  if (wish.mustAsk && !(await session.confirmed(previewText(preview)))) {
+    session.report("project convert has been cancelled, and nothing was changed: -y skips the question");
+    throw new ReportedError();
+  }
+  // A closed stdout ends the process, so nothing goes there until the project is up again.
+  const progress = (text: string): void => {
+    if (!session.quiet) stderr.write(`${printable(text)}\n`);
+  };
+  if (!wish.mustAsk) progress(previewText(preview));
+  const job = { docker, compose, plan, config, profiles, progress };
+  const { changedSubnets, warnings } = await apply(session, job, side, path, wish.timeoutMs + startPeriodMs(project.containers));
+  print(true, doneText(preview, goal));
+  session.reportWarnings([...changedSubnets, ...warnings]);
+}
+
+export async function convert(session: CliSession, wish: Wish): Promise<void> {
+  const docker = await Docker.find(session.host.env);
+  const { name } = await findProject(docker, wish.project);
+  const server = await lock(name);
+  try {
+    await convertLocked(session, wish, docker, name);
+  } finally {
+    server.close();
+  }
+}

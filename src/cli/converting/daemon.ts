@@ -1,0 +1,44 @@
+// What converting asks Weft's daemon.
+import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
+import type { CliSession } from "../session.ts";
+
+export interface DaemonFacts {
+  /** Compose's names of the services that have data. */
+  readonly withData: readonly string[];
+  /** The names of the containers that Weft has stopped until a client comes. */
+  readonly asleep: readonly string[];
+  readonly domains: readonly string[];
+  /** The ports that Weft balances over replicas. */
+  readonly balancedPorts: readonly string[];
+  readonly policies: number;
+  /** The other hosts that have containers on its networks. */
+  readonly hosts: readonly string[];
+}
+
+/** Throws if the daemon is down, or doesn't follow Docker. */
+export async function askDaemon({ client }: CliSession, project: string): Promise<DaemonFacts> {
+  const layout = await client.call("project", "Describe", { name: project });
+  const { projects } = await client.call("project", "List", {});
+  const services = (await client.call("service", "List", {})).services.filter((one) => one.project === project);
+  const prefix = `${project}/`;
+  return {
+    withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
+    asleep: services.flatMap(({ members }) => members).flatMap(({ state, sandboxName }) => (state === "asleep" ? sandboxName : [])),
+    domains: [...new Set(services.flatMap(({ domains }) => domains.map(({ name }) => name)))],
+    balancedPorts: services.flatMap(({ ports }) => ports.map(({ hostPort, protocol }) => `${hostPort}/${protocol}`)),
+    policies: projects.find(({ name }) => name === project)?.policies ?? 0,
+    hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
+  };
+}
+
+/** The problems that `weft status` shows. They only add to a result, so a daemon that is down has none. */
+export async function problems({ client }: CliSession): Promise<Diagnostic__Output[]> {
+  const status = await client.call("node", "Status", {}).catch(() => null);
+  return status?.diagnostics.filter(({ severity }) => severity !== "note") ?? [];
+}
+
+/** The messages of the problems that have appeared since. */
+export async function newProblems(session: CliSession, before: readonly Diagnostic__Output[]): Promise<string[]> {
+  const isOld = (one: Diagnostic__Output): boolean => before.some(({ code, subject }) => code === one.code && subject === one.subject);
+  return (await problems(session)).filter((one) => !isOld(one)).map(({ message }) => message);
+}

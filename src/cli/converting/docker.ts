@@ -1,0 +1,144 @@
+// Docker's API, as the user's own `docker` command reaches it. The daemon isn't asked, because `--undo` must also work without it.
+import { request } from "node:http";
+import { text } from "node:stream/consumers";
+import { unavailable, WeftError } from "../../base/errors.ts";
+import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
+import { type Environment, runProgram } from "./programs.ts";
+
+export type Labels = Readonly<Record<string, string>>;
+export type Bindings = Readonly<Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>>;
+
+/** A container's settings on one network. */
+export interface Endpoint {
+  readonly Aliases?: readonly string[] | null;
+  readonly Links?: readonly string[] | null;
+  readonly IPAMConfig?: object | null;
+  readonly DriverOpts?: Labels | null;
+  readonly GwPriority?: number;
+  readonly MacAddress?: string;
+}
+
+/** What converting reads of `docker inspect`. Durations are in nanoseconds. */
+export interface Container {
+  readonly Id: string;
+  readonly Name: string;
+  readonly Created: string;
+  readonly Image: string;
+  readonly Config: {
+    readonly Image: string;
+    readonly Env: readonly string[] | null;
+    readonly Labels: Labels | null;
+    readonly Healthcheck?: { readonly Test?: readonly string[]; readonly Interval?: number; readonly StartPeriod?: number } | null;
+  };
+  readonly State: {
+    /** created, running, paused, restarting, exited, removing or dead. */
+    readonly Status: string;
+    readonly Running: boolean;
+    readonly ExitCode: number;
+    /** Why its last start failed. */
+    readonly Error: string;
+    readonly StartedAt: string;
+    readonly Health?: { readonly Status: string; readonly Log?: readonly { readonly Output: string }[] | null } | null;
+  };
+  readonly HostConfig: {
+    readonly NetworkMode: string;
+    readonly IpcMode: string;
+    readonly PidMode: string;
+    readonly VolumesFrom: readonly string[] | null;
+    readonly Privileged: boolean;
+    readonly CapAdd: readonly string[] | null;
+    readonly PortBindings: Bindings | null;
+  };
+  readonly Mounts: readonly { readonly Type: string; readonly Name?: string; readonly Destination: string }[] | null;
+  readonly NetworkSettings: { readonly Ports: Bindings | null; readonly Networks: Readonly<Record<string, Endpoint>> | null };
+}
+
+export interface Network {
+  readonly Id: string;
+  readonly Name: string;
+  readonly Driver: string;
+  readonly Internal: boolean;
+  readonly Labels: Labels | null;
+  readonly IPAM: { readonly Driver: string; readonly Config: readonly { readonly Subnet?: string }[] | null };
+}
+
+export interface Image {
+  readonly Id: string;
+  readonly Config?: { readonly Labels?: Labels | null; readonly Volumes?: object | null } | null;
+  /** Compose 1 needs this field, which newer Dockers omit. */
+  readonly ContainerConfig?: object;
+}
+
+export const nameOf = ({ Name }: Container): string => Name.slice(1);
+/** One of Compose's labels, such as "project.working_dir". Empty: it lacks that. */
+export const composeLabel = ({ Config }: Container, key: string): string => Config.Labels?.[`com.docker.compose.${key}`] ?? "";
+/** Compose also writes the project into the images that it builds, but not the hash. Empty: Compose hasn't created it. */
+export const projectOf = (one: Container): string => (composeLabel(one, "config-hash") && one.Config.Labels?.[PROJECT_LABEL]) || "";
+export const serviceOf = ({ Config }: Container): string => Config.Labels?.[COMPOSE_SERVICE_LABEL] ?? "";
+/** What a container has in common with the one that replaces it: "web 2". */
+export const replicaOf = (one: Container): string => `${serviceOf(one)} ${composeLabel(one, "container-number")}`;
+export const networksOf = ({ NetworkSettings }: Container): string[] => Object.keys(NetworkSettings.Networks ?? {});
+export const subnetsOf = ({ IPAM }: Network): string[] => (IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []);
+
+/** Docker waits long for a network plugin that is down. */
+const ANSWER_MS = 180_000;
+const SOCKET = "unix://";
+
+export class Docker {
+  readonly #socketPath: string;
+
+  private constructor(socketPath: string) {
+    this.#socketPath = socketPath;
+  }
+
+  /** Follows DOCKER_HOST and the current context, as Compose will. */
+  static async find(env: Environment): Promise<Docker> {
+    const { code, stdout, stderr } = await runProgram(["docker", "context", "inspect", "--format", "{{.Endpoints.docker.Host}}"], { env });
+    if (code !== 0) throw unavailable(`cannot run docker (${stderr.trim()}): run this command on the host, where you run Compose`);
+    const address = stdout.trim();
+    if (!address.startsWith(SOCKET))
+      throw unavailable(`docker uses ${address}, but only this computer's projects can be converted: log in there, and run this command`);
+    return new Docker(address.slice(SOCKET.length));
+  }
+
+  /** Returns Docker's answer. Null: the object doesn't exist, or the answer has no body. */
+  async call<T>(method: "GET" | "POST" | "DELETE", path: string, body?: object): Promise<T | null> {
+    const options = { socketPath: this.#socketPath, method, path, agent: false, headers: { "content-type": "application/json" } };
+    const { status, answer } = await new Promise<{ status: number; answer: string }>((done, fail) => {
+      request({ ...options, signal: AbortSignal.timeout(ANSWER_MS) }, (response) => {
+        text(response).then((answer) => done({ status: response.statusCode ?? 0, answer }), fail);
+      })
+        .on("error", fail)
+        .end(body && JSON.stringify(body));
+    }).catch((error: NodeJS.ErrnoException) => {
+      const remedy = error.code === "EACCES" ? "use sudo, or join the group docker" : "check that Docker is running";
+      throw unavailable(`cannot ask Docker at ${this.#socketPath} (${error.message}): ${remedy}`);
+    });
+    if (status === 404 && method !== "POST") return null;
+    if (status >= 400) throw new WeftError("FORBIDDEN", `Docker says: ${(JSON.parse(answer) as { message: string }).message}`);
+    return answer === "" ? null : (JSON.parse(answer) as T);
+  }
+
+  /** All containers of the host, or those of one project, the oldest first. */
+  async containers(project?: string): Promise<Container[]> {
+    const filters = project === undefined ? {} : { label: [`${PROJECT_LABEL}=${project}`] };
+    const listed = await this.call<{ Id: string }[]>(
+      "GET",
+      `/containers/json?all=1&filters=${encodeURIComponent(JSON.stringify(filters))}`,
+    );
+    const all: Container[] = [];
+    for (const { Id } of listed ?? []) {
+      const one = await this.call<Container>("GET", `/containers/${Id}/json`);
+      if (one !== null) all.push(one);
+    }
+    return all.sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created));
+  }
+
+  async networks(): Promise<Network[]> {
+    return (await this.call<Network[]>("GET", "/networks")) ?? [];
+  }
+
+  image(reference: string): Promise<Image | null> {
+    return this.call("GET", `/images/${reference}/json`);
+  }
+}

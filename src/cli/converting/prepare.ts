@@ -1,0 +1,189 @@
+// Makes the plan of a conversion, or takes up an interrupted one. It changes nothing, and throws if it can't be sure of the result.
+import { createHash } from "node:crypto";
+import { accessSync, constants, existsSync } from "node:fs";
+import { basename, dirname } from "node:path";
+import { forbidden, orNull, WeftError } from "../../base/errors.ts";
+import { UsageError } from "../errors.ts";
+import { Compose, type Invocation } from "./compose.ts";
+import { apartFromWeft, type Config, networkKeysOf, networksIn, weftSettingsOf } from "./config.ts";
+import type { DaemonFacts } from "./daemon.ts";
+import { type Difference, differences, otherImage } from "./differences.ts";
+import { type Container, composeLabel, type Docker, nameOf, replicaOf, serviceOf } from "./docker.ts";
+import { COPIES, type Draft, draft, driverSettings, MASQUERADE, readOverride, type Setting } from "./override.ts";
+import { beforeOf, endpointsIn, type Plan, servicesOf } from "./plan.ts";
+import type { Environment } from "./programs.ts";
+import { type Project, panelOf } from "./project.ts";
+import { lostVolume } from "./recreate.ts";
+import { byHand, heldLines, inPanel, needsMasquerade, refusal, updateLines } from "./refusal.ts";
+import { type Goal, type Scope, scopeOf } from "./scope.ts";
+
+export interface Request {
+  readonly docker: Docker;
+  readonly project: Project;
+  readonly invocation: Invocation;
+  readonly goal: Goal;
+  /** Null: the daemon is down, which only going back allows. */
+  readonly facts: DaemonFacts | null;
+  readonly env: Environment;
+}
+
+/** The project's files as they are now. */
+interface Files extends Draft {
+  readonly compose: Compose;
+  readonly profiles: readonly string[];
+}
+
+export interface Prepared {
+  readonly compose: Compose;
+  readonly profiles: readonly string[];
+  /** With the new drivers. */
+  readonly config: Config;
+  readonly plan: Plan;
+  /** Null: the plan is that of an interrupted run. */
+  readonly scope: Scope | null;
+  /** What the last file gets besides the drivers. */
+  readonly settings: readonly Setting[];
+}
+
+const digestOf = (config: Config): string => createHash("sha256").update(apartFromWeft(config)).digest("hex");
+
+async function readFiles({ project, env }: Request, invocation: Invocation): Promise<Files> {
+  const { folder, files, envFiles } = invocation;
+  const missing = [folder, files[0] ?? "its Compose file", ...files.slice(0, -1), ...envFiles].find((path) => !existsSync(path));
+  if (missing !== undefined) throw forbidden(`it was started with ${missing}, which isn't there, or needs sudo`);
+  const compose = await Compose.find(invocation, composeLabel(project.containers.at(-1)!, "version"), env);
+  const target = files.at(-1)!;
+  if (orNull(() => [folder, dirname(target)].map((path) => accessSync(path, constants.W_OK))) === null)
+    throw forbidden(`you can't write to ${dirname(target)}: run this command with sudo`);
+  const text = readOverride(target);
+  const services = [...new Set(project.containers.map(serviceOf))];
+  return { compose, text, ...(await compose.config(text === null ? files.slice(0, -1) : files, services)) };
+}
+
+function furtherSettings({ goal, facts }: Request, { config }: Files, { networks, containers }: Scope): Setting[] {
+  const masquerades = networks
+    .filter(({ name, from, to }) => from.driver === "bridge" && to.driver === "weft" && needsMasquerade(name, containers))
+    .filter(({ key }) => networksIn(config).get(key)?.driver_opts?.[MASQUERADE] === undefined)
+    .map(({ key }): Setting => [["networks", key, "driver_opts", MASQUERADE], "true"]);
+  const owned = (goal === "cluster" ? (facts?.withData ?? []) : []).filter((name) => {
+    const service = config.services[name];
+    const spans = service !== undefined && networkKeysOf(service).some((key) => networks.some((one) => one.key === key));
+    return spans && service.labels?.[COPIES] === undefined;
+  });
+  return [...masquerades, ...owned.sort().map((name): Setting => [["services", name, "labels", COPIES], "false"])];
+}
+
+function differenceRefusal({ project, goal }: Request, files: Files, scope: Scope, found: readonly Difference[]): WeftError {
+  const reasons = new Set(found.map(({ container, what }) => `${serviceOf(container)}: ${what}`));
+  const isHalfApplied = driverSettings(files.config, new Map(scope.networks.map(({ key, from }) => [key, from]))).length > 0;
+  const { program, invocation } = files.compose;
+  const names = invocation.files.filter(existsSync).map((path) => basename(path));
+  // A sidecar would keep the namespace of a container that is gone.
+  const isNeeded = (one: Container): boolean =>
+    found.some(({ container }) => serviceOf(container) === serviceOf(one) || one.HostConfig.NetworkMode === `container:${container.Id}`);
+  const update = [
+    `Weft has read ${names.join(" and ")}. If you start it with other files or variables, pass them: -f FILE, or NAME=VALUE weft ...`,
+    "To deploy the changes instead, run this with your usual options, and then convert again:",
+    ...updateLines(program, scope.containers.filter(isNeeded)),
+  ];
+  // With another driver in the files, `up` would stop the project, and then fail or lose its fixed addresses.
+  const advice = [...(isHalfApplied ? [] : update), ...byHand(project, goal)];
+  return refusal(project, ["new containers wouldn't be the same as the present ones", ...reasons], advice);
+}
+
+async function freshPlan(request: Request, files: Files, scope: Scope): Promise<Prepared> {
+  const { project, goal, facts } = request;
+  const { compose, profiles, config } = files;
+  const services = [...new Set(project.containers.map(serviceOf))];
+  const settings = furtherSettings(request, files, scope);
+  const to = await draft(compose, services, files, new Map(scope.networks.map((one) => [one.key, one.to])), settings);
+  const from = await draft(compose, services, files, new Map(scope.networks.map((one) => [one.key, one.from])));
+  const closesPorts = scope.networks.some(({ key }) => networksIn(config).get(key)?.driver_opts?.["weft.ingress"] !== undefined);
+  const containers = scope.containers.map((one) => {
+    const effective = goal === "bridge" ? {} : weftSettingsOf(config.services[serviceOf(one)]!);
+    return beforeOf(one, {
+      mayClose: "weft.ingress" in effective || (closesPorts && goal !== "bridge"),
+      maySleep: "weft.sleep" in effective,
+      isAsleep: facts?.asleep.includes(nameOf(one)) === true,
+    });
+  });
+  const guests = scope.guests.map((one) => {
+    const endpoints = Object.entries(endpointsIn(one)).filter(([name]) => scope.networks.some((network) => network.name === name));
+    return { id: one.Id, name: nameOf(one), endpoints: Object.fromEntries(endpoints) };
+  });
+  const plan: Plan = {
+    format: 1,
+    goal,
+    files: [...compose.invocation.files],
+    texts: { found: files.text, to: to.text, from: from.text },
+    digest: digestOf(config),
+    networks: [...scope.networks],
+    containers: await Promise.all(containers),
+    guests,
+  };
+  return { compose, profiles, config: to.config, plan, scope, settings };
+}
+
+/** Turns an error into a refusal that has the steps by hand. */
+function refused({ project, goal }: Request, error: unknown): never {
+  if (!(error instanceof WeftError || error instanceof UsageError)) throw error;
+  throw refusal(project, [error.message], byHand(project, goal));
+}
+
+/** The plan has no networks if there is nothing to change. */
+export async function prepare(request: Request): Promise<Prepared> {
+  const { docker, project, goal, invocation } = request;
+  const panel = panelOf(project);
+  if (panel === "Coolify" && goal !== "bridge")
+    throw refusal(project, ["Coolify manages its networks, and warns of outages with others"], []);
+  if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(project, goal));
+  const files = await readFiles(request, invocation).catch((error) => refused(request, error));
+  const { compose, profiles, config } = files;
+  const scope = scopeOf(project, config, goal);
+  const held = scope.held.flatMap((one) => heldLines(project.name, one));
+  if (scope.obstacles.length > 0) throw refusal(project, scope.obstacles, held);
+  if (scope.networks.length === 0 && held.length > 0) throw refusal(project, ["other containers are using its network"], held);
+
+  const [first] = scope.containers;
+  if (compose.isFirst && first !== undefined && (await docker.image(first.Image))?.ContainerConfig === undefined) {
+    const why = `Compose ${compose.version} can only replace containers of this Docker after \`down\`, which empties anonymous volumes`;
+    throw refusal(project, [why], ["Install the current Compose, run `docker compose up -d`, and convert again."]);
+  }
+  const sources = files.text === null ? invocation.files.slice(0, -1) : invocation.files;
+  const found = await differences(docker, { compose, sources, profiles, config, containers: scope.containers }).catch((error) =>
+    refused(request, error),
+  );
+  if (found.length > 0) throw differenceRefusal(request, files, scope, found);
+  return await freshPlan(request, files, scope).catch((error) => refused(request, error));
+}
+
+/** Says what has happened since the interruption that the plan doesn't cover. Null: nothing. */
+async function changeSince({ docker, project }: Request, plan: Plan, files: Files): Promise<string | null> {
+  if (digestOf(files.config) !== plan.digest || !Object.values(plan.texts).includes(files.text))
+    return "its files or variables have changed";
+  for (const before of plan.containers) {
+    const now = project.containers.find((one) => replicaOf(one) === before.replica);
+    if (now === undefined) return `${before.name} has been removed`;
+    const change = lostVolume(before, now) ?? otherImage(now, await docker.image(now.Config.Image));
+    if (change !== null) return change;
+  }
+  return null;
+}
+
+/** `path`: the plan's file. Null: the plan is outdated, and the user has started everything that it had stopped. */
+export async function resume(request: Request, plan: Plan, path: string): Promise<Prepared | null> {
+  const { project, invocation } = request;
+  const files = await readFiles(request, { ...invocation, files: plan.files });
+  const change = await changeSince(request, plan, files);
+  if (change === null) return { compose: files.compose, profiles: files.profiles, config: files.config, plan, scope: null, settings: [] };
+  const isUp = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && one.State.Running);
+  const down = plan.containers.filter(({ state, replica }) => state !== "stopped" && !isUp(replica));
+  if (down.length === 0) return null;
+  const line = `${files.compose.program} up -d --force-recreate --no-deps ${servicesOf(down).join(" ")}`;
+  const advice = [
+    "Undo that change, and run this command again. Or start what was running, with your usual options:",
+    `  ${line}`,
+    `  rm ${path}`,
+  ];
+  throw refusal(project, [`its conversion was interrupted, and since then ${change}`], advice);
+}

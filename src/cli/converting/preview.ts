@@ -1,0 +1,121 @@
+// What a conversion will do, for the user to confirm.
+import { basename } from "node:path";
+import { someOf } from "../../base/text.ts";
+import { type Drivers, isWeftKey, networksIn, weftSettingsOf } from "./config.ts";
+import type { DaemonFacts } from "./daemon.ts";
+import { nameOf } from "./docker.ts";
+import { COPIES, MASQUERADE } from "./override.ts";
+import { type Side, servicesOf } from "./plan.ts";
+import type { Prepared } from "./prepare.ts";
+import { heldLines } from "./refusal.ts";
+
+/** Also the result, for --format. */
+export interface Preview {
+  readonly Project: string;
+  /** The file that changes. Empty: none does. */
+  readonly File: string;
+  readonly Networks: readonly { readonly Name: string; readonly From: string; readonly To: string }[];
+  /** The services whose containers are recreated. */
+  readonly Services: readonly string[];
+  /** Those among them that stay stopped. */
+  readonly Stopped: readonly string[];
+  /** What only Weft provides, and ends with going back. */
+  readonly Ending: readonly string[];
+  readonly Notes: readonly string[];
+}
+
+const driversText = ({ driver, ipam }: Drivers): string => (ipam === "weft" ? `${driver} for the cluster` : driver);
+
+const WHY_SET: Readonly<Record<string, string>> = {
+  [MASQUERADE]: "so that other projects still reach the ports of a container that may route through a VPN",
+  [COPIES]: "so that its data has one owner",
+};
+
+/** What labels and options provide, if the daemon doesn't list it. */
+const PROVIDED: Readonly<Record<string, string>> = {
+  "weft.egress": "its allowlist for outbound traffic",
+  "weft.ingress": "its allowlist for clients",
+  "weft.gateway": "the host's firewall for its published ports",
+  "weft.bandwidth": "its rate limit",
+  "weft.egress-address": "its outbound source address",
+  "weft.sleep": "its scale to zero",
+  "weft.advertise": "its mDNS name",
+};
+const LISTED_BY_DAEMON: Readonly<Record<string, string>> = {
+  "weft.domain": "its domains, with their HTTPS and passwords",
+  "weft.publish": "its load-balanced ports",
+};
+
+/** The keys of Weft's labels and options, for each service and network that changes. */
+function weftKeys({ config, plan }: Prepared): [owner: string, keys: string[]][] {
+  const ofServices = servicesOf(plan.containers).map((name) => [name, weftSettingsOf(config.services[name]!)] as const);
+  const ofNetworks = plan.networks.map(({ key, name }) => [name, networksIn(config).get(key)?.driver_opts ?? {}] as const);
+  return [...ofServices, ...ofNetworks].map(([owner, settings]) => [owner, Object.keys(settings).filter(isWeftKey)]);
+}
+
+function ending(prepared: Prepared, facts: DaemonFacts | null): string[] {
+  const provided = facts === null ? { ...PROVIDED, ...LISTED_BY_DAEMON } : PROVIDED;
+  const inFiles = weftKeys(prepared).flatMap(([owner, keys]) => keys.flatMap((key) => (provided[key] ? `${owner}: ${provided[key]}` : [])));
+  if (facts === null) return [...inFiles, "any policies and domains that were added with commands, which only the daemon can list"];
+  const { domains, balancedPorts, policies, hosts } = facts;
+  return [
+    ...domains.map((name) => `the domain ${name}, with its HTTPS, passwords and access rules`),
+    ...balancedPorts.map((port) => `the load-balanced port ${port}`),
+    ...inFiles,
+    ...(policies > 0 ? [`${policies} ${policies === 1 ? "policy" : "policies"} of its networks`] : []),
+    ...(hosts.length > 0 ? [`its connections to ${someOf(hosts)}, including any database there`] : []),
+  ];
+}
+
+function notes(prepared: Prepared): string[] {
+  const { compose, plan, scope, settings } = prepared;
+  if (scope === null) return ["An earlier run was interrupted. This one finishes the job."];
+  const isAdded = (key: string, owner: string): boolean => settings.some(([path]) => path.at(-1) === key && path[1] === owner);
+  const waiting = weftKeys(prepared).flatMap(([owner, all]) => {
+    const keys = all.filter((key) => key !== MASQUERADE && !isAdded(key, owner));
+    return keys.length > 0 ? `${owner} (${keys.join(", ")})` : [];
+  });
+  const isFirstTime = plan.networks.some(({ from }) => from.driver === "bridge");
+  const file = basename(plan.files.at(-1)!);
+  return [
+    ...settings.map(([path, value]) => `${path[1]} gets ${path.at(-1)}: "${value}", ${WHY_SET[path.at(-1)!]}.`),
+    ...(isFirstTime && plan.goal !== "bridge" && waiting.length > 0
+      ? [`Weft's settings in the files take effect: ${waiting.join("; ")}.`]
+      : []),
+    ...scope.held.flatMap((one) => heldLines(compose.invocation.name, one)),
+    ...scope.external.map((name) => `The network ${name} keeps its driver, because this project hasn't created it.`),
+    ...(plan.guests.length > 0 ? [`These stopped containers are reconnected: ${plan.guests.map(({ name }) => name).join(", ")}.`] : []),
+    ...scope.sidecars.map((one) => `Recreate ${nameOf(one)} afterwards, because it uses the network of a container that is replaced.`),
+    ...(plan.texts.found === null && plan.texts.to !== null ? [`If a script starts the project with -f, it must also name ${file}.`] : []),
+  ];
+}
+
+export function previewOf(prepared: Prepared, side: Side, facts: DaemonFacts | null): Preview {
+  const { compose, plan } = prepared;
+  const other = side === "to" ? "from" : "to";
+  const running = servicesOf(plan.containers.filter(({ state }) => state !== "stopped"));
+  const leavesWeft = plan.networks.some((one) => one[other].driver === "weft" && one[side].driver === "bridge");
+  return {
+    Project: compose.invocation.name,
+    File: plan.texts.to === plan.texts.found && side === "to" ? "" : plan.files.at(-1)!,
+    Networks: plan.networks.map((one) => ({ Name: one.name, From: driversText(one[other]), To: driversText(one[side]) })),
+    Services: servicesOf(plan.containers),
+    Stopped: servicesOf(plan.containers).filter((name) => !running.includes(name)),
+    Ending: leavesWeft ? ending(prepared, facts) : [],
+    Notes: notes(prepared),
+  };
+}
+
+export function previewText({ Project, File, Networks, Services, Stopped, Ending, Notes }: Preview): string {
+  const stopped = Stopped.length > 0 ? ` (${Stopped.join(", ")} won't be started)` : "";
+  const lines = [
+    `Project ${Project}:`,
+    ...Networks.map(({ Name, From, To }) => `  network     ${Name}: ${From} -> ${To}`),
+    ...(File === "" ? [] : [`  file        ${File}`]),
+    ...(Services.length === 0 ? [] : [`  recreated   ${Services.join(", ")}${stopped}`]),
+    ...Notes,
+    ...(Ending.length > 0 ? ["With Weft's networks, this ends:", ...Ending.map((one) => `  ${one}`)] : []),
+    "These services are down for a moment. All volumes stay, but files outside volumes are lost, as at any update.",
+  ];
+  return lines.join("\n");
+}

@@ -1,0 +1,46 @@
+// Runs docker and Compose. Each gets its own session, so that Ctrl-C or a closed terminal never ends it in the middle of a step.
+import { spawn } from "node:child_process";
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface Outcome {
+  /** Null: it couldn't start, or was ended. */
+  readonly code: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface ProgramOptions {
+  readonly env: Environment;
+  readonly cwd?: string;
+  readonly input?: string | undefined;
+  /** Ends the program. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export function runProgram([program, ...argv]: readonly string[], { env, cwd, input, signal }: ProgramOptions): Promise<Outcome> {
+  return new Promise((done) => {
+    const child = spawn(program!, argv, { env, cwd, detached: true });
+    let stdout = "";
+    let stderr = "";
+    child.stdout.setEncoding("utf8").on("data", (text: string) => {
+      stdout += text;
+    });
+    child.stderr.setEncoding("utf8").on("data", (text: string) => {
+      stderr += text;
+    });
+    // A program may end without reading it.
+    child.stdin.on("error", () => {}).end(input);
+    // Compose is a child of docker, so the whole group gets the signal.
+    const end = (): void => {
+      if (child.pid !== undefined && child.exitCode === null) process.kill(-child.pid, "SIGTERM");
+    };
+    if (signal?.aborted) end();
+    signal?.addEventListener("abort", end);
+    child.on("error", (error) => done({ code: null, stdout, stderr: error.message }));
+    child.on("close", (code) => {
+      signal?.removeEventListener("abort", end);
+      done({ code, stdout, stderr });
+    });
+  });
+}

@@ -1,0 +1,151 @@
+// Brings a project to one side of its plan: the new drivers, or the previous ones. Each step looks at what is there, so the same steps
+// also finish an interrupted run, and go back from any point. src/diagnostics/recreate.ts says why no shorter way is safe.
+//
+// The file changes while the networks are gone. So no other Compose command ever finds a driver there that differs from the network's.
+import { forbidden } from "../../base/errors.ts";
+import { groupBy } from "../../base/group-by.ts";
+import type { Compose } from "./compose.ts";
+import { type Config, sameDrivers } from "./config.ts";
+import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf } from "./docker.ts";
+import { readOverride, writeOverride } from "./override.ts";
+import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
+import { isService } from "./project.ts";
+import { liveDrivers } from "./scope.ts";
+
+export interface Job {
+  readonly docker: Docker;
+  readonly compose: Compose;
+  readonly plan: Plan;
+  /** For the services' scales. */
+  readonly config: Config;
+  /** Compose's options that activate the services' profiles. */
+  readonly profiles: readonly string[];
+  /** Tells the user what happens next. */
+  progress(text: string): void;
+}
+
+/** Compose gives a container such a name while it replaces it. */
+const TEMPORARY = /^[0-9a-f]{12}_/;
+
+/** The containers of the project's services, by `replicaOf`, the oldest first. */
+export async function replicas(docker: Docker, project: string): Promise<Map<string, Container[]>> {
+  const all = await docker.containers(project);
+  return groupBy(
+    all.filter((one) => isService(one, project)),
+    replicaOf,
+  );
+}
+
+/** Says which volume a container lacks that its predecessor had. Null: it has all. */
+export function lostVolume({ name, volumes }: Before, now: Container): string | null {
+  const [path, volume] = Object.entries(volumes).find(([at, had]) => volumesIn(now)[at] !== had) ?? [];
+  return path === undefined ? null : `${name} no longer has the volume ${volume} at ${path}`;
+}
+
+function compose({ compose, profiles }: Job, argv: readonly string[], signal?: AbortSignal): Promise<string> {
+  const { files } = compose.invocation;
+  return compose.run(readOverride(files.at(-1)!) === null ? files.slice(0, -1) : files, [...profiles, ...argv], signal);
+}
+
+/** Runs `up` for exactly these containers. */
+function up(job: Job, containers: readonly Before[], flags: readonly string[], signal?: AbortSignal): Promise<string> {
+  const scales = [...groupBy(containers, ({ service }) => service)].flatMap(([name, { length }]) => {
+    const { scale, deploy } = job.config.services[name]!;
+    return length === (scale ?? deploy?.replicas ?? 1) ? [] : ["--scale", `${name}=${length}`];
+  });
+  const offline = job.compose.isFirst ? ["--no-build"] : ["--no-build", "--pull", "never"];
+  return compose(job, ["up", "--no-deps", ...offline, ...scales, ...flags, ...servicesOf(containers)], signal);
+}
+
+/** Cleans up after a Compose that was killed between creating a container and removing its predecessor. Both have the same volumes. */
+async function removeDuplicates({ docker, compose, plan }: Job): Promise<void> {
+  const all = await replicas(docker, compose.invocation.name);
+  for (const { replica, name } of plan.containers) {
+    const [oldest, ...newer] = all.get(replica) ?? [];
+    for (const { Id } of newer) await docker.call("DELETE", `/containers/${Id}`);
+    if (oldest !== undefined && TEMPORARY.test(nameOf(oldest)) && nameOf(oldest) !== name)
+      await docker.call("POST", `/containers/${oldest.Id}/rename?name=${name}`);
+  }
+}
+
+async function connect(docker: Docker, Container: string, network: string, EndpointConfig: Endpoint): Promise<void> {
+  await docker.call("POST", `/networks/${network}/connect`, { Container, EndpointConfig });
+}
+
+/** A stopped container remembers its network by an id that no longer exists. */
+async function reconnectGuests({ docker, plan }: Job): Promise<void> {
+  for (const { id, endpoints } of plan.guests) {
+    const guest = await docker.call<Container>("GET", `/containers/${id}/json`);
+    if (guest === null || guest.State.Running) continue;
+    for (const [network, endpoint] of Object.entries(endpoints)) {
+      if (networksOf(guest).includes(network)) await docker.call("POST", `/networks/${network}/disconnect`, { Container: id, Force: true });
+      await connect(docker, id, network, endpoint);
+    }
+  }
+}
+
+/** Checks the new containers before they can write anything, and repeats what users have done with `docker network connect`. */
+async function complete({ docker, compose, plan }: Job): Promise<void> {
+  const all = await replicas(docker, compose.invocation.name);
+  for (const before of plan.containers) {
+    const now = all.get(before.replica)?.[0];
+    if (now === undefined) throw forbidden(`Compose hasn't created ${before.name} again`);
+    const lost = lostVolume(before, now);
+    if (lost !== null) throw forbidden(lost);
+    for (const [network, endpoint] of Object.entries(before.endpoints))
+      if (!networksOf(now).includes(network)) await connect(docker, now.Id, network, endpoint);
+  }
+}
+
+/** Leaves the containers stopped. It recreates nothing if nothing has changed yet, because files outside volumes would be lost. */
+export async function recreate(job: Job, side: Side): Promise<void> {
+  const { docker, plan, progress } = job;
+  const { name: project, files } = job.compose.invocation;
+  await removeDuplicates(job);
+  const live = await docker.networks();
+  const planned = plan.networks.map((one) => ({ drivers: one[side], now: live.find(({ Name }) => Name === one.name) }));
+  const wrong = planned.flatMap(({ drivers, now }) => (now === undefined || sameDrivers(liveDrivers(now), drivers) ? [] : now));
+  const present = [...(await replicas(docker, project)).values()].flat().map(({ Id }) => Id);
+  const ids = [...present, ...live.map(({ Id }) => Id)];
+  const isUntouched = side === "from" && [...plan.containers, ...plan.networks].every(({ id }) => id === "" || ids.includes(id));
+  const services = servicesOf(plan.containers);
+  if (!isUntouched && services.length > 0) {
+    progress(`Stopping ${services.join(", ")}`);
+    await compose(job, ["stop", ...services]);
+  }
+  for (const { Id, Name } of wrong) {
+    progress(`Removing the network ${Name}`);
+    await docker.call("DELETE", `/networks/${Id}`);
+  }
+  writeOverride(files.at(-1)!, plan.texts[side], files[0]!);
+  if (isUntouched || services.length === 0) return;
+  progress("Recreating the containers");
+  await up(job, plan.containers, ["--no-start", "--force-recreate"]);
+  await reconnectGuests(job);
+  await complete(job);
+}
+
+/** Starts what was running. Returns Compose's error, which only matters if the check finds something. Null: there was none. */
+export async function start(job: Job, signal: AbortSignal): Promise<string | null> {
+  const { docker, plan } = job;
+  const running = plan.containers.filter(({ state }) => state !== "stopped");
+  if (running.length === 0) return null;
+  job.progress(`Starting ${servicesOf(running).join(", ")}`);
+  // Compose keeps the order of depends_on, but can't leave out single replicas.
+  const whole = running.filter(({ service }) => !plan.containers.some((one) => one.service === service && one.state === "stopped"));
+  let refusal: string | null = null;
+  if (whole.length > 0)
+    await up(job, whole, ["--detach", "--no-recreate"], signal).catch((error: Error) => {
+      refusal = error.message;
+    });
+  // It also gives up on a service whose dependency is unhealthy, although both may have run like that.
+  const all = await replicas(docker, job.compose.invocation.name);
+  for (const { replica } of running) {
+    const now = all.get(replica)?.[0];
+    // Docker 29 would start a container without its network after a failed start.
+    if (now === undefined || now.State.Running || now.State.Error !== "") continue;
+    // The check finds the error in the container's state.
+    await docker.call("POST", `/containers/${now.Id}/start`).catch(() => {});
+  }
+  return refusal;
+}

@@ -1,0 +1,84 @@
+// What a conversion touches. test/support/converting has the whole command with real Dockers.
+import { describe, expect, it } from "vitest";
+import type { Config } from "../../../../src/cli/converting/config.ts";
+import { type Container, type Network, nameOf } from "../../../../src/cli/converting/docker.ts";
+import { byHand } from "../../../../src/cli/converting/refusal.ts";
+import { type Goal, type Scope, scopeOf } from "../../../../src/cli/converting/scope.ts";
+import { container, network } from "../../../support/converting/answers.ts";
+
+interface Scene {
+  readonly containers?: readonly Container[];
+  readonly others?: readonly Container[];
+  readonly networks?: readonly Network[];
+  readonly config?: Partial<Config>;
+  readonly goal?: Goal;
+}
+
+function scope({ containers = [container("web")], others = [], networks = [network("default")], config, goal = "weft" }: Scene): Scope {
+  const services = { web: {}, app: {}, home: {}, backup: {} };
+  return scopeOf({ name: "shop", containers, others, networks }, { services, ...config }, goal);
+}
+
+const changes = (scene: Scene): string[] => scope(scene).networks.map(({ name, to }) => `${name} ${to.driver} ${to.ipam}`);
+const ON_WEFT = { networks: [network("default", { Driver: "weft" })], config: { networks: { default: { driver: "weft" } } } };
+
+describe("the networks", () => {
+  it.each<[string, Scene, string[]]>([
+    ["a bridge", {}, ["shop_default weft default"]],
+    ["a bridge for the cluster", { goal: "cluster" }, ["shop_default weft weft"]],
+    ["a bridge that the files have already changed", { config: ON_WEFT.config }, ["shop_default weft default"]],
+    [
+      "an ipam line that waits",
+      { ...ON_WEFT, config: { networks: { default: { driver: "weft", ipam: { driver: "weft" } } } } },
+      ["shop_default weft weft"],
+    ],
+    ["a converted one", ON_WEFT, []],
+    ["a converted one that goes back", { ...ON_WEFT, goal: "bridge" }, ["shop_default bridge default"]],
+    ["macvlan", { networks: [network("default", { Driver: "macvlan" })], config: { networks: { default: { driver: "macvlan" } } } }, []],
+    ["an external one", { config: { networks: { default: { external: true, name: "shop_default" } } } }, []],
+    ["one that Compose has only found", { networks: [network("default", { Labels: {} })] }, []],
+  ])("%s", (_, scene, expected) => expect(changes(scene)).toEqual(expected));
+
+  it("stay while other containers run on them, including the project's orphans and one-off containers", () => {
+    for (const scene of [
+      { others: [container("app", { project: "wiki" })] },
+      { others: [container("job", { labels: { oneoff: "True" } })] },
+      { containers: [container("web"), container("removed")] },
+    ])
+      expect(scope(scene)).toMatchObject({ networks: [], containers: [], held: [{ name: "shop_default" }], obstacles: [] });
+  });
+
+  it("take the stopped containers of others along", () => {
+    const guest = container("app", { project: "wiki", status: "exited" });
+    expect(scope({ others: [guest] })).toMatchObject({ guests: [guest], held: [] });
+  });
+});
+
+it("recreates the containers on these networks and those that lean on them, but no others", () => {
+  const containers = [
+    container("web"),
+    container("app", { networks: [], host: { NetworkMode: "container:id-shop-web" } }),
+    container("backup", { networks: ["none"], host: { VolumesFrom: ["id-shop-app:ro"] } }),
+    container("home", { networks: ["host"] }),
+  ];
+  expect(scope({ containers }).containers.map(nameOf)).toEqual(["shop-web-1", "shop-app-1", "shop-backup-1"]);
+});
+
+it.each<[Scene, string]>([
+  [{ containers: [container("web", { status: "paused" })] }, "docker unpause shop-web-1"],
+  [{ networks: [network("default", { Internal: true })] }, "`internal` of the network shop_default differs"],
+  [{ config: { networks: { default: { ipam: { config: [{ subnet: "10.0.0.0/24" }] } } } } }, "the files say 10.0.0.0/24"],
+  [{ others: [container("app", { project: "wiki" })], config: ON_WEFT.config }, "in use by the project wiki"],
+  [{ others: [container("app", { project: "wiki", networks: [], host: { NetworkMode: "container:id-shop-web" } })] }, "the project wiki"],
+])("finds obstacle %#", (scene, text) => expect(scope(scene).obstacles).toEqual([expect.stringContaining(text)]));
+
+it("prints the lines for a VPN container with ports, and none for a network that another project uses", () => {
+  const vpn = container("web", { host: { CapAdd: ["CAP_NET_ADMIN"], PortBindings: { "80/tcp": [] } } });
+  const others = [container("app", { project: "wiki", networks: ["shop_proxy"] })];
+  const lines = byHand({ name: "shop", containers: [vpn], others, networks: [network("default"), network("proxy")] }, "weft");
+  expect(lines.filter((line) => line.startsWith(" "))).toEqual([
+    "  networks:",
+    '    default: { driver: weft, driver_opts: { weft.ports.masquerade: "true" } }',
+    "  docker compose --profile '*' stop; docker network rm shop_default; docker compose up -d --force-recreate",
+  ]);
+});
