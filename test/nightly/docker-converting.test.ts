@@ -23,8 +23,8 @@ services:
 networks: { default: { driver: weft }, proxy: { external: true } }
 `;
 
-const ON_WEFT = exampleOf(PAGE).find(isComposeFile)!.text;
-const ON_DOCKER = ON_WEFT.replace(/^networks:.*/ms, "");
+const ON_DOCKER = exampleOf(PAGE).find(isComposeFile)!.text;
+const ON_WEFT = `${ON_DOCKER}\nnetworks: { default: { driver: weft } }\n`;
 
 const lab = new Lab();
 let host: StockMachine;
@@ -63,7 +63,6 @@ afterAll(() => lab.dispose());
 it("starts with a project that works on Docker's bridge", () => expectWorking("bridge"));
 
 it("converts the project, which keeps its data, names and ports", async () => {
-  await host.write("shop/docker-compose.yml", ON_WEFT);
   await follow();
   await expectWorking("weft");
   expect(await interfaces()).toEqual(["eth0", "eth1", "lo"]);
@@ -72,14 +71,12 @@ it("converts the project, which keeps its data, names and ports", async () => {
 });
 
 it("goes back with its data, but without its domain and allowlist", async () => {
-  await host.write("shop/compose.override.yaml", WITH_LABELS);
+  await host.write("shop/docker-compose.override.yml", WITH_LABELS);
   await compose(host, "up -d");
   await protect(host);
   await expectSite(host.lan);
   expect(await dbGetsOut()).toBe(false);
 
-  await host.write("shop/docker-compose.yml", ON_DOCKER);
-  await host.must("rm shop/compose.override.yaml");
   await follow("Going back");
   await expectWorking("bridge");
   expect(await interfaces()).toEqual(["eth0", "lo"]);
@@ -92,6 +89,13 @@ it("keeps the password and the policy until `weft project rm`", async () => {
   await host.must("weft project rm shop");
   expect(await host.must("weft project ls -q")).toBe("");
   await expectWorking("bridge");
+});
+
+it("converts it by hand", async () => {
+  await host.must("rm shop/docker-compose.override.yml");
+  await host.write("shop/docker-compose.yml", ON_WEFT);
+  await follow("Recreating a network");
+  await expectWorking("weft");
 });
 
 it.each(["bridge", "weft"])("stays reachable on a shared network with the driver %s", async (driver) => {

@@ -67,8 +67,8 @@ const reaches = (container: string, url: string): Promise<boolean> =>
     () => false,
   );
 
-/** The command line that `suggest --write` advises. */
-const applyingIn = (said: string): string => /^To apply it, run `(.*)`$/m.exec(said)![1]!;
+/** The command line that `suggest --write` advises, with an answer to its question. */
+const applyingIn = (said: string): string => `echo y | ${/^To apply it, run `(.*)`$/m.exec(said)![1]}`;
 
 async function suggested(project: string): Promise<Record<string, string>> {
   const { Services } = JSON.parse(await projects.must(`weft policy suggest ${project} --format json`));

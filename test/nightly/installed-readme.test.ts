@@ -14,9 +14,7 @@ vi.setConfig({ testTimeout: 300_000, hookTimeout: 400_000 });
 const SOON = { timeout: 90_000, interval: 250 };
 const BLOCKS = codeOf("README.md");
 const COMMANDS = BLOCKS.flatMap(({ steps }) => steps.map(({ command }) => command));
-const RECREATE = BLOCKS.find(({ text }) => text.includes("network rm"))!
-  .text.trim()
-  .replaceAll("\n", " && ");
+const CONVERT = COMMANDS.find((command) => command.includes("project convert"))!;
 const START_ON_B = COMMANDS.find((command) => command.includes("--no-deps"))!;
 
 const DATABASE = `services:
@@ -27,7 +25,6 @@ const DATABASE = `services:
 const ON_DOCKER = `${DATABASE}    image: nginx\n`;
 /** With the entry for the database that the README asks for. */
 const ON_WEFT = BLOCKS.find(isComposeFile)!.text.replace("services:\n  web:\n", DATABASE).replace(":443", ":443, db:5432");
-const ON_CLUSTER = ON_WEFT.replace("driver: weft", "driver: weft, ipam: { driver: weft }");
 
 const lab = new Lab();
 let lan: StockLan;
@@ -83,9 +80,11 @@ it("installs Weft beside a running project, and observes it", async () => {
 });
 
 it("converts the project, which then has its domain and its allowlist", async () => {
-  await a.write("shop/compose.yaml", ON_WEFT);
-  await inShop(a, RECREATE);
+  await inShop(a, `echo y | ${CONVERT}`);
   await expectRowsAfter("convert");
+  await a.write("shop/compose.yaml", ON_WEFT);
+  await inShop(a, "docker compose up -d");
+  await expectRowsAfter("labels");
   await expectLimitedSite();
 });
 
@@ -103,9 +102,8 @@ it("keeps all that when a second host joins", async () => {
   await expectLimitedSite();
 });
 
-it("spans the cluster with `ipam: { driver: weft }`, beside the override", async () => {
-  await a.write("shop/compose.yaml", ON_CLUSTER);
-  await inShop(a, RECREATE);
+it("spans the cluster after --cluster, which keeps the lists in the override", async () => {
+  await inShop(a, `echo y | ${CONVERT} --cluster`);
   await expectRowsAfter("ipam");
   await expectLimitedSite();
 });
@@ -132,7 +130,8 @@ it("runs a second web on the other host, with the first one's database", async (
 
 it("advises no second database there when the lists change", async () => {
   await b.must("weft observe on");
-  await inShop(b, "rm compose.override.yaml && sed -i /weft.egress/d compose.yaml");
+  await b.write("shop/compose.override.yaml", "networks: { default: { ipam: { driver: weft } } }");
+  await inShop(b, "sed -i /weft.egress/d compose.yaml");
   const applying = /^To apply it, run `(.*)`$/m.exec(await inShop(b, "weft policy suggest shop --write"))![1]!;
   expect(applying).toBe(START_ON_B);
   await inShop(b, applying);

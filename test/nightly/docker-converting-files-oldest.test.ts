@@ -1,0 +1,33 @@
+// Converts the files of the comparison with Docker's bridge, with the Docker and the Compose 1 of Debian 12.
+import { mkdirSync, symlinkSync } from "node:fs";
+import { isAbsolute, join } from "node:path";
+import { afterAll, beforeAll, it, vi } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
+import { convertAndUndo, filesFor } from "../support/converting/corpus.ts";
+import { DOCKER } from "../support/differential/corpus.ts";
+import { PROJECT, Site } from "../support/differential/site.ts";
+import { composeProgram } from "../support/docker/compose.ts";
+import { succeeded } from "../support/weft-host.ts";
+
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
+
+const PROGRAM = await composeProgram();
+let site: Site;
+
+async function sh(script: string): Promise<string> {
+  const { disk, machine } = site.host;
+  const whole = `PATH=${ROOT}/bin:${disk}/bin:$PATH; cd ${disk}/${PROJECT}\n${script}`;
+  return succeeded("sh", [script], await machine.do(["sh", "-ec", whole], { timeoutMs: 300_000 }));
+}
+
+beforeAll(async () => {
+  site = await Site.start([]);
+  await site.become("single host");
+  for (const folder of ["bin", PROJECT]) mkdirSync(join(site.host.disk, folder));
+  if (isAbsolute(PROGRAM)) symlinkSync(PROGRAM, join(site.host.disk, "bin/docker-compose"));
+});
+afterAll(() => site?.end());
+
+it.each(filesFor(DOCKER).map((one) => [one.name, one] as const))("converts %s, and goes back", (_, one) =>
+  convertAndUndo({ sh, compose: "docker-compose" }, one),
+);

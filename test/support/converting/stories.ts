@@ -1,0 +1,298 @@
+// What users meet with `weft project convert`, on a stock machine. Docker's own answers are the oracle.
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
+import { Lab } from "../hosts.ts";
+import type { StockMachine } from "../stock/stock-machine.ts";
+import type { Suite } from "../stock/stock-systems.ts";
+import { StockProject, serverWithWeft } from "./projects.ts";
+
+const CONVERT = "weft project convert --yes";
+const UNDO = `${CONVERT} --undo`;
+const SOON = { timeout: 90_000, interval: 250 };
+
+/** It has one of everything that the steps by hand can lose. */
+const BUSY = `services:
+  web:
+    image: nginx
+    pull_policy: always
+    restart: unless-stopped
+    env_file: web.env
+    environment: { TAG: "\${TAG}", PRICE: "$$5" }
+    ports: ["8080:80", "127.0.0.1::80"]
+    depends_on: { db: { condition: service_healthy }, migrate: { condition: service_completed_successfully } }
+    networks: [default, back]
+  worker: { image: busybox }
+  migrate: { image: busybox, command: "sh -c 'echo run >> /log/runs'", volumes: ["./log:/log"] }
+  db:
+    image: postgres
+    volumes: ["/data", "named:/named"]
+    healthcheck: { test: pg_isready, interval: 1s }
+    networks: { back: { ipv4_address: 10.77.0.254, aliases: [database] } }
+  vpn: { image: busybox, cap_add: [NET_ADMIN], ports: ["8081:6379"] }
+  torrent: { image: redis, network_mode: "service:vpn" }
+  backup: { image: redis, volumes_from: [db] }
+  admin: { image: adminer, profiles: [admin] }
+  unused: { image: missing, profiles: [never] }
+  home: { image: wiki, network_mode: host }
+volumes: { named: {} }
+networks:
+  back: { internal: true, ipam: { config: [{ subnet: 10.77.0.0/24 }] } }
+`;
+const OVERRIDE = "# My own settings\nservices:\n    db:\n        environment:\n            UMASK: 022 # keep\n";
+const SMALL = `services:
+  web: { image: nginx, ports: ["8080:80"], depends_on: [db] }
+  db: { image: redis, volumes: ["/data"] }
+  idle: { image: busybox }
+`;
+
+export function convertingStories(suite: Suite): void {
+  vi.setConfig({ testTimeout: 400_000, hookTimeout: 600_000 });
+  const lab = new Lab();
+  let host: StockMachine;
+  const started: StockProject[] = [];
+
+  beforeAll(async () => {
+    host = await serverWithWeft(lab, suite);
+  });
+  afterEach(async () => {
+    for (const one of started.splice(0).reverse()) await one.remove();
+  });
+  afterAll(() => lab.dispose());
+
+  async function start(name: string, files: Record<string, string>, up?: string): Promise<StockProject> {
+    started.push(new StockProject(host, name));
+    return await StockProject.start(host, name, files, up);
+  }
+
+  /** With a row in an anonymous volume, and a stopped service. */
+  const small = (name: string, file = SMALL): Promise<StockProject> =>
+    start(
+      name,
+      { "compose.yaml": file },
+      "docker compose up -d && docker compose exec db sh -c 'echo row > /data/rows' && docker compose stop idle",
+    );
+
+  async function expectSmallWorks(project: StockProject, driver: string): Promise<void> {
+    expect(await project.driver()).toBe(driver);
+    expect(await project.must(`docker exec ${project.name}-db-1 cat /data/rows`)).toBe("row");
+    expect(await project.must(`docker exec ${project.name}-web-1 wget -qO- http://db:6379/`)).toBe("hello");
+    expect(await host.lan.visit(`http://${host.address}:8080/`)).toBe("hello 200");
+  }
+
+  /** Returns what it has said. */
+  async function expectRefused(project: StockProject, line: string): Promise<string> {
+    const before = await project.fingerprint();
+    const { code, output } = await project.type(line);
+    expect([code, await project.fingerprint()], output).toEqual([1, before]);
+    return output;
+  }
+
+  it("converts a project with all its settings and states, and goes back", async () => {
+    const files = { "compose.yaml": BUSY, "compose.override.yaml": OVERRIDE, "web.env": "SECRET=a$$b\n", ".env": "TAG=1\n" };
+    const up = "docker compose --profile admin up -d --pull never --scale worker=3 && docker stop busy-worker-2 busy-backup-1";
+    const busy = await start("busy", files, `${up} && docker network create proxy && docker network connect --alias shop proxy busy-web-1`);
+    await busy.must("docker exec busy-db-1 sh -c 'echo row > /data/rows'");
+    const kept = await busy.kept();
+    const found = await busy.files();
+    const home = await busy.must("docker inspect -f '{{.State.StartedAt}}' busy-home-1");
+
+    const untouched = await busy.fingerprint();
+    const preview = await busy.must("weft project convert --dry-run");
+    expect(preview).toMatch(/busy_back: bridge -> weft.*backup, migrate won't be started.*files outside volumes are lost/s);
+    expect((await busy.type("echo n | weft project convert")).code).toBe(1);
+    expect(await busy.fingerprint()).toBe(untouched);
+
+    await busy.must("echo y | weft project convert");
+    expect([await busy.driver(), await busy.driver("back")]).toEqual(["weft", "weft"]);
+    expect(await busy.kept()).toEqual(kept);
+    expect(await busy.must("docker exec busy-db-1 cat /data/rows; cat log/runs")).toBe("row\nrun");
+    expect(await busy.must("docker exec busy-web-1 nslookup -type=a database.")).toContain("10.77.0.254");
+    expect(await busy.must("docker inspect -f '{{.State.StartedAt}}' busy-home-1")).toBe(home);
+    expect(await busy.must("cat compose.override.yaml")).toContain(OVERRIDE);
+    expect(await busy.must("docker network inspect -f '{{.Options}}' busy_default")).toContain("weft.ports.masquerade:true");
+    expect(await busy.must(CONVERT)).toContain("already converted");
+
+    await busy.must(UNDO);
+    expect([await busy.driver(), await busy.driver("back")]).toEqual(["bridge", "bridge"]);
+    expect(await busy.kept()).toEqual(kept);
+    expect(await busy.files()).toBe(found);
+  });
+
+  it("leaves Compose nothing to change, and applies settings that wait in the files", async () => {
+    const shop = await small("shop");
+    await shop.write(
+      "compose.yaml",
+      `${SMALL.replace("depends_on", "labels: { weft.egress: 'db:6379' }, depends_on")}networks: { default: { driver: weft } }`,
+    );
+    expect(await shop.must(CONVERT)).toContain("take effect: web (weft.egress)");
+    await expectSmallWorks(shop, "weft");
+    expect(await shop.must("ls -A")).toBe("compose.yaml");
+    expect((await shop.type("docker exec shop-web-1 ping -c 1 -W 2 192.0.2.254")).code).toBe(1);
+    const converted = await shop.fingerprint();
+    await shop.must("docker compose up -d web db");
+    expect(await shop.fingerprint()).toBe(converted);
+    expect(await host.must("weft status")).not.toMatch(/^warning/m);
+
+    const { Ending } = JSON.parse(await shop.must("weft project convert --undo --dry-run --format json"));
+    expect(Ending).toEqual(["web: its allowlist for outbound traffic"]);
+    await shop.must(UNDO);
+    await shop.must("docker compose up -d web db");
+    await expectSmallWorks(shop, "bridge");
+  });
+
+  it("goes back while the daemon is down", async () => {
+    const shop = await small("outage");
+    await shop.must(CONVERT);
+    await host.must("sudo systemctl mask --runtime --now weft.service weft.socket");
+    try {
+      await shop.must(UNDO);
+      await expectSmallWorks(shop, "bridge");
+    } finally {
+      await host.must("sudo systemctl unmask --runtime weft.service weft.socket && sudo systemctl start weft.socket weft.service");
+    }
+  });
+
+  it("gives the services with data an owner with --cluster, and keeps a password", async () => {
+    const shop = await small("spread", SMALL.replace("depends_on", "labels: { weft.domain: spread.example.com }, depends_on"));
+    await shop.must(`${CONVERT} && echo secret > password && weft service update --password-add ann=@password spread/web`);
+    await shop.must(`${CONVERT} --cluster`);
+    await expectSmallWorks(shop, "weft");
+    const { services, networks } = JSON.parse(await shop.must("docker compose config --format json"));
+    expect([networks.default.ipam.driver, services.db.labels, services.idle.labels]).toEqual([
+      "weft",
+      { "weft.copies": "false" },
+      undefined,
+    ]);
+    expect(await host.must("weft project ls")).toMatch(/^spread .*1 password/m);
+    expect(await shop.must(UNDO)).toContain("the domain spread.example.com");
+    await expectSmallWorks(shop, "bridge");
+  });
+
+  describe("restores the previous state", () => {
+    const NEEDS_ROUTER = "ping -c 1 -W 2 192.0.2.254";
+    const cases = [
+      ["a container ends", `command: "sh -c '${NEEDS_ROUTER} || { echo no router; exit 3; }; exec serve 80'"`, /exit code 3.*no router/s],
+      ["a container is unhealthy", `healthcheck: { test: "${NEEDS_ROUTER}", interval: 1s }`, /web-1 isn't healthy/],
+      ["a port is silent", `command: "sh -c '${NEEDS_ROUTER} || exec sleep 999; exec serve 80'"`, /doesn't answer at port 8080/],
+    ] as const;
+    // The allowlist has no effect on the bridge.
+    it.each(cases)("if %s", async (_, setting, said) => {
+      const shop = await small(
+        "broken",
+        SMALL.replace("depends_on", `${setting}, init: true, labels: { weft.egress: "db:6379" }, depends_on`),
+      );
+      await expect.poll(() => shop.must("docker ps"), SOON).not.toContain("starting");
+      const kept = await shop.kept();
+      const { code, output } = await shop.type(`${CONVERT} --timeout 25s`);
+      expect([code, output]).toEqual([1, expect.stringMatching(said)]);
+      expect(output).toContain("is back in its previous state, and works");
+      expect(await shop.kept()).toEqual(kept);
+      expect(await shop.must("ls -A")).toBe("compose.yaml");
+      await expectSmallWorks(shop, "bridge");
+    });
+  });
+
+  describe("after an interruption", () => {
+    /** Runs the command until it or Docker has printed the pattern, and then `action`, in which $pid is the command's process. */
+    const interrupt = (project: StockProject, pattern: string, action: string): Promise<string> =>
+      project.must(`log=$(mktemp); docker events --format '{{.Type}} {{.Action}}' >>$log & events=$!
+        set -m; ${CONVERT} >>$log 2>&1 & pid=$!; set +m
+        until grep -q '${pattern}' $log || ! kill -0 $pid; do sleep 0.01; done
+        ${action}; wait $pid; kill $events; cat $log; rm $log`);
+    /** Compose has its own session. */
+    const KILL = "kill -STOP $pid; for child in $(pgrep -P $pid); do kill -9 -$child; done; kill -9 $pid";
+    const STEPS = [
+      "^Stopping",
+      "container stop",
+      "network destroy",
+      "network create",
+      "container create",
+      "container destroy",
+      "container start",
+      "^Checking",
+    ];
+
+    it.each(STEPS)("at %j, running it again finishes the job", async (step) => {
+      const shop = await small("killed");
+      const kept = await shop.kept();
+      expect(await interrupt(shop, step, KILL)).not.toContain("works as before");
+      expect(await shop.must(CONVERT)).toContain("An earlier run was interrupted");
+      expect(await shop.kept()).toEqual(kept);
+      await expectSmallWorks(shop, "weft");
+      expect(await shop.must("ls -A; rm compose.override.yaml")).toBe("compose.override.yaml\ncompose.yaml");
+    });
+
+    it("and a reboot, --undo goes back", async () => {
+      const shop = await small("rebooted");
+      const kept = await shop.kept();
+      await interrupt(shop, "container create", KILL);
+      await host.system.reboot();
+      await shop.must(UNDO);
+      expect(await shop.kept()).toEqual(kept);
+      await expectSmallWorks(shop, "bridge");
+      expect(await shop.must("ls -A")).toBe("compose.yaml");
+    });
+
+    it("by Ctrl-C, it goes back at once, but a closed terminal doesn't end it", async () => {
+      const shop = await small("signalled");
+      expect(await interrupt(shop, "network destroy", "kill -INT -$pid")).toContain("is back in its previous state");
+      await expectSmallWorks(shop, "bridge");
+      expect(await interrupt(shop, "network destroy", "kill -HUP -$pid")).toContain("works as before");
+      await expectSmallWorks(shop, "weft");
+    });
+  });
+
+  describe("changes nothing", () => {
+    it("if a variable differs, until the advised update", async () => {
+      const shop = await small("varied", SMALL.replace("volumes", `environment: { MODE: "\${MODE:-old}" }, volumes`));
+      await shop.write(".env", "MODE=new\n");
+      const said = await expectRefused(shop, CONVERT);
+      expect(said).toMatch(/db: it runs with another value of MODE.*default: \{ driver: weft \}/s);
+      await shop.must(/^ {2}(docker compose up -d .*)$/m.exec(said)![1]!);
+      await shop.must(CONVERT);
+      await expectSmallWorks(shop, "weft");
+    });
+
+    it("if a file, a volume's name or an image differs", async () => {
+      const file = `${SMALL.replace('"/data"', '"data:/data"')}volumes: { data: { name: first } }\n`;
+      const shop = await small("edited", file);
+      await shop.write("compose.yaml", file.replace("8080", "8090"));
+      expect(await expectRefused(shop, CONVERT)).toContain("web: its settings in the files differ");
+      await shop.write("compose.yaml", file.replace("first", "second"));
+      expect(await expectRefused(shop, CONVERT)).toContain("db: the files have the volume second at /data, but it uses first");
+      await shop.write("compose.yaml", file);
+      await shop.must("docker tag busybox old && docker tag wiki busybox");
+      const said = await expectRefused(shop, CONVERT).finally(() => shop.must("docker tag old busybox"));
+      expect(said).toContain("idle: busybox is now another image");
+    });
+
+    it("for a panel's project, and prints the lines to add", async () => {
+      const up = "sudo install -D compose.yaml /data/compose/7/docker-compose.yml && cd /data/compose/7 && docker compose -p stack up -d";
+      const stack = await start("stack", { "compose.yaml": SMALL }, up);
+      const said = await expectRefused(stack, `${CONVERT} stack`);
+      expect(said).toMatch(/Portainer.*networks:\n {4}default: \{ driver: weft \}.*anonymous volumes of stack-db-1/s);
+    });
+
+    it("while another project holds its network, until that is stopped", async () => {
+      const shop = await small("owner");
+      const other = "services: { app: { image: nginx, networks: { shared: { aliases: [guest] } } } }";
+      const wiki = await start("wiki", { "compose.yaml": `${other}\nnetworks: { shared: { external: true, name: owner_default } }` });
+      const kept = await wiki.kept();
+      const said = await expectRefused(shop, CONVERT);
+      expect(said).toContain("owner_default is in use by the project wiki");
+      const [stopping, starting] = said.match(/(?<=`)docker (stop|start) [^`]+/g)!;
+      await shop.must(`${stopping} && ${CONVERT} && ${starting}`);
+      expect(await wiki.kept()).toEqual(kept);
+      expect(await shop.must("docker exec owner-web-1 wget -qO- http://guest/")).toBe("hello");
+    });
+  });
+
+  it("amends the file of a project that was started with -f, -p and --env-file, from any folder", async () => {
+    const files = { "prod.yml": SMALL.replace("8080", "$PORT"), "prod.env": "PORT=8080\n" };
+    const options = "-f prod.yml -p chosen --env-file prod.env";
+    const shop = await start("chosen", files, `docker compose ${options} up -d && docker exec chosen-db-1 sh -c 'echo row > /data/rows'`);
+    await host.must(`sudo ${CONVERT} chosen`);
+    await shop.must(`docker compose ${options} up -d`);
+    await expectSmallWorks(shop, "weft");
+    expect(await shop.must("stat -c '%n %U' $(ls -A)")).toBe("prod.env me\nprod.yml me");
+  });
+}
