@@ -18,13 +18,7 @@ export const START: Omissions = {
       },
       {
         reason: "test/nightly/installed-readme.test.ts runs them on a project with a database",
-        commands: [
-          "docker compose --profile '*' stop",
-          "docker network rm shop_default",
-          "docker compose up -d --force-recreate",
-
-          "docker compose up -d --no-deps web",
-        ],
+        commands: ["weft project convert", "docker compose up -d --no-deps web"],
       },
     ],
   },

@@ -14,10 +14,9 @@ export const WATCHING: Omissions = {
         commands: [
           "weft policy suggest shop",
           "weft policy suggest shop | weft policy check shop -f -",
+          "weft project convert",
           "weft policy suggest shop --write",
-          "docker compose --profile '*' stop",
-          "docker network rm shop_default",
-          "docker compose up -d --force-recreate",
+          "docker compose up -d",
         ],
       },
     ],
