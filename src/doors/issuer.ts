@@ -33,6 +33,8 @@ export interface Authority extends Pick<AdviceOptions, "askWindow"> {
   readonly whyNoTlsAlpn: () => string | null;
   /** What would make the challenge fail. Null: nothing is known to. */
   readonly whyUnreachable: (name: string, thumbprint: string, challenge: Challenge) => Promise<string | null>;
+  /** Resolves when this host's doors agree with the rows. */
+  readonly follow: () => Promise<void>;
   /** By HTTP-01. */
   readonly order: (names: readonly string[], accountKey: string, take: (name: string, outcome: Outcome) => void) => Promise<void>;
   /** By DNS-01 or TLS-ALPN-01. */
@@ -201,9 +203,19 @@ export class Issuer {
     const isNew = nowMs() - (this.#blocked.get(name)?.sinceMs ?? nowMs()) < QUIET_MS;
     if (problem !== null && (zone !== null || isNew)) return { ...wish, problem };
     const [isOpen, lack] = [(await whyUnreachable(name, thumbprint, "tls-alpn-01")) === null, whyNoTlsAlpn()];
-    if (isOpen && lack === null) return { ...wish, challenge: "tls-alpn-01" };
+    if (isOpen && lack === null) {
+      const hasOpened = problem !== null && unvalidated !== "http-01" && (await this.#hasPort80Opened(name, thumbprint));
+      return { ...wish, challenge: hasOpened ? "http-01" : "tls-alpn-01" };
+    }
     if (problem === null) return { ...wish, challenge: first };
     return { ...wish, problem: `${problem}. ${isOpen ? `Port 443 would do for TLS-ALPN-01, but ${lack}` : `Or ${USE_DNS}`}` };
+  }
+
+  /** A door may have started between the checks of both ports. It also answers at 443 first: port 80 may have to wait for a reload. */
+  async #hasPort80Opened(name: string, thumbprint: string): Promise<boolean> {
+    const { follow, whyUnreachable } = this.#options;
+    await follow();
+    return (await whyUnreachable(name, thumbprint, "http-01")) === null;
   }
 
   async #ask(wishes: readonly Wish[]): Promise<void> {

@@ -84,6 +84,7 @@ export function authorityFor(options: OrdersOptions): Authority {
   return {
     zones: () => zoneRows().flatMap(zonesIn),
     whyNoTlsAlpn,
+    follow: options.follow,
     askWindow: async (certificate) => await (await import("./renewal-info.ts")).askWindow(certificate, { ...acme, signal }),
 
     async whyUnreachable(name, thumbprint, challenge) {

@@ -34,6 +34,7 @@ async function hour(errors: Partial<Record<Challenge, string>>, more: Partial<Is
     ...{ certificates: () => new Certificates(rows), directory: "https://acme.example/dir", endings: [], nowMs: () => nowMs },
     ...{ askWindow: async () => null, zones: () => [], whyNoTlsAlpn: () => null, whyUnreachable: async () => null },
     ...{ remedy: async () => "Do this", ended() {}, log: createLogger({ level: "silent", format: "json", to: { write() {} } }) },
+    async follow() {},
     async order(all, _key, take) {
       for (const name of all) take(name, answer(name, "http-01"));
     },
@@ -63,6 +64,23 @@ it("stays with HTTP-01 if the refusal isn't about the challenge", async () => {
 it("doesn't take a door that is starting for a closed port 80", async () => {
   await hour({}, { whyUnreachable: async (_, __, challenge) => (challenge === "http-01" && nowMs === START_MS ? "refused" : null) });
   expect(asked).toEqual(["http-01 at 0"]);
+});
+
+it("doesn't give up on port 80 while a slow door is loading the configuration that answers there", async () => {
+  let isLoaded = false;
+  const hasStarted = (): boolean => nowMs >= START_MS + 10_000;
+  const follow = async (): Promise<void> => {
+    isLoaded = hasStarted();
+  };
+  // The answer for TLS is a file, which needs no reload.
+  const answers = (challenge: Challenge): boolean => (challenge === "http-01" ? isLoaded : hasStarted());
+  await hour({}, { follow, whyUnreachable: async (_, __, challenge) => (answers(challenge) ? null : "doesn't know the name yet") });
+  expect(asked).toEqual(["http-01 at 0"]);
+});
+
+it("uses TLS-ALPN-01 if port 80 stays closed", async () => {
+  await hour({}, { whyUnreachable: async (_, __, challenge) => (challenge === "http-01" ? "refused" : null) });
+  expect(asked).toEqual(["tls-alpn-01 at 0"]);
 });
 
 it.each([

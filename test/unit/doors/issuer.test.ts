@@ -36,6 +36,7 @@ describe("the issuer", () => {
       ...{ endings: [], askWindow: async () => null, zones: () => [], whyNoTlsAlpn: () => "no program", remedy: async () => "" },
       ...{ ended() {}, orderOne: () => Promise.reject(new Error("only HTTP-01 is expected")) },
       log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
+      async follow() {},
       async order(names, _key, take) {
         for (const name of names) {
           asked.push((nowMs - START_MS) / MINUTE_MS);
