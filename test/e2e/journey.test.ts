@@ -1,6 +1,6 @@
 // A new user's way from the installation to the purge, on stock Debian 13 with its own Docker (test/support/stock/stock-machine.ts). The user has
 // sudo, and is in the group docker. Only the ACME directory and the images are replaced. Each test continues where the last one ended.
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import type { pastDocument } from "../../src/cli/connections/past.ts";
 import { Host, Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";
@@ -162,6 +162,13 @@ describe("see, learn, lock down", () => {
 });
 
 describe("README.md's Compose file", () => {
+  beforeEach(({ onTestFailed }) =>
+    onTestFailed(async () => {
+      const { output } = await host.type("sudo journalctl --unit weft.service --output short-precise --lines 100; weft domain ls");
+      console.log(`The daemon's log:\n${output}\n\npebble's log:\n${lan.acmeLog}`);
+    }),
+  );
+
   /** The visit comes first, because a command could start a daemon that should be running already. */
   async function expectSiteAndMap(): Promise<void> {
     await expect.poll(() => lan.visit(`https://${DOMAIN}/`), WAITING).toBe("hello 200");

@@ -81,9 +81,14 @@ export class StockLan {
     return join(this.folder, "issuer.pem");
   }
 
+  /** What pebble has printed. */
+  get acmeLog(): string {
+    return `${this.#pebble!.stdout}${this.#pebble!.stderr}`;
+  }
+
   /** How many certificates pebble was asked for. */
   get orders(): number {
-    return `${this.#pebble!.stdout}${this.#pebble!.stderr}`.split("Added order").length - 1;
+    return this.acmeLog.split("Added order").length - 1;
   }
 
   /** Returns the address for another machine, 192.0.2.1 for the first, and a function that gives it eth0 at each boot. */
