@@ -224,7 +224,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   async #sayFarewell(): Promise<void> {
     const { timers, log } = this.#options;
-    const handOver = (): Promise<void> => this.#change(() => this.#succession.handOver(), true);
+    const handOver = (agreed: () => void): Promise<void> => this.#change(() => this.#succession.handOver(agreed), true);
     await sayFarewell(() => this.#require(), handOver, timers).catch((error: Error) =>
       log.info({ err: error }, "cannot leave the cluster: its managers will remove this host"),
     );

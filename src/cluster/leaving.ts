@@ -43,22 +43,33 @@ export async function handOverAll(steps: readonly Handover[], force: boolean): P
   return warnings;
 }
 
-/** How long a short-lived host that stops waits for the managers. */
+/** How long a short-lived host that stops waits for a manager's answer. */
 const FAREWELL_MS = 3000;
+
+type HandOver = (agreed: () => void) => Promise<void>;
 
 /**
  * Takes a short-lived host out of the cluster before it stops. Its own state is about to be deleted, so only the managers matter. If they
  * don't answer, they remove it later. `current` returns the agent, which a handover replaces.
  */
-export async function sayFarewell(current: () => Agent, handOver: () => Promise<void>, timers: Timers): Promise<void> {
-  const farewell = async (): Promise<void> => {
-    const { manager, replica, isConnected } = current();
-    // The cluster ends with its last manager.
-    if (!isConnected || (manager !== null && replica.managers.size < 2)) return;
-    if (manager !== null) await handOver();
-    await current().session?.leave();
-  };
-  await within(timers, FAREWELL_MS, farewell());
+export async function sayFarewell(current: () => Agent, handOver: HandOver, timers: Timers): Promise<void> {
+  const { manager, replica, isConnected } = current();
+  // The cluster ends with its last manager.
+  if (!isConnected || (manager !== null && replica.managers.size < 2)) return;
+  if (manager !== null && !(await findSuccessor(handOver, timers))) return;
+  await within(timers, FAREWELL_MS, Promise.resolve(current().session?.leave()));
+}
+
+/** Reports whether another manager has taken over. Once one has agreed, both hosts wait for their disks, which isn't silence. */
+async function findSuccessor(handOver: HandOver, timers: Timers): Promise<boolean> {
+  let handing: Promise<void> | undefined;
+  const agreement = new Promise<void>((agreed, failed) => {
+    handing = handOver(agreed);
+    handing.then(agreed, failed);
+  });
+  if ((await within(timers, FAREWELL_MS, agreement)) === null) return false;
+  await handing;
+  return true;
 }
 
 /** Removes the host from the managers' rows, or the rows themselves if the cluster ends. Returns warnings. */

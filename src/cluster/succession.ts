@@ -97,8 +97,11 @@ export class Succession {
     return [maybeMissing(heardAt), inFile("https://...")];
   }
 
-  /** Lets another manager serve the cluster, and this one stand by. Rejects if none can, and then this one continues. */
-  async handOver(): Promise<void> {
+  /**
+   * Lets another manager serve the cluster, and this one stand by. Rejects if none can, and then this one continues. `agreed` is called
+   * when the other one has said that it takes over.
+   */
+  async handOver(agreed?: () => void): Promise<void> {
     const { wire, reopen, log } = this.#options;
     const agent = this.#options.agent();
     const manager = agent.manager!;
@@ -113,7 +116,7 @@ export class Succession {
     const [place] = placesOf(next.node, agent.node);
     const last = { store: agent.replica.store, revision: await manager.pause() };
     try {
-      await wire.standings!.takeOver(place!, agent.identity, last).catch((error: unknown) => {
+      await wire.standings!.takeOver(place!, agent.identity, last).then(agreed, (error: unknown) => {
         // It may have started, and only its answer was lost.
         if (!(error instanceof WeftError) || error.code !== "UNAVAILABLE") throw error;
       });

@@ -207,3 +207,50 @@ describe("with several managers on etcd", () => {
     expect(isMember(host)).toBe(true);
   });
 });
+
+describe("a short-lived leader that stops", () => {
+  /** Returns the leader and its standby managers, all of them short-lived. */
+  async function managers(count: number): Promise<{ world: World; leader: SimHost; standbys: SimHost[] }> {
+    const world = new World(random(1));
+    const hosts = Array.from({ length: count }, (_, at) => new SimHost(world, at + 1));
+    const [leader, ...standbys] = hosts as [SimHost, ...SimHost[]];
+    for (const host of hosts) {
+      host.features = SHORT_LIVED;
+      await world.finish("start", host.start());
+    }
+    const token = await world.finish("init", leader.cluster!.init({ advertiseAddress: "" }));
+    for (const host of standbys) {
+      await world.finish("join", host.cluster!.join({ token, managers: [leader.address], advertiseAddress: "" }));
+      await world.finish("promotion", leader.cluster!.updateNode(host.nodeId, { role: "manager" }));
+    }
+    await world.time.pass(5000);
+    for (const { store } of hosts) store.stalls = 0;
+    return { world, leader, standbys };
+  }
+
+  const namesOn = ({ cluster }: SimHost): string[] => cluster!.nodes().map(({ node }) => node.name);
+
+  it("leaves even if the handover waits for slow disks", async () => {
+    const { world, leader, standbys } = await managers(2);
+    for (const { store } of world.hosts) {
+      const commit = store.commit.bind(store);
+      store.commit = (transaction) => world.time.sleep(1200).then(() => commit(transaction));
+    }
+    await world.finish("stop", leader.cluster!.stop());
+    expect(namesOn(standbys[0]!)).toEqual(["host2"]);
+  });
+
+  it.each([0, 1])("finds its successor among several managers, if standby %i is gone", async (gone) => {
+    const { world, leader, standbys } = await managers(3);
+    standbys[gone]!.crash();
+    await world.finish("stop", leader.cluster!.stop());
+    expect(namesOn(standbys[1 - gone]!)).toEqual(["host2", "host3"]);
+  });
+
+  it("stops in time if no standby answers", async () => {
+    const { world, leader, standbys } = await managers(2);
+    world.network.cut(leader.address, standbys[0]!.address, Number.POSITIVE_INFINITY);
+    await world.finish("stop", leader.cluster!.stop(), 3100);
+    expect(namesOn(standbys[0]!)).toEqual(["host1", "host2"]);
+  });
+});

@@ -109,8 +109,11 @@ export class Session {
 
   /** Asks the manager to remove this host, as the last request of the session. */
   async leave(): Promise<void> {
-    this.#isLeaving = true;
-    await this.call((link) => link.leave());
+    await this.call((link) => {
+      // Until now, the session may have had to try several managers.
+      this.#isLeaving = true;
+      return link.leave();
+    });
   }
 
   async stop(): Promise<void> {
