@@ -31,6 +31,26 @@ it.each(VERSIONS)("the simulated Docker %i calls the plugin as the real one does
   expect(text).toBe(readFileSync(join(ROOT, `test/fixtures/dockerd/${version}.txt`), "utf8"));
 });
 
+it.each(VERSIONS)(
+  "after a start has failed at a busy port, only Docker 29 starts the container without its network (%i)",
+  async (version) => {
+    const host = new SimHost(version, 1);
+    await host.during(async () => {
+      const { dockerd, kernel, weft } = host;
+      await dockerd.createNetwork("front");
+      const web = await dockerd.create({ name: "web", networks: ["front"], port: 8080 });
+      kernel.programs.add("tcp 8080");
+      await expect(dockerd.start(web)).rejects.toThrow("address already in use");
+      expect(weft.controller.sandboxes.list()).toEqual([]);
+      kernel.programs.clear();
+      await dockerd.start(web);
+      expect(web.saved?.HostConfig.NetworkMode).toBe("front");
+      expect(Object.keys(web.saved!.NetworkSettings.Networks)).toEqual(version < 29 ? ["front"] : []);
+      expect(weft.controller.sandboxes.list()).toHaveLength(version < 29 ? 1 : 0);
+    });
+  },
+);
+
 it.each(SEEDS)("containers work or are reported, whatever happens (seed %i)", async (seed) => {
   const host = new SimHost(VERSIONS[seed % VERSIONS.length]!, seed);
   const story = new Story(host);

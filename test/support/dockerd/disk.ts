@@ -29,6 +29,12 @@ export interface SimContainer extends Spec {
   /** The id of the container whose namespace it shares, with NET_ADMIN. */
   readonly owner?: string | undefined;
   readonly pinnedMac?: string | undefined;
+  /** The network with which it was created. It stays in HostConfig, whatever happens to `networks`. */
+  readonly mode: string | undefined;
+  /** The networks in its record. */
+  networks: readonly string[];
+  /** Those that Docker 29 has deleted from its record, because a start failed to join them. */
+  readonly lost: string[];
   status: "created" | "running" | "exited";
   startedAt: string;
   error: string;
@@ -58,7 +64,7 @@ export function described(one: SimContainer) {
     Config: { Hostname: one.id.slice(0, 12), Labels: one.labels ?? {} },
     State: { Status: one.status, Running: one.status === "running", StartedAt: one.startedAt, Error: one.error },
     HostConfig: {
-      NetworkMode: one.owner ? `container:${one.owner}` : one.networks[0],
+      NetworkMode: one.owner ? `container:${one.owner}` : one.mode,
       CapAdd: one.owner ? ["NET_ADMIN"] : null,
       Privileged: false,
       PidMode: "",

@@ -123,7 +123,7 @@ export class SimDockerd {
   async create(spec: Spec & Pick<SimContainer, "owner" | "pinnedMac">): Promise<SimContainer> {
     const identity = { id: newId(), createdAt: dateAt(this.#world.time.nowMs) };
     const unstarted = { startedAt: "", error: "", isWanted: false, sandbox: "", endpoints: [], saved: null, lock: Promise.resolve() };
-    const container: SimContainer = { ...spec, ...identity, ...unstarted, status: "created" };
+    const container: SimContainer = { ...spec, ...identity, ...unstarted, mode: spec.networks[0], lost: [], status: "created" };
     this.disk.all.set(container.id, container);
     await this.step(spec.owner ? 300 : 5);
     this.#save(container, "create");
@@ -203,10 +203,25 @@ export class SimDockerd {
     const { pool: PoolID, Id } = endpoint.network;
     const named = version >= 29 ? { "com.docker.network.endpoint.name": one.name } : {};
     if (PoolID) endpoint.address = (await this.#call("IpamDriver.RequestAddress", { PoolID, Options: named })).Address;
-    const MacAddress = name === one.networks[0] ? one.pinnedMac : undefined;
+    const MacAddress = name === one.mode ? one.pinnedMac : undefined;
     const { Interface } = await this.#about(endpoint, "CreateEndpoint", { Interface: { Address: endpoint.address, MacAddress } });
     endpoint.mac = MacAddress ?? Interface.MacAddress;
     this.disk.saveEndpoint(one, endpoint);
+    try {
+      await this.#join(one, endpoint);
+    } catch (error) {
+      // Docker 29 also rolls back what the container had before (connectToNetwork), so its next start succeeds without that network.
+      if (version >= 29) {
+        one.networks = one.networks.filter((other) => other !== name);
+        one.lost.push(name);
+      }
+      throw error;
+    }
+    this.#tell("network", "connect", Id, { container: one.id });
+  }
+
+  async #join(one: SimContainer, endpoint: SimEndpoint): Promise<void> {
+    const { version } = this.#world;
     const ports = one.port ? [{ Proto: 6, Port: 80, HostPort: one.port }] : [];
     const Options = { "com.docker.network.portmap": ports };
     const { InterfaceName, Gateway } = await this.#about(endpoint, "Join", { SandboxKey: namespaceOf(one), Options });
@@ -216,7 +231,6 @@ export class SimDockerd {
     const exit = one.endpoints.find(({ gateway }) => gateway);
     if (exit === undefined) await this.#addStub(one, ports);
     else if (exit === endpoint) await this.#about(endpoint, "ProgramExternalConnectivity", { Options });
-    this.#tell("network", "connect", Id, { container: one.id });
   }
 
   async #addStub(one: SimContainer, ports: readonly object[]): Promise<void> {
@@ -230,6 +244,7 @@ export class SimDockerd {
     const binding = this.step(this.portsMs || undefined);
     this.portsMs = 0;
     await binding;
+    if (this.#world.kernel.programs.has(`tcp ${one.port}`)) throw new Error(`failed to bind host port ${one.port}: address already in use`);
     this.disk.write(`bridge-endpoint/${stub.id}`, { id: stub.id, PortMapping: ports.map((port) => ({ ...port, HostIP: "0.0.0.0" })) });
   }
 

@@ -100,7 +100,7 @@ export class SimHost implements Surroundings {
     const { riskOf } = containerRights({ datapath: {} } as Config, undefined, docker.capabilities, plugin);
     const options = {
       clock: { nowIso: () => dateAt(time.nowMs) },
-      nat: new MemoryNat(),
+      nat: Object.assign(new MemoryNat(), { programs: kernel.programs }),
       egress: true,
       rights: { ...rightsOf({}), riskOf },
     };

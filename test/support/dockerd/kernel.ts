@@ -11,6 +11,8 @@ export class SimKernel {
   readonly closed = new Set<string>();
   /** The MACs of the stubs that are plugged in. */
   readonly plugged = new Set<string>();
+  /** The ports at which the host's own programs listen, as in "tcp 8080". */
+  readonly programs = new Set<string>();
   readonly #macs: string[] = [];
   /** Weft's threads. Each reports whether it has ended. */
   readonly #threads = new Set<() => boolean>();

@@ -24,14 +24,20 @@ export class Story {
   #networks: string[] | null = null;
   /** Since when containers have had a sidecar with NET_ADMIN, as the sandboxes that they had then. */
   readonly #risky = new Map<string, string>();
+  /** The containers whose last start failed at a port that a program had. That isn't Weft's doing. */
+  readonly #blocked = new Set<SimContainer>();
 
   constructor(host: SimHost) {
     this.#host = host;
-    host.started = (one) => this.#checkConfined(one);
+    host.started = (one) => {
+      this.#blocked.delete(one);
+      this.#checkConfined(one);
+    };
     host.failed = (one, sinceMs) => {
       this.steps.push(`${host.time.nowMs} ${one.name} fails: ${one.error.slice(0, 70)}`);
       // The last daemon may have asked for that network.
       if (this.#hasCrashed && one.error.endsWith("docker_gwbridge already exists")) return;
+      if (host.kernel.programs.has(`tcp ${one.port}`)) return void this.#blocked.add(one);
       if (sinceMs > this.#troubledMs && !one.labels?.["weft.egres"] && !one.pinnedMac)
         host.faults.push(`${one.name} didn't start: ${one.error}`);
     };
@@ -91,8 +97,9 @@ export class Story {
     recreate: () =>
       this.#withAny(async (one) => {
         const pinnedMac = one.endpoints[0]?.mac || undefined;
+        const networks = [...one.networks, ...one.lost];
         await this.#host.dockerd.stop(one, "destroy");
-        await this.#start(await this.#host.dockerd.create({ name: `c${++this.#count}x`, networks: one.networks, pinnedMac }));
+        await this.#start(await this.#host.dockerd.create({ name: `c${++this.#count}x`, networks, pinnedMac }));
       }),
     sidecar: async () => {
       const owner = await this.#add(false);
@@ -146,6 +153,14 @@ export class Story {
       await host.dockerd.createNetwork("front");
       await this.#troubled(() => this.#restartDocker(disk).then(() => host.time.sleep(20_000)));
     },
+    "a port is busy": async () => {
+      const { kernel, dice } = this.#host;
+      const one = await this.#add(true);
+      kernel.programs.add(`tcp ${one.port}`);
+      await this.#start(one);
+      kernel.programs.delete(`tcp ${one.port}`);
+      if (dice.chance(0.7)) void this.#start(one);
+    },
     "ports are slow": async () => {
       this.#host.dockerd.portsMs = this.#host.dice.chance(0.1) ? 130_000 : 1000;
       await this.#start(await this.#add(true));
@@ -170,6 +185,8 @@ export class Story {
     expect(faults).toEqual([]);
     const errors = sentences(weft.controller.warnings().filter(({ severity }) => severity === "error")).join("\n");
     for (const one of this.#containers) {
+      // Docker itself no longer knows what such a container should have.
+      if (one.lost.length > 0 || this.#blocked.has(one)) continue;
       const isHopeless = Boolean(one.labels?.["weft.egres"] || (one.pinnedMac && one.error));
       if (one.error !== "" || (isHopeless && one.status === "running")) expect(errors).toContain(one.name);
       else expect(errors).not.toContain(one.name);
