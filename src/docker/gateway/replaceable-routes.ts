@@ -5,11 +5,10 @@
 // it. It doesn't tell the plugin beforehand, but it stores the new endpoint, and then writes the container's /etc/hosts. So Weft holds a
 // lease on that file, which makes Docker wait while Weft sets that route or the VPN's aside, until the container is arranged again. Docker
 // 29 writes the file too late. There, Weft sees the change of Docker's store, and has some tens of milliseconds.
-import { closeSync, type FSWatcher, openSync, watch } from "node:fs";
 import { systemTimers } from "../../base/clock.ts";
 import { orNull } from "../../base/errors.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
-import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
+import type { ContainerKernel, ContainerLayout, FileCalls } from "../../netns/container-kernel.ts";
 import { hostsFile, isAboutToJoin } from "../mirror/files/container.ts";
 import type { DataRoot } from "../mirror/files/data-root.ts";
 import type { DockerRecords } from "../records.ts";
@@ -17,7 +16,7 @@ import type { DockerRecords } from "../records.ts";
 export interface ReplaceableRoutesOptions {
   readonly records: Pick<DockerRecords, "network">;
   readonly files: DataRoot;
-  readonly kernel: Pick<ContainerKernel, "leaseFile" | "setRouteMetrics">;
+  readonly kernel: FileCalls & Pick<ContainerKernel, "setRouteMetrics">;
 }
 
 /** The pauses between attempts to lease a file that another process still has open for writing. */
@@ -34,7 +33,9 @@ export class ReplaceableRoutes {
   readonly #leases = new Map<string, number>();
   /** Not the locks of gateways.ts, which are held for too long: until the host's rules are in place. */
   readonly #locks = new KeyedLocks();
-  #watched: { readonly path: string; readonly watcher: FSWatcher | null } | null = null;
+  #watched: { readonly path: string; readonly end: (() => void) | null } | null = null;
+  /** Null: there are no leases. */
+  #unwatchLeases: (() => void) | null = null;
   #revision: bigint | null = null;
 
   constructor(options: ReplaceableRoutesOptions) {
@@ -65,11 +66,12 @@ export class ReplaceableRoutes {
 
   #lease(path: string, pauseMs = PAUSE_MS.first): void {
     if (this.#leases.has(path) || !this.#routes.has(path)) return;
-    const fd = orNull(() => openSync(hostsFile(this.#options.files, path), "r"));
+    const { files, kernel } = this.#options;
+    const fd = orNull(() => kernel.openFile(hostsFile(files, path)));
     if (fd === null) return;
-    if (this.#leases.size === 0) process.on("SIGWINCH", this.#writerWaits);
+    this.#unwatchLeases ??= kernel.watchLeases(this.#writerWaits);
     this.#leases.set(path, fd);
-    if (!this.#options.kernel.leaseFile(fd)) this.#letWrite(path, pauseMs);
+    if (!kernel.leaseFile(fd)) this.#letWrite(path, pauseMs);
   }
 
   /** Takes the lease again afterwards. Docker 26 also writes the file at the end of a start, and a user may connect the container next. */
@@ -80,9 +82,11 @@ export class ReplaceableRoutes {
 
   #release(path: string): void {
     const fd = this.#leases.get(path);
-    if (fd !== undefined) closeSync(fd);
+    if (fd !== undefined) this.#options.kernel.closeFile(fd);
     this.#leases.delete(path);
-    if (this.#leases.size === 0) process.off("SIGWINCH", this.#writerWaits);
+    if (this.#leases.size > 0) return;
+    this.#unwatchLeases?.();
+    this.#unwatchLeases = null;
   }
 
   readonly #writerWaits = (): void => {
@@ -93,9 +97,8 @@ export class ReplaceableRoutes {
   #watchStore(): void {
     const path = this.#routes.size === 0 ? null : this.#options.files.storePath;
     if (path === (this.#watched?.path ?? null)) return;
-    this.#watched?.watcher?.close();
-    const open = (file: string): FSWatcher => watch(file, { persistent: false }, () => this.#storeChanged()).on("error", () => {});
-    this.#watched = path === null ? null : { path, watcher: orNull(() => open(path)) };
+    this.#watched?.end?.();
+    this.#watched = path === null ? null : { path, end: orNull(() => this.#options.kernel.watchFile(path, () => this.#storeChanged())) };
   }
 
   #isAboutToJoin(path: string): boolean {

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ReplaceableRoutes } from "../../../../src/docker/gateway/replaceable-routes.ts";
 import type { DataRoot } from "../../../../src/docker/mirror/files/data-root.ts";
+import { containerKernel } from "../../../../src/netns/container-kernel.ts";
 
 const PATH = "/run/docker/netns/0123456789ab";
 const ROUTES = [{ mac: "02:00:00:00:00:01", gateway: "10.0.0.1", isReplaceable: true }];
@@ -21,7 +22,7 @@ beforeEach(() => {
     records: { network: () => undefined },
     // Any file can stand for /etc/hosts.
     files: { storePath: null, read: () => import.meta.filename } as unknown as DataRoot,
-    kernel: { leaseFile, setRouteMetrics: async () => {} },
+    kernel: { ...containerKernel, leaseFile, setRouteMetrics: async () => {} },
   });
 });
 
