@@ -10,6 +10,7 @@
 import { addressInUse, forbidden, hasCode, ifFound, invalidArgument } from "../base/errors.ts";
 import { option, type Said, say } from "../base/phrase.ts";
 import { shortId } from "../base/text.ts";
+import type { AddressOwner } from "../controller/plan/address-owners.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import type { SandboxView } from "../controller/types.ts";
 import { canonicalAddress, parseAddress } from "../net/address.ts";
@@ -218,23 +219,23 @@ export class DockerDriver {
   async #withHolder(error: Error, network: NetworkRecord, { ipv4, ipv6 }: DockerEndpoint): Promise<Error> {
     if (!hasCode(error, "ADDRESS_IN_USE")) return error;
     for (const address of [ipv4, ipv6]) {
-      const holder = address === "" ? null : this.#options.host.engines.holderOf(network.id, address);
+      const holder = address === "" ? null : this.#options.host.engines.addressOwner(network.id, address);
       if (holder === null) continue;
-      return addressInUse(say`Docker chose ${address}, which ${holder} already uses: ${await this.#remedy(holder, network, address)}`);
+      return addressInUse(say`Docker chose ${address}, which ${holder.text} already uses: ${await this.#remedy(holder, network, address)}`);
     }
     return error;
   }
 
   /** Docker assigns the lowest address that it considers free. A sandbox only has such an address if its user has chosen it. */
-  async #remedy(holder: string, network: NetworkRecord, address: string): Promise<Said> {
+  async #remedy(holder: AddressOwner, network: NetworkRecord, address: string): Promise<Said> {
     const { id, name } = network;
-    if (sharesDockersRange(network) && !holder.startsWith("container "))
+    if (sharesDockersRange(network) && holder.kind !== "container")
       return "give the container another address, or recreate the Docker network with a larger ip_range (--ip-range)";
-    const [, sandbox] = /^sandbox (\S+)$/.exec(holder) ?? [];
+    const sandbox = holder.kind === "sandbox" ? holder.name : undefined;
     const { engines, doors } = this.#options.host;
     const [family, flag] = isIpv6(address) ? (["ipv6", "ip6"] as const) : (["ipv4", "ip"] as const);
     // Neither can be moved: the door would come back at once.
-    if (holder.startsWith("service ") || doors.sandboxes().some((one) => one.name === sandbox))
+    if (holder.kind === "service" || doors.sandboxes().some((one) => one.name === sandbox))
       return say`the front door and services get their addresses from the subnet's upper half. If the container has ${option(flag)}, give it an address in the lower half of the subnet. Otherwise Docker has no lower address left: recreate the network with a larger subnet`;
     if (sandbox === undefined) return "remove the Docker network with `docker network rm`, and create it again";
     // A sandbox that comes back without requesting an address gets its old one.

@@ -39,7 +39,7 @@ import { applyDomainLabel, followDomainLabels, followProjects } from "../changes
 import { removeProject } from "../changes/projects/removal.ts";
 import { chooseSharing } from "../changes/projects/sharing.ts";
 import { refuseOtherOptions } from "../checks/same-options.ts";
-import { holderOf } from "../plan/address-owners.ts";
+import { addressOwner } from "../plan/address-owners.ts";
 import { hiddenRoute } from "../plan/host-conflicts.ts";
 import { sitePorts } from "../plan/own-sites.ts";
 import { settingOfSandbox } from "../plan/settings.ts";
@@ -138,7 +138,7 @@ export const ENGINES = {
   mayCreateOverlays: ({ cluster, host: { underlay } }: Context): boolean =>
     underlay.addresses.length > 0 && (cluster?.self?.isManager ?? !underlay.isAutomatic),
   hiddenRoute,
-  holderOf,
+  addressOwner,
   refuseOtherOptions,
   requireGateway,
   /** A network with `weft.dhcp` and without `--subnet` gets one from the default pools, which isn't its LAN's. */

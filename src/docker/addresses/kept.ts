@@ -233,7 +233,7 @@ export class KeptAddresses {
     const addresses = this.#addressesOf(network, endpoint, isOfDocker);
     const isWanted = host.engines.isClaimed(network) || addresses.some(({ isChosen }) => !isChosen);
     // After a reboot, Docker may list an endpoint that is gone.
-    if (isWanted && addresses.every(({ address }) => host.engines.holderOf(network.id, bareAddress(address)) !== null))
+    if (isWanted && addresses.every(({ address }) => host.engines.addressOwner(network.id, bareAddress(address)) !== null))
       await this.#keep(network.id, name, addresses);
   }
 }

@@ -117,8 +117,10 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
     exposesPorts,
     hasNumberedName: hasNumberedName(container, endpoint.interfaceName),
   });
-  const wasFull = records.endpointsIn(namespacePath).some(([, { whyPath }]) => whyPath === FULL);
-  if (path === "stub" && (wasFull || plugin.gatewayBridge?.admit(namespacePath) === false)) return { path: "gateway", whyPath: FULL };
+  // If another of its endpoints had to do without a stub, Docker has a gateway and adds none.
+  const [whyNoStub] = records.endpointsIn(namespacePath).flatMap(([, one]) => (one.path === "gateway" ? (one.whyPath ?? []) : []));
+  if (path === "stub" && whyNoStub !== undefined) return { path: "gateway", whyPath: whyNoStub };
+  if (path === "stub" && plugin.gatewayBridge?.admit(namespacePath) === false) return { path: "gateway", whyPath: FULL };
   // Any other network has a gateway, so that Docker adds no stub.
   const isOnBridge = container.planned.every(
     ({ network: one }) => one !== undefined && (one.isInternal || one.driver === "bridge" || isAlike(one)),
