@@ -22,6 +22,7 @@ import { removeStaleEndpoints } from "./containers/stale-endpoints.ts";
 import { DockerDriver } from "./driver.ts";
 import { GatewayBridge } from "./gateway/bridge.ts";
 import { Gateways } from "./gateway/gateways.ts";
+import { awaitsLabels } from "./gateway/phases.ts";
 import { completeLists, type DockerContext } from "./host.ts";
 import type { DockerEvent } from "./mirror/api.ts";
 import { containerNameIn, listStored } from "./mirror/files/identity.ts";
@@ -116,7 +117,7 @@ export class Integration {
     if (docker.snapshot !== null) this.#changed(null);
     // The last daemon may have left containers closed or undescribed, and Docker's API may not answer yet.
     gateways.review(false).catch(this.#failed);
-    this.#expect(records.joined.filter((id) => records.endpoint(id)!.stopSignal === null));
+    this.#expect(records.joined.filter((id) => awaitsLabels(records.endpoint(id))));
     this.#followController().catch(this.#failed);
   }
 

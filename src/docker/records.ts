@@ -65,7 +65,7 @@ const endpoint = z.object({
   interfaceName: z.string().default(""),
   /** The namespace of the container that has it; null: none does. */
   joined: z.string().nullable(),
-  /** The signal that Docker uses to stop the container; null: nothing is known about the container yet. */
+  /** The signal that Docker uses to stop the container; null: Docker's API hasn't described it yet (gateway/phases.ts). */
   stopSignal: z.string().nullable().default(null),
   /** The option `weft.egress-address`. */
   egressAddress: z.string().exactOptional(),
@@ -86,7 +86,7 @@ const endpoint = z.object({
   hasNetAdmin: z.literal(true).exactOptional(),
   /** The name that Weft gives the interface, because Docker can't. */
   renamed: z.string().exactOptional(),
-  /** Until the container is arranged (gateway/gateways.ts): whether its namespace is closed, or else the interface's usual name. */
+  /** Until the container is arranged (gateway/phases.ts): whether its namespace is closed, or else the interface's usual name. */
   isClosed: z.literal(true).exactOptional(),
   held: z.string().exactOptional(),
   /** The inputs of the container's last arrangement, and Docker's id of the endpoint that was disconnected as its stub. */

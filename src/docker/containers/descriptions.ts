@@ -8,6 +8,7 @@ import type { ContainerKernel } from "../../netns/container-kernel.ts";
 import { SERVICE_LABEL, wantsService } from "../../projects/labels.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { Gateways } from "../gateway/gateways.ts";
+import { awaitsLabels, startIn } from "../gateway/phases.ts";
 import { containerIn, type DockerContext } from "../host.ts";
 import { type SortedLabels, sortLabels } from "../labels.ts";
 import { type Connected, endpointsOf, type Inspected, type Listed } from "../mirror/answers.ts";
@@ -113,7 +114,7 @@ export class Descriptions {
       if (waitedMs >= RENAMED_MS) return;
       await pause(systemTimers, RETRY_MS);
     }
-    const inherited = records.endpointsIn(path).filter(([, { stopSignal }]) => stopSignal !== null);
+    const inherited = records.endpointsIn(path).filter(([, one]) => !awaitsLabels(one));
     const links = inherited.length === 0 ? [] : await kernel.links(path).catch(() => []);
     for (const [id, { mac }] of inherited) this.down[links.some((one) => one.mac === mac && !one.up) ? "add" : "delete"](id);
     if (docker.snapshot !== null) await learnLanRanges(host, docker.snapshot);
@@ -124,7 +125,8 @@ export class Descriptions {
     this.sleeper.started(Id);
     this.sleeper.replaced(name);
     const isNamed = await this.#name(sandbox, answer, sorted);
-    const isWhole = isNamed && records.endpointsIn(path).every(([id, { awaitsLists }]) => !awaitsLists && !this.down.has(id));
+    const { awaitsLists, ids } = startIn(records, path);
+    const isWhole = isNamed && !awaitsLists && !ids.some((id) => this.down.has(id));
     this.incomplete[isWhole ? "delete" : "add"](Id);
   }
 
@@ -138,7 +140,7 @@ export class Descriptions {
       const network = records.network(NetworkID)?.network;
       return network === undefined ? [] : descriptionOf({ id, container, sorted, hosts, network, aliases });
     });
-    const fresh = endpointIds(container).filter((one) => records.endpoint(one)?.stopSignal === null);
+    const fresh = endpointIds(container).filter((one) => awaitsLabels(records.endpoint(one)));
     let reason: string | null = null;
     for (const one of descriptions) reason = await host.containers.describe(sandbox.id, fresh.length > 0 ? beforeService(one) : one);
     if (reason !== null && !this.incomplete.has(id))

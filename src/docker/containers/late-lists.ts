@@ -12,6 +12,7 @@ import { command, type Diagnostic, diagnostic, remedy, say } from "../../diagnos
 import type { OwnLists } from "../../policy/audit.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { Gateways } from "../gateway/gateways.ts";
+import { startIn } from "../gateway/phases.ts";
 import type { DockerContext } from "../host.ts";
 import type { Connected } from "../mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
@@ -39,7 +40,7 @@ export class LateLists {
   }
 
   #isClosed(path: string): boolean {
-    return this.#options.records.endpointsIn(path).some(([, { awaitsLists }]) => awaitsLists);
+    return startIn(this.#options.records, path).awaitsLists;
   }
 
   /** See `EngineNames.awaitLists`. */

@@ -13,19 +13,21 @@
 //   up to Docker 27       the namespace comes later. Until the stub is off the bridge or that table is in place, the interface is held: it
 //                         has another name, so the start would fail
 //
-// Routes are only set when their inputs change. A container's programs may have deleted the default route on purpose, as VPN clients do.
+// phases.ts names the phases of a start, and chooses each next action. This file gathers its facts, and carries it out.
 import { pause, systemTimers } from "../../base/clock.ts";
 import { orNull } from "../../base/errors.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
+import type { SandboxView } from "../../controller/types.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { ContainerKernel, ContainerLayout } from "../../netns/container-kernel.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { DockerHost } from "../host.ts";
 import { containerIn, type DockerContext } from "../host.ts";
-import { isConnected, readContainer, type StoredContainer, type StoredEndpoint } from "../mirror/files/container.ts";
+import { readContainer, type StoredContainer, type StoredEndpoint } from "../mirror/files/container.ts";
 import type { DockerEndpoint } from "../records.ts";
 import { type Arrangement, arrangementOf, defaultRoutes } from "./arrangement.ts";
 import { withHostEnds } from "./host-ends.ts";
+import { type Cause, isShut, nextAction, phaseOf, progressOf, type Start, startIn } from "./phases.ts";
 import { ReplaceableRoutes } from "./replaceable-routes.ts";
 import { dockersChoice } from "./routes.ts";
 
@@ -40,22 +42,37 @@ export interface GatewaysOptions extends Pick<DockerContext, "docker" | "records
 }
 
 const heldName = (hostName: string): string => `${hostName}h`;
-const isClosed = (endpoint: DockerEndpoint): boolean => endpoint.isClosed === true || endpoint.held !== undefined;
 
-/** All maps and sets are by the paths of containers' namespaces. */
+/** What only this daemon knows of a start. The rest is stored (phases.ts). */
+interface Work {
+  /** While Docker connects the container: until when Weft waits for that, and the version of Docker's records at the last look. */
+  watch: { untilMs: number; seen: string | null; isBusy: boolean } | null;
+  /** Settles when no thread waits to close the namespace. */
+  closing: Promise<unknown> | null;
+  /** Whether a thread waits to arrange it. */
+  hasThread: boolean;
+  /** Why it couldn't be arranged, and why some of its ports aren't published. */
+  failure: string | null;
+  conflict: string | null;
+}
+
+/** An action, with what it needs. */
+type Step =
+  | { readonly action: "wait" | "open" }
+  | {
+      readonly action: "publish" | "arrange" | "arrange-later";
+      readonly view: SandboxView;
+      readonly endpoints: readonly StoredEndpoint[];
+      readonly arrangement: Arrangement;
+    };
+
 export class Gateways {
   readonly #options: GatewaysOptions;
   readonly #replaceable: ReplaceableRoutes;
   readonly #locks = new KeyedLocks();
-  /** Containers that Docker is connecting, and until when Weft waits for that. */
-  readonly #watched = new Map<string, number>();
+  /** By the paths of containers' namespaces. */
+  readonly #starts = new Map<string, Work>();
   #isWatching = false;
-  /** Threads that wait to close a namespace, and to arrange it. */
-  readonly #closing = new Map<string, Promise<unknown>>();
-  readonly #awaited = new Set<string>();
-  /** Why containers couldn't be arranged, and why some of their ports aren't published. */
-  readonly #failures = new Map<string, string>();
-  readonly #conflicts = new Map<string, string>();
 
   constructor(options: GatewaysOptions) {
     this.#options = options;
@@ -95,7 +112,8 @@ export class Gateways {
       if (exists) await kernel.closeNamespace(path, records.endpoint(id)?.awaitsLists === true);
       else if (await kernel.renameLink(hostName, heldName(hostName))) {
         const closing = this.#patiently(path, () => kernel.closeComingNamespace(path, heldName(hostName), hostName, START_MS));
-        this.#closing.set(path, Promise.allSettled([this.#closing.get(path), closing]));
+        const work = this.#workOf(path);
+        work.closing = Promise.allSettled([work.closing, closing]);
       }
       this.#watch(path);
     });
@@ -113,17 +131,13 @@ export class Gateways {
   }
 
   /** Ends that. Without Docker's files there is nothing to arrange, so the container keeps the routes that Docker has set. */
-  async open(path: string): Promise<void> {
-    const { records } = this.#options;
-    const isReadable = orNull(() => this.read(path)) !== null;
-    if (isReadable || records.endpointsIn(path).some(([, one]) => one.path === "stub")) return await this.arrange(path);
-    const ids = records.endpointsIn(path).map(([id]) => id);
-    await this.#inTurn(path, () => this.#finish(path, ids, { inputs: "", stub: undefined }));
+  open(path: string): Promise<void> {
+    return this.#advance(path, "listed");
   }
 
   /** Call this when Docker has finished a change. Never rejects: a failure becomes a warning, and the next call tries again. */
   arrange(namespacePath: string): Promise<void> {
-    return this.#attempt(namespacePath, true);
+    return this.#advance(namespacePath, "finished");
   }
 
   /** Call this at the start, and from time to time. `isThorough`: Docker may have changed containers without telling Weft. */
@@ -131,14 +145,13 @@ export class Gateways {
     const { records } = this.#options;
     const endpoints = records.joined.map((id) => records.endpoint(id)!);
     const all = new Set(endpoints.map(({ joined }) => joined!));
-    for (const known of [this.#failures, this.#conflicts, this.#closing])
-      for (const path of known.keys()) if (!all.has(path)) known.delete(path);
+    for (const path of this.#starts.keys()) if (!all.has(path)) this.#starts.delete(path);
     this.#replaceable.keepOnly(all);
-    for (const { joined } of endpoints.filter(isClosed)) if (!this.#failures.has(joined!)) this.#watch(joined!);
+    for (const path of this.#shutPaths()) if (this.#workOf(path).failure === null) this.#watch(path);
     // A route that has made room for Docker's stays aside if Docker then fails.
-    const unfinished = endpoints.flatMap((one) => (one.arranged === undefined || isClosed(one) || one.hasNetAdmin ? one.joined! : []));
-    for (const path of isThorough ? all : new Set([...unfinished, ...this.#failures.keys(), ...this.#conflicts.keys()]))
-      await this.#attempt(path, false);
+    const unfinished = endpoints.flatMap((one) => (phaseOf(one) !== "arranged" || one.hasNetAdmin ? one.joined! : []));
+    const troubled = [...this.#starts].flatMap(([path, { failure, conflict }]) => ((failure ?? conflict) === null ? [] : path));
+    for (const path of isThorough ? all : new Set([...unfinished, ...troubled])) await this.#advance(path, "look");
   }
 
   /** Call this before an endpoint is removed from its container. After the last one, Docker sends no more requests about the container. */
@@ -150,9 +163,10 @@ export class Gateways {
       if (endpoint?.held !== undefined) await kernel.renameLink(heldName(endpoint.held), endpoint.held);
       if (endpoint === undefined || records.endpointsIn(path).length > 1 || kernel.namespaceInode(path) === null) return;
       this.#replaceable.forget(path);
-      if (endpoint.awaitsLists && isClosed(endpoint)) await kernel.openNamespace(path);
+      const wasShut = isShut(phaseOf(endpoint));
+      if (endpoint.awaitsLists && wasShut) await kernel.openNamespace(path);
       const view = containerIn(this.#options.host, path);
-      if (!isClosed(endpoint) && (endpoint.path === undefined || !view?.sandbox.foreign?.length)) return;
+      if (!wasShut && (endpoint.path === undefined || !view?.sandbox.foreign?.length)) return;
       // Docker believes that its own default routes are still there.
       const { endpoints } = this.read(path);
       const remaining = endpoints.filter((one) => one.id !== id && !one.isOnGatewayBridge).map(({ mac }) => mac);
@@ -164,11 +178,11 @@ export class Gateways {
   }
 
   warningsOf({ id, name, namespacePath }: SandboxRecord): Diagnostic[] {
-    const [failure, conflict] = [this.#failures.get(namespacePath), this.#conflicts.get(namespacePath)];
+    const { failure, conflict } = this.#starts.get(namespacePath) ?? {};
     const [cutOff, idle] = [diagnostic("container-cut-off", name), diagnostic("container-ports-idle", name)];
     return [
       failure &&
-        this.#needsArranging(namespacePath) &&
+        startIn(this.#options.records, namespacePath).needsArranging &&
         (!this.#options.host.containers.hasEnded(id) || this.isStarting(namespacePath)) &&
         cutOff`container ${name} may be cut off, because Weft couldn't set up its routes and ports (${failure}): ${remedy`run ${command(`docker restart ${name}`)}`}`,
       conflict && idle`some ports of container ${name} don't reach it, because ${conflict}: ${remedy`choose other ports`}`,
@@ -176,59 +190,73 @@ export class Gateways {
   }
 
   end(): void {
-    this.#watched.clear();
+    for (const work of this.#starts.values()) work.watch = null;
     this.#replaceable.keepOnly(new Set());
   }
 
+  #workOf(path: string): Work {
+    if (!this.#starts.has(path)) this.#starts.set(path, { watch: null, closing: null, hasThread: false, failure: null, conflict: null });
+    return this.#starts.get(path)!;
+  }
+
+  #shutPaths(): ReadonlySet<string> {
+    return new Set([...this.#options.records.endpoints.values()].flatMap((one) => (isShut(phaseOf(one)) ? one.joined! : [])));
+  }
+
   #watch(path: string): void {
-    if (!this.#watched.has(path)) this.#watched.set(path, performance.now() + START_MS);
+    this.#workOf(path).watch ??= { untilMs: performance.now() + START_MS, seen: null, isBusy: false };
     if (!this.#isWatching) void this.#followStore();
   }
 
+  #watchedPaths(): string[] {
+    return [...this.#starts].flatMap(([path, { watch }]) => (watch === null ? [] : path));
+  }
+
   async #followStore(): Promise<void> {
-    const { docker, records } = this.#options;
+    const { files } = this.#options.docker;
     this.#isWatching = true;
-    const [seen, busy] = [new Map<string, string>(), new Set<string>()];
-    let [revision, versions] = [null as bigint | null, new Map<string, string>()];
-    while (this.#watched.size > 0) {
-      await pause(systemTimers, WATCH_MS * Math.min(this.#watched.size, 5));
-      const [paths, before] = [[...this.#watched.keys()], revision];
-      revision = docker.files.revision;
+    let revision: bigint | null = null;
+    let versions = new Map<string, string>();
+    for (let count = this.#watchedPaths().length; count > 0; count = this.#watchedPaths().length) {
+      await pause(systemTimers, WATCH_MS * Math.min(count, 5));
+      const paths = this.#watchedPaths();
+      const before: bigint | null = revision;
+      revision = files.revision;
       // Reading each container after each change would keep the main thread busy while many start.
-      const found = revision === before && paths.every((path) => versions.has(path)) ? undefined : docker.files.versions(paths);
+      const found = revision === before && paths.every((path) => versions.has(path)) ? undefined : files.versions(paths);
       if (found !== undefined) versions = new Map(paths.map((path, at) => [path, found?.[at] ?? String(revision)]));
-      const closed = new Set([...records.endpoints.values()].filter(isClosed).map(({ joined }) => joined));
-      for (const [path, endMs] of this.#watched) {
-        const isOpen = !closed.has(path);
-        if (performance.now() > endMs && this.isStarting(path)) this.#watched.set(path, endMs + START_MS);
-        const isLate = !isOpen && performance.now() > this.#watched.get(path)!;
-        if (isLate && !this.#failures.has(path)) this.#failed(path, "Docker hasn't finished connecting it");
-        if (isOpen || isLate) for (const known of [this.#watched, seen]) known.delete(path);
-        else if (!busy.has(path) && seen.get(path) !== versions.get(path)) {
-          seen.set(path, versions.get(path)!);
-          busy.add(path);
-          void this.#attempt(path, false).then(() => busy.delete(path));
-        }
+      const shut = this.#shutPaths();
+      for (const path of paths) {
+        if (shut.has(path)) this.#lookIfChanged(path, versions.get(path)!);
+        else this.#workOf(path).watch = null;
       }
     }
     this.#isWatching = false;
+  }
+
+  /** For a watched container that is still shut. `version` changes with Docker's records of it. */
+  #lookIfChanged(path: string, version: string): void {
+    const work = this.#workOf(path);
+    const watch = work.watch!;
+    if (performance.now() > watch.untilMs && this.isStarting(path)) watch.untilMs += START_MS;
+    if (performance.now() > watch.untilMs) {
+      if (work.failure === null) this.#failed(path, "Docker hasn't finished connecting it");
+      work.watch = null;
+    } else if (!watch.isBusy && watch.seen !== version) {
+      watch.seen = version;
+      watch.isBusy = true;
+      void this.#advance(path, "look").then(() => {
+        watch.isBusy = false;
+      });
+    }
   }
 
   #inTurn<T>(path: string, work: () => Promise<T>): Promise<T> {
     return this.#locks.run([exclusive(path)], work);
   }
 
-  #attempt(path: string, isFinal: boolean): Promise<void> {
-    return this.#inTurn(path, () => this.#arrange(path, isFinal)).catch(({ message }: Error) => this.#failed(path, message));
-  }
-
-  #failed(namespacePath: string, reason: string): void {
-    if (this.#needsArranging(namespacePath)) this.#failures.set(namespacePath, reason);
-  }
-
-  /** Containers that Docker routes by itself work anyway, once their lists are known. */
-  #needsArranging(namespacePath: string): boolean {
-    return this.#options.records.endpointsIn(namespacePath).some(([, one]) => one.path === "stub" || (isClosed(one) && !one.awaitsLists));
+  #failed(path: string, reason: string): void {
+    if (startIn(this.#options.records, path).needsArranging) this.#workOf(path).failure = reason;
   }
 
   async #update(id: string, change: (endpoint: DockerEndpoint) => DockerEndpoint): Promise<void> {
@@ -236,74 +264,111 @@ export class Gateways {
     if (endpoint?.joined) await this.#options.records.setEndpoint(id, change(endpoint));
   }
 
-  /** `isFinal`: Docker has bound all ports that it is going to bind. */
-  async #arrange(path: string, isFinal: boolean): Promise<void> {
-    const { host, records, kernel } = this.#options;
-    const own = records.endpointsIn(path);
-    if (own.length === 0 || this.#awaited.has(path)) return;
-    const container = this.read(path);
-    const { isStarting, endpoints } = container;
-    const isBinding = endpoints.some(({ isOnGatewayBridge, hasPorts, bound }) => isOnGatewayBridge && hasPorts && bound.length === 0);
-    const ids = own.map(([id]) => id);
-    if (!isConnected(container, ids) || (isStarting ? isBinding && !isFinal : kernel.namespaceInode(path) === null)) return;
-    const view = containerIn(host, path);
-    if (view === undefined) return;
+  /** Carries out the next action. It only rejects if "open" fails, because no later look would repeat that. */
+  #advance(path: string, cause: Cause): Promise<void> {
+    return this.#inTurn(path, async () => {
+      const start = startIn(this.#options.records, path);
+      try {
+        const step = this.#nextStep(start, cause);
+        if ("arrangement" in step) await this.#apply(start, step);
+        if (step.action !== "open") return;
+      } catch (error) {
+        return this.#failed(path, (error as Error).message);
+      }
+      await this.#finish(start, { inputs: "", stub: undefined });
+    });
+  }
 
-    const arrangement = arrangementOf(container, view, records, this.#options.settings());
-    const { stub, routes, layout, inputs } = arrangement;
-    const held = own.flatMap(([, one]) => one.held ?? []);
-    // Docker has routed a starting container correctly if it wasn't closed.
-    const isDue =
-      layout !== null && own.every(([, one]) => one.arranged !== inputs) && (!isStarting || own.some(([, one]) => isClosed(one)));
-    if (isDue && stub !== undefined) await this.#unplug(path, stub);
+  /** Gathers the facts for `nextAction`. Throws for "fail". */
+  #nextStep(start: Start, cause: Cause): Step {
+    const { host, records, kernel, settings } = this.#options;
+    const { path } = start;
+    const view = containerIn(host, path);
+    const hasThread = this.#starts.get(path)?.hasThread ?? false;
+    let container: StoredContainer | null = null;
+    let unreadable: unknown;
+    try {
+      if (start.phase !== "ended" && !hasThread) container = this.read(path);
+    } catch (error) {
+      unreadable = error;
+    }
+    let arrangement: Arrangement | undefined;
+    const planned = (): Arrangement => {
+      arrangement ??= arrangementOf(container!, view!, records, settings());
+      return arrangement;
+    };
+    const action = nextAction(start, {
+      cause,
+      // Without a sandbox, Join is still under way, or the controller has ended the container.
+      progress:
+        container !== null && view === undefined ? "connecting" : progressOf(start, container, kernel.namespaceInode(path) !== null),
+      hasThread,
+      inputs: () => (planned().layout === null ? null : planned().inputs),
+    });
+    if (action === "fail") throw unreadable;
+    if (action === "defer") return { action: "wait" };
+    if (action === "wait" || action === "open") return { action };
+    return { action, view: view!, endpoints: container!.endpoints, arrangement: planned() };
+  }
+
+  async #apply(start: Start, { action, view, endpoints, arrangement }: Extract<Step, { view: SandboxView }>): Promise<void> {
+    const { host, kernel } = this.#options;
+    const { path } = start;
+    const { stub, routes, layout } = arrangement;
+    if (action !== "publish" && stub !== undefined) await this.#unplug(path, stub);
     const routing = host.containers.route(view.sandbox.id, await withHostEnds(kernel, view.sandbox, endpoints, routes)).then((conflict) => {
-      if (conflict === null) this.#conflicts.delete(path);
-      else this.#conflicts.set(path, conflict);
+      this.#workOf(path).conflict = conflict;
     });
     // Docker may not be waiting, so a container with a stub gets its routes first. Any other may need the host's rules to confine it.
     if (stub === undefined) await routing;
     else routing.catch(() => {});
-    for (const name of held) await kernel.renameLink(heldName(name), name).catch(() => {});
-    const whole = isDue ? { ...layout, namespace: path } : null;
-    if (whole !== null && isStarting && held.length > 0) return this.#arrangeLater(whole, endpoints, routing, ids, arrangement);
+    for (const name of start.held) await kernel.renameLink(heldName(name), name).catch(() => {});
+    const whole = action === "publish" ? null : { ...layout!, namespace: path };
+    if (action === "arrange-later") return this.#arrangeLater(start, whole!, endpoints, routing, arrangement);
     await this.#replaceable.keep(path, layout?.routes ?? [], async () => whole && (await kernel.arrangeContainer(whole)));
     await routing;
-    await this.#finish(path, ids, arrangement);
+    await this.#finish(start, arrangement);
   }
 
   #arrangeLater(
+    start: Start,
     layout: ContainerLayout,
     endpoints: readonly StoredEndpoint[],
     routing: Promise<void>,
-    ids: string[],
     arrangement: Arrangement,
   ): void {
-    const path = layout.namespace;
-    this.#awaited.add(path);
+    const { path } = start;
+    const work = this.#workOf(path);
+    work.hasThread = true;
     const macs = endpoints.flatMap(({ mac }) => mac || []);
     // This waits for Docker, so Docker must not wait for a lease meanwhile.
     this.#replaceable.forget(path);
     const wait = (): Promise<void> => this.#options.kernel.awaitContainer(layout, macs, START_MS);
     const arranging = this.#replaceable.keep(path, layout.routes, () => this.#patiently(path, wait));
     Promise.all([arranging, routing])
-      .then(() => this.#inTurn(path, () => this.#finish(path, ids, arrangement)))
+      .then(() => this.#inTurn(path, () => this.#finish(start, arrangement)))
       .catch(({ message }: Error) => this.#failed(path, message))
-      .finally(() => this.#awaited.delete(path));
+      .finally(() => {
+        work.hasThread = false;
+      });
   }
 
-  async #finish(path: string, ids: readonly string[], { inputs, stub }: Pick<Arrangement, "inputs" | "stub">): Promise<void> {
+  /** Opens the container, and only then stores that it is arranged. */
+  async #finish({ path, ids }: Start, { inputs, stub }: Pick<Arrangement, "inputs" | "stub">): Promise<void> {
     const { records, kernel } = this.#options;
+    const work = this.#workOf(path);
     const due = ids.filter((id) => {
       const endpoint = records.endpoint(id);
-      return endpoint !== undefined && (endpoint.arranged !== inputs || isClosed(endpoint));
+      return endpoint !== undefined && (endpoint.arranged !== inputs || isShut(phaseOf(endpoint)));
     });
-    if (due.some((id) => isClosed(records.endpoint(id)!))) {
-      await this.#closing.get(path);
+    if (due.some((id) => isShut(phaseOf(records.endpoint(id)!)))) {
+      await work.closing;
       await kernel.openNamespace(path);
     }
     const done = { arranged: inputs, ...(stub && { stub: stub.id }) };
     await Promise.all(due.map((id) => this.#update(id, ({ isClosed: _, held: __, ...rest }) => ({ ...rest, ...done }))));
-    for (const known of [this.#closing, this.#failures]) known.delete(path);
+    work.closing = null;
+    work.failure = null;
   }
 
   /** Up to Docker 27, both ends are on the host at first. */
