@@ -170,7 +170,7 @@ export class Gateways {
       // Docker believes that its own default routes are still there.
       const { endpoints } = this.read(path);
       const remaining = endpoints.filter((one) => one.id !== id && !one.isOnGatewayBridge).map(({ mac }) => mac);
-      const routes = defaultRoutes(dockersChoice(endpoints)).filter(({ mac }) => remaining.includes(mac));
+      const routes = defaultRoutes(dockersChoice(endpoints), endpoint.hasNetAdmin).filter(({ mac }) => remaining.includes(mac));
       const own = view?.endpoints.flatMap(({ gatewayIpv4, gatewayIpv6 }) => [gatewayIpv4 ?? [], gatewayIpv6 ?? []].flat()) ?? [];
       const droppedGateways = routes.length > 0 ? own : [];
       if (remaining.length > 0) await kernel.arrangeContainer({ namespace: path, names: {}, routes, droppedGateways });
