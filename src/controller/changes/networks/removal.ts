@@ -24,7 +24,7 @@ import { lastAddressesOf } from "../../state/last-addresses.ts";
 import { keptKey } from "../../state/leases.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../../state/locks.ts";
 import { refusePredefinedRemoval } from "../../state/names.ts";
-import { reservationKey, reservationsOn } from "../../state/reservations.ts";
+import { changeReservations, reservationKey, reservationsOn } from "../../state/reservations.ts";
 import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import { isDoorInUse } from "../../views/doors.ts";
 import { addressSpaceOf, findNetwork, heldNetwork, listNetworks } from "../../views/networks.ts";
@@ -121,6 +121,8 @@ export async function removeNetwork(context: Context, id: Id, reference: string 
     forgetOverlaps(context, id);
     context.warnings.delete(brokenWarning(id));
     unaskedHostsOf(context).delete(id);
+    // A reservation that changed during the commit has been stored again.
+    await attempt(context, "removing kept addresses", () => changeReservations(context, () => ({ deletes: reservationsOn(context, id) })));
     if (!network.configOnly) await context.ipam.releaseSubnets(network);
     if (ownPeers.length > 0) await attempt(context, "removing secrets of the network's peers", () => forgetKeys(context));
     await settleRest(context);
