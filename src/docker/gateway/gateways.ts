@@ -115,6 +115,8 @@ export class Gateways {
         const work = this.#workOf(path);
         work.closing = Promise.allSettled([work.closing, closing]);
       }
+      // Docker may give this endpoint the default route as soon as it has the answer.
+      if (records.endpoint(id)?.path === "gateway") await this.#replaceable.makeRoom(path);
       this.#watch(path);
     });
   }
@@ -269,7 +271,8 @@ export class Gateways {
     return this.#inTurn(path, async () => {
       const start = startIn(this.#options.records, path);
       try {
-        const step = this.#nextStep(start, cause);
+        let step = this.#nextStep(start, cause);
+        if (step.action === "arrange" && (await this.#noteNetAdmin(start))) step = this.#nextStep(start, cause);
         if ("arrangement" in step) await this.#apply(start, step);
         if (step.action !== "open") return;
       } catch (error) {
@@ -277,6 +280,17 @@ export class Gateways {
       }
       await this.#finish(start, { inputs: "", stub: undefined });
     });
+  }
+
+  /**
+   * Join only asks that for containers that it closes. Any other has Docker's route, until it is connected to another driver's network.
+   * Reports whether the records have changed.
+   */
+  async #noteNetAdmin({ path, phase, ids, hasNetAdmin }: Start): Promise<boolean> {
+    if (isShut(phase) || hasNetAdmin || !this.hasNetAdmin(path)) return false;
+    // On a full disk, the records only change in memory.
+    await Promise.allSettled(ids.map((id) => this.#update(id, (one) => ({ ...one, hasNetAdmin: true }))));
+    return true;
   }
 
   /** Gathers the facts for `nextAction`. Throws for "fail". */

@@ -54,6 +54,13 @@ export class ReplaceableRoutes {
     });
   }
 
+  /** Frees the default metric for Docker, until the next `keep`. Never rejects. If it fails, Docker reports that to the user. */
+  async makeRoom(path: string): Promise<void> {
+    const routes = this.#routes.get(path);
+    if (routes === undefined) return;
+    await this.#locks.run([exclusive(path)], () => this.#options.kernel.setRouteMetrics(path, yielded(routes))).catch(() => {});
+  }
+
   forget(path: string): void {
     this.#routes.delete(path);
     this.#release(path);
@@ -113,10 +120,7 @@ export class ReplaceableRoutes {
     for (const path of this.#routes.keys()) void this.#yield(path);
   }
 
-  /** Never rejects. If it fails, Docker reports that to the user. */
   async #yield(path: string): Promise<void> {
-    const routes = this.#routes.get(path);
-    if (routes === undefined || !this.#isAboutToJoin(path)) return;
-    await this.#locks.run([exclusive(path)], () => this.#options.kernel.setRouteMetrics(path, yielded(routes))).catch(() => {});
+    if (this.#routes.has(path) && this.#isAboutToJoin(path)) await this.makeRoom(path);
   }
 }
