@@ -163,6 +163,7 @@ export class Gateways {
     return this.#inTurn(path, async () => {
       const endpoint = records.endpoint(id);
       if (endpoint?.held !== undefined) await kernel.renameLink(heldName(endpoint.held), endpoint.held);
+      if (endpoint?.isClosed) await this.#passOnClosing(path);
       if (endpoint === undefined || records.endpointsIn(path).length > 1 || kernel.namespaceInode(path) === null) return;
       this.#replaceable.forget(path);
       const wasShut = isShut(phaseOf(endpoint));
@@ -177,6 +178,12 @@ export class Gateways {
       const droppedGateways = routes.length > 0 ? own : [];
       if (remaining.length > 0) await kernel.arrangeContainer({ namespace: path, names: {}, routes, droppedGateways });
     }).catch(({ message }: Error) => log.debug({ reason: message }, "cannot restore a container's default route"));
+  }
+
+  /** The table outlasts an endpoint that Docker has failed to connect. It goes when the container's other endpoints are arranged again. */
+  async #passOnClosing(path: string): Promise<void> {
+    const open = this.#options.records.endpointsIn(path).filter(([, one]) => !isShut(phaseOf(one)));
+    await Promise.allSettled(open.map(([id]) => this.#update(id, (one) => ({ ...one, isClosed: true }))));
   }
 
   warningsOf({ id, name, namespacePath }: SandboxRecord): Diagnostic[] {
