@@ -49,8 +49,8 @@ interface Work {
   watch: { untilMs: number; seen: string | null; isBusy: boolean } | null;
   /** Settles when no thread waits to close the namespace. */
   closing: Promise<unknown> | null;
-  /** Whether a thread waits to arrange it. */
-  hasThread: boolean;
+  /** Set while a thread waits to arrange it. `isOutdated`: Docker has finished another change meanwhile. */
+  thread: { isOutdated: boolean } | null;
   /** Why it couldn't be arranged, and why some of its ports aren't published. */
   failure: string | null;
   conflict: string | null;
@@ -58,7 +58,7 @@ interface Work {
 
 /** An action, with what it needs. */
 type Step =
-  | { readonly action: "wait" | "open" }
+  | { readonly action: "wait" | "defer" | "open" }
   | {
       readonly action: "publish" | "arrange" | "arrange-later";
       readonly view: SandboxView;
@@ -204,7 +204,7 @@ export class Gateways {
   }
 
   #workOf(path: string): Work {
-    if (!this.#starts.has(path)) this.#starts.set(path, { watch: null, closing: null, hasThread: false, failure: null, conflict: null });
+    if (!this.#starts.has(path)) this.#starts.set(path, { watch: null, closing: null, thread: null, failure: null, conflict: null });
     return this.#starts.get(path)!;
   }
 
@@ -280,6 +280,7 @@ export class Gateways {
       try {
         let step = this.#nextStep(start, cause);
         if (step.action === "arrange" && (await this.#noteNetAdmin(start))) step = this.#nextStep(start, cause);
+        if (step.action === "defer") this.#workOf(path).thread!.isOutdated = true;
         if ("arrangement" in step) await this.#apply(start, step);
         if (step.action !== "open") return;
       } catch (error) {
@@ -305,7 +306,7 @@ export class Gateways {
     const { host, records, kernel, settings } = this.#options;
     const { path } = start;
     const view = containerIn(host, path);
-    const hasThread = this.#starts.get(path)?.hasThread ?? false;
+    const hasThread = Boolean(this.#starts.get(path)?.thread);
     let container: StoredContainer | null = null;
     let unreadable: unknown;
     try {
@@ -327,8 +328,7 @@ export class Gateways {
       inputs: () => (planned().layout === null ? null : planned().inputs),
     });
     if (action === "fail") throw unreadable;
-    if (action === "defer") return { action: "wait" };
-    if (action === "wait" || action === "open") return { action };
+    if (action === "wait" || action === "defer" || action === "open") return { action };
     return { action, view: view!, endpoints: container!.endpoints, arrangement: planned() };
   }
 
@@ -360,7 +360,8 @@ export class Gateways {
   ): void {
     const { path } = start;
     const work = this.#workOf(path);
-    work.hasThread = true;
+    const thread = { isOutdated: false };
+    work.thread = thread;
     const macs = endpoints.flatMap(({ mac }) => mac || []);
     // This waits for Docker, so Docker must not wait for a lease meanwhile.
     this.#replaceable.forget(path);
@@ -370,7 +371,8 @@ export class Gateways {
       .then(() => this.#inTurn(path, () => this.#finish(start, arrangement)))
       .catch(({ message }: Error) => this.#failed(path, message))
       .finally(() => {
-        work.hasThread = false;
+        work.thread = null;
+        if (thread.isOutdated) void this.arrange(path);
       });
   }
 

@@ -102,8 +102,8 @@ export interface Situation {
 /**
  * Only the last four let packets pass.
  *
- *   wait              Docker isn't ready, or the start has ended
- *   defer             leave it to the thread
+ *   wait              Docker isn't ready, a thread is at work, or the start has ended
+ *   defer             look again when the thread has ended, which doesn't know of this change
  *   fail              the phase stays, and `weft status` says why
  *   open              only end the closing: without Docker's files there is nothing to arrange
  *   publish           tell the controller the container's ways and ports. Its routes stay
@@ -116,7 +116,7 @@ export function nextAction(start: Pick<Start, "phase" | "hasStub" | "inputs">, s
   const { phase, hasStub } = start;
   const { cause, progress, hasThread } = situation;
   if (phase === "ended") return "wait";
-  if (hasThread) return "defer";
+  if (hasThread) return cause === "look" ? "wait" : "defer";
   // A stub that is still on docker_gwbridge would carry traffic past the lists.
   if (progress === "unreadable") return cause === "listed" && !hasStub ? "open" : "fail";
   if (progress === "connecting" || progress === "gone" || (progress === "binding" && cause === "look")) return "wait";
