@@ -52,7 +52,7 @@ async function answerTo(dockerd: SimDockerd, version: number, path: string, ids:
     const network = [...disk.networks.values()].find(({ Id, Name }) => Id === id || Name === id);
     const members = network && disk.endpointsOn(network).filter(([, { mac }]) => mac !== "");
     const entries = members?.map(([one, own]) => [
-      own.link ? one.id : `ep-${own.id}`,
+      own.isJoined ? one.id : `ep-${own.id}`,
       { Name: own.name, EndpointID: own.id, IPv4Address: own.address },
     ]);
     return network && { ...networkAnswer(network), Containers: Object.fromEntries(entries!) };

@@ -18,9 +18,11 @@ export interface SimEndpoint {
   readonly name: string;
   address: string;
   mac: string;
-  /** The interface's name on the host. Empty before Join. */
+  /** The interface's name on the host. On Weft's networks, it is empty before Join. */
   link: string;
   gateway?: string | undefined;
+  /** Whether it belongs to the container's sandbox. */
+  isJoined: boolean;
 }
 
 export interface SimContainer extends Spec {
@@ -29,6 +31,9 @@ export interface SimContainer extends Spec {
   /** The id of the container whose namespace it shares, with NET_ADMIN. */
   readonly owner?: string | undefined;
   readonly pinnedMac?: string | undefined;
+  readonly hasNetAdmin?: boolean;
+  /** Whether its program replaces the default route by a tunnel. */
+  readonly isVpn?: boolean;
   /** The network with which it was created. It stays in HostConfig, whatever happens to `networks`. */
   readonly mode: string | undefined;
   /** The networks in its record. */
@@ -42,19 +47,25 @@ export interface SimContainer extends Spec {
   isWanted: boolean;
   sandbox: string;
   endpoints: SimEndpoint[];
+  /** The gateway of the default route that Docker has last set. */
+  gateway?: string | undefined;
   /** What the list shows. Docker only updates it when it saves the container. */
   saved: ReturnType<typeof described> | null;
   lock: Promise<unknown>;
 }
 
+let made = 0;
+export const newId = (): string => (++made).toString(16).padStart(12, "0").padEnd(64, "e");
+
 export const namespaceOf = ({ sandbox }: SimContainer): string => `/run/docker/netns/${sandbox.slice(0, 12)}`;
 export const isStub = ({ network }: SimEndpoint): boolean => network.Name === "docker_gwbridge";
+export const isOfWeft = ({ network }: SimEndpoint): boolean => network.Driver === "weft";
 
 /** The answer of `docker inspect`, which is also config.v2.json. */
 export function described(one: SimContainer) {
   const places = one.networks.map((name) => {
-    const { id = "", network } = one.endpoints.find((endpoint) => endpoint.network.Name === name) ?? {};
-    return [name, { NetworkID: network?.Id ?? "", EndpointID: id, Aliases: [`${one.name}-alias`] }] as const;
+    const { id = "", network, gateway = "" } = one.endpoints.find((endpoint) => endpoint.network.Name === name) ?? {};
+    return [name, { NetworkID: network?.Id ?? "", EndpointID: id, Gateway: gateway, Aliases: [`${one.name}-alias`] }] as const;
   });
   return {
     Id: one.id,
@@ -65,7 +76,7 @@ export function described(one: SimContainer) {
     State: { Status: one.status, Running: one.status === "running", StartedAt: one.startedAt, Error: one.error },
     HostConfig: {
       NetworkMode: one.owner ? `container:${one.owner}` : one.mode,
-      CapAdd: one.owner ? ["NET_ADMIN"] : null,
+      CapAdd: one.owner || one.hasNetAdmin ? ["NET_ADMIN"] : null,
       Privileged: false,
       PidMode: "",
       RestartPolicy: { Name: "unless-stopped" },
@@ -85,6 +96,8 @@ export class SimDisk implements Root {
   readonly networks = new Map<string, SimNetwork>();
   readonly all = new Map<string, SimContainer>();
   isReadable = true;
+  /** Called after each write to the network store. */
+  changed: () => void = () => {};
   readonly #records = new Map<string, Buffer>();
   #revision = 0n;
 
@@ -94,6 +107,7 @@ export class SimDisk implements Root {
     if (record === null) this.#records.delete(path);
     else this.#records.set(path, Buffer.from(`${"\0".repeat(8)}${JSON.stringify(record)}`));
     this.#revision++;
+    this.changed();
   }
 
   addNetwork(network: SimNetwork, prefixLength = 24): void {
@@ -103,11 +117,16 @@ export class SimDisk implements Root {
     this.write(`network/${id}`, { id, name, networkType, ipamV4Info });
   }
 
-  saveEndpoint({ sandbox, port }: SimContainer, { id, name, network, address, mac, link, gateway }: SimEndpoint): void {
+  saveSandbox({ sandbox, id, endpoints }: SimContainer): void {
+    const Eps = endpoints.flatMap((one) => (one.isJoined ? { Eid: one.id } : []));
+    this.write(`sandbox/${sandbox}`, { ID: sandbox, Cid: id, Eps });
+  }
+
+  saveEndpoint({ sandbox, port }: SimContainer, { id, name, network, address, mac, link, gateway, isJoined }: SimEndpoint): void {
     this.write(`endpoint/${network.Id}/${id}`, {
       id,
       name,
-      sandbox: link === "" ? "" : sandbox,
+      sandbox: isJoined ? sandbox : "",
       generic: { "com.docker.network.portmap": port ? [{}] : [] },
       ep_iface: { addr: address, mac, srcName: link },
       joinInfo: { gw: gateway },

@@ -1,14 +1,12 @@
 // A simulated dockerd: what it does to start and stop containers, in the order of each version, with seeded delays. The order of its calls
-// is that of the recordings in test/fixtures/dockerd. That of its writes follows libnetwork's sbJoin and setupDefaultGW.
+// is that of the recordings in test/fixtures/dockerd. libnetwork.ts has the steps for each endpoint.
 import type { DockerEvent } from "../../../src/docker/mirror/api.ts";
 import type { Random } from "../random.ts";
 import type { SimTime } from "../sim/sim-time.ts";
-import { described, isStub, namespaceOf, type SimContainer, SimDisk, type SimEndpoint } from "./disk.ts";
+import { described, isStub, namespaceOf, newId, type SimContainer, SimDisk } from "./disk.ts";
 import type { SimKernel } from "./kernel.ts";
+import { type Answer, SimLibnetwork } from "./libnetwork.ts";
 import type { Spec } from "./recorded-steps.ts";
-
-// biome-ignore lint/suspicious/noExplicitAny: Docker reads the plugin's answers as JSON
-export type Answer = any;
 
 export interface Surroundings {
   readonly version: number;
@@ -17,28 +15,28 @@ export interface Surroundings {
   readonly kernel: SimKernel;
   /** Sends a request to the plugin. Rejects with Docker's text. */
   call(method: string, message: object): Promise<Answer>;
-  started(container: SimContainer): void;
+  started(container: SimContainer, sinceMs: number): void;
   failed(container: SimContainer, sinceMs: number): void;
 }
 
 export const never = <T>(): Promise<T> => new Promise<T>(() => {});
 export const dateAt = (ms: number): string => new Date(Date.UTC(2999, 0) + ms).toISOString();
 const BRIDGE = "docker_gwbridge";
-/** It has a /29. */
-const BRIDGE_SIZE = 5;
+/** A network with Docker's own driver. Docker prefers it to "front" for the default route, but not to Weft's others. */
+export const DOCKERS = "docks";
 
-let made = 0;
-const newId = (): string => (++made).toString(16).padStart(12, "0").padEnd(64, "e");
+let lastPid = 0;
 
 export function newDisk(): SimDisk {
   const disk = new SimDisk();
   disk.addNetwork({ Id: newId(), Name: "none", Driver: "null", prefix: "0.0.0." });
+  disk.addNetwork({ Id: newId(), Name: DOCKERS, Driver: "bridge", prefix: "172.21.0." });
   return disk;
 }
 
 /** One run of dockerd. After its end, none of its promises settles. */
 export class SimDockerd {
-  readonly pid = ++made;
+  readonly pid = ++lastPid;
   readonly disk: SimDisk;
   readonly events: DockerEvent[] = [];
   /** Called with each event, and with null when it has ended. */
@@ -49,10 +47,25 @@ export class SimDockerd {
   /** How long it takes for the next container's ports. */
   portsMs = 0;
   readonly #world: Surroundings;
+  readonly #libnetwork: SimLibnetwork;
   #isCreatingBridge = false;
 
   constructor(world: Surroundings, disk: SimDisk) {
     [this.#world, this.disk] = [world, disk];
+    disk.changed = () => world.kernel.files.storeChanged();
+    this.#libnetwork = new SimLibnetwork({
+      version: world.version,
+      kernel: world.kernel,
+      disk,
+      call: (method, message) => this.#call(method, message),
+      step: (ms) => this.step(ms),
+      stepForPorts: () => {
+        const binding = this.step(this.portsMs || undefined);
+        this.portsMs = 0;
+        return binding;
+      },
+      createGatewayBridge: () => this.createBridge(false),
+    });
     this.restored = this.#restore();
   }
 
@@ -92,11 +105,11 @@ export class SimDockerd {
     return result;
   }
 
-  async createNetwork(Name: string, isClaimed = false): Promise<void> {
+  async createNetwork(Name: string, isClaimed = false, options: Readonly<Record<string, string>> = {}): Promise<void> {
     const [Id, prefix] = [newId(), `172.20.${Name.length}.`];
     const pool = isClaimed ? await this.#call("IpamDriver.RequestPool", { AddressSpace: "weft" }) : undefined;
     const IPv4Data = [{ Pool: pool?.Pool ?? `${prefix}0/24`, Gateway: pool?.Data["com.docker.network.gateway"] ?? `${prefix}1/24` }];
-    const Options = { "com.docker.network.generic": isClaimed ? {} : { "weft.driver": "bridge" } };
+    const Options = { "com.docker.network.generic": isClaimed ? {} : { "weft.driver": "bridge", ...options } };
     await this.#call("NetworkDriver.CreateNetwork", { NetworkID: Id, Options, IPv4Data });
     this.disk.addNetwork({ Id, Name, Driver: "weft", prefix, pool: pool?.PoolID });
     this.#tell("network", "create", Id, {});
@@ -120,7 +133,7 @@ export class SimDockerd {
     if (isByApi) this.#tell("network", "create", Id, {});
   }
 
-  async create(spec: Spec & Pick<SimContainer, "owner" | "pinnedMac">): Promise<SimContainer> {
+  async create(spec: Spec & Pick<SimContainer, "owner" | "pinnedMac" | "hasNetAdmin" | "isVpn">): Promise<SimContainer> {
     const identity = { id: newId(), createdAt: dateAt(this.#world.time.nowMs) };
     const unstarted = { startedAt: "", error: "", isWanted: false, sandbox: "", endpoints: [], saved: null, lock: Promise.resolve() };
     const container: SimContainer = { ...spec, ...identity, ...unstarted, mode: spec.networks[0], lost: [], status: "created" };
@@ -143,8 +156,40 @@ export class SimDockerd {
         throw error;
       }
       Object.assign(one, { status: "running", error: "", isWanted: true, startedAt: dateAt(this.#world.time.nowMs) });
-      this.#world.started(one);
+      this.#world.started(one, sinceMs);
       this.#save(one, "start");
+    });
+  }
+
+  /** `docker network connect`, for a running container. */
+  connect(one: SimContainer, name: string): Promise<void> {
+    return this.locked(one, async () => {
+      if (one.status !== "running" || one.networks.includes(name)) return;
+      try {
+        await this.#libnetwork.askForPorts(one);
+        await this.#connect(one, name);
+      } catch (error) {
+        const endpoint = one.endpoints.find(({ network }) => network.Name === name);
+        if (endpoint !== undefined) await this.#libnetwork.leave(one, endpoint);
+        throw error;
+      }
+      this.#save(one);
+    });
+  }
+
+  /** `docker network disconnect`, for a running container that has another network. */
+  disconnect(one: SimContainer, name: string): Promise<void> {
+    return this.locked(one, async () => {
+      const endpoint = one.endpoints.find(({ network }) => network.Name === name);
+      if (one.status !== "running" || endpoint === undefined || one.networks.length < 2) return;
+      try {
+        await this.#libnetwork.leave(one, endpoint);
+        await this.#libnetwork.askForPorts(one);
+      } finally {
+        one.networks = one.networks.filter((other) => other !== name);
+        this.#save(one);
+        this.#tell("network", "disconnect", endpoint.network.Id, { container: one.id });
+      }
     });
   }
 
@@ -162,124 +207,50 @@ export class SimDockerd {
   async #connectAll(one: SimContainer): Promise<void> {
     const { version, kernel } = this.#world;
     one.sandbox = newId();
-    this.disk.write(`sandbox/${one.sandbox}`, { ID: one.sandbox, Cid: one.id });
+    one.gateway = undefined;
+    this.disk.saveSandbox(one);
     if (version >= 28) kernel.namespaces.addForeign(namespaceOf(one));
     for (const name of one.networks) {
-      await this.#askForPorts(one);
+      await this.#libnetwork.askForPorts(one);
       await this.#connect(one, name);
-      await this.#askForPorts(one);
     }
     if (version < 28) {
-      await this.#askForPorts(one);
+      await this.#libnetwork.askForPorts(one);
       await this.step(50);
       kernel.namespaces.addForeign(namespaceOf(one));
       kernel.wake();
-      for (const endpoint of one.endpoints) this.#move(one, endpoint);
-      kernel.wake();
+      for (const endpoint of one.endpoints) await this.#libnetwork.populate(one, endpoint);
     }
     await this.step();
-  }
-
-  /** Up to version 27, the stub answers for all endpoints. */
-  async #askForPorts({ endpoints }: SimContainer): Promise<void> {
-    if (this.#world.version < 28 && endpoints.some(isStub)) return;
-    for (const one of endpoints) if (!isStub(one)) await this.#about(one, "EndpointOperInfo").catch(() => {});
-  }
-
-  #newEndpoint(one: SimContainer, networkName: string, name: string): SimEndpoint {
-    const network = this.disk.networks.get(networkName)!;
-    const taken = this.disk.endpointsOn(network).map(([, { address }]) => address);
-    if (networkName === BRIDGE && taken.length >= BRIDGE_SIZE) throw new Error(`${BRIDGE} has no address left`);
-    let last = 2;
-    while (taken.includes(`${network.prefix}${last}/24`)) last++;
-    const endpoint = { id: newId(), network, name, address: network.pool ? "" : `${network.prefix}${last}/24`, mac: "", link: "" };
-    one.endpoints.push(endpoint);
-    return endpoint;
+    // Its FinishConfig, once the runtime has applied the sysctls.
+    if (version === 26) await this.#libnetwork.writeHosts(one);
   }
 
   async #connect(one: SimContainer, name: string): Promise<void> {
-    const { version } = this.#world;
-    const endpoint = this.#newEndpoint(one, name, one.name);
-    const { pool: PoolID, Id } = endpoint.network;
-    const named = version >= 29 ? { "com.docker.network.endpoint.name": one.name } : {};
-    if (PoolID) endpoint.address = (await this.#call("IpamDriver.RequestAddress", { PoolID, Options: named })).Address;
-    const MacAddress = name === one.mode ? one.pinnedMac : undefined;
-    const { Interface } = await this.#about(endpoint, "CreateEndpoint", { Interface: { Address: endpoint.address, MacAddress } });
-    endpoint.mac = MacAddress ?? Interface.MacAddress;
-    this.disk.saveEndpoint(one, endpoint);
+    const endpoint = await this.#libnetwork.createEndpoint(one, name);
     try {
-      await this.#join(one, endpoint);
+      await this.#libnetwork.join(one, endpoint);
     } catch (error) {
       // Docker 29 also rolls back what the container had before (connectToNetwork), so its next start succeeds without that network.
-      if (version >= 29) {
+      if (this.#world.version >= 29 && one.networks.includes(name)) {
         one.networks = one.networks.filter((other) => other !== name);
         one.lost.push(name);
       }
       throw error;
     }
-    this.#tell("network", "connect", Id, { container: one.id });
+    if (!one.networks.includes(name)) one.networks = [...one.networks, name];
+    await this.#libnetwork.askForPorts(one);
+    this.#tell("network", "connect", endpoint.network.Id, { container: one.id });
   }
 
-  async #join(one: SimContainer, endpoint: SimEndpoint): Promise<void> {
-    const { version } = this.#world;
-    const ports = one.port ? [{ Proto: 6, Port: 80, HostPort: one.port }] : [];
-    const Options = { "com.docker.network.portmap": ports };
-    const { InterfaceName, Gateway } = await this.#about(endpoint, "Join", { SandboxKey: namespaceOf(one), Options });
-    [endpoint.link, endpoint.gateway] = [InterfaceName.SrcName, Gateway];
-    if (version >= 28) this.#move(one, endpoint);
-    this.disk.saveEndpoint(one, endpoint);
-    const exit = one.endpoints.find(({ gateway }) => gateway);
-    if (exit === undefined) await this.#addStub(one, ports);
-    else if (exit === endpoint) await this.#about(endpoint, "ProgramExternalConnectivity", { Options });
-  }
-
-  async #addStub(one: SimContainer, ports: readonly object[]): Promise<void> {
-    if (!this.disk.networks.has(BRIDGE)) await this.createBridge(false);
-    const stub = this.#newEndpoint(one, BRIDGE, `gateway_${one.sandbox.slice(0, 12)}`);
-    stub.mac = `06${stub.id.slice(2, 12).replace(/../g, ":$&")}`;
-    [stub.link, stub.gateway] = [`veth${stub.id.slice(5, 12)}`, "172.19.0.1"];
-    this.#world.kernel.addStub(stub.link, stub.mac);
-    if (this.#world.version >= 28) this.#move(one, stub);
-    this.disk.saveEndpoint(one, stub);
-    const binding = this.step(this.portsMs || undefined);
-    this.portsMs = 0;
-    await binding;
-    if (this.#world.kernel.programs.has(`tcp ${one.port}`)) throw new Error(`failed to bind host port ${one.port}: address already in use`);
-    this.disk.write(`bridge-endpoint/${stub.id}`, { id: stub.id, PortMapping: ports.map((port) => ({ ...port, HostIP: "0.0.0.0" })) });
-  }
-
-  #move(one: SimContainer, endpoint: SimEndpoint): void {
-    const { namespaces } = this.#world.kernel;
-    if (!namespaces.hasHostLink(endpoint.link)) throw new Error(`failed to get link by name "${endpoint.link}"`);
-    namespaces.moveHostLink(endpoint.link, namespaceOf(one), `eth${one.endpoints.indexOf(endpoint)}`, endpoint.mac);
-  }
-
-  /** Docker goes on if the plugin fails. */
   async #cleanUp(one: SimContainer, action?: string): Promise<void> {
-    const { namespaces } = this.#world.kernel;
-    const exit = one.endpoints.find(({ gateway }) => gateway);
-    for (const endpoint of [...one.endpoints]) {
-      const { id, link, mac, address: Address, network } = endpoint;
-      const methods = [
-        endpoint === exit && "RevokeExternalConnectivity",
-        (link || (mac && this.#world.version >= 29)) && "Leave",
-        mac && "DeleteEndpoint",
-      ];
-      if (isStub(endpoint)) namespaces.deleteLink(null, link);
-      else for (const method of methods) if (method) await this.#about(endpoint, method).catch(() => {});
-      if (network.pool && Address) await this.#call("IpamDriver.ReleaseAddress", { PoolID: network.pool, Address }).catch(() => {});
-      one.endpoints = one.endpoints.filter((other) => other !== endpoint);
-      for (const key of [`endpoint/${network.Id}/${id}`, `bridge-endpoint/${id}`]) this.disk.write(key, null);
-      if (!isStub(endpoint)) this.#tell("network", "disconnect", network.Id, { container: one.id });
-    }
-    await namespaces.delete(namespaceOf(one));
+    await this.#libnetwork.removeAll(one, (endpoint) => {
+      if (!isStub(endpoint)) this.#tell("network", "disconnect", endpoint.network.Id, { container: one.id });
+    });
+    await this.#world.kernel.namespaces.delete(namespaceOf(one));
     this.disk.write(`sandbox/${one.sandbox}`, null);
     if (one.status === "running") one.status = "exited";
     this.#save(one, action);
-  }
-
-  #about({ id, network }: SimEndpoint, method: string, more: object = {}): Promise<Answer> {
-    return this.#call(`NetworkDriver.${method}`, { NetworkID: network.Id, EndpointID: id, ...more });
   }
 
   #call(method: string, message: object): Promise<Answer> {

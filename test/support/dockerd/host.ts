@@ -11,14 +11,14 @@ import { DEFAULT_SETTINGS } from "../../../src/docker/mirror/settings.ts";
 import { DockerPlugin } from "../../../src/docker/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../fakes/controller.ts";
-import { MemoryNat } from "../fakes/memory-nat.ts";
 import { type Random, random } from "../random.ts";
 import { SimProcess, SimStore } from "../sim/sim-process.ts";
 import { SimTime } from "../sim/sim-time.ts";
 import { serve } from "./api.ts";
 import type { SimDisk } from "./disk.ts";
-import { type Answer, dateAt, newDisk, SimDockerd, type Surroundings } from "./engine.ts";
+import { dateAt, newDisk, SimDockerd, type Surroundings } from "./engine.ts";
 import { SimKernel } from "./kernel.ts";
+import type { Answer } from "./libnetwork.ts";
 
 const log = pino({ level: "silent" });
 const PLUGIN = "/run/docker/plugins/weft.sock";
@@ -29,7 +29,7 @@ export class SimHost implements Surroundings {
   readonly version: number;
   readonly time = new SimTime();
   readonly dice: Random;
-  readonly kernel = new SimKernel();
+  readonly kernel: SimKernel;
   /** What mustn't have happened. */
   readonly faults: string[] = [];
   /** The requests that the plugin has got, as in the recordings. */
@@ -48,6 +48,7 @@ export class SimHost implements Surroundings {
 
   constructor(version: number, seed: number) {
     [this.version, this.dice] = [version, random(seed)];
+    this.kernel = new SimKernel(this.time, this.dice);
   }
 
   /** Starts both daemons, and runs `work` on the virtual clock. */
@@ -70,6 +71,16 @@ export class SimHost implements Surroundings {
       systemTimers.after = after;
       Reflect.deleteProperty(performance, "now");
     }
+  }
+
+  /** The share of the running daemon's commits that take up to two seconds. */
+  set stalls(share: number) {
+    this.#store!.stalls = share;
+  }
+
+  /** When the last commit ended or will end that the disk has stalled. */
+  get stalledUntilMs(): number {
+    return this.#store!.stalledUntilMs;
   }
 
   startDocker(disk: SimDisk): void {
@@ -95,12 +106,12 @@ export class SimHost implements Surroundings {
       clusterPort: 7946,
       log,
       listen,
-      kernel: kernel.callsOf(process, time),
+      kernel: kernel.callsOf(process),
     });
     const { riskOf } = containerRights({ datapath: {} } as Config, undefined, docker.capabilities, plugin);
     const options = {
       clock: { nowIso: () => dateAt(time.nowMs) },
-      nat: Object.assign(new MemoryNat(), { programs: kernel.programs }),
+      nat: kernel.natOf(process),
       egress: true,
       rights: { ...rightsOf({}), riskOf },
     };

@@ -1,20 +1,41 @@
 // Random things that users and failures do to a simulated host, and what must hold whatever they are.
 import { expect } from "vitest";
 import { sentences } from "../diagnostics.ts";
-import { namespaceOf, type SimContainer } from "./disk.ts";
-import { newDisk } from "./engine.ts";
-import type { SimHost } from "./host.ts";
+import { isOfWeft, namespaceOf, type SimContainer } from "./disk.ts";
+import { DOCKERS, newDisk } from "./engine.ts";
+import { SimHost } from "./host.ts";
 import { NETWORKS } from "./recorded-steps.ts";
+import { Traffic } from "./traffic.ts";
 
+export const VERSIONS = [20, 26, 28, 29];
+/** A network with `weft.gateway`, whose ports Weft binds. Docker prefers it to all others for the default route. */
+const GATEWAY = "a-gate";
+const STEPS = 6;
 const LIST = "203.0.113.7:443";
 /** Two of Weft's searches, and a start. */
 const QUIET_MS = 140_000;
 const ignore = (): void => {};
 
-export class Story {
+/** "routes": the few containers mostly have NET_ADMIN, and users keep changing their networks. */
+type Focus = "starts" | "routes";
+
+/** Runs the story of this seed, which also chooses Docker's version. A failure lists its steps. */
+export async function tell(seed: number, focus: Focus): Promise<void> {
+  const host = new SimHost(VERSIONS[seed % VERSIONS.length]!, seed);
+  const story = new Story(host);
+  await host
+    .during(() => story.run(focus))
+    .catch((error: Error) => {
+      error.message += `\nDocker ${host.version}: ${story.steps.join(" | ")}`;
+      throw error;
+    });
+}
+
+class Story {
   /** For the message of a failure. */
   readonly steps: string[] = [];
   readonly #host: SimHost;
+  readonly #traffic: Traffic;
   /** Until when a start may fail. */
   #troubledMs = -1;
   #count = 0;
@@ -29,7 +50,9 @@ export class Story {
 
   constructor(host: SimHost) {
     this.#host = host;
-    host.started = (one) => {
+    this.#traffic = new Traffic(host, (sinceMs) => sinceMs > Math.max(this.#troubledMs, host.stalledUntilMs, host.kernel.stalledUntilMs));
+    host.started = (one, sinceMs) => {
+      this.#traffic.started(one, sinceMs);
       this.#blocked.delete(one);
       this.#checkConfined(one);
     };
@@ -51,14 +74,20 @@ export class Story {
     return this.#host.weft.controller.networks.list().flatMap(({ id, name }) => (name.startsWith("docker-") ? id : []));
   }
 
-  async run(length: number): Promise<void> {
-    const { dice, time, dockerd } = this.#host;
+  async run(focus: Focus): Promise<void> {
+    const { dice, time, dockerd, kernel } = this.#host;
+    const commands = focus === "routes" ? this.#changes : { ...this.#commands, ...this.#changes };
+    kernel.files.lagMs = dice.pick([0, 2, 100, 300]);
     dockerd.disk.isReadable = dice.chance(0.9);
     this.#host.lostEvents = dice.pick([0, 0, 0, 0.2]);
+    this.steps.push(`news takes ${kernel.files.lagMs} ms${dockerd.disk.isReadable ? "" : ", files are unreadable"}`);
+    if (focus === "routes" && dice.chance(0.3)) this.#host.stalls = 0.15;
+    if (dice.chance(0.3)) kernel.stalls = 0.3;
     for (const name of NETWORKS) await dockerd.createNetwork(name, name === "claimed");
+    await dockerd.createNetwork(GATEWAY, false, { "weft.gateway": "true" });
     this.#networks = this.#ownNetworks;
-    for (let step = 0; step < length; step++) {
-      const [name, act] = dice.pick(Object.entries(step > 1 && dice.chance(0.3) ? this.#failures : this.#commands));
+    for (let step = 0; step < STEPS; step++) {
+      const [name, act] = dice.pick(Object.entries(step > 1 && dice.chance(0.3) ? this.#failures : commands));
       this.steps.push(`${time.nowMs} ${name}`);
       await act();
       await time.sleep(dice.pick([0, 10, 50, 150, 400, 3000]));
@@ -70,11 +99,11 @@ export class Story {
     await this.#checkRemoval();
   }
 
-  #add(port = this.#host.dice.chance(0.5)): Promise<SimContainer> {
+  #add(port = this.#host.dice.chance(0.5), rights: Pick<SimContainer, "hasNetAdmin" | "isVpn"> = {}): Promise<SimContainer> {
     const { dice, dockerd } = this.#host;
-    const networks = dice.pick([["front"], ["front"], ["back"], ["claimed"], ["front", "back"]]);
+    const networks = dice.pick([["front"], ["front"], ["back"], ["claimed"], ["front", "back"], [GATEWAY]]);
     const labels = dice.chance(0.07) ? { "weft.egres": LIST } : dice.chance(0.5) ? { "weft.egress": LIST } : {};
-    return dockerd.create({ name: `c${++this.#count}x`, networks, labels, ...(port && { port: 8000 + this.#count }) });
+    return dockerd.create({ name: `c${++this.#count}x`, networks, labels, ...rights, ...(port && { port: 8000 + this.#count }) });
   }
 
   /** Doesn't wait for the work. */
@@ -108,6 +137,40 @@ export class Story {
       void this.#start(owner);
     },
   };
+
+  readonly #changes = {
+    "run and connect": async () => {
+      const { dice, time } = this.#host;
+      const rights = dice.pick([{}, { hasNetAdmin: true }, { hasNetAdmin: true }, { hasNetAdmin: true, isVpn: true }]);
+      const one = await this.#add(dice.chance(0.8), rights);
+      this.steps.push(`${one.name} ${JSON.stringify([rights, one.networks, one.port])}`);
+      await this.#start(one);
+      if (dice.chance(0.3)) return;
+      // As a script does, or a panel that connects its proxy.
+      await time.sleep(dice.pick([20, 50]));
+      void this.#change("connect", one, DOCKERS);
+    },
+    connect: () => this.#withAny((one) => this.#change("connect", one, this.#host.dice.pick([DOCKERS, DOCKERS, GATEWAY, ...NETWORKS]))),
+    disconnect: () => this.#withAny((one) => this.#change("disconnect", one, this.#host.dice.pick(one.networks))),
+  };
+
+  /** What Docker's bridge would allow must succeed. */
+  async #change(verb: "connect" | "disconnect", one: SimContainer, network: string): Promise<void> {
+    const { dockerd, time, kernel, version, faults } = this.#host;
+    const sinceMs = time.nowMs;
+    this.steps.push(`${sinceMs} ${verb} ${one.name} ${network}`);
+    // It will start with a veth of Docker's, so one of Weft's adds no risk.
+    if (network === DOCKERS) this.#risky.delete(one.id);
+    await dockerd[verb](one, network).catch(({ message }: Error) => {
+      this.steps.push(`${time.nowMs} that fails: ${message.slice(0, 70)}`);
+      if (sinceMs <= this.#troubledMs || dockerd.state !== "running") return;
+      // Docker 29 sets the route before it writes the hosts file, so nothing makes it wait for a busy daemon.
+      const isTooLate = version >= 29 && kernel.files.lagMs > 10;
+      // Docker's bridge has the same limit. Weft only lifts it for containers whose routes it has set.
+      const hasDockersRoute = this.#traffic.hasTunnel(one) && !this.#traffic.beganWithStub(one);
+      if (!((isTooLate || hasDockersRoute) && message.endsWith("file exists"))) faults.push(`${verb} failed for ${one.name}: ${message}`);
+    });
+  }
 
   async #troubled(work: () => Promise<unknown>): Promise<void> {
     this.#troubledMs = Number.POSITIVE_INFINITY;
@@ -170,34 +233,48 @@ export class Story {
 
   /** No traffic passes a container's list, and no program with NET_ADMIN gets a veth from Weft. */
   #checkConfined(one: SimContainer): void {
-    const { kernel, weft, faults } = this.#host;
+    const { weft, faults } = this.#host;
     const ports = weft.datapath.taps.filter((port) => one.endpoints.some(({ link }) => link === (port.movedFrom ?? port.interfaceName)));
     const isRisky = (this.#risky.get(one.id) ?? one.sandbox) !== one.sandbox;
     if (isRisky && ports.some(({ veth }) => veth)) faults.push(`the sidecar of ${one.name} has a veth`);
-    if (Object.keys(one.labels ?? {}).length === 0 || kernel.closed.has(namespaceOf(one))) return;
-    if (one.endpoints.some(({ mac }) => kernel.plugged.has(mac))) faults.push(`${one.name} is open on docker_gwbridge`);
-    if (ports.some(({ id }) => !weft.datapath.isLimited(id))) faults.push(`${one.name} is open without its list`);
+    this.#traffic.checkConfined(one);
   }
 
   /** Each container works, or is named with a reason that holds. Nothing that Docker has was deleted. */
   #checkSettled(): void {
-    const { weft, kernel, faults } = this.#host;
+    const { weft, kernel, faults, dockerd } = this.#host;
     expect(faults).toEqual([]);
+    expect(kernel.files.broken, "files for which Docker waited in vain").toEqual([]);
     const errors = sentences(weft.controller.warnings().filter(({ severity }) => severity === "error")).join("\n");
     for (const one of this.#containers) {
       // Docker itself no longer knows what such a container should have.
       if (one.lost.length > 0 || this.#blocked.has(one)) continue;
+      // Without Docker's files, Weft can't confine a container on Docker's bridge. It keeps the container closed, or warns.
+      if (
+        !dockerd.disk.isReadable &&
+        one.status === "running" &&
+        one.networks.includes(DOCKERS) &&
+        Object.keys(one.labels ?? {}).length > 0
+      ) {
+        expect(sentences(weft.controller.warnings()).join("\n")).toContain(one.name);
+        continue;
+      }
       const isHopeless = Boolean(one.labels?.["weft.egres"] || (one.pinnedMac && one.error));
-      if (one.error !== "" || (isHopeless && one.status === "running")) expect(errors).toContain(one.name);
+      const isIdle = !one.endpoints.some(isOfWeft) && Object.keys(one.labels ?? {}).length > 0;
+      if (one.error !== "" || ((isHopeless || isIdle) && one.status === "running")) expect(errors).toContain(one.name);
       else expect(errors).not.toContain(one.name);
       if (one.isWanted && !isHopeless && !this.#hasCrashed) expect(one.status, `${one.name}: ${one.error}`).toBe("running");
       if (one.status !== "running" || isHopeless) continue;
+      expect(this.#traffic.problems(one), one.name).toEqual([]);
+      const own = one.endpoints.filter(isOfWeft);
+      if (own.length === 0) continue;
       const { sandbox, endpoints } = weft.controller.sandboxes.inspect(one.name);
       const named = endpoints.filter(({ endpoint }) => endpoint.guest?.isMoved && endpoint.aliases.includes(`${one.name}-alias`));
-      expect(
-        [sandbox.namespacePath, kernel.closed.has(namespaceOf(one)), named.length, sandbox.egress?.join(), sandbox.ports[0]?.hostPort],
-        one.name,
-      ).toEqual([namespaceOf(one), false, one.networks.length, one.labels?.["weft.egress"], one.port]);
+      expect([sandbox.namespacePath, named.length, sandbox.egress?.join()], one.name).toEqual([
+        namespaceOf(one),
+        own.length,
+        one.labels?.["weft.egress"],
+      ]);
     }
     if (this.#networks !== null) expect(this.#ownNetworks).toEqual(this.#networks);
   }
@@ -205,15 +282,17 @@ export class Story {
   async #checkRemoval(): Promise<void> {
     const { dockerd, time, weft, kernel } = this.#host;
     await Promise.all(Array.from(dockerd.disk.all.values(), (one) => dockerd.stop(one, "destroy")));
-    for (const name of NETWORKS) await dockerd.removeNetwork(name);
+    for (const name of [...NETWORKS, GATEWAY]) await dockerd.removeNetwork(name);
     // Allowlists and the kind of a project's network stay on purpose. So do the labels of containers that the other installation may have.
     const kept = this.#networks === null ? "engine|kind|lists|given" : "engine|kind|lists";
     const pattern = new RegExp(`^(docker/(?!${kept})|sandbox|endpoint|network|ipam)`);
     const left = async (): Promise<string[]> => (await weft.store.list("")).flatMap(({ key }) => (pattern.test(key) ? key : []));
-    const isClean = async (): Promise<boolean> => (await left()).length + weft.controller.warnings().length === 0;
+    const isClean = async (): Promise<boolean> =>
+      (await left()).length + weft.controller.warnings().length + kernel.files.opened.length === 0;
     for (const endMs = time.nowMs + QUIET_MS; time.nowMs < endMs && !(await isClean()); ) await time.sleep(20_000);
     expect(await left()).toEqual([]);
     expect([...kernel.namespaces.at(null).links.keys()]).toEqual(["lo", "eth0"]);
     expect(sentences(weft.controller.warnings())).toEqual([]);
+    expect(kernel.files.opened).toEqual([]);
   }
 }

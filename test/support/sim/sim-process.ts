@@ -39,6 +39,8 @@ export class SimStore extends MemoryStore {
   isFull: () => boolean = () => false;
   /** The share of commits that take up to two seconds. */
   stalls = 0.01;
+  /** When the last of those ended, or will end. */
+  stalledUntilMs = -1;
 
   constructor(process: SimProcess, time: SimTime, random: Random, directory: MemoryStore | null) {
     super(directory);
@@ -51,6 +53,7 @@ export class SimStore extends MemoryStore {
     const latencyMs = this.#random.chance(this.stalls) ? this.#random.below(2000) : this.#random.below(4);
     // One commit at a time, as on a disk.
     this.#lastMs = Math.max(this.#lastMs, this.#time.nowMs + latencyMs);
+    if (latencyMs >= 4) this.stalledUntilMs = this.#lastMs;
     await this.#time.sleep(this.#lastMs - this.#time.nowMs);
     if (!this.#process.survives()) return await never();
     if ((transaction.puts?.length ?? 0) > 0 && this.isFull()) throw new Error("no space left on device");
