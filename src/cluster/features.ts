@@ -66,6 +66,7 @@ const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
 const SNOOPING = "weft.multicast.snooping";
+const PORTS_MASQUERADE = "weft.ports.masquerade";
 
 /** `value` may be of another version, so any field may be missing. */
 const networkIf =
@@ -195,6 +196,7 @@ export const FEATURES: readonly Feature[] = [
     ...{ name: "snooping", what: `networks with option ${SNOOPING}` },
     userIn: networksWith(SNOOPING),
   },
+  { name: "ports-masquerade", what: `networks with option ${PORTS_MASQUERADE}`, userIn: networksWith(PORTS_MASQUERADE) },
   {
     ...{ name: PUBLIC, what: "managers in another private network than the first one" },
     userIn: (key, value) => {

@@ -132,6 +132,8 @@ export interface LinkPair {
 export interface Translation extends NatNetwork {
   /** The host address for published ports that specify none; null: all addresses. */
   readonly hostBindingIpv4: AddressText | null;
+  /** Whether the network has the option `weft.ports.masquerade`. */
+  readonly masqueradesClients?: boolean;
 }
 
 /** An interface in the daemon's own namespace. */

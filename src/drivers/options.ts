@@ -171,6 +171,9 @@ export const COMMON_OPTIONS = {
   snooping: flag("weft.multicast.snooping", true),
 } as const;
 
+/** Of bridges and overlays: whether published ports see clients from the host's other networks as the gateway, as on Docker's bridge. */
+export const PORTS_MASQUERADE = flag("weft.ports.masquerade", false);
+
 /** The part of a join that follows from the common options alone. */
 export const joinOptions = (
   options: Pick<OptionValues<typeof COMMON_OPTIONS>, "interfacePrefix" | "announcements" | "announcementIntervalMs">,

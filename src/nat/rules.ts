@@ -33,7 +33,7 @@ import { proxyChains, proxySets } from "./docker-proxy.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
 import { guestChains, guestSets } from "./guests.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
-import { besideRules, isolationChains, otherNetworkSets } from "./other-networks.ts";
+import { besideRules, isolationChains, masqueradeRules, otherNetworkSets } from "./other-networks.ts";
 import { parentRules, stationChains, stationSets } from "./parents.ts";
 import { secondPortChains, secondPortSets } from "./second-port.ts";
 import { detourRules, standInMaps, standInRules } from "./stand-ins.ts";
@@ -505,6 +505,7 @@ function sourceChains(plan: NatPlan, linux: number): string[] {
         "ct status dnat ip saddr . oifname @hairpin4 masquerade",
         "ct status dnat ip6 saddr . oifname @hairpin6 masquerade",
         ...(linux < INPUT_AT_POSTROUTING ? [] : besideRules(plan)),
+        ...masqueradeRules(plan, linux >= INPUT_AT_POSTROUTING),
         ...ifLeaving("outward"),
       ],
       "type nat hook postrouting priority 100",

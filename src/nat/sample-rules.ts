@@ -28,6 +28,7 @@ export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
   relays: [],
   dockerGateways: [interfaceName],
   beside: [{ interfaceName, address }],
+  masqueraded: [address],
   dockerBridges: ["docker0"],
   confined: [{ interfaceName: "veth0", addresses: ["172.17.0.2/16", "fd00::2/64"] }],
   dockerSources: [{ interfaceName, address }],

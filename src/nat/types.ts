@@ -175,6 +175,8 @@ export interface NatPlan {
   readonly dockerGateways?: readonly string[];
   /** The targets of Docker's ports, each with the interface of another network that its container is on. Absent: there are none. */
   readonly beside?: readonly SandboxAddress[];
+  /** The targets of published ports that see clients from this host's other networks as their gateway. Absent: there are none. */
+  readonly masqueraded?: readonly string[];
   /** The bridges of Docker up to version 27. Absent: there are none. */
   readonly dockerBridges?: readonly string[];
   /** Set if firewalld rejects translated connections that it doesn't know (strict-ports.ts). */

@@ -50,3 +50,12 @@ test("after a reboot, a container is seen from its first connection", { timeout:
     .poll(() => machine.must("weft connections --since 1h shop/app").catch(String), POLL)
     .toMatch(new RegExp(`shop/app +${ROUTER} +4444/tcp .*port closed`));
 });
+
+test("the history names the real client of a port with weft.ports.masquerade", { timeout: SETUP_MS }, async () => {
+  await machine.must(`set -e
+    docker network create -d weft -o weft.ports.masquerade=true servers
+    docker network create -d weft clients
+    docker run -d --name vpn --network servers -p 8080:80 nginx
+    docker run -d --name sonarr --network clients busybox sh -c 'while sleep 1; do wget -qO- ${machine.address}:8080; done'`);
+  await expect.poll(() => machine.must("weft connections --since 1h sonarr").catch(String), POLL).toMatch(/^sonarr .* 8080\/tcp .* ok$/m);
+});

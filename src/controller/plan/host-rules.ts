@@ -31,6 +31,7 @@ import { type EndpointView, viewEndpoint } from "./endpoints.ts";
 import { confinedPorts } from "./exits.ts";
 import { mayLeaveByHost } from "./host-endpoints.ts";
 import { lentPorts, lentVip, withoutReturned } from "./lent-ports.ts";
+import { masqueradedTargets } from "./masqueraded.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
 import {
@@ -60,6 +61,8 @@ type RulesContext = Pick<PlanContext, "attached" | "cluster" | "state" | "driver
 export interface HostPart extends DoorRewrites {
   /** By the endpoint's role: the ports of a service lead to its VIP, and those with mode=host to a member. */
   readonly published: readonly Published[];
+  /** See `NatPlan.masqueraded`. */
+  readonly masqueraded: readonly string[];
   readonly own: readonly OwnAddress[];
   /** The sandbox's addresses, if it only accepts connections from some others. */
   readonly judging: readonly string[];
@@ -85,8 +88,11 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
         ? []
         : portsOfService(context, service);
   const published = publishers.map((one, at) => publishedPorts(one, before?.published[at]));
+  const owner = sandbox ?? service;
+  const targets = published.flatMap((one) => one.targets);
   const part = {
     published,
+    masqueraded: owner === undefined ? [] : masqueradedTargets(context, owner, targets),
     ...(sandbox === undefined
       ? {
           own: ownEntrance(context, service),
@@ -124,6 +130,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const standIns = parts.flatMap((part) => part.standIns);
   const detours = parts.flatMap((part) => part.detours);
   const beside = parts.flatMap((part) => part.beside);
+  const masqueraded = new Set(parts.flatMap((part) => part.masqueraded));
   const confined = parts.flatMap((part) => part.confined);
   const dockerSources = new Map(parts.flatMap((part) => part.dockerSources).map((one) => [`${one.interfaceName} ${one.address}`, one]));
   const dockerGateways = new Set([
@@ -150,6 +157,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(unproxied.length === 0 ? {} : { unproxied }),
     ...(proxiedPorts.length === 0 ? {} : { proxied: proxiedPorts }),
     ...(beside.length === 0 ? {} : { beside }),
+    ...(masqueraded.size === 0 ? {} : { masqueraded: [...masqueraded] }),
     ...(confined.length === 0 ? {} : { confined }),
     ...(dockerSources.size === 0 ? {} : { dockerSources: [...dockerSources.values()] }),
     ...(dockerGateways.size === 0 ? {} : { dockerGateways: [...dockerGateways] }),
@@ -173,7 +181,7 @@ function isUnrouted(context: Pick<PlanContext, "drivers">, network: NetworkRecor
   return stack === "interfaces" && !hasPeers && translationOf(context, network) === undefined;
 }
 
-function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<HostPart, "published"> {
+function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<HostPart, "published" | "masqueraded"> {
   const endpoints = context.state.endpointsOfSandbox(sandbox.id).map((endpoint) => viewEndpoint(context, endpoint));
   const vip = lentVip(context, sandbox);
   const isRelayed = mayBeRelayed(context, sandbox);

@@ -40,6 +40,8 @@ export interface PublishTarget {
   readonly address: string;
   /** All the sandbox's addresses of this family on networks that the host routes. */
   readonly addresses: readonly SandboxAddress[];
+  /** Set if its network has the option `weft.ports.masquerade` (masqueraded.ts). */
+  readonly masqueradesClients?: true;
   /**
    * Set if the sandbox only has IPv6 for egress, through `weft_gwbridge`. Its user doesn't know about that, and its programs may listen
    * only on IPv4. So IPv6 clients of ports that can be relayed don't use this address.
@@ -99,7 +101,9 @@ function findTargets(context: Pick<PlanContext, "drivers">, endpoints: readonly 
       const interfaceName = translationOf(context, network)?.interfaceName;
       return address === null || interfaceName === undefined ? [] : [{ interfaceName, address: bareAddress(address) }];
     });
-    return [{ family, anyAddress, interfaceName: translation.interfaceName, mode, address: bareAddress(target), addresses }];
+    const { interfaceName, masqueradesClients } = translation;
+    const found = { family, anyAddress, interfaceName, mode, address: bareAddress(target), addresses };
+    return [masqueradesClients ? { ...found, masqueradesClients } : found];
   });
   const [ipv4, ipv6] = unrelayed;
   const hasChosenIpv6 = endpoints.some(({ network, endpoint }) => endpoint.ipv6 !== null && !isEgress(network));

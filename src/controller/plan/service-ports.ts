@@ -48,9 +48,10 @@ export function vipTargets(context: Records, entrance: EndpointRecord | undefine
     const mode = translation?.[key]?.mode;
     const text = entrance[key];
     if (translation === undefined || mode === undefined || text === null) return [];
-    const { interfaceName } = translation;
+    const { interfaceName, masqueradesClients } = translation;
     const address = bareAddress(text);
-    return [{ family, anyAddress, interfaceName, mode, address, addresses: [{ interfaceName, address }] }];
+    const found = { family, anyAddress, interfaceName, mode, address, addresses: [{ interfaceName, address }] };
+    return [masqueradesClients ? { ...found, masqueradesClients } : found];
   });
   targetCache.set(entrance, { network, targets });
   return targets;

@@ -99,7 +99,8 @@ export class BridgeDriver implements Driver {
 
   translation(network: NetworkRecord): Translation | undefined {
     if (network.isIdle) return undefined;
-    return { ...bridgeTranslation(network), hostBindingIpv4: readBridgeOptions(network.options).hostBindingIpv4 };
+    const { hostBindingIpv4, masqueradesClients } = readBridgeOptions(network.options);
+    return { ...bridgeTranslation(network), hostBindingIpv4, ...(masqueradesClients && { masqueradesClients }) };
   }
 
   discoversOn({ options }: NetworkRecord): readonly string[] | null {

@@ -3,7 +3,16 @@ import { invalidArgument } from "../../base/errors.ts";
 import type { GatewayMode } from "../../nat/types.ts";
 import type { Family } from "../../net/address.ts";
 import { canonicalAddress, parseAddress } from "../../net/address.ts";
-import { COMMON_OPTIONS, flag, interfaceName, type OptionValues, optionOf, type RefusedOptions, readOptions } from "../options.ts";
+import {
+  COMMON_OPTIONS,
+  flag,
+  interfaceName,
+  type OptionValues,
+  optionOf,
+  PORTS_MASQUERADE,
+  type RefusedOptions,
+  readOptions,
+} from "../options.ts";
 
 const GATEWAY_MODES: readonly GatewayMode[] = ["nat", "nat-unprotected", "routed", "isolated"];
 
@@ -29,6 +38,7 @@ export const BRIDGE_OPTIONS = {
   enableIcc: flag("com.docker.network.bridge.enable_icc", true),
   inhibitIpv4: flag("com.docker.network.bridge.inhibit_ipv4", false),
   masquerade: flag("com.docker.network.bridge.enable_ip_masquerade", true),
+  masqueradesClients: PORTS_MASQUERADE,
   hostBindingIpv4: optionOf<string | null>("com.docker.network.bridge.host_binding_ipv4", null, addressOf(4)),
   gatewayModeIpv4: optionOf<GatewayMode>("com.docker.network.bridge.gateway_mode_ipv4", "nat", gatewayMode),
   gatewayModeIpv6: optionOf<GatewayMode>("com.docker.network.bridge.gateway_mode_ipv6", "nat", gatewayMode),

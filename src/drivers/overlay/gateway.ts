@@ -10,6 +10,7 @@ import { isMesh } from "../../records/roles.ts";
 import { neighbors } from "../declarations.ts";
 import type { HostInterface, Join, Translation } from "../driver.ts";
 import { interfaceMtu, overlayDomain } from "./declarations.ts";
+import { readOverlayOptions } from "./options.ts";
 
 const interfaceOf = ({ id }: Pick<NetworkRecord, "id">): string => `ov-${shortId(id)}`;
 
@@ -32,9 +33,11 @@ export function natFamilies(network: NetworkRecord, masquerade: boolean): Pick<T
 }
 
 export function gatewayTranslation(network: NetworkRecord): Translation {
+  const { masqueradesClients } = readOverlayOptions(network.options);
   return {
     ...{ interfaceName: interfaceOf(network), internal: network.internal, isShared: true, hostBindingIpv4: null },
     ...natFamilies(network, true),
+    ...(masqueradesClients && { masqueradesClients }),
   };
 }
 

@@ -2,7 +2,7 @@
 import { VNI_MAX } from "../../../wasm/shared/protocol.ts";
 import { invalidArgument } from "../../base/errors.ts";
 import { ENCRYPTED_OPTION } from "../../records/roles.ts";
-import { boolean, COMMON_OPTIONS, type OptionValues, optionOf, readOptions } from "../options.ts";
+import { boolean, COMMON_OPTIONS, type OptionValues, optionOf, PORTS_MASQUERADE, readOptions } from "../options.ts";
 
 export const VNI_KEY = "com.docker.network.driver.overlay.vxlanid_list";
 
@@ -18,6 +18,7 @@ const OVERLAY_OPTIONS = {
   ...COMMON_OPTIONS,
   vnis: optionOf<readonly number[]>(VNI_KEY, [], readVnis),
   encrypted: ENCRYPTION,
+  masqueradesClients: PORTS_MASQUERADE,
 } as const;
 
 export const readOverlayOptions = (given: Readonly<Record<string, string>>): OptionValues<typeof OVERLAY_OPTIONS> =>

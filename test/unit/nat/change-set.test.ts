@@ -45,6 +45,7 @@ const FIELDS: { readonly [Field in keyof NatPlan]-?: fc.Arbitrary<Exclude<NatPla
   confined: fc.constant([]),
   dockerGateways: some("br-0"),
   beside: some({ interfaceName: "br-4", address: "10.1.0.2" }),
+  masqueraded: some("10.1.0.2", "10.1.4.2"),
   dockerBridges: some("docker0", "br-old"),
   dockerSources: some({ interfaceName: "br-0", address: null }, { interfaceName: "br-4", address: "10.1.4.2" }),
   isStrict: fc.constant(true),

@@ -1,6 +1,6 @@
 // Versions of Weft in one cluster: hosts say what they can do, and the cluster says what it needs. The feature here belongs to no version.
 import { describe, expect, it } from "vitest";
-import type { Feature } from "../../../../src/cluster/features.ts";
+import { FEATURES, type Feature } from "../../../../src/cluster/features.ts";
 import { CLUSTER_KEY, networkKey, nodeKey } from "../../../../src/cluster/rows.ts";
 import type { NetworkRecord } from "../../../../src/records/records.ts";
 import type { Json } from "../../../../src/store/store.ts";
@@ -52,6 +52,21 @@ async function started(...able: readonly boolean[]): Promise<Hosts> {
   await hosts.do(hosts.all[0]!.cluster!.init({ advertiseAddress: "" }));
   return hosts;
 }
+
+it("keeps an overlay with weft.ports.masquerade from a host that couldn't read it, until that host is upgraded", async () => {
+  const hosts = new Hosts();
+  const [a, b] = hosts.all as [SimHost, SimHost, SimHost];
+  b.features = FEATURES.filter(({ name }) => name !== "ports-masquerade");
+  for (const host of [a, b]) await hosts.do(host.start());
+  await hosts.do(a.cluster!.init({ advertiseAddress: "" }));
+  await hosts.join(b);
+  const network = { ...fly1, options: { "weft.ports.masquerade": "true" } };
+  await expect(hosts.do(a.controller!.createNetwork(network))).rejects.toThrow("which the version of Weft on host2 doesn't support");
+  b.features = FEATURES;
+  await hosts.do(b.start());
+  await hosts.world.time.pass(10_000);
+  await hosts.do(a.controller!.createNetwork(network));
+});
 
 describe("a feature", () => {
   it("is refused while a host lacks it, needed by its first user, and goes with its last one", async () => {
