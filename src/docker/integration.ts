@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from "node:util";
 import { pause, systemTimers } from "../base/clock.ts";
 import { ignore, type Job, job } from "../base/jobs.ts";
 import type { EngineAddress } from "../controller/state/leases.ts";
+import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { ContainerKernel } from "../netns/container-kernel.ts";
 import { DockerIpam } from "./addresses/ipam.ts";
 import { KeptAddresses } from "./addresses/kept.ts";
@@ -37,7 +38,7 @@ import { SharedNetworks } from "./networks/shared-networks.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
-import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings } from "./warnings.ts";
+import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
 /** How soon Weft notices a Docker that has sent no request, or that a start is due. */
 const TICK_MS = 2000;
@@ -252,6 +253,11 @@ export class Integration {
     await descriptions.sleeper.successors.review();
   }
 
+  #containerReports(): Diagnostic[] {
+    const all = this.comparison.compare();
+    return [...reportsOf(this.context, all), ...unknownOptionWarnings(this.context, all)];
+  }
+
   #register(): void {
     const { context } = this;
     const { host, docker, records, driver, networkName } = context;
@@ -272,7 +278,7 @@ export class Integration {
       staticAddresses: (id) => (records.knows(id) ? records.chosenOn(id) : undefined),
       networkWarning: ({ id }) => this.#shared.warnings.get(id),
       hostWarnings: () => [
-        ...reportsOf(context, this.comparison.compare()),
+        ...this.#containerReports(),
         ...[this.kept, this.#bridge, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
         ...networkWarnings(context),
         ...(docker.snapshot?.networks ?? []).flatMap((one) => [

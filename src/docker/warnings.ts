@@ -4,15 +4,16 @@ import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, option, remedy } from "../diagnostics/diagnostic.ts";
 import { recreateNetwork } from "../diagnostics/recreate.ts";
-import { meantLabel, misspeltLists } from "../records/label-spelling.ts";
+import { beforeValue, meantLabel, misspeltLists } from "../records/label-spelling.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
+import type { Compared } from "./containers/comparison.ts";
 import { mayBeGateway } from "./gateway/join.ts";
 import { type DockerContext, networkOf } from "./host.ts";
-import type { NetworkAnswer } from "./mirror/answers.ts";
+import { type NetworkAnswer, nameOf } from "./mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "./mirror/files/container.ts";
 import { CREATED_LABEL } from "./networks/shared-networks.ts";
-import { GATEWAY_OPTION } from "./protocol/options.ts";
+import { GATEWAY_OPTION, idleEndpointOptions, idleNetworkOptions } from "./protocol/options.ts";
 import type { DockerEndpoint } from "./records.ts";
 
 type Known = Pick<DockerContext, "host" | "records" | "networkName">;
@@ -117,4 +118,23 @@ export function networkOptionWarnings({ Name, Driver, Options }: NetworkAnswer, 
   return [
     warn`the option ${keys.join(" and ")} of Docker's network ${Name} doesn't limit its containers, because it has the driver ${Driver}: ${remedy`set \`driver: ${driver}\`, and ${recreateNetwork(Name)}`}`,
   ];
+}
+
+/** Names the `driver_opts` that Weft ignores, of its networks and of the containers on them. Their values may be secrets. */
+export function unknownOptionWarnings({ docker, records }: DockerContext, containers: readonly Compared[]): Diagnostic[] {
+  const shown = (keys: readonly string[]): string => keys.map((key) => JSON.stringify(beforeValue(key))).join(" and ");
+  const networks = docker.snapshot?.networks.filter(({ Id }) => records.network(Id) !== undefined) ?? [];
+  return networks.flatMap(({ Name, Options }) => {
+    const warn = diagnostic("network-option-unknown", Name);
+    const ofContainers = containers.flatMap(({ container, described }) => {
+      const keys = idleEndpointOptions(described?.NetworkSettings?.Networks?.[Name]?.DriverOpts);
+      if (keys.length === 0) return [];
+      const advice = remedy`remove it from the container's driver_opts, and recreate the container`;
+      return warn`Weft ignores the unknown option ${shown(keys)} of container ${nameOf(container)} on network ${Name}: ${advice}`;
+    });
+    const keys = idleNetworkOptions(Options);
+    if (keys.length === 0) return ofContainers;
+    const advice = remedy`remove it, and ${recreateNetwork(Name)}`;
+    return [warn`Weft ignores the unknown option ${shown(keys)} of Docker's network ${Name}: ${advice}`, ...ofContainers];
+  });
 }

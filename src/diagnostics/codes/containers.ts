@@ -19,6 +19,7 @@ export const CONTAINERS = {
   "label-unknown": ["warning", "sandbox", "A container has a label that seems meant for Weft, which doesn't know it."],
   "label-idle": ["warning", "sandbox", "A label has no effect: it is invalid, needs another one, or was read too late."],
   "network-label-idle": ["error", "network", "A Docker network has a `weft.` label, or an allowlist without the driver."],
+  "network-option-unknown": ["warning", "network", "A Docker network or its containers have `driver_opts` that Weft ignores."],
   "label-from-image": ["warning", "sandbox", "A label may come from the container's image, so it grants nothing."],
   "setting-idle": ["warning", "sandbox", "A sandbox's bandwidth isn't limited, or it isn't advertised, although it asks for that."],
   "egress-address-idle": ["warning", "sandbox", "A sandbox's connections don't use its egress address, or get no replies there."],

@@ -10,6 +10,7 @@ import type { DockerContext } from "../host.ts";
 import {
   type EndpointAnswer,
   endpointsOf,
+  type Inspected,
   isRunning,
   type Listed,
   nameOf,
@@ -34,6 +35,8 @@ export interface Compared {
   readonly lost: readonly string[];
   /** Changes with its name, its networks and their links. */
   readonly signature: string;
+  /** Docker's answer about it as it runs now, with the aliases and options that lists leave out. Undefined: there is none yet. */
+  readonly described: Inspected | undefined;
 }
 
 export interface ComparisonOptions extends DockerContext {
@@ -45,7 +48,7 @@ export class Comparison {
   readonly #options: ComparisonOptions;
   readonly #runs: Job = job("docker-containers", () => this.#act(), { pauseMs: 1 });
   /** These three are by Docker's ids of containers. */
-  readonly #verified = new Map<string, string>();
+  readonly #verified = new Map<string, { readonly signature: string; readonly answer: Inspected }>();
   readonly #busy = new Map<string, Action>();
   readonly #failed = new Set<string>();
   #cancel = ignore;
@@ -107,18 +110,21 @@ export class Comparison {
       const owner = ownerAmong(containers, container) ?? successorOfOwner(containers, container);
       const places = endpointsOf(container).map((one) => ({ ...one, link: this.#linkOf(one) }));
       const signature = JSON.stringify([nameOf(container), places.map(({ EndpointID, link }) => [EndpointID, link])]);
+      const verified = this.#verified.get(Id);
+      const described = verified?.signature === signature ? verified.answer : undefined;
       const state = stateOf({
         status: isRunning(container) ? "running" : ["exited", "created"].includes(State) ? "stopped" : "changing",
         use: this.#useOf(container, owner),
         links: places.flatMap(({ link }) => link ?? []),
-        isVerified: this.#verified.get(Id) === signature && !descriptions.awaits(container),
+        isVerified: described !== undefined && !descriptions.awaits(container),
         isInspected: docker.known(Id) !== undefined && (owner === undefined || docker.known(owner.Id) !== undefined),
         // Docker gives a container a new namespace at each start, and others can only join that of a running one.
         isLeftBehind: owner !== undefined && isRunning(owner) && startedMs(container) < startedMs(owner),
         isManaged: !isRunning(container) && Boolean(Labels?.["com.docker.swarm.task.id"] || descriptions.sleeper.placeholderOf(Id)),
         ...starts.factsOf(Id, owner?.Id),
       });
-      return { container, state, owner, signature, lost: places.flatMap(({ link, NetworkID = "" }) => (link === "lost" ? NetworkID : [])) };
+      const lost = places.flatMap(({ link, NetworkID = "" }) => (link === "lost" ? NetworkID : []));
+      return { container, state, owner, signature, described, lost };
     });
   }
 
@@ -181,8 +187,8 @@ export class Comparison {
     const { host, records, descriptions } = this.#options;
     await host.containers.settle(endpointsOf(container).flatMap(({ EndpointID = "" }) => records.endpoint(EndpointID)?.joined ?? []));
     const { signature } = this.compare([container])[0]!;
-    await descriptions.describe(container);
-    this.#verified.set(container.Id, signature);
+    const answer = await descriptions.describe(container);
+    this.#verified.set(container.Id, { signature, answer });
   }
 }
 

@@ -82,8 +82,8 @@ export class Descriptions {
     this.names.forgetOthers(paths);
   }
 
-  /** Rejects unless the container still runs with the listed endpoints. */
-  async describe(listed: Listed): Promise<void> {
+  /** Returns Docker's answer. Rejects unless the container still runs with the listed endpoints. */
+  async describe(listed: Listed): Promise<Inspected> {
     const { host, docker, records } = this.#options;
     const ids = endpointIds(listed);
     try {
@@ -93,6 +93,7 @@ export class Descriptions {
       const view = containerIn(host, ids.map((id) => records.endpoint(id)?.joined).find(Boolean));
       if (view !== undefined) await this.#apply(view.sandbox, answer);
       for (const id of ids) this.#described(id);
+      return answer;
     } catch (error) {
       for (const id of ids) if (this.#awaited.has(id)) this.#awaited.set(id, (error as Error).message);
       throw error;

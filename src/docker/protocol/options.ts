@@ -1,5 +1,5 @@
 // All options that Docker passes on, for networks, endpoints and address pools. Weft or Docker itself implements them, or they are refused
-// with a remedy. Unknown options are refused too, because otherwise a misspelt option would silently have no effect.
+// with a remedy. So are misspelt ones, which would silently have no effect. Options that resemble none are ignored (foreign-options.ts).
 
 import { invalidArgument } from "../../base/errors.ts";
 import { nearest } from "../../base/nearest.ts";
@@ -13,6 +13,7 @@ import {
   unknownOption,
 } from "../../controller/views/engine-options.ts";
 import { checkSettings, EGRESS_ADDRESS_LABEL } from "../../records/settings.ts";
+import { idleOptions, isForeign } from "./foreign-options.ts";
 
 /** Whether Weft binds the containers' ports itself. On macvlan, false selects Docker's bridge instead of the LAN's router. */
 export const GATEWAY_OPTION = "weft.gateway";
@@ -43,9 +44,15 @@ export interface NetworkOptions {
   readonly rest: Readonly<Record<string, string>>;
 }
 
+const OF_NETWORKS = [NETWORK_OPTION, DRIVER_OPTION, GATEWAY_OPTION, ...LIMIT_OPTIONS];
+
+/** The keys among a network's `driver_opts` that deserve a warning. */
+export const idleNetworkOptions = (given: object | null | undefined): string[] => idleOptions(given, OF_NETWORKS);
+
 /** Reads the options of a network. Apart from users, only Docker itself sets some. */
 export function readNetworkOptions(options: DockerOptions): NetworkOptions {
-  const given = Object.entries(options?.[GENERIC] ?? {}).map(([key, value]) => [key, String(value)] as const);
+  const all = Object.entries(options?.[GENERIC] ?? {}).map(([key, value]) => [key, String(value)] as const);
+  const given = all.filter(([key, value]) => !isForeign(key, value, OF_NETWORKS));
   const { [NETWORK_OPTION]: existing, [DRIVER_OPTION]: driver, [GATEWAY_OPTION]: gateway, ...rest } = Object.fromEntries(given);
   const limit = limitIn(rest);
   if (limit !== undefined && gateway === "false") {
@@ -53,7 +60,7 @@ export function readNetworkOptions(options: DockerOptions): NetworkOptions {
   }
   if (gateway !== undefined && gateway !== "true" && gateway !== "false")
     throw invalidArgument(`invalid value ${gateway} for ${GATEWAY_OPTION}: use true or false`);
-  refuseMisspelt(Object.keys(rest), [NETWORK_OPTION, DRIVER_OPTION, GATEWAY_OPTION, ...LIMIT_OPTIONS]);
+  refuseMisspelt(Object.keys(rest), OF_NETWORKS);
   if (usesDhcp(rest))
     throw invalidArgument(
       say`weft.dhcp can't work, because Docker assigns the addresses: leave it out, and use an ${option("ip-range")} outside the DHCP server's pool`,
@@ -80,10 +87,13 @@ const OF_USERS = [INTERFACE_NAME, INTERFACE_SYSCTLS, EGRESS_ADDRESS_LABEL, ...LI
 /** Docker adds this option to the user's. Everything else that it adds isn't text. */
 const MAC_ADDRESS = "com.docker.network.endpoint.macaddress";
 
+/** The keys among an endpoint's `driver_opts` that deserve a warning. */
+export const idleEndpointOptions = (given: object | null | undefined): string[] => idleOptions(given, OF_USERS);
+
 /** `interfaceName` empty: the user has chosen none. Unlike a label, `egressAddress` is known before the container's program starts. */
 export function readEndpointOptions(options: DockerOptions): { readonly interfaceName: string; readonly egressAddress?: string } {
   for (const [key, value] of Object.entries(options ?? {})) {
-    if (typeof value !== "string" || key === MAC_ADDRESS || OF_USERS.includes(key)) continue;
+    if (typeof value !== "string" || key === MAC_ADDRESS || OF_USERS.includes(key) || isForeign(key, value, OF_USERS)) continue;
     throw unknownOption(key, nearest(key, OF_USERS, key.length / 6) ?? OF_USERS.join('" or "'));
   }
   const egressAddress = options?.[EGRESS_ADDRESS_LABEL];

@@ -5,7 +5,7 @@ import { type OptionValues, readOptions } from "../options.ts";
 const MODES = ["l2", "l3", "l3s"] as const;
 const FLAGS = ["bridge", "private", "vepa"] as const;
 
-const IPVLAN_OPTIONS = {
+export const IPVLAN_OPTIONS = {
   ...PARENT_OPTIONS,
   mode: oneOf("ipvlan", "mode", MODES),
   flag: oneOf("ipvlan", "flag", FLAGS),

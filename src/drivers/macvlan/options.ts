@@ -37,7 +37,7 @@ export function oneOf<T extends string>(driver: string, what: "mode" | "flag", v
   return { key: `${driver}_${what}`, fallback, read };
 }
 
-const MACVLAN_OPTIONS = {
+export const MACVLAN_OPTIONS = {
   ...PARENT_OPTIONS,
   mode: oneOf("macvlan", "mode", MODES),
 } as const;

@@ -14,7 +14,7 @@ export const VNI_AUTOMATIC_MIN = 4096;
 /** Docker's option has no value: `--opt encrypted`. */
 export const ENCRYPTION = optionOf(ENCRYPTED_OPTION, false, (text, key) => text === "" || boolean(text, key));
 
-const OVERLAY_OPTIONS = {
+export const OVERLAY_OPTIONS = {
   ...COMMON_OPTIONS,
   vnis: optionOf<readonly number[]>(VNI_KEY, [], readVnis),
   encrypted: ENCRYPTION,

@@ -33,7 +33,7 @@ const OWN = {
   encrypted: ENCRYPTION,
 } as const;
 
-const ROUTED_OPTIONS = {
+export const ROUTED_OPTIONS = {
   ...COMMON_OPTIONS,
   ...OWN,
   masquerade: BRIDGE_OPTIONS.masquerade,

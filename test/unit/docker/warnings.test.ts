@@ -2,12 +2,13 @@
 import { expect, it } from "vitest";
 import { DockerRecords } from "../../../src/docker/records.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { expectRemedy, type Shown } from "../../support/diagnostics.ts";
+import { expectRemedy, type Shown, sentences } from "../../support/diagnostics.ts";
 import {
   ask,
   bench,
   ENDPOINT,
   KEY,
+  known,
   list,
   POOL,
   plugin,
@@ -87,4 +88,28 @@ it("advises a subnet with IPv6, which Docker before 27 needs", async () => {
     for (const method of ["Delete", "Create"]) await ask(`NetworkDriver.${method}Network`, SHOP);
   });
   expect(commands(found)).toEqual(["--ipv6", "--subnet fd00:aaaa:aaaa::/64"]);
+});
+
+it("names the options that it ignores until they are gone, but not Wings' encryption=false", async () => {
+  const create = async (Options: Record<string, string>): Promise<void> => {
+    known[`/networks/${SHOP.NetworkID}`] = { Options };
+    const generic = { "com.docker.network.generic": { "weft.network": "shop", ...Options } };
+    expect(await ask("NetworkDriver.CreateNetwork", { ...SHOP, Options: generic })).toEqual({});
+  };
+  await ask("Plugin.Activate");
+  await create({ encryption: "false", foo: "secret" });
+  const { text, steps } = await expectRemedy("network-option-unknown", warnings, async () => {
+    await ask("NetworkDriver.DeleteNetwork", SHOP);
+    await create({ encryption: "false" });
+  });
+  expect(text).toBe(`Weft ignores the unknown option "foo" of Docker's network shop`);
+  expect(steps[0]!.text).toContain("docker network rm shop");
+});
+
+it("names a container's options that it ignores", async () => {
+  const DriverOpts = { foo: "bar", "com.docker.network.endpoint.ifname": "eth0" };
+  await run("web", {}, null, { NetworkSettings: { Networks: { shop: { ...ENDPOINT, DriverOpts } } } });
+  await expect
+    .poll(() => sentences(warnings()))
+    .toEqual([expect.stringMatching(/^Weft ignores the unknown option "foo" of container web on /)]);
 });

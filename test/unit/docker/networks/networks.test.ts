@@ -102,10 +102,39 @@ describe("options of a network", () => {
     ["weft.netwrk", "shop"],
     ["weft.drver", "bridge"],
     ["com.docker.network.driver.mtv", "1500"],
-    ["constructor", "1"],
+    ["weft.constructor", "1"],
+    ["wetf.egress", "none"],
+    ["WEFT_INGRESS", "none"],
+    ["weft.ports.masquarade", "true"],
+    ["enable_icc", "false"],
+    ["icc", "false"],
+    ["mtu", "1400"],
+    ["encryted", "true"],
+    ["com.docker.network.bridge.newer_protection", "true"],
   ])("of Docker alone: %s=%s is refused", async (key, value) => {
     await expect(create("a", { "weft.driver": "bridge", [key]: value }, OWN)).rejects.toThrow(/did you mean|docs\/networks\.md/);
     expect(bench.controller.networks.list()).toHaveLength(1);
+  });
+
+  it.each(["encryption", "secure", "internal", "isolate"])("that seem to ask for a protection are refused: %s", async (key) => {
+    await expect(create("a", { [key]: "true" }, OWN)).rejects.toThrow(`unknown option "${key}", which seems to ask for a protection`);
+    expect(await create("a", { [key]: "false" }, OWN)).toEqual({});
+  });
+
+  it("that resemble none of Weft's are ignored, as Pterodactyl's Wings needs", async () => {
+    const known = {
+      "com.docker.network.bridge.default_bridge": "false",
+      "com.docker.network.bridge.enable_icc": "true",
+      "com.docker.network.bridge.enable_ip_masquerade": "true",
+      "com.docker.network.bridge.host_binding_ipv4": "0.0.0.0",
+      "com.docker.network.bridge.name": "pterodactyl0",
+      [MTU]: "1500",
+    };
+    const foreign = { encryption: "false", foo: "bar", constructor: "1", "com.example.name": "x" };
+    expect(await create("a", { ...known, ...foreign }, OWN)).toEqual({});
+    expect(bench.controller.networks.inspect("docker-aaaaaaaaaaaa").network.options).toEqual(known);
+    expect(await lead("b", foreign), "for an existing network").toEqual({});
+    expect(await join("ac", "/c", { Address: "10.2.0.2/24" }, foreign), "for an endpoint").toMatch(/^wf/);
   });
 
   it.each([
