@@ -15,6 +15,7 @@ import { KeptAddresses } from "./addresses/kept.ts";
 import { deleteUnlisted, releaseUnlisted } from "./addresses/leftovers.ts";
 import { Comparison } from "./containers/comparison.ts";
 import { Descriptions } from "./containers/descriptions.ts";
+import { DroppedNetworks } from "./containers/dropped-networks.ts";
 import { FailedStarts } from "./containers/failed-starts.ts";
 import { identify } from "./containers/identity.ts";
 import { reportsOf } from "./containers/reports.ts";
@@ -63,6 +64,7 @@ export class Integration {
   readonly descriptions: Descriptions;
   readonly comparison: Comparison;
   readonly #starts: FailedStarts;
+  readonly #dropped: DroppedNetworks;
   readonly #bridge: GatewayBridge;
   readonly #shared: SharedNetworks;
   readonly #reviews: Job;
@@ -88,12 +90,17 @@ export class Integration {
     this.#bridge = new GatewayBridge(context);
     this.#shared = new SharedNetworks(context);
     this.#reviews = job("docker-networks", () => docker.api.unlessStopping(() => this.#reviewNetworks()), { pauseMs: PAUSE_MS });
-    this.#starts = new FailedStarts(context, this.#reviews.next);
-    this.comparison = new Comparison({ ...context, descriptions: this.descriptions, starts: this.#starts });
+    this.#dropped = new DroppedNetworks(context, () => this.comparison.cause());
+    this.#starts = new FailedStarts(context, this.#reviews.next, this.#dropped);
+    this.comparison = new Comparison({ ...context, descriptions: this.descriptions, starts: this.#starts, dropped: this.#dropped });
     this.driver = new DockerDriver({
       ...parts,
       gatewayBridge: this.#bridge,
-      identify: (...joining) => identify(context, ...joining),
+      identify: async (namespacePath, networkId, network) => {
+        const identity = await identify(context, namespacePath, networkId, network);
+        if (identity !== null) this.#dropped.joining(identity.id, networkId, identity.places);
+        return identity;
+      },
       locate: (key) => docker.dockerd.locate(key),
       joined: (endpoint) => {
         this.descriptions.names.starting(endpoint);
@@ -166,6 +173,7 @@ export class Integration {
   #tick(): void {
     const { docker, records } = this.context;
     docker.follow();
+    this.#dropped.review();
     if ([...records.failedStarts.values()].some(({ isWanted }) => isWanted)) this.comparison.cause();
   }
 
@@ -180,6 +188,7 @@ export class Integration {
   #happened(event: DockerEvent): void {
     const { Type, Action, Actor } = event;
     this.descriptions.happened(event);
+    this.#dropped.happened(event);
     this.comparison.cause();
     if (Type === "container" && Action === "create") this.context.host.projects.noteListed(null);
     // Docker may have removed its network while a placeholder was still on it.
@@ -198,6 +207,7 @@ export class Integration {
       this.comparison.watch(true);
     }
     if (!isDeepStrictEqual(snapshot.networks, before?.networks)) this.#reviews.cause();
+    this.#dropped.review();
     this.comparison.changed(before === null);
     listProjects(this.context);
     announceRestricted(this.context).catch(this.#failed);

@@ -120,6 +120,19 @@ const failedStart = z.object({
   isWanted: z.boolean().optional(),
 });
 export type FailedStart = Readonly<z.infer<typeof failedStart>>;
+/** By Docker's id of a container: what Docker or Compose may lose of its networks (containers/dropped-networks.ts). */
+const connections = z.object({
+  /** By the names of its Weft networks: the `EndpointConfig` of Docker's API that connects it as before. */
+  settings: z.record(z.string(), z.record(z.string(), z.unknown())),
+  /** The joins of its starts whose outcome is unknown. */
+  joins: z.array(z.object({ networkId: z.string(), name: z.string() })),
+  /** The names of the networks that Docker has dropped, and the container's error when Weft last found such a change. */
+  dropped: z.array(z.string()),
+  error: z.string(),
+  /** Docker's ids of the networks to which it was connected while it ran. */
+  byHand: z.array(z.string()),
+});
+export type Connections = Readonly<z.infer<typeof connections>>;
 const engine = z.object({ version: z.string() });
 /** See networks/installations.ts. The networks and containers, by Docker's ids, are those that it may list again. */
 const installation = z.object({ id: z.string().nullable(), networks: z.record(z.string(), network), containers: z.array(z.string()) });
@@ -142,6 +155,7 @@ const TABLES = {
   "lists/": lists,
   "created/": created,
   "failed/": failedStart,
+  "connections/": connections,
   "kind/": kind,
   "released/": released,
   "engine/docker": engine,
@@ -163,6 +177,7 @@ export class DockerRecords {
   readonly endpoints: ReadonlyMap<string, DockerEndpoint> = this.#tables["endpoint/"];
   readonly created: ReadonlyMap<string, Row<"created/">> = this.#tables["created/"];
   readonly failedStarts: ReadonlyMap<string, FailedStart> = this.#tables["failed/"];
+  readonly connections: ReadonlyMap<string, Connections> = this.#tables["connections/"];
   readonly kinds: ReadonlyMap<string, Row<"kind/">> = this.#tables["kind/"];
 
   /** `store` contains nothing else. */
@@ -283,6 +298,10 @@ export class DockerRecords {
     return this.#setAtOnce("failed/", container, record);
   }
 
+  setConnections(container: string, record: Connections): Promise<void> {
+    return this.#setAtOnce("connections/", container, record);
+  }
+
   /** Changes the memory first, so that no other request restores an endpoint while it is being removed. */
   setEndpoint(id: string, record: DockerEndpoint | null): Promise<void> {
     return this.#setAtOnce("endpoint/", id, record);
@@ -306,6 +325,7 @@ export class DockerRecords {
   async forgetContainers(existing: ReadonlySet<string>): Promise<void> {
     const removed = (table: Table): string[] => [...this.#tables[table].keys()].filter((id) => !existing.has(id));
     await Promise.all(removed("given/").map((id) => this.set("given/", id, null)));
+    await Promise.all(removed("connections/").map((id) => this.set("connections/", id, null)));
     for (const id of removed("lists/").slice(0, -REMOVED_LISTS_MAX)) await this.set("lists/", id, null);
   }
 

@@ -5,6 +5,8 @@ export const CONTAINERS = {
   "container-refused": ["error", "sandbox", "A container didn't start, because Weft refused it or failed to connect it."],
   "container-address-changed": ["error", "sandbox", "A container has a new address, which other hosts only learn from a manager."],
   "container-disconnected": ["error", "network", "Running containers lost a network, and only rejoin it when they restart."],
+  "container-network-dropped": ["error", "sandbox", "A container lacks a network, which Docker dropped when one of its starts failed."],
+  "container-settings-lost": ["warning", "project", "Compose has reconnected containers without their fixed addresses and aliases."],
   "sidecar-disconnected": ["error", "sandbox", "Containers share the network of one that has restarted, so they must restart too."],
   "container-hidden": ["error", "sandbox", "Weft can't see a container's network namespace."],
   "container-not-wakeable": ["error", "sandbox", "A sleeping container was removed or replaced, so clients can't wake it."],

@@ -19,6 +19,7 @@ import {
   userNetworksOf,
 } from "../mirror/answers.ts";
 import type { Descriptions } from "./descriptions.ts";
+import type { DroppedNetworks } from "./dropped-networks.ts";
 import type { FailedStarts } from "./failed-starts.ts";
 import { ACTIONS, type Action, type Facts, type Link, type State, stateOf } from "./states.ts";
 
@@ -33,6 +34,8 @@ export interface Compared {
   readonly owner: Listed | undefined;
   /** Docker's ids of the networks that it has lost. */
   readonly lost: readonly string[];
+  /** The names of those that Docker has deleted from its record, and that Weft doesn't put back. */
+  readonly dropped: readonly string[];
   /** Changes with its name, its networks and their links. */
   readonly signature: string;
   /** Docker's answer about it as it runs now, with the aliases and options that lists leave out. Undefined: there is none yet. */
@@ -42,6 +45,7 @@ export interface Compared {
 export interface ComparisonOptions extends DockerContext {
   readonly descriptions: Descriptions;
   readonly starts: FailedStarts;
+  readonly dropped: DroppedNetworks;
 }
 
 export class Comparison {
@@ -103,7 +107,7 @@ export class Comparison {
 
   /** Empty while Docker's containers are unknown. */
   compare(containers = this.#options.docker.snapshot?.containers ?? []): Compared[] {
-    const { docker, descriptions, starts } = this.#options;
+    const { docker, descriptions, starts, dropped } = this.#options;
     const startedMs = ({ Id }: Listed): number => Date.parse(docker.known(Id)?.State?.StartedAt ?? "");
     return containers.map((container) => {
       const { Id, State, Labels } = container;
@@ -121,10 +125,10 @@ export class Comparison {
         // Docker gives a container a new namespace at each start, and others can only join that of a running one.
         isLeftBehind: owner !== undefined && isRunning(owner) && startedMs(container) < startedMs(owner),
         isManaged: !isRunning(container) && Boolean(Labels?.["com.docker.swarm.task.id"] || descriptions.sleeper.placeholderOf(Id)),
-        ...starts.factsOf(Id, owner?.Id),
+        ...starts.factsOf(container, owner?.Id),
       });
       const lost = places.flatMap(({ link, NetworkID = "" }) => (link === "lost" ? NetworkID : []));
-      return { container, state, owner, signature, described, lost };
+      return { container, state, owner, signature, described, lost, dropped: dropped.of(container) };
     });
   }
 
@@ -136,7 +140,9 @@ export class Comparison {
 
   #useOf(container: Listed, owner: Listed | undefined): Facts["use"] {
     const isOnWeft = (one: Listed): boolean => this.#options.docker.networksOf(one).some((id) => this.#isOwn(id, !isRunning(one)));
+    const { dropped } = this.#options;
     if (isOnWeft(container)) return "own";
+    if (!isRunning(container) && (dropped.lacksFirst(container) || dropped.of(container).length > 0)) return "own";
     if (owner !== undefined && isOnWeft(owner)) return "shared";
     return isRunning(container) && userNetworksOf(container).length > 0 ? "unknown" : "none";
   }

@@ -5,7 +5,8 @@
 //   any other ──────────────────────────────────────────────────────────────────────┴─> `weft status` names it, until it runs or is removed
 //
 // If Weft is the reason again, it repeats the start at growing intervals, of up to a minute.
-// A container for which Weft had no address is only named: its host is drained, or the subnet is full.
+// A container for which Weft had no address is only named: its host is drained, or the subnet is full. So is one whose network Docker has
+// dropped, unless Weft has put that back (dropped-networks.ts).
 //
 // The only sign is the text of the container's last error. Each container is stored before Weft starts it, so one that harms the daemon
 // isn't started again by the next.
@@ -16,8 +17,10 @@
 import { ignore } from "../../base/jobs.ts";
 import { lackedDaemon, lackedManager, refusalIn } from "../../diagnostics/sentences.ts";
 import type { DockerContext } from "../host.ts";
+import type { Listed } from "../mirror/answers.ts";
 import { DockerRefusal } from "../mirror/api.ts";
 import type { FailedStart } from "../records.ts";
+import type { DroppedNetworks } from "./dropped-networks.ts";
 import type { Facts } from "./states.ts";
 
 const RESTARTING = ["always", "unless-stopped", "on-failure"];
@@ -54,17 +57,20 @@ export const isCalledOff = (endings: readonly string[]): boolean => endings.incl
 export class FailedStarts {
   readonly #context: DockerContext;
   readonly #prepare: () => Promise<void>;
+  readonly #dropped: Pick<DroppedNetworks, "mayLack">;
   /** By Docker's ids of the containers that Weft has started in vain. */
   readonly #pauses = new Map<string, { readonly pauseMs: number; readonly untilMs: number }>();
 
   /** `prepare` removes what Docker and Weft have left in the way. */
-  constructor(context: DockerContext, prepare: () => Promise<void>) {
+  constructor(context: DockerContext, prepare: () => Promise<void>, dropped: Pick<DroppedNetworks, "mayLack">) {
     this.#context = context;
     this.#prepare = prepare;
+    this.#dropped = dropped;
   }
 
   /** `owner`: the container whose namespace it uses. */
-  factsOf(id: string, owner = ""): Pick<Facts, "hasFailed" | "failure"> {
+  factsOf(container: Listed, owner = ""): Pick<Facts, "hasFailed" | "failure"> {
+    const id = container.Id;
     const { host, docker, records } = this.#context;
     const [state, record, ofOwner] = [docker.known(id)?.State, records.failedStarts.get(id), records.failedStarts.get(owner)];
     if (record === undefined) {
@@ -74,7 +80,8 @@ export class FailedStarts {
     }
     if (state !== undefined && state.StartedAt !== record.startedAt) return { hasFailed: false, failure: "outdated" };
     const isEarly = performance.now() < (this.#pauses.get(id)?.untilMs ?? 0);
-    const isBlocked = isEarly || ofOwner !== undefined || (record.lackedManager && host.engines.lacksManager());
+    const lacksManager = record.lackedManager && host.engines.lacksManager();
+    const isBlocked = isEarly || ofOwner !== undefined || lacksManager || this.#dropped.mayLack(container);
     return { hasFailed: true, failure: !record.isWanted ? "unwanted" : isBlocked ? "blocked" : "wanted" };
   }
 
@@ -108,9 +115,11 @@ export class FailedStarts {
     await this.#prepare();
     // Its user may have started or removed it while Weft started others.
     docker.forget(id);
-    const { State } = (await docker.details(id)) ?? {};
+    const answer = await docker.details(id);
+    const State = answer?.State;
     const failed = records.failedStarts.get(id);
     if (failed === undefined || State?.StartedAt !== failed.startedAt) return await this.forget(id);
+    if (this.#dropped.mayLack(answer!)) return docker.refresh(id);
     await this.#store(id, { ...failed, isWanted: false });
     try {
       await docker.api.send("POST", `/containers/${id}/start`, undefined, START_MS);

@@ -13,7 +13,7 @@ import type { ExtraHost, Id } from "../../records/records.ts";
 import type { DockerContext } from "../host.ts";
 import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } from "../labels.ts";
 import { DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
-import { readIdentity } from "../mirror/files/identity.ts";
+import { readIdentity, type StoredPlace } from "../mirror/files/identity.ts";
 import { serviceNames } from "../networks/swarm.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import { type ListSources, listSources } from "./lists.ts";
@@ -59,6 +59,7 @@ export function beforeService(description: ContainerDescription): ContainerDescr
 
 export interface Identity extends ListSources {
   readonly description: ContainerDescription;
+  readonly places: readonly StoredPlace[];
 }
 
 /** Identifies a container that joins Docker's network `networkId`, which is Weft's `network`. Null: Docker's files can't be read. */
@@ -91,5 +92,5 @@ export async function identify(
   const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
   const description = { ...whole, labels, ...(!isComplete && { isProvisional: true as const }) };
-  return { ...listSources(id, container, sorted), description };
+  return { ...listSources(id, container, sorted), description, places: stored.places };
 }

@@ -11,7 +11,9 @@ import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
+import type { FailedStart } from "../records.ts";
 import type { Compared } from "./comparison.ts";
+import { ofDroppedNetworks, ofLostSettings, reconnection } from "./loss-reports.ts";
 
 export function reportsOf(context: DockerContext, all: readonly Compared[]): Diagnostic[] {
   /** The names of the containers in a state, by what they have in common. */
@@ -21,7 +23,8 @@ export function reportsOf(context: DockerContext, all: readonly Compared[]): Dia
     return Array.from(new Set(some.flatMap(keysOf)), (key) => [key, namesFor(key)]);
   };
   return [
-    ...all.flatMap((one) => (isRunning(one.container) ? ofIdleLabels(context, one) : ofFailure(context, one))),
+    ...all.flatMap((one) => ofContainer(context, one, all)),
+    ...ofLostSettings(context, all),
     ...grouped("disconnected", ({ lost }) => lost).map(([network, names]) => ofLostNetwork(context, network, names)),
     ...grouped("left-behind", ({ owner }) => [nameOf(owner!)]).map(([owner, names]) => {
       const warn = diagnostic("sidecar-disconnected", owner);
@@ -34,6 +37,13 @@ export function reportsOf(context: DockerContext, all: readonly Compared[]): Dia
       return warn`container ${name} has its network namespace where Weft can't see it, so its name and labels have no effect, and policies block it: ${remedy`run Weft where it sees dockerd's process, set docker.api to dockerd's own socket, and restart the container`}`;
     }),
   ];
+}
+
+function ofContainer(context: DockerContext, one: Compared, all: readonly Compared[]): Diagnostic | [] {
+  const record = isRunning(one.container) ? undefined : context.records.failedStarts.get(one.container.Id);
+  if (record !== undefined) return ofFailure(context, one, record, all);
+  if (one.dropped.length > 0) return ofDroppedNetworks(one, all);
+  return isRunning(one.container) ? ofIdleLabels(context, one) : [];
 }
 
 const who = (names: readonly string[]): string => `${names.length === 1 ? "container" : "containers"} ${someOf(names)}`;
@@ -52,11 +62,14 @@ function ofLostNetwork({ host, records, networkName }: DockerContext, id: string
   return warn`${lost}, which this host no longer has: ${cure}`;
 }
 
-function ofFailure({ host, records }: DockerContext, { container, owner }: Compared): Diagnostic | [] {
-  const [name, record] = [nameOf(container), records.failedStarts.get(container.Id)];
-  if (record === undefined) return [];
-  const { refusal, isPortKept, lackedManager, whyRefused, reason, isWanted } = record;
-  const [warn, start] = [diagnostic("container-not-started", name), command(`docker start ${name}`)];
+function ofFailure({ host }: DockerContext, one: Compared, record: FailedStart, all: readonly Compared[]): Diagnostic {
+  const { container, owner, dropped } = one;
+  const name = nameOf(container);
+  const { refusal, isPortKept, lackedManager, whyRefused, reason } = record;
+  const warn = diagnostic("container-not-started", name);
+  // `docker start` would succeed without the networks that Docker has dropped, and Weft doesn't try either.
+  const start = dropped.length > 0 ? reconnection(one, all) : command(`docker start ${name}`);
+  const isWanted = record.isWanted && dropped.length === 0;
   if (whyRefused !== undefined)
     return diagnostic("container-no-address", name)`container ${name} didn't start: ${whyRefused}. ${remedy`Then run ${start}`}`;
   if (reason !== undefined) {

@@ -23,7 +23,7 @@ export interface Facts {
   readonly isManaged: boolean;
   /** Whether Docker's last error for it is Weft's doing. */
   readonly hasFailed: boolean;
-  /** What Weft has stored about that. "blocked": a manager, its owner or the end of a pause has to come first. */
+  /** What Weft has stored about that. "blocked": a manager, its owner, a network or the end of a pause has to come first. */
   readonly failure: "none" | "outdated" | "wanted" | "blocked" | "unwanted";
 }
 

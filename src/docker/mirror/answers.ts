@@ -16,6 +16,7 @@ export interface NetworkAnswer {
   readonly Id: string;
   readonly Name: string;
   readonly Driver: string;
+  readonly Created?: string;
   readonly Internal?: boolean;
   readonly EnableIPv4?: boolean;
   readonly EnableIPv6?: boolean;
@@ -89,6 +90,7 @@ export interface Inspected {
     } | null;
   };
   readonly HostConfig?: {
+    readonly NetworkMode?: string;
     readonly AutoRemove?: boolean;
     readonly PortBindings?: Bindings;
     readonly PublishAllPorts?: boolean;
@@ -103,6 +105,9 @@ export interface Inspected {
 }
 
 export const isRunning = ({ State }: Listed): boolean => State === "running" || State === "paused";
+
+/** Reports whether it stays off until somebody starts it. */
+export const isStopped = ({ State }: Listed): boolean => State === "exited" || State === "created";
 
 export const endpointsOf = (container: Connected | null): EndpointAnswer[] => Object.values(container?.NetworkSettings?.Networks ?? {});
 

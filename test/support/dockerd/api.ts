@@ -18,7 +18,13 @@ async function* lines(values: readonly unknown[]): AsyncIterable<string> {
 }
 
 /** `arrives` reports whether the client gets the next event, or their end. */
-export async function serve(dockerd: SimDockerd, version: number, path: string, arrives: (isEnd: boolean) => boolean): Promise<Response> {
+export async function serve(
+  dockerd: SimDockerd,
+  version: number,
+  path: string,
+  arrives: (isEnd: boolean) => boolean,
+  sent?: object,
+): Promise<Response> {
   await dockerd.restored;
   const { pathname, searchParams } = new URL(path, "http://docker");
   const filters: Record<string, string[]> = JSON.parse(searchParams.get("filters") ?? "{}");
@@ -32,7 +38,7 @@ export async function serve(dockerd: SimDockerd, version: number, path: string, 
     );
     return { status: 200, body };
   }
-  const [status, answer] = await answerTo(dockerd, version, pathname, filters.id).then(
+  const [status, answer] = await answerTo(dockerd, version, pathname, filters.id, sent).then(
     (found) => (found === undefined ? [404, { message: "not found" }] : [200, found]),
     ({ message }: Error) => [500, { message }],
   );
@@ -41,13 +47,23 @@ export async function serve(dockerd: SimDockerd, version: number, path: string, 
   return { status: Number(status), body: lines([answer]) };
 }
 
-async function answerTo(dockerd: SimDockerd, version: number, path: string, ids: readonly string[] | undefined): Promise<unknown> {
+async function answerTo(
+  dockerd: SimDockerd,
+  version: number,
+  path: string,
+  ids: readonly string[] | undefined,
+  sent?: object,
+): Promise<unknown> {
   const { disk } = dockerd;
   const [, kind, id = "", verb] = path.split("/");
   if (kind === "_ping" || kind === "images") return {};
   if (kind === "version") return { Version: `${version}.1.0` };
   if (path === "/networks/create") return await dockerd.createBridge(true).then(() => ({}));
   if (path === "/networks") return Array.from(disk.networks.values(), networkAnswer);
+  if (verb === "connect") {
+    const one = disk.all.get((sent as { Container: string }).Container);
+    return one && (await dockerd.connectStopped(one, id).then(() => ({})));
+  }
   if (kind === "networks") {
     const network = [...disk.networks.values()].find(({ Id, Name }) => Id === id || Name === id);
     const members = network && disk.endpointsOn(network).filter(([, { mac }]) => mac !== "");

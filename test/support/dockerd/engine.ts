@@ -204,6 +204,16 @@ export class SimDockerd {
     });
   }
 
+  /** `docker network connect`, which only changes the record of a stopped container. */
+  connectStopped(one: SimContainer, network: string): Promise<void> {
+    return this.locked(one, async () => {
+      if (one.status === "running") throw new Error("connecting a running container isn't simulated");
+      one.networks = [...new Set([...one.networks, network])];
+      one.lost.splice(0, one.lost.length, ...one.lost.filter((other) => other !== network));
+      this.#save(one);
+    });
+  }
+
   async #connectAll(one: SimContainer): Promise<void> {
     const { version, kernel } = this.#world;
     one.sandbox = newId();

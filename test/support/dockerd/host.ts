@@ -143,7 +143,7 @@ export class SimHost implements Surroundings {
 
   #dockerdFor(process: SimProcess): Dockerd {
     const hasEnded = (): boolean => this.dockerd.state === "ended";
-    const request: Dockerd["request"] = (_, path, __, signal) =>
+    const request: Dockerd["request"] = (_, path, body, signal) =>
       new Promise<Response>((resolve, reject) => {
         const { dockerd } = this;
         if (hasEnded() || dockerd.state === "stopping") this.faults.push(`a request for ${path} has made systemd start Docker again`);
@@ -151,7 +151,7 @@ export class SimHost implements Surroundings {
         dockerd.followers.add(reset);
         signal.onabort = () => reject(signal.reason);
         const arrives = (isEnd: boolean): boolean => process.isAlive && (isEnd || !this.dice.chance(this.lostEvents));
-        void serve(dockerd, this.version, path, arrives).then(
+        void serve(dockerd, this.version, path, arrives, body).then(
           (answer) => dockerd.followers.delete(reset) && process.isAlive && resolve(answer),
         );
       });

@@ -247,7 +247,9 @@ class Story {
     expect(kernel.files.broken, "files for which Docker waited in vain").toEqual([]);
     const errors = sentences(weft.controller.warnings().filter(({ severity }) => severity === "error")).join("\n");
     for (const one of this.#containers) {
-      // Docker itself no longer knows what such a container should have.
+      // Weft puts a dropped network back, or names the container. It may miss one without Docker's files, or if it crashed before Join.
+      const isSeen = this.#host.dockerd.disk.isReadable && !this.#hasCrashed;
+      if (one.lost.length > 0 && isSeen) expect(errors).toContain(one.name);
       if (one.lost.length > 0 || this.#blocked.has(one)) continue;
       // Without Docker's files, Weft can't confine a container on Docker's bridge. It keeps the container closed, or warns.
       if (

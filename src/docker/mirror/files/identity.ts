@@ -8,7 +8,16 @@ import { CONTAINER_ID, containerFile, type DataRoot, type Root } from "./data-ro
 const texts = z.array(z.string()).nullish();
 
 const place = z
-  .object({ NetworkID: z.string().nullish(), Aliases: texts, DriverOpts: z.record(z.string(), z.string()).nullish() })
+  .object({
+    NetworkID: z.string().nullish(),
+    Aliases: texts,
+    DriverOpts: z.record(z.string(), z.string()).nullish(),
+    // Weft only gives these back to Docker.
+    Links: z.unknown().optional(),
+    IPAMConfig: z.unknown().optional(),
+    GwPriority: z.unknown().optional(),
+    DesiredMacAddress: z.unknown().optional(),
+  })
   .nullish();
 
 const configFile = z.object({
@@ -33,12 +42,21 @@ const networkRecord = z.object({ id: z.string(), name: z.string(), ipamV4Info: z
 
 export type StoredDescription = ReturnType<typeof readDescription>;
 
+/** One of a container's networks. */
+export interface StoredPlace {
+  readonly networkId: string;
+  readonly name: string;
+  /** What its user has chosen there, as the `EndpointConfig` of Docker's API. */
+  readonly settings: Readonly<Record<string, unknown>>;
+}
+
 export interface StoredIdentity {
   /** Docker's id of the container. */
   readonly id: string;
   readonly container: StoredDescription;
   /** On the network that it joins. Null: Docker connects a running container before it stores them. */
   readonly aliases: readonly string[] | null;
+  readonly places: readonly StoredPlace[];
   /** The host's addresses on Docker's network `bridge`. */
   readonly bridgeGateways: readonly string[];
   /** Reads another container by its id. Throws if its files can't be read. */
@@ -58,15 +76,27 @@ export const readIdentity = (files: DataRoot, namespacePath: string, networkId: 
     const container = readDescription(root, id);
     const networks = find("network/", networkRecord);
     // A user may have named a network by its id.
-    const idOf = (key: string): string | undefined =>
-      (networks.find(({ name }) => name === key) ?? networks.find((one) => one.id.startsWith(key)))?.id;
-    const places = Object.entries(container.NetworkSettings.Networks ?? {}).filter(([key]) => idOf(key) === networkId);
+    const named = (key: string): z.output<typeof networkRecord> | undefined =>
+      networks.find(({ name }) => name === key) ?? networks.find((one) => one.id.startsWith(key));
+    const all = Object.entries(container.NetworkSettings.Networks ?? {});
+    const joined = all.filter(([key]) => named(key)?.id === networkId);
     return {
-      ...{ id, container, aliases: places.length === 0 ? null : places.flatMap(([, one]) => one?.Aliases ?? []) },
+      id,
+      container,
+      aliases: joined.length === 0 ? null : joined.flatMap(([, one]) => one?.Aliases ?? []),
+      places: all.flatMap(([key, one]) => {
+        const network = named(key);
+        return network === undefined ? [] : { networkId: network.id, name: network.name, settings: settingsOf(one) };
+      }),
       bridgeGateways: networks.filter(({ name }) => name === "bridge").flatMap(gatewaysOf),
       other: (other) => readDescription(root, z.string().regex(CONTAINER_ID).parse(other)),
     };
   });
+
+function settingsOf(stored: z.output<typeof place>): StoredPlace["settings"] {
+  const { NetworkID: _, DesiredMacAddress: MacAddress, ...others } = stored ?? {};
+  return Object.fromEntries(Object.entries({ ...others, MacAddress }).filter(([, value]) => Boolean(value)));
+}
 
 const gatewaysOf = ({ ipamV4Info, ipamV6Info }: z.output<typeof networkRecord>): string[] =>
   [ipamV4Info, ipamV6Info]

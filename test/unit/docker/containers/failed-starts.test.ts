@@ -54,8 +54,8 @@ it.each([
     docker: { known: (id: string) => ({ State: id === "vpn" ? { Status } : sidecar }) },
     records: { networks: new Map(), failedStarts: new Map([["vpn", record]]) },
   };
-  const starts = new FailedStarts(context as unknown as DockerContext, async () => {});
-  expect(starts.factsOf("app", "vpn").hasFailed).toBe(hasFailed);
+  const starts = new FailedStarts(context as unknown as DockerContext, async () => {}, { mayLack: () => false });
+  expect(starts.factsOf({ Id: "app", State: "exited" }, "vpn").hasFailed).toBe(hasFailed);
 });
 
 it.each([
