@@ -44,6 +44,8 @@ const START = `To use Weft in a Compose file, add the driver, and labels for HTT
   services:
     web:
       labels: { weft.domain: shop.example.com, weft.egress: "db:5432, api.github.com:443" }
+
+If the project already runs, first convert it in its folder: weft project convert
 `;
 
 const OWN_GROUP = "Daemon and command line:";

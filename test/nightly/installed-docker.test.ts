@@ -91,10 +91,9 @@ it("tells how to convert a running project", async () => {
   await host.must("cd shop && docker compose up -d");
   await host.write("shop/compose.yaml", ON_WEFT);
   await host.must("cd shop && docker compose up -d");
-  await expect
-    .poll(() => output("weft status"), SOON)
-    .toContain("then run `docker compose --profile '*' stop; docker network rm shop_default; ");
-  await follow(/^warning.*isn't on a Weft network.*/m.exec(await output("weft status"))![0], "shop");
+  const advice = /^warning.*isn't on a Weft network: run `(.*)`/m;
+  await expect.poll(() => output("weft status"), SOON).toMatch(advice);
+  await host.must(`echo y | ${advice.exec(await output("weft status"))![1]}`);
   await siteOpens();
 });
 

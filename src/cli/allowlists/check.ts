@@ -95,7 +95,7 @@ export class Judge {
       const { name, sharesWith } = service;
       if (sharesWith !== "") return `a list can't restrict ${name}, because it uses the network of ${sharesWith}: put it on that service`;
       if (this.#weftNetworks(service).length === 0)
-        return `a list can't restrict ${name}, because it isn't on a Weft network: set \`driver: weft\` for one of its networks`;
+        return `a list can't restrict ${name}, because it isn't on a Weft network: run \`weft project convert\`, or give it a network with \`driver: weft\``;
       return DIRECTIONS.flatMap((direction) =>
         (this.#lists.get(service)![direction] ?? []).flatMap((one) =>
           one.kind === "name" && !one.below && isUnknown(one.name)

@@ -20,21 +20,26 @@ async function described({ text, container }: Fault, env: Environment): Promise<
   return [text, ...log.map((line) => `  ${nameOf(container)} | ${line}`)];
 }
 
+function limited(limitMs: number, interrupted: AbortSignal | undefined): AbortSignal {
+  const controller = linkedController(interrupted);
+  setTimeout(() => controller.abort(), limitMs).unref();
+  return controller.signal;
+}
+
 /** Returns what has failed. `interrupted` only ends the waiting, never a step. */
 async function attempt(job: Job, side: Side, env: Environment, limitMs: number, interrupted?: AbortSignal): Promise<string[]> {
   try {
     await recreate(job, side);
     if (interrupted?.aborted) return ["it was interrupted"];
-    const limit = linkedController(interrupted);
-    const timer = setTimeout(() => limit.abort(), limitMs).unref();
-    const refusal = await start(job, limit.signal);
+    // Each has the whole time, because Compose may spend it on a chain of health checks that all pass.
+    const refusal = await start(job, limited(limitMs, interrupted));
     job.progress("Checking the result");
-    const faults = await check(job, env, limit.signal);
-    clearTimeout(timer);
+    const limit = limited(limitMs, interrupted);
+    const faults = await check(job, env, limit);
     if (faults.length === 0) return [];
     if (interrupted?.aborted) return ["it was interrupted"];
     const lines = (await Promise.all(faults.map((one) => described(one, env)))).flat();
-    if (limit.signal.aborted) return [...lines, `Weft has waited for ${Math.round(limitMs / 1000)} s. If it needs longer, use --timeout.`];
+    if (limit.aborted) return [...lines, `Weft has waited for ${Math.round(limitMs / 1000)} s. If it needs longer, use --timeout.`];
     return refusal === null ? lines : [...lines, refusal];
   } catch (error) {
     return [(error as Error).message];

@@ -98,21 +98,26 @@ function ofIdleLabels({ docker }: DockerContext, { container, state, owner }: Co
   return warn`the ${what} of container ${name} (${[...labels, ...options].join(", ")}) have no effect, because ${whyElsewhere(docker, container, owner)}`;
 }
 
-/** A network only gets another driver when it is recreated. One that other projects use can't be removed. */
-function applyStep(docker: DockerContext["docker"], project: string | undefined): Phrase {
+/** The networks that a project can recreate, to give them another driver. One that other projects use can't be removed. */
+function ownNetworks(docker: DockerContext["docker"], project: string | undefined): string[] {
   const { containers = [], networks = [] } = docker.snapshot ?? {};
   const isOwn = ({ Labels }: Pick<Listed, "Labels">): boolean => Labels?.[PROJECT_LABEL] === project;
   const shared = containers.flatMap((one) => (isOwn(one) ? [] : userNetworksOf(one)));
-  const names = networks.flatMap((one) => (isOwn(one) && !shared.includes(one.Name) ? one.Name : [])).sort();
-  return say`, then run ${names.length > 0 ? recreateCommand(...names) : command("docker compose up -d --force-recreate")}`;
+  return networks.flatMap((one) => (isOwn(one) && !shared.includes(one.Name) ? one.Name : [])).sort();
 }
 
 /** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
-function whyElsewhere(docker: DockerContext["docker"], { HostConfig, Labels }: Listed, owner: Listed | undefined): Phrase {
+function whyElsewhere(docker: DockerContext["docker"], container: Listed, owner: Listed | undefined): Phrase {
+  const { HostConfig, Labels } = container;
   if (owner !== undefined) return say`it uses the network of container ${nameOf(owner)}: ${remedy`move the labels there`}`;
   const mode = HostConfig?.NetworkMode ?? "";
   const isOfCompose = COMPOSE_LABELS.every((key) => Labels?.[key]);
-  const apply = isOfCompose ? applyStep(docker, Labels?.[PROJECT_LABEL]) : "";
+  const own = isOfCompose ? ownNetworks(docker, Labels?.[PROJECT_LABEL]) : [];
+  const bridges = (docker.snapshot?.networks ?? []).flatMap(({ Name, Driver }) => (Driver === "bridge" ? Name : []));
+  if (userNetworksOf(container).some((name) => own.includes(name) && bridges.includes(name)))
+    return say`it isn't on a Weft network: ${remedy`run ${command(`weft project convert ${Labels?.[PROJECT_LABEL]}`)}`}`;
+  const recreate = own.length > 0 ? recreateCommand(...own) : command("docker compose up -d --force-recreate");
+  const apply = isOfCompose ? say`, then run ${recreate}` : "";
   const move = !isOfCompose
     ? say`run it with --network NAME, after ${command("docker network create -d weft NAME")}`
     : MODES.includes(mode)
