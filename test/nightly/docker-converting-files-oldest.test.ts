@@ -1,6 +1,6 @@
 // Converts the files of the comparison with Docker's bridge, with the Docker and the Compose 1 of Debian 12.
-import { mkdirSync, symlinkSync } from "node:fs";
-import { isAbsolute, join } from "node:path";
+import { mkdirSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { afterAll, beforeAll, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { convertAndUndo, filesFor } from "../support/converting/corpus.ts";
@@ -16,15 +16,14 @@ let site: Site;
 
 async function sh(script: string): Promise<string> {
   const { disk, machine } = site.host;
-  const whole = `PATH=${ROOT}/bin:${disk}/bin:$PATH; cd ${disk}/${PROJECT}\n${script}`;
+  const whole = `PATH=${ROOT}/bin:${dirname(PROGRAM)}:$PATH; cd ${disk}/${PROJECT}\n${script}`;
   return succeeded("sh", [script], await machine.do(["sh", "-ec", whole], { timeoutMs: 300_000 }));
 }
 
 beforeAll(async () => {
   site = await Site.start([]);
   await site.become("single host");
-  for (const folder of ["bin", PROJECT]) mkdirSync(join(site.host.disk, folder));
-  if (isAbsolute(PROGRAM)) symlinkSync(PROGRAM, join(site.host.disk, "bin/docker-compose"));
+  mkdirSync(join(site.host.disk, PROJECT));
 });
 afterAll(() => site?.end());
 

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { createServer, type Server } from "node:net";
-import { forbidden, hasCode } from "../../base/errors.ts";
+import { forbidden } from "../../base/errors.ts";
 import { printable } from "../../base/text-output.ts";
 import { ReportedError } from "../errors.ts";
 import type { CliSession } from "../session.ts";
@@ -63,10 +63,8 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
   const { goal } = wish;
   const project = await findProject(docker, name);
   const invocation = invocationOf(project, wish.files, env);
-  const facts = await askDaemon(session, name).catch((error) => {
-    if (goal === "bridge" && hasCode(error, "UNAVAILABLE")) return null;
-    throw error;
-  });
+  // Going back needs the daemon too: its rules would keep the project's ports.
+  const facts = await askDaemon(session, name);
   const request = { docker, project, invocation, goal, facts, env };
   const path = planPath(invocation.folder, name);
   const interrupted = readPlan(path);

@@ -1,4 +1,4 @@
-// Docker's API, as the user's own `docker` command reaches it. The daemon isn't asked, because `--undo` must also work without it.
+// Docker's API, as the user's own `docker` command reaches it. So converting can do nothing that the user couldn't do by hand.
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { unavailable, WeftError } from "../../base/errors.ts";

@@ -22,8 +22,7 @@ export interface Request {
   readonly project: Project;
   readonly invocation: Invocation;
   readonly goal: Goal;
-  /** Null: the daemon is down, which only going back allows. */
-  readonly facts: DaemonFacts | null;
+  readonly facts: DaemonFacts;
   readonly env: Environment;
 }
 
@@ -65,7 +64,7 @@ function furtherSettings({ goal, facts }: Request, { config }: Files, { networks
     .filter(({ name, from, to }) => from.driver === "bridge" && to.driver === "weft" && needsMasquerade(name, containers))
     .filter(({ key }) => networksIn(config).get(key)?.driver_opts?.[MASQUERADE] === undefined)
     .map(({ key }): Setting => [["networks", key, "driver_opts", MASQUERADE], "true"]);
-  const owned = (goal === "cluster" ? (facts?.withData ?? []) : []).filter((name) => {
+  const owned = (goal === "cluster" ? facts.withData : []).filter((name) => {
     const service = config.services[name];
     const spans = service !== undefined && networkKeysOf(service).some((key) => networks.some((one) => one.key === key));
     return spans && service.labels?.[COPIES] === undefined;
@@ -104,7 +103,7 @@ async function freshPlan(request: Request, files: Files, scope: Scope): Promise<
     return beforeOf(one, {
       mayClose: "weft.ingress" in effective || (closesPorts && goal !== "bridge"),
       maySleep: "weft.sleep" in effective,
-      isAsleep: facts?.asleep.includes(nameOf(one)) === true,
+      isAsleep: facts.asleep.includes(nameOf(one)),
     });
   });
   const guests = scope.guests.map((one) => {

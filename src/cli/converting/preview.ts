@@ -41,10 +41,6 @@ const PROVIDED: Readonly<Record<string, string>> = {
   "weft.sleep": "its scale to zero",
   "weft.advertise": "its mDNS name",
 };
-const LISTED_BY_DAEMON: Readonly<Record<string, string>> = {
-  "weft.domain": "its domains, with their HTTPS and passwords",
-  "weft.publish": "its load-balanced ports",
-};
 
 /** The keys of Weft's labels and options, for each service and network that changes. */
 function weftKeys({ config, plan }: Prepared): [owner: string, keys: string[]][] {
@@ -53,11 +49,8 @@ function weftKeys({ config, plan }: Prepared): [owner: string, keys: string[]][]
   return [...ofServices, ...ofNetworks].map(([owner, settings]) => [owner, Object.keys(settings).filter(isWeftKey)]);
 }
 
-function ending(prepared: Prepared, facts: DaemonFacts | null): string[] {
-  const provided = facts === null ? { ...PROVIDED, ...LISTED_BY_DAEMON } : PROVIDED;
-  const inFiles = weftKeys(prepared).flatMap(([owner, keys]) => keys.flatMap((key) => (provided[key] ? `${owner}: ${provided[key]}` : [])));
-  if (facts === null) return [...inFiles, "any policies and domains that were added with commands, which only the daemon can list"];
-  const { domains, balancedPorts, policies, hosts } = facts;
+function ending(prepared: Prepared, { domains, balancedPorts, policies, hosts }: DaemonFacts): string[] {
+  const inFiles = weftKeys(prepared).flatMap(([owner, keys]) => keys.flatMap((key) => (PROVIDED[key] ? `${owner}: ${PROVIDED[key]}` : [])));
   return [
     ...domains.map((name) => `the domain ${name}, with its HTTPS, passwords and access rules`),
     ...balancedPorts.map((port) => `the load-balanced port ${port}`),
@@ -90,7 +83,7 @@ function notes(prepared: Prepared): string[] {
   ];
 }
 
-export function previewOf(prepared: Prepared, side: Side, facts: DaemonFacts | null): Preview {
+export function previewOf(prepared: Prepared, side: Side, facts: DaemonFacts): Preview {
   const { compose, plan } = prepared;
   const other = side === "to" ? "from" : "to";
   const running = servicesOf(plan.containers.filter(({ state }) => state !== "stopped"));

@@ -139,18 +139,6 @@ export function convertingStories(suite: Suite): void {
     await expectSmallWorks(shop, "bridge");
   });
 
-  it("goes back while the daemon is down", async () => {
-    const shop = await small("outage");
-    await shop.must(CONVERT);
-    await host.must("sudo systemctl mask --runtime --now weft.service weft.socket");
-    try {
-      await shop.must(UNDO);
-      await expectSmallWorks(shop, "bridge");
-    } finally {
-      await host.must("sudo systemctl unmask --runtime weft.service weft.socket && sudo systemctl start weft.socket weft.service");
-    }
-  });
-
   it("gives the services with data an owner with --cluster, and keeps a password", async () => {
     const shop = await small("spread", SMALL.replace("depends_on", "labels: { weft.domain: spread.example.com }, depends_on"));
     await shop.must(`${CONVERT} && echo secret > password && weft service update --password-add ann=@password spread/web`);
@@ -263,6 +251,15 @@ export function convertingStories(suite: Suite): void {
       await shop.must("docker tag busybox old && docker tag wiki busybox");
       const said = await expectRefused(shop, CONVERT).finally(() => shop.must("docker tag old busybox"));
       expect(said).toContain("idle: busybox is now another image");
+    });
+
+    it("while the daemon is down, whose rules would keep the ports", async () => {
+      const shop = await small("outage");
+      await shop.must(CONVERT);
+      const units = "weft.socket weft-docker.socket weft.service";
+      await host.must(`sudo systemctl stop ${units}`);
+      const said = await expectRefused(shop, UNDO).finally(() => host.must(`sudo systemctl start ${units}`));
+      expect(said).toContain("daemon");
     });
 
     it("for a panel's project, and prints the lines to add", async () => {
