@@ -4,8 +4,8 @@
 //   Join ─> its settings are stored ─> the start ends ─> the network is missing ─┬─ the container is stopped ─> Weft connects it again
 //                                                                                └─ it runs already ─> `weft status` names it (reports.ts)
 //
-// Connecting a stopped container only changes Docker's record. If a start overtakes that request, Docker connects the
-// running container. Otherwise a program that has started without its network is left to its user.
+// Connecting a stopped container only changes Docker's record. If a start overtakes that request, Docker connects the running container.
+// Otherwise a program that has started without its network is left to its user.
 //
 // `docker network disconnect` leaves the same record, so a missing network only counts with a sign of failure: Docker never confirmed a
 // Join that Weft has seen, or the container has a new error from that step. Otherwise Weft forgets the network.

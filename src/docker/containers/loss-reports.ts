@@ -1,5 +1,5 @@
-// Names the containers that lack a network (dropped-networks.ts) or its settings (lost-settings.ts). Compose restores both when it recreates
-// a container, and passes its volumes on. Without Compose, recreating would lose the anonymous volumes, so those are connected again.
+// Names the containers that lack a network (dropped-networks.ts) or its settings (lost-settings.ts). Compose restores both when it
+// recreates a container, and passes its volumes on. Others would lose their anonymous volumes that way, so they are connected again.
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";

@@ -1,12 +1,12 @@
-// Tells Weft's options from those that are meant for another driver or for nobody. Docker's bridge ignores options that it doesn't know, and
-// panels send some that their users can't remove. So Weft ignores them too, and only warns (warnings.ts). It still refuses these:
+// Tells Weft's options from those that are meant for another driver or for nobody. Docker's bridge ignores options that it doesn't know,
+// and panels send some that their users can't remove. So Weft ignores them too, and only warns (warnings.ts). It still refuses:
 //
 //   a slip of one of its own options          the user has meant Weft
 //   an unknown option of Docker's drivers     a newer Docker may enforce it
 //   one that seems to ask for a protection    its user would rely on it
 import { invalidArgument } from "../../base/errors.ts";
 import { nearest } from "../../base/nearest.ts";
-import { DRIVER_OPTION_KEYS } from "../../drivers/option-keys.ts";
+import { DRIVER_OPTION_KEYS } from "../../controller/views/option-keys.ts";
 import { meantLabel } from "../../records/label-spelling.ts";
 import { isFalse } from "../mirror/settings.ts";
 
