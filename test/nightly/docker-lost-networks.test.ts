@@ -58,7 +58,7 @@ async function expectWhole(): Promise<void> {
 const expectPort = (): Promise<void> => expect.poll(() => host.lan.visit(`http://${host.address}:8080/`), WAITING).toBe("hello 200");
 
 async function takePort(): Promise<void> {
-  await host.must("sudo systemd-run --quiet --collect --unit other busybox httpd -f -p 8080");
+  await host.must("sudo systemd-run --quiet --collect --unit other systemd-socket-activate -l 0.0.0.0:8080 true");
   await expect.poll(() => host.must("ss -ltn"), WAITING).toContain(":8080");
 }
 
@@ -67,6 +67,7 @@ it("puts back the network that Docker drops at a busy port, with its settings", 
   await inProject("docker compose stop -t 0");
   await takePort();
   expect((await host.type("cd shop && docker compose up -d")).output).toContain("already in use");
+  await expect.poll(() => networksOf(), WAITING).toBe("shop_default;");
   await host.must("sudo systemctl stop other");
   await inProject("docker compose up -d");
   await expectPort();

@@ -36,6 +36,8 @@ export interface Compared {
   readonly lost: readonly string[];
   /** The names of those that Docker has deleted from its record, and that Weft doesn't put back. */
   readonly dropped: readonly string[];
+  /** Whether Weft is starting it now. Its record then says that no start is wanted, in case this one harms the daemon. */
+  readonly isRetried: boolean;
   /** Changes with its name, its networks and their links. */
   readonly signature: string;
   /** Docker's answer about it as it runs now, with the aliases and options that lists leave out. Undefined: there is none yet. */
@@ -128,7 +130,8 @@ export class Comparison {
         ...starts.factsOf(container, owner?.Id),
       });
       const lost = places.flatMap(({ link, NetworkID = "" }) => (link === "lost" ? NetworkID : []));
-      return { container, state, owner, signature, described, lost, dropped: dropped.of(container) };
+      const isRetried = this.#busy.get(Id) === "start";
+      return { container, state, owner, signature, described, lost, dropped: dropped.of(container), isRetried };
     });
   }
 

@@ -69,7 +69,7 @@ function ofFailure({ host }: DockerContext, one: Compared, record: FailedStart, 
   const warn = diagnostic("container-not-started", name);
   // `docker start` would succeed without the networks that Docker has dropped, and Weft doesn't try either.
   const start = dropped.length > 0 ? reconnection(one, all) : command(`docker start ${name}`);
-  const isWanted = record.isWanted && dropped.length === 0;
+  const isWanted = (record.isWanted || one.isRetried) && dropped.length === 0;
   if (whyRefused !== undefined)
     return diagnostic("container-no-address", name)`container ${name} didn't start: ${whyRefused}. ${remedy`Then run ${start}`}`;
   if (reason !== undefined) {
