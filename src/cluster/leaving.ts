@@ -46,30 +46,23 @@ export async function handOverAll(steps: readonly Handover[], force: boolean): P
 /** How long a short-lived host that stops waits for a manager's answer. */
 const FAREWELL_MS = 3000;
 
-type HandOver = (agreed: () => void) => Promise<void>;
-
 /**
  * Takes a short-lived host out of the cluster before it stops. Its own state is about to be deleted, so only the managers matter. If they
  * don't answer, they remove it later. `current` returns the agent, which a handover replaces.
  */
-export async function sayFarewell(current: () => Agent, handOver: HandOver, timers: Timers): Promise<void> {
+export async function sayFarewell(current: () => Agent, handOver: (agreed: () => void) => Promise<void>, timers: Timers): Promise<void> {
   const { manager, replica, isConnected } = current();
   // The cluster ends with its last manager.
   if (!isConnected || (manager !== null && replica.managers.size < 2)) return;
-  if (manager !== null && !(await findSuccessor(handOver, timers))) return;
-  await within(timers, FAREWELL_MS, Promise.resolve(current().session?.leave()));
-}
-
-/** Reports whether another manager has taken over. Once one has agreed, both hosts wait for their disks, which isn't silence. */
-async function findSuccessor(handOver: HandOver, timers: Timers): Promise<boolean> {
-  let handing: Promise<void> | undefined;
+  const leave = async (): Promise<void> => await current().session?.leave();
+  if (manager === null) return void (await within(timers, FAREWELL_MS, leave()));
+  // Once a successor has agreed, it isn't silent, and the rest waits for both hosts' disks. Each of those steps has its own limit.
+  let work: Promise<void> | undefined;
   const agreement = new Promise<void>((agreed, failed) => {
-    handing = handOver(agreed);
-    handing.then(agreed, failed);
+    work = handOver(agreed).then(leave);
+    work.then(agreed, failed);
   });
-  if ((await within(timers, FAREWELL_MS, agreement)) === null) return false;
-  await handing;
-  return true;
+  if ((await within(timers, FAREWELL_MS, agreement)) !== null) await work;
 }
 
 /** Removes the host from the managers' rows, or the rows themselves if the cluster ends. Returns warnings. */

@@ -232,6 +232,9 @@ describe("a short-lived leader that stops", () => {
 
   it("leaves even if the handover waits for slow disks", async () => {
     const { world, leader, standbys } = await managers(2);
+    // A real port answers its last calls before it closes.
+    const reset = world.network.reset.bind(world.network);
+    world.network.reset = (address) => void world.time.sleep(100).then(() => reset(address));
     for (const { store } of world.hosts) {
       const commit = store.commit.bind(store);
       store.commit = (transaction) => world.time.sleep(1200).then(() => commit(transaction));
