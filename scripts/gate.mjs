@@ -9,9 +9,10 @@ import { debianPackages, onPath, provide, setup } from "./setup.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
 import { provideTcpToolchain } from "./tcp-toolchain.mjs";
 import { testFiles } from "./tests/imports.mjs";
+import { longestFiles } from "./tests/longest.mjs";
 import { needsOf, packagesFor, stagesFor, suiteOf } from "./tests/needs.mjs";
 import { LATEST_RELEASE, requireCommit } from "./tests/releases.mjs";
-import { runFiles, SHORT } from "./tests/run-files.mjs";
+import { reportPath, runFiles, SHORT } from "./tests/run-files.mjs";
 import { Tally } from "./tests/tally.mjs";
 
 const CLIPPY = "cargo clippy --quiet --release --locked";
@@ -86,6 +87,7 @@ async function main() {
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
   await step("downloads for the tests", () => downloaded.then(() => "ready"));
   await runFiles(tally, "gate", files, { env: SHORT, isConfined: true });
+  for (const name of ["test", "gate"]) console.log(longestFiles(reportPath(name)));
   for (const [at, name] of Object.keys(LINTS).entries()) await tally.check(`lint: ${name}`, async () => linted[at]);
 }
 

@@ -14,6 +14,9 @@ export const VITEST = "node_modules/vitest/vitest.mjs";
 /** The sizes of a whole run. WEFT_FUZZ counts frames for each fuzzed part of the engine, and `npm run nightly` uses millions. */
 export const SHORT = { WEFT_FUZZ: process.env.WEFT_FUZZ ?? "30000", WEFT_TEST_LENGTH: "short" };
 
+/** Returns where vitest reports on the run with this name. @param {string} name */
+export const reportPath = (name) => join(ROOT, `build/${name}-report.json`);
+
 /**
  * @param {import("./tally.mjs").Tally} tally
  * @param {string} name of the report, build/NAME-report.json, which also has each test's duration
@@ -22,7 +25,7 @@ export const SHORT = { WEFT_FUZZ: process.env.WEFT_FUZZ ?? "30000", WEFT_TEST_LE
  *   isConfined: boolean }} how `words`: arguments for vitest. `prefix`: a command that starts it. `isConfined`: see confinement.mjs
  */
 export async function runFiles(tally, name, files, { words = [], env = {}, prefix = [], allowSkipped = false, isConfined }) {
-  const report = join(ROOT, `build/${name}-report.json`);
+  const report = reportPath(name);
   rmSync(report, { force: true });
   const runId = randomUUID();
   const before = hostState();
