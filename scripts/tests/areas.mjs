@@ -33,8 +33,11 @@ export const AREAS = {
 /** Returns a test file's name without folder and ending. @param {string} file */
 export const shortName = (file) => basename(file, ".test.ts");
 
-/** @param {string} file @returns {string[]} */
-export const areasOf = (file) => Object.keys(AREAS).filter((area) => AREAS[area]?.test(shortName(file)));
+/** A file outside test/nightly whose name gives no area belongs to those of its path's words. @param {string} file @returns {string[]} */
+export function areasOf(file) {
+  const byName = Object.keys(AREAS).filter((area) => AREAS[area]?.test(shortName(file)));
+  return byName.length > 0 || file.startsWith("test/nightly/") ? byName : areasOfSource(file.slice("test/".length));
+}
 
 /** @type {Readonly<Record<string, RegExp>>} */
 const SOURCES = {

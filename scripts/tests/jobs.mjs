@@ -1,8 +1,9 @@
-// The jobs of the slow suite. A job is one run of vitest: usually a file of test/nightly. The deep run adds variants, which repeat tests
-// with larger numbers, with the newest versions of other programs, with several workers, and with each supported version of Node.
+// The jobs of the slow suite. A job is one run of vitest: a file of test/nightly, or one of which the gate only runs a sample. The deep run
+// adds variants, which repeat tests with larger numbers, with the newest versions of other programs, with several workers, and with each
+// supported version of Node.
 import { StepError } from "../steps.mjs";
 import { AREAS, areasOf, shortName } from "./areas.mjs";
-import { testFiles } from "./imports.mjs";
+import { sourcesOf, testFiles } from "./imports.mjs";
 
 /**
  * @typedef {object} Job
@@ -56,24 +57,31 @@ const VARIANTS = [
 /** The comparison with Docker's bridge has its variants in every run. */
 const WITH_EVERY_DOCKER = /^test\/nightly\/docker-bridge-/;
 
+/** Reports whether the gate leaves out some of the file's cases. @param {string} file */
+const isSampled = (file) => sourcesOf(file).has("test/support/sample.ts");
+
+/** @param {string} variant @param {string} file */
+const nameOf = (variant, file) => `${variant}/${file.slice("test/".length, -".test.ts".length)}`;
+
 /** @param {boolean} deep @returns {Job[]} */
 export function allJobs(deep) {
   const files = testFiles();
   const plain = files
     .filter((file) => file.startsWith("test/nightly/"))
     .map((file) => ({ name: shortName(file), variant: "", file, env: {} }));
+  const whole = files.filter(isSampled).map((file) => ({ name: nameOf("whole", file), variant: "whole", file, env: {} }));
   const variants = VARIANTS.flatMap(({ name, files: pattern, env = {}, node }) =>
     files
       .filter((file) => pattern.test(file) && (deep || WITH_EVERY_DOCKER.test(file)))
       .map((file) => ({
-        name: `${name}/${file.slice("test/".length, -".test.ts".length)}`,
+        name: nameOf(name, file),
         variant: name,
         file,
         env,
         ...(node && { node }),
       })),
   );
-  return [...plain, ...variants];
+  return [...plain, ...whole, ...variants];
 }
 
 /**

@@ -8,6 +8,7 @@ import { Replica } from "../../src/cluster/replica.ts";
 import type { NodeId, NodeRow } from "../../src/cluster/rows.ts";
 import type { Change, CommitResult, Store, Transaction } from "../../src/store/store.ts";
 import { endpointRow, Following, overlayRecord, TestCluster } from "../support/fakes/cluster.ts";
+import { sampleRuns } from "../support/sample.ts";
 
 /** The same store as another manager sees it: changes of others arrive some turns of the event loop late. */
 function lateView(store: Store, turns: () => number): Store {
@@ -180,6 +181,6 @@ it("several managers agree, and give no address twice", { timeout: 300_000 }, as
       }
       await Promise.all(managers.map((manager) => manager.close()));
     }),
-    { numRuns: 100 },
+    { numRuns: sampleRuns(100) },
   );
 });

@@ -2,11 +2,12 @@
 // At the end, a restarted daemon declares the same. A change that isn't announced to all that depend on it leaves a difference.
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { sampleRuns } from "../support/sample.ts";
 import { DIRECTED_STORIES } from "../support/stories/directed-stories.ts";
 import { clusterStories, loneStories, tell } from "../support/stories/random-stories.ts";
 import { Stage } from "../support/stories/stage.ts";
 
-const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? 5), 2000);
+const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? sampleRuns(5)), 2000);
 const TIMEOUT_MS = 60_000 + 5000 * RUNS;
 /** The same stories in each quick run (scripts/tests/jobs.mjs). */
 const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { PeerAbility, PeerPath } from "../../src/keys/key-service.ts";
 import { roamingAddress } from "../../src/net/roaming-address.ts";
 import { random } from "../support/random.ts";
+import { sample } from "../support/sample.ts";
 import { SimHost, seedSecret, World } from "../support/sim/key-world.ts";
 import { type NatKind, SimRouter } from "../support/sim/sim-router.ts";
 
@@ -300,7 +301,7 @@ describe("a laptop that was cut off and has another address", () => {
 describe("a laptop on a busy machine", () => {
   const seeds = Array.from({ length: 6 * Number(process.env.WEFT_SIMULATIONS ?? 1) }, (_, n) => n + 1);
 
-  it.each(seeds)("reaches the servers again after reboots, hangs and new addresses (seed %i)", async (seed) => {
+  it.each(sample(3, seeds))("reaches the servers again after reboots, hangs and new addresses (seed %i)", async (seed) => {
     const cluster = new Cluster(1000 + seed);
     const { world, members } = cluster;
     const dice = world.random;

@@ -12,6 +12,7 @@
 //
 // These hosts have no front door. test/unit/doors/brought.test.ts and test/nightly/domains-joined.test.ts check that a site keeps its CA.
 import { it } from "vitest";
+import { sample } from "../support/sample.ts";
 import { seeds, simulate } from "../support/sim/data/simulation.ts";
 
-it.each(seeds(9))("keeps each app with its data, with seed %i", (seed) => simulate(seed));
+it.each(sample(4, seeds(9)))("keeps each app with its data, with seed %i", (seed) => simulate(seed));

@@ -12,6 +12,7 @@ import { WeftError } from "../../src/base/errors.ts";
 import { isGuarded } from "../../src/records/domains.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../src/records/records.ts";
 import { type Random, random } from "../support/random.ts";
+import { sample } from "../support/sample.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "../support/sim/cluster-controllers.ts";
 import { SimHost } from "../support/sim/cluster-world.ts";
 import { type ComposeServices, SimCompose, SPANNING } from "../support/sim/sim-compose.ts";
@@ -223,7 +224,7 @@ const joinedBy = ({ on }: Server, sandbox: SandboxRecord): ServiceRecord | undef
 const labelled = ({ on }: Server): string[] =>
   on.controller.services.summarize().flatMap(({ service }) => (service.project === "shop" && !service.cluster ? service.name : []));
 
-it.each(SEEDS)("keeps a project's settings and frees its subnets, with seed %i", { timeout: 60_000 }, async (seed) => {
+it.each(sample(3, SEEDS))("keeps a project's settings and frees its subnets, with seed %i", { timeout: 60_000 }, async (seed) => {
   const story = new Story(random(seed));
   try {
     await story.begin();

@@ -29,9 +29,15 @@ describe("the choice of files", () => {
 
   it("has files in each variant of the deep run, and no name twice", () => {
     const deep = allJobs(true);
-    const variants = ["", "large", "newest", "moby", "workers-2", "workers-4", "node-20", "node-22", "node-24", "node-26"];
+    const variants = ["", "whole", "large", "newest", "moby", "workers-2", "workers-4", "node-20", "node-22", "node-24", "node-26"];
     expect([...new Set(deep.map(({ variant }) => variant))]).toEqual(variants);
     expect(new Set(namesOf(deep)).size).toBe(deep.length);
+  });
+
+  it("has the files of which the gate only runs a sample, and no other file of the gate", () => {
+    const { stdout } = spawnSync("grep", ["-rlE", "support/sample[.]ts", "--include=*.test.ts", "test"], { cwd: ROOT, encoding: "utf8" });
+    const outside = JOBS.map(({ file }) => file).filter((file) => !file.startsWith("test/nightly/"));
+    expect(outside).toEqual(stdout.trim().split("\n").sort());
   });
 
   it("has durations only of jobs that exist", () => {

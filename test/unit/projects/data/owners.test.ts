@@ -1,6 +1,7 @@
 // Which copy of a database each host's app gets. test/nightly/docker-split-projects.test.ts has real Dockers and real queries.
 import { describe, expect, it } from "vitest";
 import { expectRemedy, pasted, sentences } from "../../../support/diagnostics.ts";
+import { sample } from "../../../support/sample.ts";
 import { DataStory } from "../../../support/sim/data-stories.ts";
 
 async function told(steps: string, joined = "a b c"): Promise<DataStory> {
@@ -13,40 +14,42 @@ const SPLIT = "b up db, a up app";
 const SITE = "a up db app:site, b up db app:site";
 
 describe("a later copy is a spare", () => {
-  it.each([
-    [SITE, "a>a b>a", "b"],
-    ["a up db app:site, b up app:site db", "a>a b>a", "b"],
-    ["a up db app:site, b up db:tmpfs app:site", "a>a b>a", "b"],
-    ["a up db app:site, b up db, b up app:site", "a>a b>a", "b"],
-    [`${SITE}, a stop db`, "a> b>", "b"],
-    [`${SITE}, a rm db, a waits, a waits, b stop, b start`, "a> b>", "b"],
-    [`${SITE}, a down, b down, b up db app:site`, "b>", "b"],
-    [`${SITE}, a down, b down, b up db app:site, a up db app:site`, "a>a b>a", "b"],
-    [`${SITE}, a down, b down, b up db app:site, a up app:site`, "a> b>", "b"],
-    ["a up db app:site, b up app:site, a down, b down, b up db app:site", "b>", "b"],
-    ["a up db app:site, b up app:site, a down, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
-    ["a up db app, b up app, a down, b down, b up db app, a up db app", "a>a b>a", "b"],
-    // `down` leaves the services of other profiles, and orphans.
-    ["a up db app:site api, b up app:site, a rm app db, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
-    ["a up db app:site api, b up db app:site, a rm app db, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
-    ["a up db app api, b up app, a rm db app, b down, b up db app, a up db app", "a>a b>a", "b"],
-    [`${SPLIT}, b down, a down, a up db app, b up db`, "a>b", "a"],
-    [`${SITE}, a restart, b restart`, "a>a b>a", "b"],
-    [`${SITE}, a crash, b restart`, "b>a", "b"],
-    [`${SITE}, a permit b off`, "a>a b>a", "b"],
-    [`${SPLIT}, a up db app`, "a>b", "a"],
-    [`${SPLIT}, b up db app, a up db app`, "a>b b>b", "a"],
-    [`${SPLIT}, a down, a up app db`, "a>b", "a"],
-    [`${SPLIT}, b stop db, a up db app`, "a>", "a"],
-    [`${SPLIT}, a up db app, b down, b up db`, "a>b", "a"],
-    [`${SPLIT}, b down, a up db app, b up db`, "a>b", "a"],
-    [`${SPLIT}, a up db app, b down, a down, a up db app`, "a>", "a"],
-    [`${SPLIT}, a up db app, b crash, a expel b`, "a>", "a"],
-    [`${SPLIT}, a permit b off, a up db app`, "a>b", "a"],
-    ["b up db, c up app, a up db app", "a>b c>b", "a"],
-    ["b up db app, a up app, a up db app", "a>b b>b", "a"],
-    ["a up db app, a rm db, b up db, a up db app", "a>b", "a"],
-  ])("%s", async (steps, databases, spare) => {
+  it.each(
+    sample(5, [
+      [SITE, "a>a b>a", "b"],
+      ["a up db app:site, b up app:site db", "a>a b>a", "b"],
+      ["a up db app:site, b up db:tmpfs app:site", "a>a b>a", "b"],
+      ["a up db app:site, b up db, b up app:site", "a>a b>a", "b"],
+      [`${SITE}, a stop db`, "a> b>", "b"],
+      [`${SITE}, a rm db, a waits, a waits, b stop, b start`, "a> b>", "b"],
+      [`${SITE}, a down, b down, b up db app:site`, "b>", "b"],
+      [`${SITE}, a down, b down, b up db app:site, a up db app:site`, "a>a b>a", "b"],
+      [`${SITE}, a down, b down, b up db app:site, a up app:site`, "a> b>", "b"],
+      ["a up db app:site, b up app:site, a down, b down, b up db app:site", "b>", "b"],
+      ["a up db app:site, b up app:site, a down, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
+      ["a up db app, b up app, a down, b down, b up db app, a up db app", "a>a b>a", "b"],
+      // `down` leaves the services of other profiles, and orphans.
+      ["a up db app:site api, b up app:site, a rm app db, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
+      ["a up db app:site api, b up db app:site, a rm app db, b down, b up db app:site, a up db app:site", "a>a b>a", "b"],
+      ["a up db app api, b up app, a rm db app, b down, b up db app, a up db app", "a>a b>a", "b"],
+      [`${SPLIT}, b down, a down, a up db app, b up db`, "a>b", "a"],
+      [`${SITE}, a restart, b restart`, "a>a b>a", "b"],
+      [`${SITE}, a crash, b restart`, "b>a", "b"],
+      [`${SITE}, a permit b off`, "a>a b>a", "b"],
+      [`${SPLIT}, a up db app`, "a>b", "a"],
+      [`${SPLIT}, b up db app, a up db app`, "a>b b>b", "a"],
+      [`${SPLIT}, a down, a up app db`, "a>b", "a"],
+      [`${SPLIT}, b stop db, a up db app`, "a>", "a"],
+      [`${SPLIT}, a up db app, b down, b up db`, "a>b", "a"],
+      [`${SPLIT}, b down, a up db app, b up db`, "a>b", "a"],
+      [`${SPLIT}, a up db app, b down, a down, a up db app`, "a>", "a"],
+      [`${SPLIT}, a up db app, b crash, a expel b`, "a>", "a"],
+      [`${SPLIT}, a permit b off, a up db app`, "a>b", "a"],
+      ["b up db, c up app, a up db app", "a>b c>b", "a"],
+      ["b up db app, a up app, a up db app", "a>b b>b", "a"],
+      ["a up db app, a rm db, b up db, a up db app", "a>b", "a"],
+    ]),
+  )("%s", async (steps, databases, spare) => {
     const story = await told(steps);
     expect(story.databases()).toBe(databases);
     expect(story.codes().filter((code) => !code.includes("deploy"))).toEqual([`${spare} second-copy`]);
@@ -84,18 +87,20 @@ describe("a later copy is a spare", () => {
 });
 
 describe("the manual's steps move a database", () => {
-  it.each([
-    ["a up db app:site, a down, b up db, a up app:site", "a>b"],
-    ["a up db app, a down, b up db, a up app", "a>b"],
-    ["a up db app:site, a down, b up db app:site", "b>b"],
-    ["a up db app:site, a rm db, b up db", "a>b"],
-    [`${SITE}, a rm db, b down, b up db app:site`, "a>b b>b"],
-    [`${SPLIT}, b rm db, a down, a up db app`, "a>a"],
-    ["a up db app:site, b up app:site, a down, b down, b up db, a up app:site", "a>b"],
-    [`${SPLIT}, b crash, a expel b, a down, a up db app`, "a>a"],
-    [`${SPLIT}, b down, c up db`, "a>c"],
-    [`${SPLIT}, b crash, a expel b, c up db`, "a>c"],
-  ])("%s", async (steps, databases) => {
+  it.each(
+    sample(4, [
+      ["a up db app:site, a down, b up db, a up app:site", "a>b"],
+      ["a up db app, a down, b up db, a up app", "a>b"],
+      ["a up db app:site, a down, b up db app:site", "b>b"],
+      ["a up db app:site, a rm db, b up db", "a>b"],
+      [`${SITE}, a rm db, b down, b up db app:site`, "a>b b>b"],
+      [`${SPLIT}, b rm db, a down, a up db app`, "a>a"],
+      ["a up db app:site, b up app:site, a down, b down, b up db, a up app:site", "a>b"],
+      [`${SPLIT}, b crash, a expel b, a down, a up db app`, "a>a"],
+      [`${SPLIT}, b down, c up db`, "a>c"],
+      [`${SPLIT}, b crash, a expel b, c up db`, "a>c"],
+    ]),
+  )("%s", async (steps, databases) => {
     const story = await told(steps);
     expect([story.databases(), story.codes()]).toEqual([databases, []]);
   });

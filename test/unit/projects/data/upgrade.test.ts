@@ -2,6 +2,7 @@
 // got Docker's list of containers yet.
 import { describe, expect, it } from "vitest";
 import { expectRemedy } from "../../../support/diagnostics.ts";
+import { sample } from "../../../support/sample.ts";
 import { DataStory } from "../../../support/sim/data-stories.ts";
 import { earlierVersion } from "../../../support/sim/earlier-hosts.ts";
 
@@ -23,7 +24,7 @@ const SPLIT = "b up db, a up app";
 const DOWN = "a down, b down";
 const BOTH = "a>a b b>a b";
 
-describe.each([MANAGER_FIRST, MANAGER_LAST, DOCKER_LAST])("no step of %s changes an app's database", (upgrade) => {
+describe.each(sample(3, [MANAGER_FIRST, MANAGER_LAST, DOCKER_LAST]))("no step of %s changes an app's database", (upgrade) => {
   it.each([
     [TWINS, BOTH, ["a copies-differ", "b copies-differ"]],
     [SPLIT, "a>b", []],
@@ -41,15 +42,17 @@ describe.each([MANAGER_FIRST, MANAGER_LAST, DOCKER_LAST])("no step of %s changes
 });
 
 describe("replicas stay replicas", () => {
-  it.each([
-    `${TWINS}, ${MANAGER_FIRST}, ${DOWN}, b up db app, a up db app`,
-    `${SITE}, ${MANAGER_LAST}, ${DOWN}, ${SITE}`,
-    `${SITE}, ${DOWN}, ${MANAGER_FIRST}, b up db app:site, a up db app:site`,
-    `${SITE}, b down, ${MANAGER_FIRST}, b up db app:site`,
-    `${SITE}, b crash, ${MANAGER_FIRST}`,
-    `${TWINS}, b upgrade, b lists, ${DOWN}, a upgrade, ${TWINS}`,
-    `${TWINS}, b upgrade, b lists, b rm db, b up db app`,
-  ])("%s", async (steps) => {
+  it.each(
+    sample(3, [
+      `${TWINS}, ${MANAGER_FIRST}, ${DOWN}, b up db app, a up db app`,
+      `${SITE}, ${MANAGER_LAST}, ${DOWN}, ${SITE}`,
+      `${SITE}, ${DOWN}, ${MANAGER_FIRST}, b up db app:site, a up db app:site`,
+      `${SITE}, b down, ${MANAGER_FIRST}, b up db app:site`,
+      `${SITE}, b crash, ${MANAGER_FIRST}`,
+      `${TWINS}, b upgrade, b lists, ${DOWN}, a upgrade, ${TWINS}`,
+      `${TWINS}, b upgrade, b lists, b rm db, b up db app`,
+    ]),
+  )("%s", async (steps) => {
     const story = await told(steps);
     expect(story.databases()).toBe(BOTH);
     await story.tell("b stop db");
@@ -68,12 +71,14 @@ describe("replicas stay replicas", () => {
 });
 
 describe("a split project keeps its database", () => {
-  it.each([
-    [`${SPLIT}, ${MANAGER_FIRST}, a up db app`, "a>b"],
-    [`${SPLIT}, a up db app, ${MANAGER_LAST}, ${DOWN}, a up db app`, "a>"],
-    [`${SPLIT}, a up db app, b down, ${MANAGER_FIRST}, b up db`, "a>b"],
-    [`${SPLIT}, b upgrade, c up db app`, "a>b c>b"],
-  ])("%s", async (steps, databases) => {
+  it.each(
+    sample(2, [
+      [`${SPLIT}, ${MANAGER_FIRST}, a up db app`, "a>b"],
+      [`${SPLIT}, a up db app, ${MANAGER_LAST}, ${DOWN}, a up db app`, "a>"],
+      [`${SPLIT}, a up db app, b down, ${MANAGER_FIRST}, b up db`, "a>b"],
+      [`${SPLIT}, b upgrade, c up db app`, "a>b c>b"],
+    ]),
+  )("%s", async (steps, databases) => {
     expect((await told(steps, "a b c")).databases()).toBe(databases);
   });
 });
