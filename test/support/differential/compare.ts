@@ -9,16 +9,16 @@ import { ROLES, type Role, Site } from "./site.ts";
 const CASE_MS = 240_000;
 
 /** Declares the tests of these cases. Those with the same flags share a dockerd. */
-export function compareWithBridge(all: readonly Case[], roles: readonly Role[] = ROLES): void {
+export function compareWithBridge(all: readonly Case[]): void {
   const cases = all.filter(({ since = 0 }) => since <= DOCKER);
   const flagsOf = ({ dockerd = [] }: Case): string => dockerd.join(" ");
   for (const flags of new Set(cases.map(flagsOf))) {
     const some = cases.filter((one) => flagsOf(one) === flags);
-    describe(`dockerd ${flags}`.trim(), () => compareOnSite(some, roles));
+    describe(`dockerd ${flags}`.trim(), () => compareOnSite(some));
   }
 }
 
-function compareOnSite(cases: readonly Case[], roles: readonly Role[]): void {
+function compareOnSite(cases: readonly Case[]): void {
   const named = cases.map((one) => [one.name, one] as const);
   const oracle = new Map<Case, Observations>();
   let site: Site;
@@ -38,7 +38,7 @@ function compareOnSite(cases: readonly Case[], roles: readonly Role[]): void {
     CASE_MS,
   );
 
-  describe.each(roles)("on a %s", (role) => {
+  describe.each(ROLES)("on a %s", (role) => {
     beforeAll(() => site.become(role));
 
     it.each(named)(

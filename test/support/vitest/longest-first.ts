@@ -19,7 +19,6 @@ const LONGEST = [
   "fast-path-docker",
   "limits",
   "two-hosts",
-  "docker-bridge",
 ];
 
 /**

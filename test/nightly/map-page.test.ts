@@ -3,10 +3,10 @@
 import { EventEmitter, once } from "node:events";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vitest";
-import type { MapLine } from "../../../../src/map/line.ts";
-import { layoutDefects, openMap, serveLines, startBrowser } from "../../../support/map/map-browser.ts";
-import { crowd } from "../../../support/map/map-scenes.ts";
-import { recordedServer } from "../../../support/map/recorded-server.ts";
+import type { MapLine } from "../../src/map/line.ts";
+import { layoutDefects, openMap, serveLines, startBrowser } from "../support/map/map-browser.ts";
+import { crowd } from "../support/map/map-scenes.ts";
+import { recordedServer } from "../support/map/recorded-server.ts";
 
 const LAPTOP = { width: 1440, height: 850 };
 const PROJECTS = ["dns", "git", "home", "media", "monitoring", "nextcloud", "proxy", "shop"];
