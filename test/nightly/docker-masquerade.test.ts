@@ -1,5 +1,5 @@
 // Another project calls the published port of a VPN container, which only routes its own subnet and the LAN past its tunnel. Docker's
-// bridge is the control. ports-masquerade.test.ts has the allowlists and policies.
+// bridge is the control. publish-masquerade.test.ts has the allowlists and policies.
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import type { Case } from "../support/differential/corpus.ts";

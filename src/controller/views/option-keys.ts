@@ -1,13 +1,2 @@
-// The keys of all drivers' options, for code that must tell them from other programs' options before it knows the driver.
-import { BRIDGE_OPTIONS } from "../../drivers/bridge/options.ts";
-import { IPVLAN_OPTIONS } from "../../drivers/ipvlan/options.ts";
-import { MACVLAN_OPTIONS } from "../../drivers/macvlan/options.ts";
-import { ENABLE_IPV4, ENABLE_IPV6, type OptionSchema } from "../../drivers/options.ts";
-import { OVERLAY_OPTIONS } from "../../drivers/overlay/options.ts";
-import { ROUTED_OPTIONS } from "../../drivers/routed/options.ts";
-
-const SCHEMAS: readonly OptionSchema[] = [BRIDGE_OPTIONS, OVERLAY_OPTIONS, ROUTED_OPTIONS, MACVLAN_OPTIONS, IPVLAN_OPTIONS];
-
-export const DRIVER_OPTION_KEYS: readonly string[] = [
-  ...new Set([ENABLE_IPV4, ENABLE_IPV6, ...SCHEMAS.flatMap((schema) => Object.values(schema).map(({ key }) => key))]),
-];
+// The keys of all networks' options, for the container engines' plugins, which only know drivers through the controller.
+export { DRIVER_OPTION_KEYS } from "../../drivers/option-keys.ts";

@@ -1,4 +1,4 @@
-// Which targets of published ports see clients from other networks as their gateway. test/nightly/ports-masquerade.test.ts has the traffic.
+// Which targets of published ports see other networks' clients as their gateway. test/nightly/publish-masquerade.test.ts has the traffic.
 import { beforeEach, expect, it } from "vitest";
 import type { CnmController } from "../../../../src/controller/controller.ts";
 import { parsePortSpec } from "../../../../src/net/port-spec.ts";
