@@ -67,7 +67,7 @@ const SOME_OBJECTS: Readonly<Record<string, readonly Find[]>> = {
 /** The options of networks that users write by hand. Docker's long names are left out. */
 export const NETWORK_OPTIONS = [
   ...["parent", "macvlan_mode", "ipvlan_mode", "encrypted", "weft.dhcp", "weft.probe", "weft.discover", "weft.egress", "weft.ingress"],
-  ...["weft.encapsulate", "weft.fdb.age", "weft.fdb.limit", "weft.multicast.snooping"],
+  ...["weft.encapsulate", "weft.fdb.age", "weft.fdb.limit", "weft.multicast.snooping", "weft.ports.masquerade"],
 ];
 
 /** The keys of options that take `key=value`. */

@@ -1,7 +1,7 @@
 // Carries out a plan, checks the result, and goes back if that fails or the user interrupts it.
 import { rmSync } from "node:fs";
 import { forbidden } from "../../base/errors.ts";
-import { linkedController } from "../../base/waiting.ts";
+import { linkedController, onAbort } from "../../base/waiting.ts";
 import type { CliSession } from "../session.ts";
 import { check, type Fault } from "./check.ts";
 import { newProblems, problems } from "./daemon.ts";
@@ -66,7 +66,7 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
   const oldNetworks = await docker.networks();
   outliveTerminal();
   const interrupted = session.host.interrupted();
-  interrupted.addEventListener("abort", () => job.progress("Interrupted: going back after this step"));
+  void onAbort(interrupted, () => job.progress("Interrupted: going back after this step"));
   writePlan(path, plan);
 
   const failures = await attempt(job, side, env, limitMs, interrupted);

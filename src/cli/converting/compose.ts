@@ -38,7 +38,7 @@ export class Compose {
     this.#env = { ...env, COMPOSE_REMOVE_ORPHANS: "false", COMPOSE_PROGRESS: "plain" };
   }
 
-  /** `createdWith`: the version of the Compose that has created the containers. Compose 1 names them differently, so it comes first then. */
+  /** `createdWith`: the Compose version of the containers. Compose 1 names them differently, so it comes first then. */
   static async find(invocation: Invocation, createdWith: string, env: Environment): Promise<Compose> {
     for (const program of createdWith.startsWith("1.") ? PROGRAMS.toReversed() : PROGRAMS) {
       const { code, stdout } = await runProgram([...program, "version", "--short"], { env });

@@ -1,5 +1,7 @@
 // Runs docker and Compose. Each gets its own session, so that Ctrl-C or a closed terminal never ends it in the middle of a step.
 import { spawn } from "node:child_process";
+import { orNull } from "../../base/errors.ts";
+import { onAbort } from "../../base/waiting.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -33,13 +35,12 @@ export function runProgram([program, ...argv]: readonly string[], { env, cwd, in
     child.stdin.on("error", () => {}).end(input);
     // Compose is a child of docker, so the whole group gets the signal.
     const end = (): void => {
-      if (child.pid !== undefined && child.exitCode === null) process.kill(-child.pid, "SIGTERM");
+      if (child.pid !== undefined) orNull(() => process.kill(-child.pid!, "SIGTERM"));
     };
-    if (signal?.aborted) end();
-    signal?.addEventListener("abort", end);
+    const forget = onAbort(signal, end);
     child.on("error", (error) => done({ code: null, stdout, stderr: error.message }));
     child.on("close", (code) => {
-      signal?.removeEventListener("abort", end);
+      forget();
       done({ code, stdout, stderr });
     });
   });
