@@ -98,7 +98,7 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
     if (subnetsIn(oldNetworks) === "" || subnetsIn(oldNetworks) === subnetsIn(networks) || subnetsIn(networks) === "") return [];
     // Docker doesn't know the subnet of a cluster's network.
     const now = drivers.ipam === "weft" ? "another subnet" : subnetsIn(networks);
-    return `the network ${name} had ${subnetsIn(oldNetworks)}, and now has ${now}: check the firewall rules and trusted proxies that name it`;
+    return `The network ${name} now has ${now}. Check any firewall rule or trusted proxy that names ${subnetsIn(oldNetworks)}.`;
   });
   return { changedSubnets, warnings };
 }

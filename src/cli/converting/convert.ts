@@ -12,7 +12,7 @@ import { askDaemon } from "./daemon.ts";
 import { Docker } from "./docker.ts";
 import { planPath, readPlan } from "./plan.ts";
 import { type Prepared, prepare, type Request, resume } from "./prepare.ts";
-import { type Preview, previewOf, previewText } from "./preview.ts";
+import { type Preview, previewOf, previewText, strandedLines } from "./preview.ts";
 import { findProject, invocationOf } from "./project.ts";
 import type { Goal } from "./scope.ts";
 
@@ -90,8 +90,9 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
   if (!wish.mustAsk) progress(previewText(preview));
   const job = { docker, compose, plan, config, profiles, progress };
   const { changedSubnets, warnings } = await apply(session, job, side, path, wish.timeoutMs + startPeriodMs(project.containers));
-  print(true, doneText(preview, goal));
-  session.reportWarnings([...changedSubnets, ...warnings]);
+  const remarks = [...changedSubnets, ...strandedLines(prepared)].map((line) => `${line}\n`);
+  print(true, `${remarks.join("")}${doneText(preview, goal)}`);
+  session.reportWarnings(warnings);
 }
 
 export async function convert(session: CliSession, wish: Wish): Promise<void> {

@@ -80,6 +80,13 @@ export const replicaOf = (one: Container): string => `${serviceOf(one)} ${compos
 export const networksOf = ({ NetworkSettings }: Container): string[] => Object.keys(NetworkSettings.Networks ?? {});
 export const subnetsOf = ({ IPAM }: Network): string[] => (IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []);
 
+/** Some versions of Compose name an external network by its id. Until its first start, the container lists it like that. */
+function withNetworkNames(container: Container, networks: readonly Network[]): Container {
+  const named = (key: string): string => networks.find(({ Id }) => Id === key)?.Name ?? key;
+  const endpoints = Object.entries(container.NetworkSettings.Networks ?? {}).map(([key, endpoint]) => [named(key), endpoint]);
+  return { ...container, NetworkSettings: { ...container.NetworkSettings, Networks: Object.fromEntries(endpoints) } };
+}
+
 /** Docker waits long for a network plugin that is down. */
 const ANSWER_MS = 180_000;
 const SOCKET = "unix://";
@@ -126,10 +133,11 @@ export class Docker {
       "GET",
       `/containers/json?all=1&filters=${encodeURIComponent(JSON.stringify(filters))}`,
     );
+    const networks = await this.networks();
     const all: Container[] = [];
     for (const { Id } of listed ?? []) {
       const one = await this.call<Container>("GET", `/containers/${Id}/json`);
-      if (one !== null) all.push(one);
+      if (one !== null) all.push(withNetworkNames(one, networks));
     }
     return all.sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created));
   }

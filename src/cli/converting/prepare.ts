@@ -139,7 +139,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   const files = await readFiles(request, invocation).catch((error) => refused(request, error));
   const { compose, profiles, config } = files;
   const scope = scopeOf(project, config, goal);
-  const held = scope.held.flatMap((one) => heldLines(project.name, one));
+  const held = scope.held.flatMap((one) => heldLines(project.name, goal, one));
   if (scope.obstacles.length > 0) throw refusal(project, scope.obstacles, held);
   if (scope.networks.length === 0 && held.length > 0) throw refusal(project, ["other containers are using its network"], held);
 

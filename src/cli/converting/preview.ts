@@ -7,7 +7,7 @@ import { nameOf } from "./docker.ts";
 import { COPIES, MASQUERADE } from "./override.ts";
 import { type Side, servicesOf } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
-import { heldLines } from "./refusal.ts";
+import { heldLines, recreatingLines } from "./refusal.ts";
 
 /** Also the result, for --format. */
 export interface Preview {
@@ -60,6 +60,16 @@ function ending(prepared: Prepared, { domains, balancedPorts, policies, hosts }:
   ];
 }
 
+/** Says which stopped containers of others need more than `docker start` afterwards. */
+export function strandedLines({ scope }: Prepared): string[] {
+  if (scope === null || scope.stranded.length === 0) return [];
+  const names = scope.stranded.map(nameOf).join(", ");
+  return [
+    `The old network is a part of the settings of ${names}. Instead of starting that, recreate it:`,
+    ...recreatingLines(scope.stranded),
+  ];
+}
+
 function notes(prepared: Prepared): string[] {
   const { compose, plan, scope, settings } = prepared;
   if (scope === null) return ["An earlier run was interrupted. This one finishes the job."];
@@ -75,10 +85,10 @@ function notes(prepared: Prepared): string[] {
     ...(isFirstTime && plan.goal !== "bridge" && waiting.length > 0
       ? [`Weft's settings in the files take effect: ${waiting.join("; ")}.`]
       : []),
-    ...scope.held.flatMap((one) => heldLines(compose.invocation.name, one)),
+    ...scope.held.flatMap((one) => heldLines(compose.invocation.name, plan.goal, one)),
     ...scope.external.map((name) => `The network ${name} keeps its driver, because this project hasn't created it.`),
     ...(plan.guests.length > 0 ? [`These stopped containers are reconnected: ${plan.guests.map(({ name }) => name).join(", ")}.`] : []),
-    ...scope.sidecars.map((one) => `Recreate ${nameOf(one)} afterwards, because it uses the network of a container that is replaced.`),
+    ...strandedLines(prepared),
     ...(plan.texts.found === null && plan.texts.to !== null ? [`If a script starts the project with -f, it must also name ${file}.`] : []),
   ];
 }

@@ -39,6 +39,13 @@ const pathsIn = (one: Container, label: string): string[] =>
     .split(",")
     .flatMap((path) => (path === "" ? [] : resolve(folderOf(one), path)));
 
+/** How Compose was run when it created the container. */
+export const startedWith = (one: Container): Omit<Invocation, "name"> => ({
+  folder: folderOf(one),
+  files: pathsIn(one, "project.config_files"),
+  envFiles: pathsIn(one, "project.environment_file"),
+});
+
 function nameAt(folder: string, all: readonly Container[]): string {
   const isHere = (path: string): boolean => path !== "" && orNull(() => realpathSync(path)) === folder;
   const names = (some: readonly Container[]): string[] => [...new Set(some.map(projectOf))].filter((name) => name !== "").sort();
@@ -75,11 +82,8 @@ export function panelOf({ containers }: Project): string | null {
  * are today, with an override to amend. Otherwise the user names them with -f, and Compose would ignore a new one.
  */
 export function invocationOf({ name, containers }: Project, givenFiles: readonly string[], env: Environment): Invocation {
-  const newest = containers.at(-1)!;
-  const folder = folderOf(newest);
-  const envFiles = pathsIn(newest, "project.environment_file");
+  const { folder, files: started, envFiles } = startedWith(containers.at(-1)!);
   if (givenFiles.length > 0) return { name, folder, envFiles, files: givenFiles.map((one) => resolve(one)) };
-  const started = pathsIn(newest, "project.config_files");
   const usual = defaultFiles(folder);
   // --undo may have removed the override, and a user may have written one since.
   const isUsual = usual !== null && started[0] === usual[0] && started.every((one) => usual.includes(one));

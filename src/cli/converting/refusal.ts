@@ -1,11 +1,12 @@
 // Why converting has changed nothing, and what the user can do instead.
 import { forbidden, type WeftError } from "../../base/errors.ts";
+import { groupBy } from "../../base/group-by.ts";
 import { recreateLine } from "../../diagnostics/recreate.ts";
 import { givesNetAdmin } from "../../net/capabilities.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import { type Container, composeLabel, nameOf, networksOf, projectOf, serviceOf } from "./docker.ts";
 import { MASQUERADE } from "./override.ts";
-import type { Project } from "./project.ts";
+import { type Project, startedWith } from "./project.ts";
 import { driversFor, type Goal, holdersText, liveDrivers, type Scope } from "./scope.ts";
 
 /** A container that sets its own routes may answer other projects' addresses through a tunnel, where the bridge has shown its gateway. */
@@ -35,6 +36,9 @@ function linesToAdd({ name: project, containers, others, networks }: Project, go
   });
   return { lines: ["  networks:", ...lines], names: changed.map(({ Name }) => Name) };
 }
+
+const FLAGS: Readonly<Record<Goal, string>> = { weft: "", cluster: " --cluster", bridge: " --undo" };
+const quoted = (path: string): string => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);
 
 const TO_REMOVE = "remove `driver: weft` and `ipam: { driver: weft }` from";
 
@@ -73,12 +77,30 @@ export function updateLines(program: string, containers: readonly Container[]): 
   ];
 }
 
+/** How to recreate and start containers of other projects. */
+export function recreatingLines(containers: readonly Container[]): string[] {
+  return [...groupBy(containers, projectOf)].map(([name, some]) => {
+    if (name === "") return `  # remove ${some.map(nameOf).join(", ")}, and create it again with its volumes`;
+    const { folder, files, envFiles } = startedWith(some.at(-1)!);
+    const options = [...files.map((one) => `-f ${quoted(one)}`), ...envFiles.map((one) => `--env-file ${quoted(one)}`)];
+    const services = [...new Set(some.map(serviceOf))].join(" ");
+    return `  docker compose -p ${name} --project-directory ${quoted(folder)} ${options.join(" ")} up -d --force-recreate --no-deps ${services}`;
+  });
+}
+
 /** Says who keeps a network as it is, and how to change that. */
-export function heldLines(project: string, { name, by }: Scope["held"][number]): string[] {
+export function heldLines(project: string, goal: Goal, { id, name, by }: Scope["held"][number]): string[] {
   const first = `The network ${name} is in use by ${holdersText(by, project)}.`;
   if (by.some(({ State }) => !State.Running)) return [`${first} Start one of this project's services on it, and run this command again.`];
-  const containers = by.map(nameOf).join(" ");
-  return [`${first} To change it too, run \`docker stop ${containers}\`, this command, and \`docker start ${containers}\`.`];
+  const stranded = by.filter(({ HostConfig }) => HostConfig.NetworkMode === id);
+  const others = by.filter((one) => !stranded.includes(one));
+  return [
+    `${first} To change it too, run:`,
+    `  docker stop ${by.map(nameOf).join(" ")}`,
+    `  weft project convert ${project}${FLAGS[goal]}`,
+    ...(others.length > 0 ? [`  docker start ${others.map(nameOf).join(" ")}`] : []),
+    ...recreatingLines(stranded),
+  ];
 }
 
 export function refusal({ name }: Project, reasons: readonly string[], advice: readonly string[]): WeftError {

@@ -27,11 +27,11 @@ export interface Scope {
   /** Other containers on these networks, all of them stopped. They remember the old network, and couldn't start unless reconnected. */
   readonly guests: readonly Container[];
   /** The networks that stay as they are, because other containers are using them. */
-  readonly held: readonly { readonly name: string; readonly by: readonly Container[] }[];
+  readonly held: readonly { readonly id: string; readonly name: string; readonly by: readonly Container[] }[];
   /** The networks that stay as they are, because the project hasn't created them. */
   readonly external: readonly string[];
-  /** Other containers that use the network namespace of one that is recreated. */
-  readonly sidecars: readonly Container[];
+  /** Other containers that name one of these networks or containers by its id. Only recreating them changes that. */
+  readonly stranded: readonly Container[];
   readonly obstacles: readonly string[];
 }
 
@@ -102,7 +102,7 @@ export function scopeOf(project: Project, config: Config, goal: Goal): Scope {
     if (!["bridge", "weft"].includes(inFiles.driver) || !["bridge", "weft"].includes(from.driver)) continue;
     // Compose only creates a network for a container of its own.
     const by = on(others, name).filter(({ State }) => State.Running || on(own, name).length === 0);
-    if (by.length > 0) held.push({ name, by });
+    if (by.length > 0) held.push({ id: live?.Id ?? "", name, by });
     else networks.push({ id: live?.Id ?? "", key, name, from, to });
     if (by.length > 0 && !sameDrivers(inFiles, from))
       obstacles.push(`the files already change the network ${name}, which is in use by ${holdersText(by, project.name)}`);
@@ -120,5 +120,7 @@ export function scopeOf(project: Project, config: Config, goal: Goal): Scope {
     );
   for (const one of containers)
     if (one.State.Status === "paused") obstacles.push(`${nameOf(one)} is paused: run \`docker unpause ${nameOf(one)}\``);
-  return { networks, containers, guests: others.filter(isMoved), held, external, sidecars, obstacles };
+  const stranded = others.filter((one) => sidecars.includes(one) || networks.some(({ id }) => id === one.HostConfig.NetworkMode));
+  const guests = others.filter((one) => isMoved(one) && !stranded.includes(one));
+  return { networks, containers, guests, held, external, stranded, obstacles };
 }

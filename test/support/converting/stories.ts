@@ -253,6 +253,13 @@ export function convertingStories(suite: Suite): void {
       expect(said).toContain("idle: busybox is now another image");
     });
 
+    it("for an unknown project or folder, and says how to find the right one", async () => {
+      const shop = await small("known");
+      expect(await expectRefused(shop, `cd .. && ${CONVERT}`)).toContain("or name it: this host has known");
+      expect(await expectRefused(shop, `${CONVERT} knwon`)).toContain("`docker compose ls --all`");
+      expect(await host.must("docker compose ls --all")).toContain("known");
+    });
+
     it("while the daemon is down, whose rules would keep the ports", async () => {
       const shop = await small("outage");
       await shop.must(CONVERT);
@@ -271,15 +278,19 @@ export function convertingStories(suite: Suite): void {
 
     it("while another project holds its network, until that is stopped", async () => {
       const shop = await small("owner");
+      // The label only serves the cleanup.
+      await host.must(
+        "docker run -d --name visitor -l com.docker.compose.project=wiki --network owner_default --network-alias passing busybox",
+      );
       const other = "services: { app: { image: nginx, networks: { shared: { aliases: [guest] } } } }";
       const wiki = await start("wiki", { "compose.yaml": `${other}\nnetworks: { shared: { external: true, name: owner_default } }` });
       const kept = await wiki.kept();
       const said = await expectRefused(shop, CONVERT);
-      expect(said).toContain("owner_default is in use by the project wiki");
-      const [stopping, starting] = said.match(/(?<=`)docker (stop|start) [^`]+/g)!;
-      await shop.must(`${stopping} && ${CONVERT} && ${starting}`);
+      expect(said).toContain("owner_default is in use by the container visitor, the project wiki");
+      await host.must(`set -e; yes | { ${said.match(/(?<=^ {2}).*/gm)!.join("\n")}; }`);
+      expect(await shop.driver()).toBe("weft");
       expect(await wiki.kept()).toEqual(kept);
-      expect(await shop.must("docker exec owner-web-1 wget -qO- http://guest/")).toBe("hello");
+      expect(await shop.must("docker exec owner-web-1 wget -qO- http://guest/ http://passing/")).toBe("hello\nhello");
     });
   });
 
