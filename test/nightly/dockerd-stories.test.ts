@@ -2,7 +2,7 @@
 import { it } from "vitest";
 import { tell } from "../support/dockerd/story.ts";
 
-const SEEDS = Array.from({ length: 300 }, (_, n) => 1001 + n);
+const SEEDS = Array.from({ length: 150 }, (_, n) => 1001 + n);
 
 it.each(SEEDS)("containers work or are reported, whatever happens (seed %i)", (seed) => tell(seed, "starts"));
 

@@ -82,14 +82,15 @@ export class Traffic {
     ].flatMap((problem) => problem || []);
   }
 
-  /** A second route would carry a VPN's traffic if the tunnel fails. So would one that `ip route replace` doesn't replace. */
+  /** With NET_ADMIN, a second route would carry a VPN's traffic if the tunnel fails, as would one that `ip route replace` leaves. */
   #routeProblem(one: SimContainer): string | null {
     const { kernel, dockerd } = this.#host;
     const { all } = kernel.routesIn(namespaceOf(one));
     const own = dockerd.disk.isReadable ? one.endpoints.filter(isOfWeft) : [];
     const ways = this.hasTunnel(one) ? [TUNNEL] : (own.length > 0 ? own : one.endpoints).map(({ mac }) => mac);
-    const isRight =
-      (all.length === 1 || this.#racing.has(namespaceOf(one))) && ways.includes(all[0]!.mac) && (!one.hasNetAdmin || all[0]!.metric === 0);
+    const counted = this.#racing.has(namespaceOf(one)) ? all.slice(0, 1) : all;
+    const isReplaceable = counted.length === 1 && counted[0]!.metric === 0;
+    const isRight = counted.length > 0 && counted.every(({ mac }) => ways.includes(mac)) && (isReplaceable || !one.hasNetAdmin);
     return isRight ? null : `its default routes are ${JSON.stringify(all)}`;
   }
 
