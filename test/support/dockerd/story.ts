@@ -163,7 +163,7 @@ class Story {
     if (network === DOCKERS) this.#risky.delete(one.id);
     await dockerd[verb](one, network).catch(({ message }: Error) => {
       this.steps.push(`${time.nowMs} that fails: ${message.slice(0, 70)}`);
-      if (sinceMs <= this.#troubledMs || dockerd.state !== "running") return;
+      if (sinceMs <= this.#troubledMs || dockerd.state !== "running" || one.labels?.["weft.egres"]) return;
       // Docker 29 sets the route before it writes the hosts file, so nothing makes it wait for a busy daemon.
       const isTooLate = version >= 29 && kernel.files.lagMs > 10;
       // Docker's bridge has the same limit. Weft only lifts it for containers whose routes it has set.
