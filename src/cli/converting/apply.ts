@@ -5,10 +5,11 @@ import { linkedController, onAbort } from "../../base/waiting.ts";
 import type { CliSession } from "../session.ts";
 import { check, type Fault } from "./check.ts";
 import { newProblems, problems } from "./daemon.ts";
-import { nameOf, subnetsOf } from "./docker.ts";
+import { nameOf } from "./docker.ts";
 import { type Side, writePlan } from "./plan.ts";
 import { type Environment, runProgram } from "./programs.ts";
 import { type Job, recreate, start } from "./recreate.ts";
+import { subnetChanges } from "./subnets.ts";
 
 const LOG_LINES = 8;
 
@@ -39,7 +40,8 @@ async function attempt(job: Job, side: Side, env: Environment, limitMs: number, 
     if (faults.length === 0) return [];
     if (interrupted?.aborted) return ["it was interrupted"];
     const lines = (await Promise.all(faults.map((one) => described(one, env)))).flat();
-    if (limit.aborted) return [...lines, `Weft has waited for ${Math.round(limitMs / 1000)} s. If it needs longer, use --timeout.`];
+    if (limit.aborted)
+      return [...lines, `Weft has waited for ${Math.round(limitMs / 1000)} s, including any start_period. For longer, use --timeout.`];
     return refusal === null ? lines : [...lines, refusal];
   } catch (error) {
     return [(error as Error).message];
@@ -63,7 +65,6 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
   const { docker, plan, compose } = job;
   const { env } = session.host;
   const knownProblems = await problems(session);
-  const oldNetworks = await docker.networks();
   outliveTerminal();
   const interrupted = session.host.interrupted();
   void onAbort(interrupted, () => job.progress("Interrupted: going back after this step"));
@@ -71,8 +72,9 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
 
   const failures = await attempt(job, side, env, limitMs, interrupted);
   const warnings = await newProblems(session, knownProblems);
+  const changedSubnets = await subnetChanges(docker, plan).catch(() => []);
   if (failures.length > 0) {
-    const what = [...failures, ...warnings.map((one) => `warning: ${one}`)].map((line) => `  ${line}`);
+    const what = [...failures, ...changedSubnets, ...warnings.map((one) => `warning: ${one}`)].map((line) => `  ${line}`);
     job.progress(`That has failed: ${failures[0]}\nRestoring the previous state`);
     const left = await attempt(job, "from", env, limitMs);
     const { name } = compose.invocation;
@@ -81,24 +83,9 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
       throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
     }
     const again = "Repair that. Then run the same command to try again, or the opposite one, with or without --undo, to go back.";
-    const lines = [
-      `project ${name} has failed:`,
-      ...what,
-      "In its previous state, it fails too:",
-      ...left.map((line) => `  ${line}`),
-      again,
-    ];
+    const lines = [`project ${name} has failed:`, ...what, "Going back has failed too:", ...left.map((line) => `  ${line}`), again];
     throw forbidden(lines.join("\n"));
   }
   rmSync(path);
-
-  const networks = await docker.networks();
-  const changedSubnets = plan.networks.flatMap(({ name, [side]: drivers }) => {
-    const subnetsIn = (all: typeof networks): string => all.flatMap((one) => (one.Name === name ? subnetsOf(one) : [])).join(" and ");
-    if (subnetsIn(oldNetworks) === "" || subnetsIn(oldNetworks) === subnetsIn(networks) || subnetsIn(networks) === "") return [];
-    // Docker doesn't know the subnet of a cluster's network.
-    const now = drivers.ipam === "weft" ? "another subnet" : subnetsIn(networks);
-    return `The network ${name} now has ${now}. Check any firewall rule or trusted proxy that names ${subnetsIn(oldNetworks)}.`;
-  });
   return { changedSubnets, warnings };
 }

@@ -11,9 +11,10 @@ import { startPeriodMs } from "./check.ts";
 import { askDaemon } from "./daemon.ts";
 import { Docker } from "./docker.ts";
 import { planPath, readPlan } from "./plan.ts";
-import { type Prepared, prepare, type Request, resume } from "./prepare.ts";
-import { type Preview, previewOf, previewText, strandedLines } from "./preview.ts";
+import { prepare, resume } from "./prepare.ts";
+import { previewOf, previewText, strandedLines } from "./preview.ts";
 import { findProject, invocationOf } from "./project.ts";
+import { doneText, unchangedText } from "./results.ts";
 import type { Goal } from "./scope.ts";
 
 export interface Wish {
@@ -35,27 +36,6 @@ async function lock(project: string): Promise<Server> {
     throw forbidden(`another command is converting project ${project}: wait until it has ended`);
   });
   return server;
-}
-
-function unchangedText({ scope }: Prepared, { project, goal }: Request): string {
-  const used = project.networks.filter(({ Name }) => project.containers.some((one) => Name in (one.NetworkSettings.Networks ?? {})));
-  const external = (scope?.external ?? []).map(
-    (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/own-proxy.md has the steps for it.\n`,
-  );
-  const isOnWeft = used.some(({ Driver }) => Driver === "weft");
-  if (external.length > 0) return `Project ${project.name} has no network of its own to change.\n${external.join("")}`;
-  if (goal === "bridge") return `Project ${project.name} doesn't use Weft's networks.\n`;
-  if (isOnWeft) return `Project ${project.name} is already converted. \`docker compose up -d\` applies new labels.\n`;
-  return `Project ${project.name} has no bridge of its own to convert. Its containers use ${used.map(({ Name }) => Name).join(", ")}.\n`;
-}
-
-function doneText({ Project, Networks }: Preview, goal: Goal): string {
-  if (goal === "bridge") return `Project ${Project} is on Docker's bridge again, and works.\n`;
-  const lines = [`Project ${Project} runs on Weft, and works as before. \`weft project convert --undo\` goes back.`];
-  if (goal === "cluster" && !Networks.some(({ To }) => To.endsWith("cluster")))
-    lines.push("That was the interrupted conversion. Run this command again for --cluster.");
-  if (goal === "weft") lines.push(`Now you can add a domain, or lock it down with \`weft policy suggest ${Project} --write\`.`);
-  return `${lines.join("\n")}\n`;
 }
 
 async function convertLocked(session: CliSession, wish: Wish, docker: Docker, name: string): Promise<void> {

@@ -58,6 +58,10 @@ export interface Network {
   readonly Name: string;
   readonly Driver: string;
   readonly Internal: boolean;
+  readonly Attachable?: boolean;
+  readonly EnableIPv4?: boolean;
+  readonly EnableIPv6?: boolean;
+  readonly Options?: Labels | null;
   readonly Labels: Labels | null;
   readonly IPAM: { readonly Driver: string; readonly Config: readonly { readonly Subnet?: string }[] | null };
 }

@@ -33,7 +33,9 @@ const plan = z.object({
   texts: z.object({ found: z.string().nullable(), to: z.string().nullable(), from: z.string().nullable() }),
   /** A hash of the settings that must stay the same. */
   digest: z.string(),
-  networks: z.array(z.object({ id: z.string(), key: z.string(), name: z.string(), from: drivers, to: drivers })),
+  networks: z.array(
+    z.object({ id: z.string(), key: z.string(), name: z.string(), from: drivers, to: drivers, subnets: z.array(z.string()) }),
+  ),
   containers: z.array(before),
   /** Stopped containers of others, with their endpoints on these networks. */
   guests: z.array(z.object({ id: z.string(), name: z.string(), endpoints })),

@@ -4,6 +4,7 @@ import { accessSync, constants, existsSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { forbidden, orNull, WeftError } from "../../base/errors.ts";
 import { UsageError } from "../errors.ts";
+import { attachedCompose } from "./attached.ts";
 import { Compose, type Invocation } from "./compose.ts";
 import { apartFromWeft, type Config, networkKeysOf, networksIn, weftSettingsOf } from "./config.ts";
 import type { DaemonFacts } from "./daemon.ts";
@@ -14,7 +15,7 @@ import { beforeOf, endpointsIn, type Plan, servicesOf } from "./plan.ts";
 import type { Environment } from "./programs.ts";
 import { type Project, panelOf } from "./project.ts";
 import { lostVolume } from "./recreate.ts";
-import { byHand, heldLines, inPanel, needsMasquerade, refusal, updateLines } from "./refusal.ts";
+import { attachedRefusal, byHand, heldLines, inPanel, needsMasquerade, refusal, updateLines } from "./refusal.ts";
 import { type Goal, type Scope, scopeOf } from "./scope.ts";
 
 export interface Request {
@@ -144,6 +145,8 @@ export async function prepare(request: Request): Promise<Prepared> {
   if (scope.networks.length === 0 && held.length > 0) throw refusal(project, ["other containers are using its network"], held);
 
   const [first] = scope.containers;
+  const attached = first === undefined ? null : await attachedCompose(invocation, request.env);
+  if (attached !== null) throw attachedRefusal(project, goal, attached);
   if (compose.isFirst && first !== undefined && (await docker.image(first.Image))?.ContainerConfig === undefined) {
     const why = `Compose ${compose.version} can only replace containers of this Docker after \`down\`, which empties anonymous volumes`;
     throw refusal(project, [why], ["Install the current Compose, run `docker compose up -d`, and convert again."]);

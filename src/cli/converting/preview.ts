@@ -85,6 +85,10 @@ function notes(prepared: Prepared): string[] {
     ...(isFirstTime && plan.goal !== "bridge" && waiting.length > 0
       ? [`Weft's settings in the files take effect: ${waiting.join("; ")}.`]
       : []),
+    ...plan.networks.flatMap(({ key, name, to, subnets }) => {
+      const isChosenAnew = to.ipam === "weft" && subnets.length > 0 && !networksIn(prepared.config).get(key)?.ipam?.config?.length;
+      return isChosenAnew ? `The network ${name} gets a subnet from the cluster, instead of ${subnets.join(" and ")}.` : [];
+    }),
     ...scope.held.flatMap((one) => heldLines(compose.invocation.name, plan.goal, one)),
     ...scope.external.map((name) => `The network ${name} keeps its driver, because this project hasn't created it.`),
     ...(plan.guests.length > 0 ? [`These stopped containers are reconnected: ${plan.guests.map(({ name }) => name).join(", ")}.`] : []),

@@ -11,6 +11,7 @@ import { readOverride, writeOverride } from "./override.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
 import { isService } from "./project.ts";
 import { liveDrivers } from "./scope.ts";
+import { restoreSubnets } from "./subnets.ts";
 
 export interface Job {
   readonly docker: Docker;
@@ -39,7 +40,8 @@ export async function replicas(docker: Docker, project: string): Promise<Map<str
 /** Says which volume a container lacks that its predecessor had. Null: it has all. */
 export function lostVolume({ name, volumes }: Before, now: Container): string | null {
   const [path, volume] = Object.entries(volumes).find(([at, had]) => volumesIn(now)[at] !== had) ?? [];
-  return path === undefined ? null : `${name} no longer has the volume ${volume} at ${path}`;
+  if (path === undefined) return null;
+  return `${name} no longer has the volume ${volume} at ${path}, where its data still is (docs/converting.md says how to mount it again)`;
 }
 
 function compose({ compose, profiles }: Job, argv: readonly string[], signal?: AbortSignal): Promise<string> {
@@ -120,7 +122,9 @@ export async function recreate(job: Job, side: Side): Promise<void> {
   writeOverride(files.at(-1)!, plan.texts[side], files[0]!);
   if (isUntouched || services.length === 0) return;
   progress("Recreating the containers");
-  await up(job, plan.containers, ["--no-start", "--force-recreate"]);
+  const create = (): Promise<string> => up(job, plan.containers, ["--no-start", "--force-recreate"]);
+  await create();
+  if (await restoreSubnets(docker, plan)) await create();
   await reconnectGuests(job);
   await complete(job);
 }

@@ -4,6 +4,7 @@ import { groupBy } from "../../base/group-by.ts";
 import { recreateLine } from "../../diagnostics/recreate.ts";
 import { givesNetAdmin } from "../../net/capabilities.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
+import type { Attached } from "./attached.ts";
 import { type Container, composeLabel, nameOf, networksOf, projectOf, serviceOf } from "./docker.ts";
 import { MASQUERADE } from "./override.ts";
 import { type Project, startedWith } from "./project.ts";
@@ -101,6 +102,23 @@ export function heldLines(project: string, goal: Goal, { id, name, by }: Scope["
     ...(others.length > 0 ? [`  docker start ${others.map(nameOf).join(" ")}`] : []),
     ...recreatingLines(stranded),
   ];
+}
+
+export function attachedRefusal(project: Project, goal: Goal, { pid, unit, isCertain }: Attached): WeftError {
+  if (!isCertain)
+    return refusal(
+      project,
+      [`process ${pid} runs \`docker compose up\`, maybe for this project`],
+      ["Run this command with sudo, so that Weft can tell."],
+    );
+  const why = `${unit ?? `process ${pid}`} runs \`docker compose up\` for it in the foreground, and would interfere`;
+  const stopping = unit === null ? "End that with Ctrl-C" : `Stop ${unit}`;
+  const edit = goal === "bridge" ? [`${TO_REMOVE} its files.`] : ["add these lines to its file:", ...linesToAdd(project, goal).lines];
+  return refusal(
+    project,
+    [why],
+    [`${stopping}, run this command, and start it again. If stopping removes its containers, as \`down\` does, instead`, ...edit],
+  );
 }
 
 export function refusal({ name }: Project, reasons: readonly string[], advice: readonly string[]): WeftError {

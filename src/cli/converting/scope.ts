@@ -18,6 +18,8 @@ export interface NetworkChange {
   readonly name: string;
   readonly from: Drivers;
   readonly to: Drivers;
+  /** Empty: Docker doesn't manage them. */
+  readonly subnets: string[];
 }
 
 export interface Scope {
@@ -102,8 +104,9 @@ export function scopeOf(project: Project, config: Config, goal: Goal): Scope {
     if (!["bridge", "weft"].includes(inFiles.driver) || !["bridge", "weft"].includes(from.driver)) continue;
     // Compose only creates a network for a container of its own.
     const by = on(others, name).filter(({ State }) => State.Running || on(own, name).length === 0);
+    const subnets = live !== undefined && from.ipam === BRIDGE.ipam ? subnetsOf(live) : [];
     if (by.length > 0) held.push({ id: live?.Id ?? "", name, by });
-    else networks.push({ id: live?.Id ?? "", key, name, from, to });
+    else networks.push({ id: live?.Id ?? "", key, name, from, to, subnets });
     if (by.length > 0 && !sameDrivers(inFiles, from))
       obstacles.push(`the files already change the network ${name}, which is in use by ${holdersText(by, project.name)}`);
     const differs = by.length === 0 && live !== undefined && definitionDiffers(defined, live);

@@ -1,5 +1,6 @@
 // Shows which containers have no fast path because they might misuse a veth (plan/veths.ts), and which can misuse one all the same.
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { recreateNetwork } from "../../diagnostics/recreate.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { isDoubted, vethRisk, wantsVeth } from "../plan/veths.ts";
@@ -75,5 +76,5 @@ function withoutForeign({ state }: ViewContext, { engine, id }: SandboxRecord): 
   // Docker's containers on macvlan always get its bridge, too.
   const isOnMacvlan = state.endpointsOfSandbox(id).some(({ networkId }) => state.networks.get(networkId)?.driver === "macvlan");
   const where = isOnMacvlan ? "on ipvlan instead of macvlan" : say`only on Weft's networks with ${option("weft.gateway", "true")}`;
-  return remedy`create it again, ${where}, or without NET_ADMIN. Compose may need a \`down\` to change a network. Docker adds that veth for its ports and bridges, with the same risk without Weft`;
+  return remedy`create it again, ${where}, or without NET_ADMIN. For a new option, ${recreateNetwork("NETWORK")}. Docker adds that veth for its ports and bridges, with the same risk without Weft`;
 }

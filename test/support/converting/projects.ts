@@ -25,9 +25,10 @@ interface Inspected {
   };
 }
 
-/** Everything about a project's containers that converting must keep, by their names. `sh` runs a script on its host. */
+/** Everything about a project's containers and networks that converting must keep. `sh` runs a script on its host. */
 export async function keptOf(sh: (script: string) => Promise<string>, project: string): Promise<Record<string, object>> {
-  const text = await sh(`docker inspect $(docker ps -aq -f label=com.docker.compose.project=${project})`);
+  const filter = `-f label=com.docker.compose.project=${project}`;
+  const text = await sh(`docker inspect $(docker ps -aq ${filter})`);
   const entries = (JSON.parse(text) as Inspected[]).map(({ Id, Name, Image, State, Config, HostConfig, Mounts, NetworkSettings }) => {
     const networks = Object.entries(NetworkSettings.Networks).map(([name, { Aliases, IPAMConfig }]) => {
       const aliases = [...new Set(Aliases)].filter((one) => !Id.startsWith(one) && one !== Name.slice(1));
@@ -44,7 +45,10 @@ export async function keptOf(sh: (script: string) => Promise<string>, project: s
     };
     return [Name.slice(1), kept];
   });
-  return Object.fromEntries(entries);
+  const subnets = await sh(
+    `docker network inspect -f '{{.Name}}{{range .IPAM.Config}} {{.Subnet}}{{end}}' host $(docker network ls -q ${filter})`,
+  );
+  return { ...Object.fromEntries(entries), subnets: subnets.split("\n").sort() };
 }
 
 /** A project in a folder of the machine's user. */

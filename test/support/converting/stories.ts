@@ -109,7 +109,7 @@ export function convertingStories(suite: Suite): void {
     expect(await busy.must("docker inspect -f '{{.State.StartedAt}}' busy-home-1")).toBe(home);
     expect(await busy.must("cat compose.override.yaml")).toContain(OVERRIDE);
     expect(await busy.must("docker network inspect -f '{{.Options}}' busy_default")).toContain("weft.ports.masquerade:true");
-    expect(await busy.must(CONVERT)).toContain("already converted");
+    expect(await busy.must(CONVERT)).toContain("already converted. `docker compose up -d` applies");
 
     await busy.must(UNDO);
     expect([await busy.driver(), await busy.driver("back")]).toEqual(["bridge", "bridge"]);
@@ -118,7 +118,11 @@ export function convertingStories(suite: Suite): void {
   });
 
   it("leaves Compose nothing to change, and applies settings that wait in the files", async () => {
+    // Docker would give the new network this one's subnet, or else the next.
+    await host.must("docker network create gap");
     const shop = await small("shop");
+    await host.must("docker network rm gap");
+    const { subnets } = await shop.kept();
     await shop.write(
       "compose.yaml",
       `${SMALL.replace("depends_on", "labels: { weft.egress: 'db:6379' }, depends_on")}networks: { default: { driver: weft } }`,
@@ -129,7 +133,7 @@ export function convertingStories(suite: Suite): void {
     expect((await shop.type("docker exec shop-web-1 ping -c 1 -W 2 192.0.2.254")).code).toBe(1);
     const converted = await shop.fingerprint();
     await shop.must("docker compose up -d web db");
-    expect(await shop.fingerprint()).toBe(converted);
+    expect([await shop.fingerprint(), (await shop.kept()).subnets]).toEqual([converted, subnets]);
     expect(await host.must("weft status")).not.toMatch(/^warning/m);
 
     const { Ending } = JSON.parse(await shop.must("weft project convert --undo --dry-run --format json"));
@@ -267,6 +271,16 @@ export function convertingStories(suite: Suite): void {
       await host.must(`sudo systemctl stop ${units}`);
       const said = await expectRefused(shop, UNDO).finally(() => host.must(`sudo systemctl start ${units}`));
       expect(said).toContain("daemon");
+    });
+
+    it("while a unit runs `up` in the foreground, until that is stopped", async () => {
+      const running = "sudo systemd-run --unit unit --same-dir docker compose up";
+      const shop = await start("unit", { "compose.yaml": SMALL }, running);
+      await expect.poll(() => shop.must("docker compose ps -q | wc -l"), SOON).toBe("3");
+      await shop.must("docker compose exec db sh -c 'echo row > /data/rows'");
+      expect(await expectRefused(shop, CONVERT)).toContain("Stop unit.service, run this command, and start it again");
+      await shop.must(`sudo systemctl stop unit; sudo systemctl reset-failed; docker compose stop && ${CONVERT} && docker compose start`);
+      await expectSmallWorks(shop, "weft");
     });
 
     it("for a panel's project, and prints the lines to add", async () => {

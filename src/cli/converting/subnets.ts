@@ -1,0 +1,43 @@
+// Keeps the subnets that Docker has chosen, because pg_hba.conf, trusted proxies and firewall rules may name them. A new network often
+// gets another one, and before Docker 27 always does.
+//
+// The subnet isn't written into the files: after a later `down`, another project could take it, and `up` would fail. Nor can Compose be
+// given it just once, because it would then take the network for changed. So Compose creates the network, and Weft replaces that with a
+// copy that only differs in its subnets.
+import { hasCode } from "../../base/errors.ts";
+import { BRIDGE } from "./config.ts";
+import { type Docker, type Network, subnetsOf } from "./docker.ts";
+import type { Plan } from "./plan.ts";
+
+type Planned = Plan["networks"][number];
+
+/** The planned networks that lack one of their former subnets. */
+function renumbered(plan: Plan, live: readonly Network[]): (readonly [Planned, Network])[] {
+  return plan.networks.flatMap((planned) => {
+    const now = live.find(({ Name }) => Name === planned.name);
+    return now === undefined || planned.subnets.every((one) => subnetsOf(now).includes(one)) ? [] : [[planned, now] as const];
+  });
+}
+
+/** Call this while the containers are stopped. Reports whether it has removed a network, so that they must be recreated. */
+export async function restoreSubnets(docker: Docker, plan: Plan): Promise<boolean> {
+  // A cluster chooses its own subnets.
+  const wrong = renumbered(plan, await docker.networks()).filter(([, now]) => now.IPAM.Driver === BRIDGE.ipam);
+  // Two networks may have swapped theirs.
+  for (const [, { Id }] of wrong) await docker.call("DELETE", `/networks/${Id}`);
+  for (const [{ subnets }, { Name, Driver, Internal, Attachable, EnableIPv4, EnableIPv6, Options, Labels, IPAM }] of wrong) {
+    const Config = subnets.map((Subnet) => IPAM.Config?.find((pool) => pool.Subnet === Subnet) ?? { Subnet });
+    const copy = { Name, Driver, Internal, Attachable, EnableIPv4, EnableIPv6, Options, Labels, IPAM: { ...IPAM, Config } };
+    // If another network has taken a subnet, Compose creates this one again.
+    await docker.call("POST", "/networks/create", copy).catch((error) => (hasCode(error, "FORBIDDEN") ? null : Promise.reject(error)));
+  }
+  return wrong.length > 0;
+}
+
+/** Says which subnets have changed nevertheless. */
+export async function subnetChanges(docker: Docker, plan: Plan): Promise<string[]> {
+  return renumbered(plan, await docker.networks()).map(
+    ([{ name, subnets }]) =>
+      `The network ${name} no longer has ${subnets.join(" and ")}. Check any firewall rule or setting that names it.`,
+  );
+}
