@@ -62,9 +62,8 @@ export class DroppedNetworks {
 
   /** Checks the containers that may have lost or regained a network. Call this with each snapshot, and every few seconds. */
   review(): void {
-    const listed = (this.#context.docker.snapshot?.containers ?? []).filter((one) => this.#isInDoubt(one, isStopped(one)));
-    const joining = [...this.#context.records.connections].flatMap(([id, { joins }]) => (joins.length > 0 ? id : []));
-    for (const id of new Set([...joining, ...listed.map(({ Id }) => Id)])) void this.#check(id);
+    for (const one of this.#context.docker.snapshot?.containers ?? [])
+      if (this.#recordOf(one.Id).joins.length > 0 || this.#isInDoubt(one, isStopped(one))) void this.#check(one.Id);
   }
 
   /** The names of the networks that Docker has dropped from the container, and that Weft doesn't put back. */
@@ -144,13 +143,12 @@ export class DroppedNetworks {
       const { joins } = this.#recordOf(id);
       // The answer comes after the start.
       const answer = await docker.inspect(id);
-      const isChanged = answer !== null && this.#note(answer, joins);
+      // Docker may be running without its disk, so the record stays until the container is known to be removed.
+      if (answer === null) return this.#reread(id);
+      const isChanged = this.#note(answer, joins);
       this.#settle(id, (one) => joins.includes(one));
-      const isRestored = answer !== null && !answer.State?.Running && (await this.#restore(answer));
-      if (answer === null || isChanged || isRestored) {
-        docker.forget(id);
-        docker.refresh(id);
-      }
+      const isRestored = !answer.State?.Running && (await this.#restore(answer));
+      if (isChanged || isRestored) this.#reread(id);
     } catch (error) {
       return log.debug({ container: id, reason: (error as Error).message }, "cannot check a container's networks");
     } finally {
@@ -158,6 +156,11 @@ export class DroppedNetworks {
     }
     this.#changed();
     if (this.#recordOf(id).joins.length > 0) await this.#check(id);
+  }
+
+  #reread(id: string): void {
+    this.#context.docker.forget(id);
+    this.#context.docker.refresh(id);
   }
 
   /** Stores which networks were dropped, and forgets those that the user has disconnected. Reports whether that is news. */
