@@ -68,7 +68,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     drops: { summary: "Show why packets were dropped", load: diagnostics },
     domain: { summary: "Manage domains and certificates: ls, password, cert, renew, dns, ca", load: () => import("./domain.ts") },
     service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
-    project: { summary: "Manage Compose projects: ls, move, share, separate, stop, rm", load: () => import("./project.ts") },
+    project: { summary: "Manage Compose projects: convert, ls, move, share, separate, stop, rm", load: () => import("./project.ts") },
   },
   "Clusters and other hosts:": {
     cluster: {
