@@ -64,11 +64,15 @@ export class Compose {
     // Compose 1 only reads standard input if there is no other file.
     const scratch = this.isFirst && input !== undefined ? mkdtempSync(join(tmpdir(), "weft-convert-")) : null;
     try {
-      const standIn = scratch === null ? "-" : join(scratch, "compose.yaml");
-      if (scratch !== null) writeFileSync(standIn, input!);
+      const paths = sources.map((one, at) => {
+        if (typeof one === "string") return one;
+        if (scratch === null) return "-";
+        writeFileSync(join(scratch, `${at}.yaml`), one.text);
+        return join(scratch, `${at}.yaml`);
+      });
       const options = [
         ...["--ansi", "never", "--project-name", name, "--project-directory", folder],
-        ...sources.flatMap((one) => ["--file", typeof one === "string" ? one : standIn]),
+        ...paths.flatMap((one) => ["--file", one]),
         ...envFiles.flatMap((one) => ["--env-file", one]),
       ];
       const line = [...this.program.split(" "), ...options, ...argv];
@@ -86,7 +90,8 @@ export class Compose {
    * profiles together fail if an unused one lacks its env_file.
    */
   async #inProfiles(sources: readonly Source[], argv: readonly string[], services: readonly string[]): Promise<[string, string[]]> {
-    if (this.isFirst) return [await this.run(sources, argv), []];
+    // Compose 1 spells some values differently once it has merged files, so it always gets one more.
+    if (this.isFirst) return [await this.run([...sources, { text: "services: {}" }], argv), []];
     const all = ["--profile", "*"];
     try {
       return [await this.run(sources, [...all, ...argv]), all];

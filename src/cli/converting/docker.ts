@@ -16,6 +16,7 @@ export interface Endpoint {
   readonly DriverOpts?: Labels | null;
   readonly GwPriority?: number;
   readonly MacAddress?: string;
+  readonly IPAddress?: string;
 }
 
 /** What converting reads of `docker inspect`. Durations are in nanoseconds. */

@@ -54,10 +54,12 @@ export function answers(address: string, port: number): Promise<boolean> {
 
 export async function answeringPorts(container: Container): Promise<Port[]> {
   const published = Object.entries(container.HostConfig.PortBindings ?? {}).filter(([port]) => port.endsWith("/tcp"));
+  // For a container with only IPv6 on Weft, docker-proxy holds IPv4 connections open that lead nowhere.
+  const hasIpv4 = Object.values(container.NetworkSettings.Networks ?? {}).some(({ IPAddress }) => IPAddress);
   const ports = published.slice(0, PORTS_MAX).flatMap(([port, bindings]) =>
     (bindings ?? []).flatMap(({ HostIp }, binding) => {
       const addresses = ["", "0.0.0.0", "::"].includes(HostIp) ? ownAddresses() : [HostIp];
-      return addresses.map((address) => ({ port, binding, address }));
+      return addresses.filter((address) => hasIpv4 || address.includes(":")).map((address) => ({ port, binding, address }));
     }),
   );
   const results = await Promise.all(
