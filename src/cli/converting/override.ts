@@ -67,7 +67,13 @@ function removeAt(document: Document, path: readonly string[], keptDepth: number
 function addedPaths(config: Config, wanted: ReadonlyMap<string, Drivers>): (readonly string[])[] {
   const paths = driverSettings(config, wanted).flatMap(([path, value]) => (value === "weft" ? [] : [path]));
   const bridges = [...wanted].filter(([, drivers]) => sameDrivers(drivers, BRIDGE));
-  return [...paths, ...bridges.map(([key]) => ["networks", key, "driver_opts", MASQUERADE])];
+  const leavesCluster = paths.some((path) => path.includes("ipam"));
+  const owned = Object.keys(config.services).filter((name) => leavesCluster && config.services[name]!.labels?.[COPIES] === "false");
+  return [
+    ...paths,
+    ...bridges.map(([key]) => ["networks", key, "driver_opts", MASQUERADE]),
+    ...owned.map((name) => ["services", name, "labels", COPIES]),
+  ];
 }
 
 /** Returns the file after an edit. Null: nothing is left of it. */

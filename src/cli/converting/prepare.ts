@@ -172,15 +172,16 @@ async function changeSince({ docker, project }: Request, plan: Plan, files: File
   return null;
 }
 
-/** `path`: the plan's file. Null: the plan is outdated, and the user has started everything that it had stopped. */
+/** `path`: the plan's file. Null: the plan is outdated, and everything that it had stopped runs again. */
 export async function resume(request: Request, plan: Plan, path: string): Promise<Prepared | null> {
-  const { project, invocation } = request;
+  const { project, invocation, goal } = request;
   const files = await readFiles(request, { ...invocation, files: plan.files });
   const change = await changeSince(request, plan, files);
-  if (change === null) return { compose: files.compose, profiles: files.profiles, config: files.config, plan, scope: null, settings: [] };
   const isUp = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && one.State.Running);
   const down = plan.containers.filter(({ state, replica }) => state !== "stopped" && !isUp(replica));
-  if (down.length === 0) return null;
+  const wantsMore = goal === "cluster" && plan.goal !== "cluster";
+  if (down.length === 0 && (change !== null || wantsMore)) return null;
+  if (change === null) return { compose: files.compose, profiles: files.profiles, config: files.config, plan, scope: null, settings: [] };
   const line = `${files.compose.program} up -d --force-recreate --no-deps ${servicesOf(down).join(" ")}`;
   const advice = [
     "Undo that change, and run this command again. Or start what was running, with your usual options:",

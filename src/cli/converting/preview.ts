@@ -50,7 +50,12 @@ function weftKeys({ config, plan }: Prepared): [owner: string, keys: string[]][]
 }
 
 function ending(prepared: Prepared, { domains, balancedPorts, policies, hosts }: DaemonFacts): string[] {
-  const inFiles = weftKeys(prepared).flatMap(([owner, keys]) => keys.flatMap((key) => (PROVIDED[key] ? `${owner}: ${PROVIDED[key]}` : [])));
+  const inFiles = weftKeys(prepared).flatMap(([owner, keys]) => {
+    const endpoints = prepared.plan.containers.flatMap(({ service, endpoints }) => (service === owner ? Object.keys(endpoints) : []));
+    const staying = prepared.scope?.external.filter((name) => endpoints.includes(name)) ?? [];
+    const exception = staying.length > 0 ? `, except for its traffic on ${staying.join(" and ")}` : "";
+    return keys.flatMap((key) => (PROVIDED[key] ? `${owner}: ${PROVIDED[key]}${exception}` : []));
+  });
   return [
     ...domains.map((name) => `the domain ${name}, with its HTTPS, passwords and access rules`),
     ...balancedPorts.map((port) => `the load-balanced port ${port}`),

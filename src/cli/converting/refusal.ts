@@ -7,7 +7,7 @@ import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { Attached } from "./attached.ts";
 import { type Container, composeLabel, nameOf, networksOf, projectOf, serviceOf } from "./docker.ts";
 import { MASQUERADE } from "./override.ts";
-import { type Project, startedWith } from "./project.ts";
+import { isService, type Project, startedWith } from "./project.ts";
 import { driversFor, type Goal, holdersText, liveDrivers, type Scope } from "./scope.ts";
 
 /** A container that sets its own routes may answer other projects' addresses through a tunnel, where the bridge has shown its gateway. */
@@ -93,6 +93,8 @@ export function recreatingLines(containers: readonly Container[]): string[] {
 export function heldLines(project: string, goal: Goal, { id, name, by }: Scope["held"][number]): string[] {
   const first = `The network ${name} is in use by ${holdersText(by, project)}.`;
   if (by.some(({ State }) => !State.Running)) return [`${first} Start one of this project's services on it, and run this command again.`];
+  if (by.every((one) => isService(one, project)))
+    return [`${first} The files no longer have that service: put it back, or run \`docker rm -f ${by.map(nameOf).join(" ")}\`.`];
   const stranded = by.filter(({ HostConfig }) => HostConfig.NetworkMode === id);
   const others = by.filter((one) => !stranded.includes(one));
   return [

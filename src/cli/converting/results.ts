@@ -37,8 +37,9 @@ export function unchangedText(prepared: Prepared, { project, goal }: Request): s
   return `Project ${project.name} has no bridge of its own to convert. Its containers use ${used.map(({ Name }) => Name).join(", ")}.\n`;
 }
 
-export function doneText({ Project, Networks }: Preview, goal: Goal): string {
-  if (goal === "bridge") return `Project ${Project} is on Docker's bridge again, and works.\n`;
+export function doneText({ Project, Networks, Ending }: Preview, goal: Goal): string {
+  const labels = Ending.length > 0 ? " `weft status` names any of Weft's labels that now have no effect." : "";
+  if (goal === "bridge") return `Project ${Project} is on Docker's bridge again, and works.${labels}\n`;
   const lines = [`Project ${Project} runs on Weft, and works as before. \`weft project convert --undo\` goes back.`];
   if (goal === "cluster" && !Networks.some(({ To }) => To.endsWith("cluster")))
     lines.push("That was the interrupted conversion. Run this command again for --cluster.");

@@ -156,6 +156,7 @@ export function convertingStories(suite: Suite): void {
     ]);
     expect(await host.must("weft project ls")).toMatch(/^spread .*1 password/m);
     expect(await shop.must(UNDO)).toContain("the domain spread.example.com");
+    expect(await shop.must("ls -A")).toBe("compose.yaml\npassword");
     await expectSmallWorks(shop, "bridge");
   });
 
