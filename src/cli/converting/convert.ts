@@ -11,7 +11,7 @@ import { startPeriodMs } from "./check.ts";
 import { askDaemon } from "./daemon.ts";
 import { Docker } from "./docker.ts";
 import { planPath, readPlan } from "./plan.ts";
-import { prepare, resume } from "./prepare.ts";
+import { prepare, requireUnchanged, resume } from "./prepare.ts";
 import { previewOf, previewText, strandedLines } from "./preview.ts";
 import { findProject, invocationOf } from "./project.ts";
 import { doneText, unchangedText } from "./results.ts";
@@ -63,6 +63,7 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
     session.report("project convert has been cancelled, and nothing was changed: -y skips the question");
     throw new ReportedError();
   }
+  if (wish.mustAsk) await requireUnchanged({ ...request, project: await findProject(docker, name) }, plan);
   // A closed stdout ends the process, so nothing goes there until the project is up again.
   const progress = (text: string): void => {
     if (!session.quiet) stderr.write(`${printable(text)}\n`);

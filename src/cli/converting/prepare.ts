@@ -159,7 +159,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   return await freshPlan(request, files, scope).catch((error) => refused(request, error));
 }
 
-/** Says what has happened since the interruption that the plan doesn't cover. Null: nothing. */
+/** Says what has happened since the plan was made, apart from its own steps. Null: nothing. */
 async function changeSince({ docker, project }: Request, plan: Plan, files: Files): Promise<string | null> {
   if (digestOf(files.config) !== plan.digest || !Object.values(plan.texts).includes(files.text))
     return "its files or variables have changed";
@@ -170,6 +170,12 @@ async function changeSince({ docker, project }: Request, plan: Plan, files: File
     if (change !== null) return change;
   }
   return null;
+}
+
+/** The user may take long to answer, and may even edit the override meanwhile. `request` has the project as it is now. */
+export async function requireUnchanged(request: Request, plan: Plan): Promise<void> {
+  const change = await changeSince(request, plan, await readFiles(request, { ...request.invocation, files: plan.files }));
+  if (change !== null) throw refusal(request.project, [`since the question, ${change}`], ["Run this command again."]);
 }
 
 /** `path`: the plan's file. Null: the plan is outdated, and everything that it had stopped runs again. */

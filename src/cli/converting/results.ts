@@ -1,7 +1,7 @@
 // What `weft project convert` says at its end, if nothing has failed.
 import { AS_USUAL, recreateLine } from "../../diagnostics/recreate.ts";
 import { dockerName, isWeftKey, networksIn } from "./config.ts";
-import type { Labels } from "./docker.ts";
+import { type Labels, networksOf } from "./docker.ts";
 import type { Prepared, Request } from "./prepare.ts";
 import type { Preview } from "./preview.ts";
 import type { Project } from "./project.ts";
@@ -21,20 +21,21 @@ function withOtherOptions({ config }: Prepared, { name: project, networks }: Pro
   });
 }
 
-export function unchangedText(prepared: Prepared, { project, goal }: Request): string {
-  const used = project.networks.filter(({ Name }) => project.containers.some((one) => Name in (one.NetworkSettings.Networks ?? {})));
+function whyUnchanged(prepared: Prepared, { project, goal }: Request): string {
+  if (goal === "bridge") return "has no Weft network of its own.";
+  const outdated = withOtherOptions(prepared, project);
+  const line = recreateLine(outdated, prepared.compose.program);
+  if (outdated.length > 0) return `is already converted. To apply its new driver_opts, run \`${line}\` ${AS_USUAL}.`;
+  const used = project.networks.filter(({ Name }) => project.containers.some((one) => networksOf(one).includes(Name)));
+  if (used.some(({ Driver }) => Driver === "weft")) return "is already converted. `docker compose up -d` applies new labels.";
+  return `has no bridge of its own to convert. Its containers use ${used.map(({ Name }) => Name).join(", ")}.`;
+}
+
+export function unchangedText(prepared: Prepared, request: Request): string {
   const external = (prepared.scope?.external ?? []).map(
     (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/own-proxy.md has the steps for it.\n`,
   );
-  const isOnWeft = used.some(({ Driver }) => Driver === "weft");
-  if (external.length > 0) return `Project ${project.name} has no network of its own to change.\n${external.join("")}`;
-  if (goal === "bridge") return `Project ${project.name} doesn't use Weft's networks.\n`;
-  const outdated = withOtherOptions(prepared, project);
-  const line = recreateLine(outdated, prepared.compose.program);
-  if (outdated.length > 0)
-    return `Project ${project.name} is already converted. To apply its new driver_opts, run \`${line}\` ${AS_USUAL}.\n`;
-  if (isOnWeft) return `Project ${project.name} is already converted. \`docker compose up -d\` applies new labels.\n`;
-  return `Project ${project.name} has no bridge of its own to convert. Its containers use ${used.map(({ Name }) => Name).join(", ")}.\n`;
+  return `Project ${request.project.name} ${whyUnchanged(prepared, request)}\n${external.join("")}`;
 }
 
 export function doneText({ Project, Networks, Ending }: Preview, goal: Goal): string {

@@ -258,6 +258,15 @@ export function convertingStories(suite: Suite): void {
       expect(said).toContain("idle: busybox is now another image");
     });
 
+    it("if the override is edited while it asks", async () => {
+      const shop = await small("asked");
+      const mine = "services: { db: { labels: { mine: ok } } }";
+      const answer = `until grep -q y/N ../question; do sleep 0.1; done; echo '${mine}' > compose.override.yaml; echo y`;
+      const { code, output } = await shop.type(`: > ../question; { ${answer}; } | weft project convert > ../question`);
+      expect([code, output]).toEqual([1, expect.stringContaining("since the question, its files or variables have changed")]);
+      expect([await shop.driver(), await shop.must("cat compose.override.yaml")]).toEqual(["bridge", mine]);
+    });
+
     it("for an unknown project or folder, and says how to find the right one", async () => {
       const shop = await small("known");
       expect(await expectRefused(shop, `cd .. && ${CONVERT}`)).toContain("or name it: this host has known");
