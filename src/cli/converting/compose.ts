@@ -91,7 +91,7 @@ export class Compose {
    */
   async #inProfiles(sources: readonly Source[], argv: readonly string[], services: readonly string[]): Promise<[string, string[]]> {
     // Compose 1 spells some values differently once it has merged files, so it always gets one more.
-    if (this.isFirst) return [await this.run([...sources, { text: "services: {}" }], argv), []];
+    if (this.isFirst) return [await this.run([...sources, { text: 'version: "3.9"' }], argv), []];
     const all = ["--profile", "*"];
     try {
       return [await this.run(sources, [...all, ...argv]), all];
