@@ -140,7 +140,7 @@ it("advises no second database there when the lists change", async () => {
 
 it("stays with that database after a plain `up -d` there", async () => {
   await inShop(b, "docker compose up -d");
-  await expect.poll(() => b.must("weft status"), SOON).toContain("is a second copy of shop/db");
+  await expect.poll(() => b.must("weft status"), SOON).toContain("is a spare copy of shop/db");
   await expectRowsAfter("slip", b);
 });
 

@@ -3,6 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { parse } from "yaml";
 import { SERVES_HOST } from "../../base/platform.ts";
+import { type Environment, runProgram } from "../converting/programs.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import { type Files, fieldsOf, variablesIn } from "./compose-files.ts";
@@ -43,16 +44,31 @@ export function pathsFor(
   return { target, paths };
 }
 
+/** Only Compose knows the services of included files. Null: it can't tell. */
+async function servicesByCompose(files: Files, env: Environment): Promise<string[] | null> {
+  const options = files.flatMap(([name]) => ["--file", name]);
+  const { code, stdout } = await runProgram(["docker", "compose", ...options, "--profile", "*", "config", "--services"], { env });
+  return code === 0 ? stdout.split("\n") : null;
+}
+
 /** Returns the new text of `target`, which is the last of the files if it exists. Null: it needs no change. */
-export function amended(target: string, files: Files, { suggested }: Suggestion, override: string): string | null {
+export async function amended(
+  target: string,
+  files: Files,
+  { suggested }: Suggestion,
+  override: string,
+  env: Environment,
+): Promise<string | null> {
   const roots = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)).map(([root]) => root));
   const present = (...path: string[]): unknown => roots.map((root) => valueAt(root, path)).findLast((value) => value !== undefined);
   const own = files.find(([name]) => name === target);
   const old = own === undefined ? "" : textOf(...own);
   const document = editable(target, old);
+  // A list for a service that no file defines would make Compose refuse the whole project.
+  const included = present("include") === undefined ? [] : await servicesByCompose(files, env);
   const changes = suggested.flatMap(({ service, entries, added, places }) => {
     const name = shortName(service.name);
-    if (present("services", name) === undefined && present("include") === undefined)
+    if (present("services", name) === undefined && included?.includes(name) === false)
       throw new UsageError(
         `${files[0]![0]} has no service ${name}: run this in the project's folder, or remove the container of ${service.name}`,
       );

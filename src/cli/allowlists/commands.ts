@@ -59,7 +59,7 @@ function registerSuggest(parent: Command, host: CliRun): void {
         Notes: notes,
       }));
       const Override = overrideText(name!, suggestion, labels);
-      const text = target === "" ? null : amended(target, files, suggestion, Override);
+      const text = target === "" ? null : await amended(target, files, suggestion, Override, session.host.env);
       if (text !== null) replaceFile(target, text);
       const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
       session.printObject(fields, () =>

@@ -71,7 +71,7 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
   writePlan(path, plan);
 
   const failures = await attempt(job, side, env, limitMs, interrupted);
-  const warnings = await newProblems(session, knownProblems);
+  const warnings = await newProblems(session, knownProblems, job);
   const changedSubnets = await subnetChanges(docker, plan).catch(() => []);
   if (failures.length > 0) {
     const what = [...failures, ...changedSubnets, ...warnings.map((one) => `warning: ${one}`)].map((line) => `  ${line}`);
@@ -83,7 +83,13 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
       throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
     }
     const again = "Repair that. Then run the same command to try again, or the opposite one, with or without --undo, to go back.";
-    const lines = [`project ${name} has failed:`, ...what, "Going back has failed too:", ...left.map((line) => `  ${line}`), again];
+    const lines = [
+      `project ${name} has failed:`,
+      ...what,
+      "After going back to the previous driver, this fails:",
+      ...left.map((line) => `  ${line}`),
+      again,
+    ];
     throw forbidden(lines.join("\n"));
   }
   rmSync(path);

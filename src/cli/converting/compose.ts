@@ -79,7 +79,8 @@ export class Compose {
       const { code, stdout, stderr } = await runProgram(line, { env: this.#env, cwd: folder, input, signal });
       if (code === 0) return stdout;
       const said = stderr.split(/[\r\n]/).filter((one) => !NO_ERROR.test(one));
-      throw forbidden(`Compose says: ${[...new Set(said.slice(-3))].join("; ").trim() || "it was ended"}`);
+      if (signal?.aborted) throw forbidden("Compose was still waiting for a dependency");
+      throw forbidden(`Compose says: ${[...new Set(said.slice(-3))].join("; ").trim() || "nothing, and has failed"}`);
     } finally {
       if (scratch !== null) rmSync(scratch, { recursive: true });
     }

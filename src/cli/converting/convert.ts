@@ -12,7 +12,7 @@ import { askDaemon } from "./daemon.ts";
 import { Docker } from "./docker.ts";
 import { planPath, readPlan } from "./plan.ts";
 import { prepare, requireUnchanged, resume } from "./prepare.ts";
-import { previewOf, previewText, strandedLines } from "./preview.ts";
+import { otherHostsLine, previewOf, previewText, strandedLines } from "./preview.ts";
 import { findProject, invocationOf } from "./project.ts";
 import { doneText, unchangedText } from "./results.ts";
 import type { Goal } from "./scope.ts";
@@ -71,7 +71,9 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
   if (!wish.mustAsk) progress(previewText(preview));
   const job = { docker, compose, plan, config, profiles, progress };
   const { changedSubnets, warnings } = await apply(session, job, side, path, wish.timeoutMs + startPeriodMs(project.containers));
-  const remarks = [...changedSubnets, ...strandedLines(prepared)].map((line) => `${line}\n`);
+  const held = (prepared.scope?.held ?? []).map((one) => `The network ${one.name} has kept its driver, because other containers use it.`);
+  const elsewhere = goal === "bridge" && facts.hosts.length > 0 ? [otherHostsLine(facts)] : [];
+  const remarks = [...changedSubnets, ...held, ...elsewhere, ...strandedLines(prepared)].map((line) => `${line}\n`);
   print(true, `${remarks.join("")}${doneText(preview, goal)}`);
   session.reportWarnings(warnings);
 }

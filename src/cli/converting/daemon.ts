@@ -1,6 +1,7 @@
 // What converting asks Weft's daemon.
 import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
 import type { CliSession } from "../session.ts";
+import type { Job } from "./recreate.ts";
 
 export interface DaemonFacts {
   /** Compose's names of the services that have data. */
@@ -37,8 +38,10 @@ export async function problems({ client }: CliSession): Promise<Diagnostic__Outp
   return status?.diagnostics.filter(({ severity }) => severity !== "note") ?? [];
 }
 
-/** The messages of the problems that have appeared since. */
-export async function newProblems(session: CliSession, before: readonly Diagnostic__Output[]): Promise<string[]> {
+/** The messages of the project's problems that have appeared since. */
+export async function newProblems(session: CliSession, before: readonly Diagnostic__Output[], { compose, plan }: Job): Promise<string[]> {
+  const names = [compose.invocation.name, ...[...plan.containers, ...plan.networks].map(({ name }) => name)];
+  const isOwn = ({ message }: Diagnostic__Output): boolean => names.some((name) => message.includes(name));
   const isOld = (one: Diagnostic__Output): boolean => before.some(({ code, subject }) => code === one.code && subject === one.subject);
-  return (await problems(session)).filter((one) => !isOld(one)).map(({ message }) => message);
+  return (await problems(session)).filter((one) => isOwn(one) && !isOld(one)).map(({ message }) => message);
 }

@@ -61,7 +61,7 @@ function ending(prepared: Prepared, { domains, balancedPorts, policies, hosts }:
     ...balancedPorts.map((port) => `the load-balanced port ${port}`),
     ...inFiles,
     ...(policies > 0 ? [`${policies} ${policies === 1 ? "policy" : "policies"} of its networks`] : []),
-    ...(hosts.length > 0 ? [`its connections to ${someOf(hosts)}, including any database there`] : []),
+    ...(hosts.length > 0 ? [`its connections to and from ${someOf(hosts)}`] : []),
   ];
 }
 
@@ -75,6 +75,21 @@ export function strandedLines({ scope }: Prepared): string[] {
   ];
 }
 
+/** On a cluster's network, each host has a gateway address of its own. */
+function clusterNotes({ config, plan }: Prepared): string[] {
+  return plan.networks.flatMap(({ key, name, to, subnets }) => {
+    if (to.ipam !== "weft" || subnets.length === 0) return [];
+    const isDeclared = (networksIn(config).get(key)?.ipam?.config ?? []).length > 0;
+    if (!isDeclared) return `The network ${name} gets a subnet from the cluster, instead of ${subnets.join(" and ")}.`;
+    return `This host gets another address on ${name} than the gateway's. Containers that call it there need \`host-gateway\` in extra_hosts.`;
+  });
+}
+
+/** Their containers stay on Weft, and keep getting visitors. */
+export const otherHostsLine = ({ hosts }: DaemonFacts): string =>
+  `The project also has containers on ${someOf(hosts)}, which lose those on this host, including any database. ` +
+  "Unless they can do without them, run `docker compose stop` there.";
+
 function notes(prepared: Prepared): string[] {
   const { compose, plan, scope, settings } = prepared;
   if (scope === null) return ["An earlier run was interrupted. This one finishes the job."];
@@ -86,14 +101,14 @@ function notes(prepared: Prepared): string[] {
   const isFirstTime = plan.networks.some(({ from }) => from.driver === "bridge");
   const file = basename(plan.files.at(-1)!);
   return [
-    ...settings.map(([path, value]) => `${path[1]} gets ${path.at(-1)}: "${value}", ${WHY_SET[path.at(-1)!]}.`),
+    ...settings.map(
+      ([path, value]) =>
+        `The ${path[0] === "networks" ? "network" : "service"} ${path[1]} gets ${path.at(-1)}: "${value}", ${WHY_SET[path.at(-1)!]}.`,
+    ),
     ...(isFirstTime && plan.goal !== "bridge" && waiting.length > 0
       ? [`Weft's settings in the files take effect: ${waiting.join("; ")}.`]
       : []),
-    ...plan.networks.flatMap(({ key, name, to, subnets }) => {
-      const isChosenAnew = to.ipam === "weft" && subnets.length > 0 && !networksIn(prepared.config).get(key)?.ipam?.config?.length;
-      return isChosenAnew ? `The network ${name} gets a subnet from the cluster, instead of ${subnets.join(" and ")}.` : [];
-    }),
+    ...clusterNotes(prepared),
     ...scope.held.flatMap((one) => heldLines(compose.invocation.name, plan.goal, one)),
     ...scope.external.map((name) => `The network ${name} keeps its driver, because this project hasn't created it.`),
     ...(plan.guests.length > 0 ? [`These stopped containers are reconnected: ${plan.guests.map(({ name }) => name).join(", ")}.`] : []),
@@ -114,7 +129,7 @@ export function previewOf(prepared: Prepared, side: Side, facts: DaemonFacts): P
     Services: servicesOf(plan.containers),
     Stopped: servicesOf(plan.containers).filter((name) => !running.includes(name)),
     Ending: leavesWeft ? ending(prepared, facts) : [],
-    Notes: notes(prepared),
+    Notes: [...notes(prepared), ...(leavesWeft && facts.hosts.length > 0 ? [otherHostsLine(facts)] : [])],
   };
 }
 

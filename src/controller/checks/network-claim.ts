@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { alreadyExists, forbidden, invalidArgument } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
 import { RENAME_CAUTION, removalLine } from "../../diagnostics/recreate.ts";
-import { COMMON_OPTIONS } from "../../drivers/options.ts";
+import { COMMON_OPTIONS, PORTS_MASQUERADE } from "../../drivers/options.ts";
 import { configure, isAny } from "../../ipam/subnets.ts";
 import { containsPrefix, parsePrefix } from "../../net/prefix.ts";
 import { isIpv6 } from "../../net/text.ts";
@@ -19,7 +19,7 @@ import { checkName } from "../state/names.ts";
 const SPELLING = "`ipam: { driver: weft }`";
 const { fdbLimit: _limit, fdbAgeS: _age, ...HARMLESS } = COMMON_OPTIONS;
 /** The overlay's other options, such as its VNI, affect other networks. */
-const ALLOWED = [ENCRYPTED_OPTION, ...Object.values(HARMLESS).map(({ key }) => key)];
+const ALLOWED = [ENCRYPTED_OPTION, PORTS_MASQUERADE.key, ...Object.values(HARMLESS).map(({ key }) => key)];
 /** Such a name would select another network, or take the name of a later one. */
 const LIKE_AN_ID = /^(?:docker-)?[0-9a-f]{12,}$/;
 const PRIVATE = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"].map((text) => parsePrefix(text));

@@ -144,7 +144,10 @@ export function convertingStories(suite: Suite): void {
   });
 
   it("gives the services with data an owner with --cluster, and keeps a password", async () => {
-    const shop = await small("spread", SMALL.replace("depends_on", "labels: { weft.domain: spread.example.com }, depends_on"));
+    const shop = await small(
+      "spread",
+      SMALL.replace("depends_on", "cap_add: [NET_ADMIN], labels: { weft.domain: spread.example.com }, depends_on"),
+    );
     await shop.must(`${CONVERT} && echo secret > password && weft service update --password-add ann=@password spread/web`);
     await shop.must(`${CONVERT} --cluster`);
     await expectSmallWorks(shop, "weft");
@@ -158,6 +161,17 @@ export function convertingStories(suite: Suite): void {
     expect(await shop.must(UNDO)).toContain("the domain spread.example.com");
     expect(await shop.must("ls -A")).toBe("compose.yaml\npassword");
     await expectSmallWorks(shop, "bridge");
+  });
+
+  it("leads to no list for a service that has left files with include", async () => {
+    const main = "include: [more.yml]\nservices:\n  web: { image: nginx }\n";
+    const files = { "compose.yaml": `${main}  old: { image: nginx }\n`, "more.yml": "services: { db: { image: redis } }" };
+    const shop = await start("orphaned", files, "weft observe on && docker compose up -d");
+    await shop.write("compose.yaml", main);
+    await expect.poll(async () => (await shop.type("weft policy suggest orphaned")).output, SOON).toMatch(/^ {2}old:$/m);
+    expect((await shop.type("weft policy suggest orphaned --write")).output).toContain("has no service old");
+    await shop.must(`docker rm -f orphaned-old-1 && ${CONVERT} && weft policy suggest orphaned --write && weft observe off`);
+    expect(await shop.must("docker compose config")).toMatch(/db:.*weft.egress.*web:.*weft.egress/s);
   });
 
   describe("restores the previous state", () => {
