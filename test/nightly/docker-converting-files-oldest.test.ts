@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { convertAndUndo, filesFor } from "../support/converting/corpus.ts";
-import { DOCKER } from "../support/differential/corpus.ts";
+import { type Case, DOCKER } from "../support/differential/corpus.ts";
 import { PROJECT, Site } from "../support/differential/site.ts";
 import { composeProgram } from "../support/docker/compose.ts";
 import { succeeded } from "../support/weft-host.ts";
@@ -20,6 +20,9 @@ async function sh(script: string): Promise<string> {
   return succeeded("sh", [script], await machine.do(["sh", "-ec", whole], { timeoutMs: 300_000 }));
 }
 
+/** Compose 1 would recreate such a container outside of the other's namespace, so the command refuses. */
+const hasSidecar = ({ services }: Case): boolean => Object.values(services).some(({ network_mode: mode }) => mode?.startsWith("service:"));
+
 beforeAll(async () => {
   site = await Site.start([]);
   await site.become("single host");
@@ -28,5 +31,5 @@ beforeAll(async () => {
 afterAll(() => site?.end());
 
 it.each(filesFor(DOCKER).map((one) => [one.name, one] as const))("converts %s, and goes back", (_, one) =>
-  convertAndUndo({ sh, compose: "docker-compose" }, one),
+  convertAndUndo({ sh, compose: "docker-compose" }, one, DOCKER === 20 && hasSidecar(one)),
 );

@@ -83,6 +83,8 @@ export const serviceOf = ({ Config }: Container): string => Config.Labels?.[COMP
 /** What a container has in common with the one that replaces it: "web 2". */
 export const replicaOf = (one: Container): string => `${serviceOf(one)} ${composeLabel(one, "container-number")}`;
 export const networksOf = ({ NetworkSettings }: Container): string[] => Object.keys(NetworkSettings.Networks ?? {});
+export const sharesNamespace = ({ HostConfig }: Container): boolean =>
+  [HostConfig.NetworkMode, HostConfig.IpcMode, HostConfig.PidMode].some((mode) => mode.startsWith("container:"));
 export const subnetsOf = ({ IPAM }: Network): string[] => (IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []);
 
 /** Some versions of Compose name an external network by its id. Until its first start, the container lists it like that. */

@@ -4,7 +4,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { cannotWrite, forbidden } from "../../base/errors.ts";
-import { type Container, type Endpoint, nameOf, replicaOf, serviceOf } from "./docker.ts";
+import { type Container, type Endpoint, nameOf, replicaOf, serviceOf, sharesNamespace } from "./docker.ts";
 import { answeringPorts } from "./ports.ts";
 
 const drivers = z.object({ driver: z.string(), ipam: z.string() });
@@ -21,6 +21,7 @@ const before = z.object({
   ports: z.array(z.object({ port: z.string(), binding: z.number(), address: z.string() })),
   /** The volumes' names by their paths. */
   volumes: z.record(z.string(), z.string()),
+  sharesNamespace: z.boolean(),
   endpoints,
 });
 
@@ -87,6 +88,7 @@ export async function beforeOf(container: Container, { mayClose, maySleep, isAsl
     state,
     ports: ["healthy", "running"].includes(state) && !mayClose ? await answeringPorts(container) : [],
     volumes: volumesIn(container),
+    sharesNamespace: sharesNamespace(container),
     endpoints: endpointsIn(container),
   };
 }

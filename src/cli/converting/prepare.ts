@@ -9,7 +9,7 @@ import { Compose, type Invocation } from "./compose.ts";
 import { apartFromWeft, type Config, networkKeysOf, networksIn, weftSettingsOf } from "./config.ts";
 import type { DaemonFacts } from "./daemon.ts";
 import { type Difference, differences, otherImage } from "./differences.ts";
-import { type Container, composeLabel, type Docker, nameOf, replicaOf, serviceOf } from "./docker.ts";
+import { type Container, composeLabel, type Docker, nameOf, replicaOf, serviceOf, sharesNamespace } from "./docker.ts";
 import { COPIES, type Draft, draft, driverSettings, MASQUERADE, readOverride, type Setting } from "./override.ts";
 import { beforeOf, endpointsIn, type Plan, servicesOf } from "./plan.ts";
 import type { Environment } from "./programs.ts";
@@ -150,6 +150,12 @@ export async function prepare(request: Request): Promise<Prepared> {
   if (compose.isFirst && first !== undefined && (await docker.image(first.Image))?.ContainerConfig === undefined) {
     const why = `Compose ${compose.version} can only replace containers of this Docker after \`down\`, which empties anonymous volumes`;
     throw refusal(project, [why], ["Install the current Compose, run `docker compose up -d`, and convert again."]);
+  }
+  // It would give a VPN's sidecar a network of its own, past the tunnel.
+  const sidecar = compose.isFirst ? scope.containers.find(sharesNamespace) : undefined;
+  if (sidecar !== undefined) {
+    const why = `${serviceOf(sidecar)} shares a namespace with another container, which Compose ${compose.version} forgets while that is stopped`;
+    throw refusal(project, [why], byHand(project, goal));
   }
   const sources = files.text === null ? invocation.files.slice(0, -1) : invocation.files;
   const found = await differences(docker, { compose, sources, profiles, config, containers: scope.containers }).catch((error) =>

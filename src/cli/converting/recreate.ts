@@ -6,7 +6,7 @@ import { forbidden } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import type { Compose } from "./compose.ts";
 import { type Config, sameDrivers } from "./config.ts";
-import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf } from "./docker.ts";
+import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, sharesNamespace } from "./docker.ts";
 import { readOverride, writeOverride } from "./override.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
 import { isService } from "./project.ts";
@@ -94,6 +94,7 @@ async function complete({ docker, compose, plan }: Job): Promise<void> {
     if (now === undefined) throw forbidden(`Compose hasn't created ${before.name} again`);
     const lost = lostVolume(before, now);
     if (lost !== null) throw forbidden(lost);
+    if (before.sharesNamespace && !sharesNamespace(now)) throw forbidden(`${before.name} no longer shares another container's namespace`);
     for (const [network, endpoint] of Object.entries(before.endpoints))
       if (!networksOf(now).includes(network)) await connect(docker, now.Id, network, endpoint);
   }

@@ -20,13 +20,18 @@ export interface CorpusHost {
 const dockerLines = (script = ""): string =>
   ["DRIVER=bridge", ...script.split("\n").filter((line) => line.startsWith("docker "))].join("\n");
 
-export async function convertAndUndo({ sh, compose }: CorpusHost, one: Case): Promise<void> {
+export async function convertAndUndo({ sh, compose }: CorpusHost, one: Case, isRefused = false): Promise<void> {
   const drivers = (): Promise<string> => sh("docker network ls -f label=com.docker.compose.project=case --format '{{.Driver}}' | sort -u");
   await sh(`echo ${Buffer.from(composeFile(one, "bridge")).toString("base64")} | base64 -d > docker-compose.yml`);
   await sh(dockerLines(one.before));
   try {
     await sh(`${compose} up -d`);
     const kept = await keptOf(sh, "case");
+    if (isRefused) {
+      const said = await sh("! weft project convert --yes 2>&1");
+      expect([said, await keptOf(sh, "case")]).toEqual([expect.stringContaining("stays as it is"), kept]);
+      return;
+    }
     await sh("weft project convert --yes");
     expect([await drivers(), await keptOf(sh, "case")]).toEqual(["weft", kept]);
     await sh("weft project convert --yes --undo");
