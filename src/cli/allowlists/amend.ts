@@ -3,7 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { parse } from "yaml";
 import { SERVES_HOST } from "../../base/platform.ts";
-import { type Environment, runProgram } from "../converting/programs.ts";
+import { type Environment, runProgram } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import { type Files, fieldsOf, variablesIn } from "./compose-files.ts";

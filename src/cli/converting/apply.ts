@@ -2,12 +2,12 @@
 import { rmSync } from "node:fs";
 import { forbidden } from "../../base/errors.ts";
 import { linkedController, onAbort } from "../../base/waiting.ts";
+import { type Environment, runProgram } from "../docker-programs.ts";
 import type { CliSession } from "../session.ts";
 import { check, type Fault } from "./check.ts";
 import { newProblems, problems } from "./daemon.ts";
 import { nameOf } from "./docker.ts";
 import { type Side, writePlan } from "./plan.ts";
-import { type Environment, runProgram } from "./programs.ts";
 import { type Job, recreate, start } from "./recreate.ts";
 import { subnetChanges } from "./subnets.ts";
 

@@ -3,8 +3,8 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { orNull } from "../../base/errors.ts";
+import { type Environment, runProgram } from "../docker-programs.ts";
 import type { Invocation } from "./compose.ts";
-import { type Environment, runProgram } from "./programs.ts";
 
 export interface Attached {
   readonly pid: number;

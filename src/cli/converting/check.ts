@@ -1,9 +1,9 @@
 // Waits until a project works as it did before: what ran runs, what was healthy is healthy, and ports that answered answer.
 import { setTimeout as sleep } from "node:timers/promises";
+import { type Environment, runProgram } from "../docker-programs.ts";
 import { type Container, networksOf } from "./docker.ts";
 import type { Before } from "./plan.ts";
 import { answers, hostPortOf } from "./ports.ts";
-import { type Environment, runProgram } from "./programs.ts";
 import { type Job, replicas } from "./recreate.ts";
 
 export interface Fault {

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { forbidden, unavailable } from "../../base/errors.ts";
+import { type Environment, runProgram } from "../docker-programs.ts";
 import type { Config } from "./config.ts";
-import { type Environment, runProgram } from "./programs.ts";
 
 /** Compose's options that choose a project. All paths are absolute. */
 export interface Invocation {

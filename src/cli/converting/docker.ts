@@ -3,7 +3,7 @@ import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
-import { type Environment, runProgram } from "./programs.ts";
+import { type Environment, runProgram } from "../docker-programs.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 export type Bindings = Readonly<Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>>;

@@ -5,10 +5,10 @@ import { notFound, orNull } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
 import { defaultFiles } from "../allowlists/amend.ts";
 import { variablesIn } from "../allowlists/compose-files.ts";
+import type { Environment } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
 import type { Invocation } from "./compose.ts";
 import { type Container, composeLabel, type Docker, type Network, projectOf } from "./docker.ts";
-import type { Environment } from "./programs.ts";
 
 export interface Project {
   readonly name: string;

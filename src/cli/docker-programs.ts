@@ -1,7 +1,7 @@
 // Runs docker and Compose. Each gets its own session, so that Ctrl-C or a closed terminal never ends it in the middle of a step.
 import { spawn } from "node:child_process";
-import { orNull } from "../../base/errors.ts";
-import { onAbort } from "../../base/waiting.ts";
+import { orNull } from "../base/errors.ts";
+import { onAbort } from "../base/waiting.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
