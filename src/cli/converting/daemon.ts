@@ -41,7 +41,7 @@ export async function problems({ client }: CliSession): Promise<Diagnostic__Outp
 /** The messages of the project's problems that have appeared since. */
 export async function newProblems(session: CliSession, before: readonly Diagnostic__Output[], { compose, plan }: Job): Promise<string[]> {
   const names = [compose.invocation.name, ...[...plan.containers, ...plan.networks].map(({ name }) => name)];
-  const isOwn = ({ message }: Diagnostic__Output): boolean => names.some((name) => message.includes(name));
+  const isOwn = ({ subject }: Diagnostic__Output): boolean => names.includes(subject.split("/")[0]!);
   const isOld = (one: Diagnostic__Output): boolean => before.some(({ code, subject }) => code === one.code && subject === one.subject);
   return (await problems(session)).filter((one) => isOwn(one) && !isOld(one)).map(({ message }) => message);
 }
