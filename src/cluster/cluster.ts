@@ -368,6 +368,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   node: ClusterView["node"] = (...request) => this.#others.node(...request);
   nodesOn: ClusterView["nodesOn"] = (...request) => this.#others.nodesOn(...request);
   endpointsOf: ClusterView["endpointsOf"] = (...request) => this.#others.endpointsOf(...request);
+  hasLeftAddresses = (networkId: Id): boolean => this.#others.hasLeftAddresses(networkId);
   publishedOn: ClusterView["publishedOn"] = (...request) => this.#others.publishedOn(...request);
   withEndpointsOf: ClusterView["withEndpointsOf"] = (...request) => this.#others.withEndpointsOf(...request);
   awaitEndpointsOf: ClusterView["awaitEndpointsOf"] = (...request) => this.#others.awaitEndpointsOf(...request);

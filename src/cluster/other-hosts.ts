@@ -67,6 +67,13 @@ export class OtherHosts {
     return [...rows].filter(({ node }) => node !== self);
   }
 
+  /** Reports whether another host has addresses on the network, but no endpoint. It frees these in a separate request. */
+  hasLeftAddresses(networkId: Id): boolean {
+    const present = new Set(this.endpointsOf(networkId).map(({ node }) => node));
+    const holders = [...(this.#agent?.replica.addressesOf(networkId).values() ?? [])];
+    return holders.some((holder) => !present.has(holder) && this.otherNode(holder) !== undefined);
+  }
+
   publishedOn(networkId: Id): readonly EndpointRow[] {
     const self = this.#agent?.membership.self.id;
     return [...(this.#agent?.replica.endpointsOf(networkId).values() ?? [])].filter(({ node }) => node === self);

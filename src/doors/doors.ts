@@ -94,7 +94,8 @@ export class Doors implements DoorHost {
     const leadsThere = ({ id }: ServiceRecord): boolean => doors.addressesOfService(id).some((vip) => vip.network.id === network.id);
     if (doors.servicesWithDomains().some(leadsThere)) return;
     await this.reconciler.follow();
-    const areGone = (): boolean => !cluster.endpointsOf(network.id).some(({ aliases }) => aliases.includes(DOOR));
+    const areGone = (): boolean =>
+      !cluster.endpointsOf(network.id).some(({ aliases }) => aliases.includes(DOOR)) && !cluster.hasLeftAddresses(network.id);
     // The manager names those that stay.
     await waitUntil({ clock: systemClock, timers: systemTimers }, areGone, LEAVE_MS, () => new Error()).catch(() => {});
   }
