@@ -48,7 +48,9 @@ export async function keptOf(sh: (script: string) => Promise<string>, project: s
   const subnets = await sh(
     `docker network inspect -f '{{.Name}}{{range .IPAM.Config}} {{.Subnet}}{{end}}' host $(docker network ls -q ${filter})`,
   );
-  return { ...Object.fromEntries(entries), subnets: subnets.split("\n").sort() };
+  // Docker lists a network's subnets in no fixed order.
+  const networks = subnets.split("\n").map((line) => line.split(" ").sort().join(" "));
+  return { ...Object.fromEntries(entries), subnets: networks.sort() };
 }
 
 /** A project in a folder of the machine's user. */
