@@ -82,7 +82,7 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
       rmSync(path);
       throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
     }
-    const again = "Repair that. Then run the same command to try again, or the opposite one, with or without --undo, to go back.";
+    const again = "Fix the cause. Then run this command again: with --undo for Docker's bridge, or without it for Weft.";
     const lines = [
       `project ${name} has failed:`,
       ...what,

@@ -54,5 +54,5 @@ export function registerConvert(parent: Command, host: CliRun): void {
       "its Compose files, of which the last is amended; repeatable (default: those it was started with)",
       collect,
     )
-    .option("--timeout <duration>", `how long its containers may take to work again (default: ${TIMEOUT})`);
+    .option("--timeout <duration>", `how long its containers may take to work again, plus any start_period (default: ${TIMEOUT})`);
 }

@@ -80,7 +80,7 @@ export class Compose {
       if (code === 0) return stdout;
       const said = stderr.split(/[\r\n]/).filter((one) => !NO_ERROR.test(one));
       if (signal?.aborted) throw forbidden("Compose was still waiting for a dependency");
-      throw forbidden(`Compose says: ${[...new Set(said.slice(-3))].join("; ").trim() || "nothing, and has failed"}`);
+      throw forbidden(`Compose failed: ${[...new Set(said.slice(-3))].join("; ").trim() || "it printed no error"}`);
     } finally {
       if (scratch !== null) rmSync(scratch, { recursive: true });
     }

@@ -69,10 +69,7 @@ function ending(prepared: Prepared, { domains, balancedPorts, policies, hosts }:
 export function strandedLines({ scope }: Prepared): string[] {
   if (scope === null || scope.stranded.length === 0) return [];
   const names = scope.stranded.map(nameOf).join(", ");
-  return [
-    `The old network is a part of the settings of ${names}. Instead of starting that, recreate it:`,
-    ...recreatingLines(scope.stranded),
-  ];
+  return [`These containers refer to the old network or container by id, so recreate them: ${names}`, ...recreatingLines(scope.stranded)];
 }
 
 /** On a cluster's network, each host has a gateway address of its own. */

@@ -60,7 +60,7 @@ function leansOn({ HostConfig }: Container, other: Container): boolean {
   return [...modes, ...lenders].some((reference) => reference === other.Id || reference === nameOf(other));
 }
 
-/** Adds the other replicas, and whatever leans on them. */
+/** Adds the other replicas, and the containers that use their namespaces or volumes. */
 function withDependents(all: readonly Container[], first: readonly Container[]): Container[] {
   const next = all.filter((one) => first.some((other) => serviceOf(one) === serviceOf(other) || leansOn(one, other)));
   return next.length === first.length ? next : withDependents(all, next);
@@ -119,7 +119,7 @@ export function scopeOf(project: Project, config: Config, goal: Goal): Scope {
   const running = sidecars.filter(({ State }) => State.Running);
   if (running.length > 0)
     obstacles.push(
-      `its containers lend their network to ${holdersText(running, project.name)}: stop that first, and recreate it afterwards`,
+      `its network namespace is shared with ${holdersText(running, project.name)}: stop that first, and recreate it afterwards`,
     );
   for (const one of containers)
     if (one.State.Status === "paused") obstacles.push(`${nameOf(one)} is paused: run \`docker unpause ${nameOf(one)}\``);
