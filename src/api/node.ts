@@ -3,9 +3,9 @@ import { arch, release } from "node:os";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { DatapathService, DatapathStats } from "../datapath/datapath-api.ts";
-import type { Shown } from "../diagnostics/shown.ts";
 import type { History } from "../history/history.ts";
 import type { KeyService, RelayedPair } from "../keys/key-service.ts";
+import { type WarningFacts, warningHandlers } from "./accepted-warnings.ts";
 import { clusterStatusMessage } from "./cluster.ts";
 import type { Observation } from "./connections/observed.ts";
 import type { InfoResponse } from "./generated/weft/v1/InfoResponse.ts";
@@ -19,7 +19,7 @@ import type { AllHandlers } from "./server.ts";
 import { folded, ofCluster } from "./warnings.ts";
 
 /** What src/daemon knows about the daemon. */
-export interface NodeFacts {
+export interface NodeFacts extends WarningFacts {
   readonly version: string;
   /** The commit that it was built from, and the time of that commit. Both are empty if unknown. */
   readonly build: { readonly commit: string; readonly time: string };
@@ -41,10 +41,6 @@ export interface NodeFacts {
   observe(isOn: boolean): Promise<string>;
   /** Reports whether the daemon has been told to stop. */
   stopping(): boolean;
-  /** Returns all that is wrong at the moment. */
-  diagnostics(): Promise<readonly Shown[]>;
-  /** Updates the warnings with anything that is otherwise only checked periodically. */
-  refreshWarnings?(): Promise<void>;
   /** Empties the DNS cache and returns how many answers it held. */
   flushDns(): number;
   /** Returns the results of the search for leaked addresses. lastAt is empty before the first search. */
@@ -97,7 +93,9 @@ export function nodeHandlers(
     const { cipher } = datapath.info();
     const { relayMbit } = cluster;
     await facts.refreshWarnings?.();
-    const diagnostics = folded(await facts.diagnostics(), controller.names);
+    const present = await facts.diagnostics();
+    const unaccepted = facts.accepted.without(present);
+    const diagnostics = folded(unaccepted, controller.names);
     const messages = (...severities: string[]): string[] =>
       diagnostics.flatMap((one) => (severities.includes(one.severity) ? one.message : []));
     return {
@@ -111,6 +109,7 @@ export function nodeHandlers(
       objectWarnings: messages("warning"),
       notes: messages("note"),
       diagnostics,
+      acceptedWarnings: present.length - unaccepted.length,
       ...noticeFields(facts.history ?? null),
       reconciledAt: facts.reconciled().lastAt,
       addressesReclaimed: facts.reconciled().reclaimed,
@@ -122,6 +121,7 @@ export function nodeHandlers(
     };
   };
   return {
+    ...warningHandlers(facts),
     async Status(request) {
       const hosts = request.cluster ? cluster.calledHosts() : [];
       const status = await statusMessage();

@@ -67,7 +67,7 @@ function withSubject(one: Diagnostic): Diagnostic {
 export function folded(all: readonly Shown[], names: Names): Shown[] {
   const alike = new Map<unknown, Shown[]>();
   for (const one of all) {
-    const key = one.severity === "warning" && one.subjectKind in INSPECT ? one.code : one;
+    const key = one.severity === "warning" && one.subjectKind in INSPECT ? `${one.code} ${one.urgent}` : one;
     alike
       .set(key, alike.get(key) ?? [])
       .get(key)!
@@ -80,7 +80,7 @@ export function folded(all: readonly Shown[], names: Names): Shown[] {
     const more = diagnostic(
       group[0]!.code,
     )`${others.length} more like this, for ${someOf([...new Set(others)])}: ${remedy`run ${inspect}`}`;
-    return [...group.slice(0, ALIKE_MAX), show(more, names)];
+    return [...group.slice(0, ALIKE_MAX), { ...show(more, names), urgent: group[0]!.urgent }];
   });
 }
 

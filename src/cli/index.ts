@@ -55,6 +55,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
   "With Docker Compose:": {
     status: { summary: "Show the daemon's state and warnings", load: node },
     doctor: { summary: "Check this host and the paths to its peers, and suggest fixes", load: () => import("./doctor/doctor.ts") },
+    warning: { summary: "Manage warnings: ls, accept, restore", load: () => import("./warning.ts") },
     observe: { summary: "Observe all of Docker's containers, on any network: on, off", load: () => import("./observe.ts") },
     map: { summary: "Show a live map of connections and dropped traffic in the browser", load: () => import("./map.ts") },
     connections: {

@@ -35,6 +35,8 @@ const diagnosticDocument = (one: Diagnostic__Output) => ({
   Code: one.code,
   Severity: one.severity,
   Subject: { Kind: one.subjectKind, Name: one.subject },
+  Object: one.object,
+  Urgent: one.urgent,
   Text: one.text,
   Remedy: one.remedy,
   Steps: one.steps.map(({ kind, text }) => ({ Kind: kind, Text: text })),
@@ -64,6 +66,7 @@ const statusDocument = (status: StatusResponse__Output) => ({
   Warnings: status.warnings,
   Notes: status.notes,
   Diagnostics: diagnosticsIn(status).map(diagnosticDocument),
+  AcceptedWarnings: status.acceptedWarnings,
   Notices: status.notices.map((row) => ({ At: row.noticedAt, Text: noticeText(row), ...pastDocument(row) })),
   NoticeCount: status.noticeCount,
   // Null: this host relays nothing.
@@ -136,6 +139,10 @@ function warningLines(status: StatusResponse__Output): [string, string][] {
   return [...notes.map((text): [string, string] => ["note", text]), ...warnings.map((text): [string, string] => ["warning", text])];
 }
 
+function acceptedLines({ acceptedWarnings }: StatusResponse__Output): [string, string][] {
+  return acceptedWarnings === 0 ? [] : [["accepted", `${plural(acceptedWarnings, "warning")}: see \`weft warning ls\``]];
+}
+
 const NOTICES_SHOWN = 5;
 
 function noticeLines({ notices, noticeCount }: StatusResponse__Output): [string, string][] {
@@ -157,6 +164,7 @@ function statusLines(status: StatusResponse__Output): [string, string][] {
     ["addresses", leakedText(status)],
     ["crypto", `${status.crypto}: ${status.cryptoReason}`],
     ...(status.relaying === null ? [] : [["relay", relayingText(status.relaying)] as [string, string]]),
+    ...acceptedLines(status),
     ...noticeLines(status),
     ...warningLines(status),
   ];

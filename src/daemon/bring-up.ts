@@ -182,9 +182,15 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   };
   let noticeWarnings = (): Diagnostic[] => [];
   const ownWarnings = (): Diagnostic[] => [...startup.warnings(), ...noticeWarnings(), ...hiddenSandboxes(controller)];
-  const { api, current, monitor } = await serve({ ...served, ownWarnings, inheritedFd: inherited.api, kubernetes: kubernetes?.node });
+  const { api, current, monitor, accepted } = await serve({
+    ...served,
+    store,
+    ownWarnings,
+    inheritedFd: inherited.api,
+    kubernetes: kubernetes?.node,
+  });
   diagnostics = current;
-  noticeWarnings = await startNotices(startup, { history, store, monitor, cluster });
+  noticeWarnings = await startNotices(startup, { history, store, monitor, accepted, cluster });
   if (docker !== null) {
     await docker.serve(controller, partOf(store, DOCKER_PREFIX));
     // Its requests end before the subsystems that they need.

@@ -1,10 +1,12 @@
-// Connects the setting notify.url to the history's notices, and to the errors of this host.
+// Connects the setting notify.url to the history's notices, and to the urgent problems of this host.
 import { statSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { ignore, job } from "../base/jobs.ts";
 import { readText } from "../base/read-text.ts";
+import { printableInLine } from "../base/text-output.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
+import { type AcceptedWarnings, acceptCommand } from "../diagnostics/accepted.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import type { Monitor } from "../diagnostics/monitor.ts";
 import type { Trouble } from "../history/error-notices.ts";
@@ -21,18 +23,29 @@ interface Sources {
   readonly history: History | null;
   readonly store: Store;
   readonly monitor: Pick<Monitor, "last">;
+  readonly accepted: Pick<AcceptedWarnings, "has">;
   readonly cluster: Pick<Cluster, "self" | "nodes">;
 }
 
-/** A host that is down can't report that itself. Null: the errors are unknown. */
-export function troublesOf({ monitor, cluster }: Pick<Sources, "monitor" | "cluster">): Trouble[] | null {
+/** A host that is down can't report that itself. Null: the problems are unknown. */
+export function troublesOf({ monitor, accepted, cluster }: Pick<Sources, "monitor" | "accepted" | "cluster">): Trouble[] | null {
+  if (monitor.last === null) return null;
   const lasting = (cluster.self === null ? [] : cluster.nodes()).filter(({ node }) => !node.isShortLived);
   const down = lasting.filter(({ state }) => state === "down" || state === "unknown");
-  const ofHosts = down.map(({ node: { name } }) => {
-    const text = `host ${name} doesn't answer`;
-    return { code: "host-down", subject: name, text, message: `${text}: start it, or run \`weft node rm --force ${name}\` if it is gone` };
+  const ofHosts = down.map(({ node: { name } }): Trouble => {
+    const text = printableInLine(`host ${name} doesn't answer`);
+    const message = printableInLine(`${text}: start it, or run \`weft node rm --force ${name}\` if it is gone`);
+    return { code: "host-down", object: name, isError: true, isAccepted: false, text, message };
   });
-  return monitor.last && [...monitor.last.filter(({ severity }) => severity === "error"), ...ofHosts];
+  // By the time that it could be posted, it has ended.
+  const urgent = monitor.last.filter(({ urgent, code }) => urgent && code !== "notify-failed");
+  const ofThisHost = urgent.map((one): Trouble => {
+    const { code, object, text } = one;
+    const isError = one.severity === "error";
+    const message = isError ? one.message : `${one.message}. To accept this warning: ${printableInLine(acceptCommand(one))}`;
+    return { code, object, isError, isAccepted: accepted.has(one), text, message };
+  });
+  return [...ofThisHost, ...ofHosts];
 }
 
 /** Returns a function that lists what is wrong with the setting. */
@@ -74,12 +87,13 @@ const failingPath = (handoverPath: string): string => `${handoverPath}.failing`;
 async function postOne({ notify, nodeName }: Config, hasEnded: boolean, text: string): Promise<void> {
   const { errorMessage, post } = await import("../history/notifier.ts");
   if (notify.url !== null)
-    await post(new URL(notify.url), errorMessage(nodeName, { count: 1, hasEnded, text }), new AbortController().signal);
+    await post(new URL(notify.url), errorMessage(nodeName, { errors: 1, warnings: 0, hasEnded, text }), new AbortController().signal);
 }
 
 /** Call this after each start that has failed, unless another daemon still runs. It posts once, and never rejects. */
 export async function postFailure(config: Config, handoverPath: string, { message }: Error): Promise<void> {
-  const [path, text] = [failingPath(handoverPath), `the daemon can't start: ${message}`];
+  const path = failingPath(handoverPath);
+  const text = `the daemon can't start: ${printableInLine(message)}`;
   try {
     const before = statSync(path, { throwIfNoEntry: false });
     if (before === undefined) writeFileSync(path, "", { mode: 0o600 });

@@ -11,6 +11,7 @@ import { readBuild, VERSION } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
+import type { AcceptedWarnings } from "../diagnostics/accepted.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { JobWatch } from "../diagnostics/failing-jobs.ts";
 import type { Monitor } from "../diagnostics/monitor.ts";
@@ -18,6 +19,8 @@ import type { Shown } from "../diagnostics/shown.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
+import type { Store } from "../store/store.ts";
+import { openAcceptedWarnings } from "./accepted-warnings.ts";
 import { type Diagnosed, monitorDiagnostics } from "./diagnostics.ts";
 import { missingInterfaces } from "./host-warnings.ts";
 import { memoryWarnings } from "./memory.ts";
@@ -26,6 +29,7 @@ import type { HostUnderlay } from "./underlay.ts";
 
 export interface Served extends Diagnosed {
   readonly config: Config;
+  readonly store: Store;
   readonly datapath: WeftDatapath;
   readonly keys: Keys;
   readonly doors: DoorAdmin & Diagnosed["doors"];
@@ -69,9 +73,18 @@ function clusterFigures(cluster: ClusterAdmin): ClusterFigures | null {
   return { nodes, revision, behindS: currentAt === "" ? Number.POSITIVE_INFINITY : Math.max(0, Date.now() - Date.parse(currentAt)) / 1000 };
 }
 
-/** Adds each part to the teardown. `current`: the diagnostics for other hosts. */
-export async function serve(served: Served): Promise<{ readonly api: ApiServer; readonly monitor: Monitor; current(): Promise<Shown[]> }> {
+interface Serving {
+  readonly api: ApiServer;
+  readonly monitor: Monitor;
+  readonly accepted: AcceptedWarnings;
+  /** Returns the diagnostics for other hosts. */
+  current(): Promise<Shown[]>;
+}
+
+/** Adds each part to the teardown. */
+export async function serve(served: Served): Promise<Serving> {
   const { config, controller, datapath, keys, cluster, faults, doors, jobs, log, teardown, inheritedFd, underlay, kubernetes } = served;
+  const accepted = await openAcceptedWarnings(served.store);
   const monitor = monitorDiagnostics(served, () => [
     ...served.ownWarnings(),
     ...memoryWarnings(),
@@ -81,6 +94,7 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
     ...missingInterfaces(datapath),
     ...jobs.warnings(),
   ]);
+  const unaccepted = async (): Promise<Shown[]> => accepted.without(await monitor.current());
   const watching = new AbortController();
   jobs.changed = monitor.job.cause;
   underlay.warningChanged = monitor.job.cause;
@@ -103,6 +117,7 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
     ...served.facts,
     reconciled: () => controller.reconciled,
     diagnostics: () => monitor.current(),
+    accepted,
   });
   const api = await startApi({
     socketPath: config.socket,
@@ -121,7 +136,7 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
       cluster: () => clusterFigures(cluster),
       refused: () => controller.allowlists.refusedBy(),
       sizes,
-      warnings: async () => (await monitor.current()).flatMap(({ code, severity }) => (severity === "note" ? [] : code)),
+      warnings: async () => (await unaccepted()).flatMap(({ code, severity }) => (severity === "note" ? [] : code)),
       jobs: jobs.figures,
     });
     teardown.push("metrics", () => metrics.close());
@@ -132,5 +147,5 @@ export async function serve(served: Served): Promise<{ readonly api: ApiServer; 
     teardown.push("attempts to serve metrics", () => attempts.end());
     await attempts.next();
   } else if (config.metrics !== null) await listen(config.metrics);
-  return { api, monitor, current: async () => folded(await monitor.current(), controller.names) };
+  return { api, monitor, accepted, current: async () => folded(await unaccepted(), controller.names) };
 }

@@ -1,6 +1,7 @@
 // Renders a diagnostic for its reader: in the syntax of Weft, Docker, Compose or CNI, and with Compose's names for objects.
 import { parted, render, type Syntax, spell, stepsIn } from "../base/phrase.ts";
-import type { Diagnostic } from "./diagnostic.ts";
+import { printableInLine } from "../base/text-output.ts";
+import { type Diagnostic, isUrgent } from "./diagnostic.ts";
 
 /** The fields of the API's message. */
 export interface Shown extends Pick<Diagnostic, "code" | "severity"> {
@@ -11,27 +12,39 @@ export interface Shown extends Pick<Diagnostic, "code" | "severity"> {
   readonly steps: { readonly kind: string; readonly text: string }[];
   readonly syntax: Syntax;
   readonly message: string;
+  readonly urgent: boolean;
+  /** The subject, by a name that outlasts its container. Empty: this host. */
+  readonly object: string;
 }
 
 export interface Names {
   syntaxOf(subject: Diagnostic["subject"]): Syntax;
   /** Replaces Weft's names in a text with Compose's. */
   shown(text: string): string;
+  /** Returns "shop/web" for a container of Compose, and otherwise null. */
+  composeServiceOf?(container: string): string | null;
 }
 
-export function show({ code, severity, subject, phrase }: Diagnostic, { syntaxOf, shown }: Names): Shown {
-  const syntax = syntaxOf(subject);
+/** Sentences quote labels and settings, so control characters in them are shown as escapes. */
+export function show(one: Diagnostic, names: Names): Shown {
+  const { code, severity, subject, phrase } = one;
+  const shown = (text: string): string => printableInLine(names.shown(text));
+  const syntax = names.syntaxOf(subject);
   const [text, remedy] = parted(phrase, syntax);
   const steps = stepsIn(phrase.slice(Math.max(0, phrase.indexOf(null))));
+  const name = names.shown(`${subject.kind} ${subject.name}`).slice(subject.kind.length + 1);
+  const service = subject.kind === "sandbox" ? names.composeServiceOf?.(subject.name) : null;
   return {
     code,
     severity,
     subjectKind: subject.kind,
-    subject: shown(`${subject.kind} ${subject.name}`).slice(subject.kind.length + 1),
+    subject: name,
     text: shown(text),
     remedy: shown(remedy),
-    steps: steps.map((step) => ({ kind: step.kind, text: shown(spell(step, syntax)) })),
+    steps: steps.map((step) => ({ kind: step.kind, text: names.shown(spell(step, syntax)) })),
     syntax,
     message: shown(render(phrase, syntax)),
+    urgent: isUrgent(one),
+    object: one.object ?? service ?? name,
   };
 }

@@ -19,6 +19,7 @@ import { DroppedNetworks } from "./containers/dropped-networks.ts";
 import { FailedStarts } from "./containers/failed-starts.ts";
 import { identify } from "./containers/identity.ts";
 import { reportsOf } from "./containers/reports.ts";
+import { RestartLoops } from "./containers/restart-loops.ts";
 import { announceRestricted } from "./containers/restricted-domains.ts";
 import { removeStaleEndpoints } from "./containers/stale-endpoints.ts";
 import { DockerDriver } from "./driver.ts";
@@ -63,6 +64,7 @@ export class Integration {
   readonly gateways: Gateways;
   readonly descriptions: Descriptions;
   readonly comparison: Comparison;
+  readonly #restartLoops = new RestartLoops();
   readonly #starts: FailedStarts;
   readonly #dropped: DroppedNetworks;
   readonly #bridge: GatewayBridge;
@@ -265,7 +267,8 @@ export class Integration {
 
   #containerReports(): Diagnostic[] {
     const all = this.comparison.compare();
-    return [...reportsOf(this.context, all), ...unknownOptionWarnings(this.context, all)];
+    const loops = this.#restartLoops.warnings(this.context.docker.snapshot?.containers ?? [], performance.now());
+    return [...reportsOf(this.context, all), ...loops, ...unknownOptionWarnings(this.context, all)];
   }
 
   #register(): void {

@@ -84,7 +84,7 @@ const FOR_NGINX = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for";
 
 /** `insiders`: the setting `door.private`. A value without its default would lock the LAN out. */
 function warning({ site, cause, proxy, trusted, unnamed }: Refused, trustsHost: boolean, insiders: readonly string[]): Diagnostic {
-  const warn = diagnostic("door-client-hidden");
+  const warn = diagnostic("door-client-hidden", "", { object: proxy });
   if (cause === "server")
     return warn`${site} has admitted a request from this host in the last hour. If the web server at port 80 or 443 has forwarded it, all its visitors count as local: ${remedy`add "127.0.0.1" to the setting door.trust, restart the daemon, and make that server send X-Forwarded-For`}`;
   if (unnamed === true)

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
-import type { ErrorNotice, ErrorNotices } from "./error-notices.ts";
+import { type ErrorNotice, type ErrorNotices, TEXT_MAX_BYTES } from "./error-notices.ts";
 import type { History } from "./history.ts";
 import { worded } from "./names.ts";
 import type { Row } from "./types.ts";
@@ -15,15 +15,15 @@ import { noticeText } from "./words.ts";
 
 /** A service's further notices wait this long, and then share a message. */
 const SERVICE_PAUSE_MS = 3_600_000;
-/** ntfy.sh accepts 250 messages a day. New connections leave some of them for errors. */
-const HOURLY_MAX = { errors: 10, connections: 8 };
+/** ntfy.sh accepts 250 messages a day. Problems and new connections each leave some of them for the other. */
+const HOURLY_MAX = { all: 10, ofOneKind: 8 };
 const HOUR_MS = 3_600_000;
-/** ntfy turns more than 4,096 bytes into an attachment. */
-const TEXT_MAX_BYTES = 3500;
 /** So that one service doesn't push the others out of a message. */
 const SERVICE_LINES_MAX = 5;
 const ANSWER_MS = 15_000;
 const [RETRY_MIN_MS, RETRY_MAX_MS] = [10_000, 600_000];
+
+type Kind = "problems" | "connections";
 
 export interface Message {
   readonly title: string;
@@ -49,11 +49,32 @@ export async function post(url: URL, { title, tag, text }: Message, signal: Abor
 
 const titleOf = (nodeName: string): string => `Weft on ${nodeName.replace(/[^\w.-]/g, "_")}`;
 
-export const errorMessage = (nodeName: string, { count, hasEnded, text }: Omit<ErrorNotice, "posted">): Message => ({
-  title: `${titleOf(nodeName)}: ${count === 1 ? "an error" : `${count} errors`}${hasEnded ? " ended" : ""}`,
-  tag: hasEnded ? "white_check_mark" : "rotating_light",
-  text,
+/** "an error", "3 warnings", "2 errors and a warning" */
+function counted({ errors, warnings }: Pick<ErrorNotice, "errors" | "warnings">): string {
+  const ofErrors = errors === 1 ? "an error" : `${errors} errors`;
+  const ofWarnings = warnings === 1 ? "a warning" : `${warnings} warnings`;
+  return warnings === 0 ? ofErrors : errors === 0 ? ofWarnings : `${ofErrors} and ${ofWarnings}`;
+}
+
+export const errorMessage = (nodeName: string, notice: Omit<ErrorNotice, "posted">): Message => ({
+  title: `${titleOf(nodeName)}: ${counted(notice)}${notice.hasEnded ? " ended" : ""}`,
+  tag: notice.hasEnded ? "white_check_mark" : "rotating_light",
+  text: notice.text,
 });
+
+/** What to do about each kind of notice among the rows. */
+function adviceFor(rows: readonly Row[]): string[] {
+  const outward = rows.filter(({ direction }) => direction === "out");
+  const allowed = outward.filter(({ result, isAudited }) => result !== "refused" && !isAudited);
+  const projects = new Set(allowed.map(({ service }) => /^([\w-]+)\//.exec(service)?.[1]));
+  const project = projects.size === 1 ? [...projects][0] : undefined;
+  return [
+    outward.length < rows.length && "If the internet shouldn't reach a port, remove it from `ports:`, or publish it on 127.0.0.1.",
+    allowed.length > 0 &&
+      `If you don't expect a server, check the container. To block the server, leave it out of the allowlist from \`weft policy suggest ${project ?? "PROJECT"}\`.`,
+    allowed.length < outward.length && "If a refused server is needed, add it to the allowlist that `weft drops` names.",
+  ].filter((line) => line !== false);
+}
 
 function textOf(rows: readonly Row[]): string {
   const [lines, counts] = [[] as string[], new Map<string, number>()];
@@ -62,12 +83,12 @@ function textOf(rows: readonly Row[]): string {
     counts.set(row.service, (counts.get(row.service) ?? 0) + 1);
     if (counts.get(row.service)! > SERVICE_LINES_MAX) continue;
     const line = noticeText(worded(row));
-    bytes += line.length + 1;
+    bytes += Buffer.byteLength(line) + 1;
     if (bytes > TEXT_MAX_BYTES) break;
     lines.push(line);
   }
   const more = rows.length - lines.length;
-  return [...lines, ...(more === 0 ? [] : [`and ${more} more: weft connections --since 1d --new`])].join("\n");
+  return [...lines, ...(more === 0 ? [] : [`and ${more} more: weft connections --since 1d --new`]), "", ...adviceFor(rows)].join("\n");
 }
 
 export interface NotifierOptions {
@@ -83,8 +104,8 @@ export interface NotifierOptions {
 export class Notifier {
   readonly #options: NotifierOptions;
   readonly #urlHash: string;
-  /** The times of the last hour's messages. */
-  #sentMs: number[] = [];
+  /** The last hour's messages. */
+  #sent: { readonly kind: Kind; readonly atMs: number }[] = [];
   #failure: { readonly reason: string; readonly atMs: number; readonly waitMs: number } | null = null;
 
   constructor(options: NotifierOptions) {
@@ -99,18 +120,18 @@ export class Notifier {
     const nowMs = this.#options.nowMs();
     // Times after now are from before the clock was set back.
     const isRecent = (atMs: number, spanMs: number): boolean => atMs <= nowMs && nowMs - atMs < spanMs;
-    this.#sentMs = this.#sentMs.filter((atMs) => isRecent(atMs, HOUR_MS));
+    this.#sent = this.#sent.filter(({ atMs }) => isRecent(atMs, HOUR_MS));
     if (this.#failure !== null && isRecent(this.#failure.atMs, this.#failure.waitMs)) return;
     const title = titleOf(nodeName());
-    if (notice !== null && this.#sentMs.length < HOURLY_MAX.errors) {
-      if (await this.#send(errorMessage(nodeName(), notice))) await notice.posted();
+    if (notice !== null && this.#maySend("problems")) {
+      if (await this.#send("problems", errorMessage(nodeName(), notice))) await notice.posted();
       return;
     }
-    if (history === null || this.#sentMs.length >= HOURLY_MAX.connections) return;
+    if (history === null || !this.#maySend("connections")) return;
     // The first notice may be weeks away, and a wrong URL should show before that.
     if (history.greeted !== this.#urlHash) {
-      const text = "Notices about this host's errors, and about new connections of its containers, will arrive here.";
-      if (await this.#send({ title, tag: "white_check_mark", text })) history.noteGreeted(this.#urlHash);
+      const text = "Notices about this host's problems, and about new connections of its containers, will arrive here.";
+      if (await this.#send("connections", { title, tag: "white_check_mark", text })) history.noteGreeted(this.#urlHash);
       return;
     }
     // Another notice may still get this millisecond.
@@ -120,7 +141,7 @@ export class Notifier {
     });
     if (rows.length === 0) return;
     const news = rows.length === 1 ? "a new connection" : `${rows.length} new connections`;
-    if (!(await this.#send({ title: `${title}: ${news}`, tag: "warning", text: textOf(rows.toReversed()) }))) return;
+    if (!(await this.#send("connections", { title: `${title}: ${news}`, tag: "warning", text: textOf(rows.toReversed()) }))) return;
     for (const { service } of rows) history.notePosted(service, nowMs);
   }
 
@@ -130,11 +151,15 @@ export class Notifier {
     return [diagnostic("notify-failed")`cannot post notices to ${this.#options.url.host}: ${this.#failure.reason}; ${check}`];
   }
 
+  #maySend(kind: Kind): boolean {
+    return this.#sent.length < HOURLY_MAX.all && this.#sent.filter((one) => one.kind === kind).length < HOURLY_MAX.ofOneKind;
+  }
+
   /** Reports whether the server has accepted it. */
-  async #send(message: Message): Promise<boolean> {
+  async #send(kind: Kind, message: Message): Promise<boolean> {
     try {
       await this.#options.send(message);
-      this.#sentMs.push(this.#options.nowMs());
+      this.#sent.push({ kind, atMs: this.#options.nowMs() });
       this.#failure = null;
     } catch (error) {
       // If all of a host's addresses fail, only the code says why.

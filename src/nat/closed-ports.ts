@@ -82,8 +82,9 @@ export function closedProxiedPorts(ports: readonly HostPort[], tables: ReadonlyM
     .filter((port) => !hasRule(port));
   return closed.slice(0, REPORTED_MAX).map((port) => {
     const advice = remedy`open it to all with ${command(`ufw allow ${portsOf(port, port.hostPort)}/${port.protocol}`)}`;
-    const what = `the published port ${rangeOf(port, port.hostPort)}/${port.protocol}`;
-    return { interfaceNames: [], port, warning: diagnostic("firewall-blocks-port")`ufw blocks ${what} for other machines: ${advice}` };
+    const object = `${rangeOf(port, port.hostPort)}/${port.protocol}`;
+    const warn = diagnostic("firewall-blocks-port", "", { object });
+    return { interfaceNames: [], port, warning: warn`ufw blocks the published port ${object} for other machines: ${advice}` };
   });
 }
 
@@ -96,8 +97,10 @@ function openedByChance(client: Client): Diagnostic | null {
   const rules = chain.rules.filter((rule) => !/--dports? .*-j ACCEPT$/.test(rule) || /(^| )-[sdo] /.test(rule));
   if (rules.length === chain.rules.length) return null;
   if (admitsAll({ ...client, table: new Map(table).set(name, { ...chain, rules }) }, true) || !admitsAll(client)) return null;
-  const [warn, allow] = [diagnostic("firewall-opens-port"), command(`ufw allow ${portsOf(port, port.hostPort)}/${port.protocol}`)];
-  return warn`a rule of \`ufw route\` for port ${port.targetPort} also opens the published port ${rangeOf(port, port.hostPort)}/${port.protocol} to everyone: ${remedy`give that rule the address of its container. If you want the port open, run ${allow}`}`;
+  const object = `${rangeOf(port, port.hostPort)}/${port.protocol}`;
+  const warn = diagnostic("firewall-opens-port", "", { object });
+  const allow = command(`ufw allow ${portsOf(port, port.hostPort)}/${port.protocol}`);
+  return warn`a rule of \`ufw route\` for port ${port.targetPort} also opens the published port ${object} to everyone: ${remedy`give that rule the address of its container. If you want the port open, run ${allow}`}`;
 }
 
 const rangeOf = ({ count }: HostPort, first: number): string => formatRange({ first, last: first + count - 1 });
@@ -134,8 +137,9 @@ function exemption(port: Publication, variant: Variant, table: FilterTable, user
 }
 
 function warningOf(port: Publication, variant: Variant, table: FilterTable, { verdict, userRule }: Judgement): Diagnostic {
-  const warn = diagnostic("firewall-blocks-port");
-  const what = `the published port ${rangeOf(port, port.hostPort || port.targetPort)}/${port.protocol}`;
+  const object = `${rangeOf(port, port.hostPort || port.targetPort)}/${port.protocol}`;
+  const warn = diagnostic("firewall-blocks-port", "", { object });
+  const what = `the published port ${object}`;
   const firewall = hasUfw(table) && verdict !== "early" ? "ufw" : "another firewall";
   if (verdict === "denied") return warn`a firewall rule on this host denies ${what}: ${remedy`remove that rule`}`;
   const steps = [

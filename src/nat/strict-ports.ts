@@ -42,7 +42,7 @@ function warningOf({ protocol, hostPort, target, targetPort, count }: Publicatio
   const range = (first: number): string => formatRange({ first, last: first + count - 1 });
   const option = `--add-forward-port=port=${range(hostPort)}:proto=${protocol}:toport=${range(targetPort)}:toaddr=${target}`;
   const advice = remedy`open it to other machines with ${command(`firewall-cmd ${option} && firewall-cmd --permanent ${option}`)}`;
-  return diagnostic(
-    "firewall-blocks-port",
-  )`firewalld blocks the published port ${range(hostPort)}/${protocol} because of StrictForwardPorts: ${advice}`;
+  const object = `${range(hostPort)}/${protocol}`;
+  const warn = diagnostic("firewall-blocks-port", "", { object });
+  return warn`firewalld blocks the published port ${object} because of StrictForwardPorts: ${advice}`;
 }

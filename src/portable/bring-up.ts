@@ -129,8 +129,9 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     const entering = withEntering(handlers.cluster, { link, hasFreePorts, hasAddresses: !underlay.isAutomatic });
     return waitingForNews(checkedHandlers({ ...handlers, cluster: entering }, checksOf(controller)), controller, cluster);
   };
-  const { current, monitor } = await serve({
+  const { current, monitor, accepted } = await serve({
     ...startup,
+    store,
     controller,
     datapath,
     keys,
@@ -156,7 +157,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     },
   });
   diagnostics = current;
-  noticeWarnings = await startNotices(startup, { history, store, monitor, cluster });
+  noticeWarnings = await startNotices(startup, { history, store, monitor, accepted, cluster });
   return { io, datapath, controller, cluster, programs };
 }
 

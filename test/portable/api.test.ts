@@ -69,6 +69,9 @@ async function useDiagnostics(api: Api): Promise<void> {
   expect(await api.node.info()).toMatchObject({ portable: true });
   expect((await api.node.version()).version).toMatch(/^\d/);
   expect(await warningsOf(api)).toEqual([]);
+  expect((await api.node.listWarnings()).accepted).toEqual([]);
+  await expect(api.node.acceptWarning({ code: "disk-full" })).rejects.toThrow("this host has no warning disk-full");
+  await expect(api.node.restoreWarning({ code: "disk-full" })).rejects.toThrow("this host has no accepted warning disk-full");
   await api.node.flushDns();
   await api.node.setObservation({ on: false });
 }

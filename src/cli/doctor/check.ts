@@ -20,6 +20,8 @@ export interface Finding {
   readonly text: string;
   /** What to do: a command, if there is one. */
   readonly remedy: string;
+  /** A note that exposes a service, endangers data or keeps a site down. Scripts rely on its level, and on the exit code. */
+  readonly isUrgent?: boolean;
 }
 
 export interface Check {

@@ -6,6 +6,7 @@ import type { InfoResponse__Output } from "../../api/generated/weft/v1/InfoRespo
 import type { InspectNetworkResponse__Output } from "../../api/generated/weft/v1/InspectNetworkResponse.ts";
 import { systemTimers, within } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
+import { printableInLine } from "../../base/text-output.ts";
 import { DEFAULT_CONFIG, hostsConfig } from "../../config/defaults.ts";
 import { loadConfig } from "../../config/load.ts";
 import { portableConfig } from "../../config/portable.ts";
@@ -178,10 +179,24 @@ function overlayOf({ network, peers }: InspectNetworkResponse__Output, members: 
 
 // ── output ──
 
-const row = (name: string, level: string, text: string, remedy: string) => ({ Check: name, Level: level, Finding: text, Remedy: remedy });
+interface Row {
+  readonly Check: string;
+  readonly Level: string;
+  readonly Urgent: boolean;
+  readonly Finding: string;
+  readonly Remedy: string;
+}
 
-const rowsOf = ({ name, findings }: Outcome) =>
-  findings.length === 0 ? [row(name, "ok", "", "")] : findings.map(({ level, text, remedy }) => row(name, level, text, remedy));
+function rowsOf({ name, findings }: Outcome): Row[] {
+  if (findings.length === 0) return [{ Check: name, Level: "ok", Urgent: false, Finding: "", Remedy: "" }];
+  return findings.map(({ level, text, remedy, isUrgent = false }) => ({
+    Check: name,
+    Level: level,
+    Urgent: isUrgent || level === "problem",
+    Finding: text,
+    Remedy: remedy,
+  }));
+}
 
 function print(session: CliSession, outcomes: readonly Outcome[]): void {
   const rows = outcomes.flatMap(rowsOf);
@@ -192,13 +207,20 @@ function print(session: CliSession, outcomes: readonly Outcome[]): void {
 
 const LEVEL_WIDTH = "problem".length + 2;
 
+/** For people, an urgent note is a warning. */
+const wordOf = ({ Level, Urgent }: Row): string => (Level === "note" && Urgent ? "warning" : Level);
+
 /** Findings come last, where they stay visible in a terminal. */
-function text(rows: readonly ReturnType<typeof row>[]): string {
-  const of = (wanted: string) => rows.filter(({ Level }) => Level === wanted);
-  const lines = [...of("ok"), ...of("note"), ...of("problem")].flatMap(({ Check, Level, Finding, Remedy }) => [
-    `${Level.padEnd(LEVEL_WIDTH)}${Check}`,
-    ...[Finding, Remedy].filter((part) => part !== "").map((part) => " ".repeat(LEVEL_WIDTH) + part),
-  ]);
-  const count = (level: string): string => `${of(level).length || "no"} ${level}${of(level).length === 1 ? "" : "s"}`;
-  return `${[...lines, "", `${count("problem")}, ${count("note")}`].join("\n")}\n`;
+function text(rows: readonly Row[]): string {
+  const of = (word: string): Row[] => rows.filter((row) => wordOf(row) === word);
+  const lines = ["ok", "note", "warning", "problem"]
+    .flatMap(of)
+    .flatMap((row) => [
+      `${wordOf(row).padEnd(LEVEL_WIDTH)}${row.Check}`,
+      ...[row.Finding, row.Remedy].filter((part) => part !== "").map((part) => " ".repeat(LEVEL_WIDTH) + printableInLine(part)),
+    ]);
+  const count = (word: string): string => `${of(word).length || "no"} ${word}${of(word).length === 1 ? "" : "s"}`;
+  // "no problems" would contradict a warning.
+  const counted = of("warning").length === 0 ? ["problem"] : of("problem").length === 0 ? ["warning"] : ["problem", "warning"];
+  return `${[...lines, "", [...counted, "note"].map(count).join(", ")].join("\n")}\n`;
 }

@@ -1,9 +1,12 @@
 // Checks of this host. Most of them work without a daemon. What a daemon itself knows (its rules, other firewalls, routes, its store) is in
 // its warnings and notes, which become findings here.
+
 import { join } from "node:path";
+import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
 import { orNull, WeftError } from "../../base/errors.ts";
 import { breaksEqualTrains } from "../../base/kernel.ts";
 import { parted, say } from "../../base/phrase.ts";
+import { acceptCommand } from "../../diagnostics/accepted.ts";
 import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { addressBits, type Family, formatAddress } from "../../net/address.ts";
 import { ANYWHERE, bracketed } from "../../net/text.ts";
@@ -56,17 +59,26 @@ async function settings({ settingsError, unreadFile }: Examined): Promise<Findin
   return settingsError === null ? [] : [problemOf(settingsError)];
 }
 
+function findingOf(one: Diagnostic__Output): Finding {
+  if (one.severity === "error") return problem(one.text, one.remedy);
+  if (!one.urgent) return note(one.text, one.remedy);
+  // One that counts others has no object of its own.
+  const isCount = one.object === "" && one.subjectKind !== "host";
+  const steps = [one.remedy, isCount ? "" : `To accept this warning: ${acceptCommand(one)}`];
+  return { ...note(one.text, steps.filter((step) => step !== "").join(". ")), isUrgent: true };
+}
+
 async function daemon({ daemon: answers, settings: { stateDir }, host }: Examined): Promise<Finding[] | null> {
   if (!(answers instanceof WeftError)) {
     // Monitors use the exit code, and a warning about one object may describe what its user wants.
-    const { diagnostics, warnings, objectWarnings, notes } = answers.info.status!;
+    const { diagnostics, warnings, objectWarnings, notes, acceptedWarnings } = answers.info.status!;
     // A daemon of an earlier version only has sentences.
-    if (diagnostics.length === 0)
+    if (diagnostics.length === 0 && !acceptedWarnings)
       return [...warnings, ...notes].map((text) => (objectWarnings.includes(text) || notes.includes(text) ? note : problem)(text, ""));
-    const isError = ({ severity }: { readonly severity: string }): boolean => severity === "error";
-    return diagnostics
-      .toSorted((a, b) => Number(isError(b)) - Number(isError(a)))
-      .map((one) => (isError(one) ? problem : note)(one.text, one.remedy));
+    const findings = diagnostics.map(findingOf).sort((a, b) => Number(b.level === "problem") - Number(a.level === "problem"));
+    if (!acceptedWarnings) return findings;
+    const accepted = acceptedWarnings === 1 ? "1 warning is" : `${acceptedWarnings} warnings are`;
+    return [...findings, note(`${accepted} accepted, and not shown here`, "see `weft warning ls`")];
   }
   // The check of privileges says what to do.
   if (answers.code === "PERMISSION_DENIED" && !host.isRoot) return null;

@@ -32,7 +32,7 @@ import type { CreateNetworkRequest, StopRequest, UpdateSandboxRequest } from "..
 import { discardNetwork, discardPeer, discardSandbox, discardService } from "../upkeep/discard.ts";
 import { faultBypasses } from "../views/bypasses.ts";
 import { missedPorts } from "../views/closed-ports.ts";
-import { composeSandboxes, withComposeNames } from "../views/compose-names.ts";
+import { composeSandboxes, composeServiceOf, withComposeNames } from "../views/compose-names.ts";
 import { type EngineTask, refuseContainer } from "../views/containers.ts";
 import { diagnose, diagnoseCounted } from "../views/diagnosis.ts";
 import { discoveryWarnings } from "../views/discovery.ts";
@@ -94,7 +94,7 @@ export const NETWORKS = {
   isOwnAddress,
 };
 
-export const NAMES = { meaning: meaningOf, composeAddress, onOtherHosts, shown: withComposeNames, syntaxOf };
+export const NAMES = { meaning: meaningOf, composeAddress, onOtherHosts, shown: withComposeNames, syntaxOf, composeServiceOf };
 
 export const SANDBOXES = {
   create: createSandbox,

@@ -4,7 +4,7 @@
 import { ambiguous } from "../../base/errors.ts";
 import { composeNamesIn, composeReference, parseComposeReference, replicaNamesOf } from "../../records/compose-references.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
-import { type ComposeNames, shownNetworkName, shownServiceName } from "../../records/projects.ts";
+import { type ComposeNames, composeNamesOf, shownNetworkName, shownServiceName } from "../../records/projects.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
@@ -81,4 +81,11 @@ export function withComposeNames(context: Networks, text: string): string {
     const shown = service === undefined ? name : shownServiceName(service);
     return shown !== name && composeServices(context, shown).length === 1 ? shown : name;
   });
+}
+
+/** Returns "shop/web" for a container of that service. Null: the sandbox isn't one of Compose. */
+export function composeServiceOf({ state }: Records, name: string): string | null {
+  const sandbox = state.sandboxByName(name);
+  const names = sandbox === undefined ? null : composeNamesOf(sandbox);
+  return names && composeReference(names);
 }

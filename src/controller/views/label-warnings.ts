@@ -136,11 +136,9 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
 function ofOtherProxies({ state }: Records, { name, labels, service }: SandboxRecord): Diagnostic[] {
   const key = protectingLabel(labels);
   if (key === undefined || !labels[DOMAIN_LABEL] || undecided(state.services.get(service?.id ?? "")?.domains ?? []).length === 0) return [];
+  const warn = diagnostic("label-idle", name, { isUrgent: true });
   return [
-    diagnostic(
-      "label-idle",
-      name,
-    )`Weft ignores the label ${key} of container ${name}, so it doesn't protect its domain: ${remedy`add from=, password= or auth= to ${label(DOMAIN_LABEL)}, or remove that label`}`,
+    warn`Weft ignores the label ${key} of container ${name}, so it doesn't protect its domain: ${remedy`add from=, password= or auth= to ${label(DOMAIN_LABEL)}, or remove that label`}`,
   ];
 }
 
@@ -173,7 +171,7 @@ function ofOptions({ state, warnings, cluster }: Records, sandbox: SandboxRecord
 function ofService(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   const service = enginesOf(context).refusedContainers.get(sandbox.id);
   if (service === undefined || wantsService(sandbox) || context.state.serviceByName(service) !== undefined) return [];
-  const warn = diagnostic("label-idle", sandbox.name);
+  const warn = diagnostic("label-idle", sandbox.name, { isUrgent: true });
   const port = sandbox.exposed.find(({ protocol }) => protocol === "tcp")?.ports.first ?? "PORT";
   return [
     warn`the label ${SERVICE_LABEL} of container ${sandbox.name} has no effect, because there is no service ${service}: ${remedy`create it, or add a label that creates it, such as ${label(HEALTH, `tcp:${port}`)}`}`,
@@ -186,7 +184,7 @@ const ofLists = (sandbox: SandboxRecord): Diagnostic[] =>
     const [{ name, engine, labels, doubtful }, key] = [sandbox, `weft.${direction}`];
     if (sandbox[direction] !== undefined || !Object.hasOwn({ ...doubtful?.labels, ...labels }, key)) return [];
     const advice = remedy`${engine === "docker" ? "restart it, or " : ""}create its network with ${option(key, ifPlain(labels[key]) ?? "LIST")}`;
-    const warn = diagnostic("label-idle", name);
+    const warn = diagnostic("label-idle", name, { isUrgent: true });
     return warn`the label ${key} doesn't limit container ${name}, because Weft couldn't read it before the container started: ${advice}`;
   });
 
@@ -200,7 +198,7 @@ function ofAudit({ name, labels, audit }: SandboxRecord): Diagnostic[] {
 function ofCopies(sandbox: SandboxRecord): Diagnostic[] {
   const { name, labels, engine } = sandbox;
   if (!labels[COPIES_LABEL]) return [];
-  const warn = diagnostic("label-idle", name);
+  const warn = diagnostic("label-idle", name, { isUrgent: true });
   const what = `the label ${COPIES_LABEL} of container ${name} has no effect`;
   if (engine !== "docker" || composeNamesOf(sandbox) === null) return [warn`${what} outside of Docker Compose: ${remedy`remove it`}`];
   if (["true", "false"].includes(copiesAskedBy(labels))) return [];
@@ -216,7 +214,7 @@ function ofIngressPorts({ name, ingress, ports }: SandboxRecord): Diagnostic[] {
     ({ protocol, port, hostPort }) =>
       isOpen(protocol, hostPort) && !isOpen(protocol, port) && !ports.some((other) => other.port === hostPort),
   );
-  const warn = diagnostic("label-idle", name);
+  const warn = diagnostic("label-idle", name, { isUrgent: true });
   return [...new Map(mistaken.map(({ hostPort, port }) => [hostPort, port]))].map(
     ([hostPort, port]) =>
       warn`weft.ingress of container ${name} has the host's port ${hostPort}, but the container's port counts, so the clients of that port are refused: ${remedy`write ${port} instead`}`,

@@ -17,7 +17,8 @@ function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagno
     sleeping.has(container) && withVolumes.some((one) => one.composeName === composeName) ? container : [],
   );
   if (names.length === 0) return [];
-  const [tell, hold] = [diagnostic("sleep-outlasts-stop"), command(`weft project stop ${project}`)];
+  const tell = diagnostic("sleep-outlasts-stop", "", { object: project });
+  const hold = command(`weft project stop ${project}`);
   return [tell`clients can wake ${someOf(names)}, even after Docker's own stop command: ${remedy`before a backup, also run ${hold}`}`];
 }
 
@@ -38,7 +39,7 @@ function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagn
     return !isMeant && names.some((name) => claim.names.includes(name)) ? other.hostName : [];
   });
   if (hosts.length === 0) return [];
-  const tell = diagnostic("project-merged");
+  const tell = diagnostic("project-merged", "", { object: project });
   return [
     tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, run ${command(`weft project separate ${project}`)}. If not, ${command(`weft project share ${project}`)} ends this note`}`,
   ];

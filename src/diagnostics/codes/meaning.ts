@@ -1,4 +1,4 @@
-/** An error makes `weft doctor` fail. A warning about one object may describe what its user wants. A note needs no action. */
+/** An error makes `weft doctor` fail. A warning about one object may describe what its user wants, and a note usually does. */
 export type Severity = "error" | "warning" | "note";
 
 /** "host" is this host, and "node" any host of the cluster. Containers and virtual machines are sandboxes. */

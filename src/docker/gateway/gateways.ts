@@ -188,7 +188,8 @@ export class Gateways {
 
   warningsOf({ id, name, namespacePath }: SandboxRecord): Diagnostic[] {
     const { failure, conflict } = this.#starts.get(namespacePath) ?? {};
-    const [cutOff, idle] = [diagnostic("container-cut-off", name), diagnostic("container-ports-idle", name)];
+    const cutOff = diagnostic("container-cut-off", name);
+    const idle = diagnostic("container-ports-idle", name, { isUrgent: true });
     return [
       failure &&
         startIn(this.#options.records, namespacePath).needsArranging &&

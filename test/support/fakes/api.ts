@@ -14,6 +14,7 @@ import { type AllHandlers, type ApiOptions, type ApiServer, startApi } from "../
 import { createLogger } from "../../../src/base/log.ts";
 import { loadConfig } from "../../../src/config/load.ts";
 import type { CnmController } from "../../../src/controller/controller.ts";
+import { openAcceptedWarnings } from "../../../src/daemon/accepted-warnings.ts";
 import { monitorDiagnostics } from "../../../src/daemon/diagnostics.ts";
 import { missingInterfaces } from "../../../src/daemon/host-warnings.ts";
 import { Doors, type DoorsOptions } from "../../../src/doors/doors.ts";
@@ -175,6 +176,7 @@ export async function serveApi(at?: string, observation?: Observation): Promise<
     history,
     ...(observation && { observation }),
     diagnostics: () => monitor.current(),
+    accepted: await openAcceptedWarnings(store),
     reconciled: () => ({ lastAt: "2026-01-31T12:00:00.000Z", reclaimed: 0, waiting: 0 }),
   });
   const server = await (isWindows ? startAtPipe : startApi)({ socketPath, handlers, log });

@@ -35,12 +35,12 @@ async function restart(): Promise<void> {
   notifier = notifierFor(send);
 }
 
-/** Returns the texts that arrive after this time. */
+/** Returns the texts that arrive after this time, without the advice below a blank line. */
 async function after(ms: number): Promise<string[]> {
   nowMs += ms;
   received = [];
   await notifier.postIfDue();
-  return received.map(({ text }) => text);
+  return received.map(({ text }) => text.split("\n\n")[0]!);
 }
 const refuse = (service: string, name: string): void => history.add(call(service, name, 443, failed("refused")));
 
@@ -67,6 +67,25 @@ it("posts plain text with a title and the URL's token", async () => {
   expect(received).toMatchObject([{ url: "/secret-topic?priority=4", headers }]);
 });
 
+it("ends a message with the advice for each kind of notice in it", async () => {
+  const adviceAfter = async (): Promise<string[]> => {
+    await after(5000);
+    return received[0]!.text.split("\n\n")[1]!.split("\n");
+  };
+  history.add(call("shop/app", "api.example", 443));
+  history.add(visit("93.184.216.34", "shop/db", 5432));
+  expect(await adviceAfter()).toEqual([expect.stringContaining("publish it on 127.0.0.1")]);
+  nowMs += 2 * DAY_MS;
+  history.add(call("shop/app", "pool.example", 3333));
+  refuse("blog/web", "evil.example");
+  expect(await adviceAfter()).toEqual([expect.stringContaining("`weft policy suggest shop`"), expect.stringContaining("`weft drops`")]);
+});
+
+it("keeps a container's name on its line", async () => {
+  refuse("shop/a\npp\u001b[2J\u202e", "evil.example");
+  expect(await after(5000)).toEqual(["shop/a_pp__2J_ tried to reach evil.example on 443/tcp: refused"]);
+});
+
 it("holds a service's further notices for an hour, also across a restart, and repeats nothing", async () => {
   refuse("shop/app", "one.example");
   expect(await after(5000)).toHaveLength(1);
@@ -87,7 +106,7 @@ it("stays within ntfy's limits of 4,096 bytes a message and 250 messages a day",
     nowMs += 120_000;
     await counting.postIfDue();
   }
-  expect(texts[0]).toMatch(/\nand 9\d\d more: weft connections --since 1d --new$/);
+  expect(texts[0]).toMatch(/\nand 9\d\d more: weft connections --since 1d --new\n\n/);
   expect(Math.max(...texts.map((text) => Buffer.byteLength(text)))).toBeLessThan(4096);
   expect(texts).toHaveLength(8 * 24);
 });
@@ -115,7 +134,15 @@ it("doesn't hold up the daemon's stop for a server that never answers", async ()
   expect(history.postedMs("shop/app")).toBe(0);
 });
 
-const trouble = (code: string, text: string, subject = ""): Trouble => ({ code, subject, text, message: `${text}: fix it` });
+const trouble = (code: string, text: string, object = ""): Trouble => ({
+  code,
+  object,
+  text,
+  message: `${text}: fix it`,
+  isError: true,
+  isAccepted: false,
+});
+const warning = (code: string, text: string, object = ""): Trouble => ({ ...trouble(code, text, object), isError: false });
 const MINUTE_MS = 60_000;
 
 it("posts an error that lasts two minutes, once, and then its end", async () => {
@@ -168,5 +195,61 @@ it("puts many errors into one message, which new connections can't crowd out", a
   troubles = Array.from({ length: 30 }, (_, n) => trouble("certificate-failed", "x".repeat(2000), `site-${n}`));
   await after(5000);
   const [text = ""] = await after(2 * MINUTE_MS);
-  expect([text.split("\n").at(-1), Buffer.byteLength(text) < 4096]).toEqual(["and 24 more: weft status", true]);
+  expect(text.split("\n").at(-1)).toBe("and 27 more like this, for site-3, site-4, site-5 and 24 others: weft status");
+  expect(Buffer.byteLength(text)).toBeLessThan(4096);
+  expect(await after(5000)).toEqual([]);
+});
+
+it("names each of many different problems with its whole advice, errors first", async () => {
+  troubles = Array.from({ length: 12 }, (_, n) => (n < 11 ? warning : trouble)(`code-${n}`, `${n} ${"é".repeat(700)}`));
+  await after(5000);
+  const texts = await after(2 * MINUTE_MS);
+  expect(received).toMatchObject([{ headers: { title: "Weft on db-1: an error and a warning" } }]);
+  for (let n = 0; n < 6; n++) texts.push(...(await after(5000)));
+  expect(texts.flatMap((text) => text.split("\n")).sort()).toEqual(troubles.map(({ message }) => message).sort());
+  expect(Math.max(...texts.map((text) => Buffer.byteLength(text)))).toBeLessThan(4096);
+});
+
+it("puts problems that begin within half a minute into one message", async () => {
+  troubles = [];
+  for (const name of ["a", "b", "c"]) {
+    troubles = [...troubles, warning("domain-bypassed", name, name)];
+    await after(name === "c" ? MINUTE_MS : 10_000);
+  }
+  expect(await after(50_000)).toEqual(["a: fix it\nb: fix it"]);
+  expect(await after(70_000)).toEqual(["c: fix it"]);
+});
+
+it("leaves room for new connections among many problems", async () => {
+  for (let n = 0; n < 12; n++) {
+    troubles = [...troubles!, trouble("restart-failed", `failure ${n}`, `${n}`)];
+    await after(5000);
+  }
+  refuse("shop/app", "evil.example");
+  expect(await after(5000)).toEqual([expect.stringContaining("evil.example")]);
+});
+
+it("says nothing more of a warning that is accepted, and posts it again when it is restored", async () => {
+  const bypassed = warning("domain-bypassed", "port 8080 is open", "shop/web");
+  troubles = [bypassed];
+  expect([await after(5000), await after(2 * MINUTE_MS)]).toEqual([[], ["port 8080 is open: fix it"]]);
+  troubles = [{ ...bypassed, isAccepted: true }];
+  await after(5000);
+  troubles = [];
+  await restart();
+  expect([await after(5000), await after(DAY_MS)]).toEqual([[], []]);
+  troubles = [bypassed];
+  expect([await after(5000), await after(2 * MINUTE_MS)]).toEqual([[], ["port 8080 is open: fix it"]]);
+  troubles = [];
+  expect([await after(5000), await after(MINUTE_MS)]).toEqual([[], ["ended: port 8080 is open"]]);
+  expect(received).toMatchObject([{ headers: { title: "Weft on db-1: a warning ended" } }]);
+});
+
+it("neither ends nor repeats an error that 0.5.0 has posted under its container's name", async () => {
+  await store.commit({ puts: [{ key: "notices/errors", value: { "labels-refused shop-web-1": "bad label" } }] });
+  troubles = [trouble("labels-refused", "bad label", "shop/web")];
+  await restart();
+  expect([await after(5000), await after(DAY_MS)]).toEqual([[], []]);
+  troubles = [];
+  expect([await after(5000), await after(MINUTE_MS)]).toEqual([[], ["ended: bad label"]]);
 });

@@ -3,8 +3,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
-import { CODES } from "../../../src/diagnostics/diagnostic.ts";
+import { CODES, isUrgent } from "../../../src/diagnostics/diagnostic.ts";
 import { code, expectSections, table } from "../../support/manual/made-sections.ts";
+import { REMEDIES } from "../../support/manual/remedies.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const filesBelow = (folder: string): string[] =>
@@ -16,9 +17,13 @@ const SOURCES = filesBelow("src").filter((path) => !path.startsWith("src/diagnos
 const ALL = Object.keys(CODES).sort() as (keyof typeof CODES)[];
 
 it("docs/diagnostics.md lists all codes; -u writes the table", () => {
-  const rows = ALL.map((name) => [code(name), ...CODES[name]]);
+  const rows = ALL.map((name) => {
+    const [severity, subject, meaning] = CODES[name];
+    const level = severity !== "error" && isUrgent({ code: name, severity }) ? `urgent ${severity}` : severity;
+    return [code(name), level, subject, meaning, REMEDIES[name]];
+  });
   return expectSections("docs/diagnostics.md", "src/diagnostics/codes", "test/unit/repository/diagnostics.test.ts", {
-    codes: table(["code", "severity", "about", "meaning"], rows),
+    codes: table(["code", "severity", "about", "meaning", "remedy"], rows),
   });
 });
 

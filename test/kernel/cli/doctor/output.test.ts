@@ -29,7 +29,7 @@ it("is JSON, names or a template if wanted, and a problem makes the exit code 1"
   const { code, stdout } = await doctor(wrong, "--format", "json");
   expect(code).toBe(1);
   const rows = JSON.parse(stdout) as Record<string, string>[];
-  expect(rows[0]).toEqual({ Check: "settings", Level: "ok", Finding: "", Remedy: "" });
+  expect(rows[0]).toEqual({ Check: "settings", Level: "ok", Urgent: false, Finding: "", Remedy: "" });
   expect(rows.find(({ Check }) => Check === "underlay")).toMatchObject({
     Level: "problem",
     Finding: expect.stringContaining("192.0.2.1"),
