@@ -70,8 +70,9 @@ export class OtherHosts {
   /** Reports whether another host has addresses on the network, but no endpoint. It frees these in a separate request. */
   hasLeftAddresses(networkId: Id): boolean {
     const present = new Set(this.endpointsOf(networkId).map(({ node }) => node));
-    const holders = [...(this.#agent?.replica.addressesOf(networkId).values() ?? [])];
-    return holders.some((holder) => !present.has(holder) && this.otherNode(holder) !== undefined);
+    const replica = this.#agent?.replica;
+    const used = [...(replica?.addressesOf(networkId) ?? [])].filter(([address]) => !replica!.isKept(networkId, address));
+    return used.some(([, holder]) => !present.has(holder) && this.otherNode(holder) !== undefined);
   }
 
   publishedOn(networkId: Id): readonly EndpointRow[] {

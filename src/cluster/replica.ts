@@ -26,6 +26,7 @@ import {
   GONE_PREFIX,
   IN_USE_PREFIX,
   type InUse,
+  isKeptRow,
   isOfHost,
   NEEDS_KEY,
   NETWORK_CLAIM_PREFIX,
@@ -148,6 +149,8 @@ export class Replica {
    */
   readonly #rows = new Map<string, unknown>();
   readonly #addresses = new Map<Id, Map<string, NodeId>>();
+  /** Those of them that hosts keep for stopped containers. */
+  readonly #keptAddresses = new Map<Id, Map<string, true>>();
   readonly #endpoints = new Map<Id, Map<Id, EndpointRow>>();
   readonly #ranges = new Map<Id, Map<string, RangeRow>>();
   /** One string for each network and host, shared by their endpoints. */
@@ -183,6 +186,11 @@ export class Replica {
   /** The hosts that have addresses on the network, by address without prefix length. */
   addressesOf(networkId: Id): ReadonlyMap<string, NodeId> {
     return this.#addresses.get(networkId) ?? new Map();
+  }
+
+  /** Reports whether a host only keeps the address for a stopped container. */
+  isKept(networkId: Id, address: string): boolean {
+    return this.#keptAddresses.get(networkId)?.has(address) === true;
   }
 
   endpointsOf(networkId: Id): ReadonlyMap<Id, EndpointRow> {
@@ -267,6 +275,10 @@ export class Replica {
         const { name, node } = value as { readonly name?: unknown; readonly node?: unknown };
         this.unreadable.set(key, { reason: (error as Error).message, name: String(name ?? ""), node: String(node ?? "") });
       }
+    }
+    if (key.startsWith(ADDRESS_PREFIX)) {
+      const [, network = "", address = ""] = partsOf(key);
+      replaceInner(this.#keptAddresses, network, address, isKeptRow(value) ? true : null);
     }
     const before = this.#row(key);
     if (!isDeepStrictEqual(before, row)) this.#index(key, before, row, changes);

@@ -417,6 +417,9 @@ export const readDrain = (value: Json): NodeDrain => readBy(drain, value);
 export const readRemoved = (value: Json): RemovedRow => readBy(removed, value);
 export const readGone = (value: Json): GoneRow => readBy(gone, value);
 export const readNetwork = (value: Json): NetworkRecord => readRecord("network", value);
+/** Reports whether an address's row is marked as kept. A container that runs with it also has an endpoint's row. */
+export const isKeptRow = (value: Json): boolean => (value as { readonly isKept?: unknown } | null)?.isKept === true;
+
 export const readAddress = (value: Json): AddressRow => readBy(holder, value);
 export const readRange = (value: Json): RangeRow => readBy(range, value);
 export const readEndpoint = (value: Json): EndpointRow => readBy(endpoint, value);

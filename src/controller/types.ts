@@ -319,6 +319,8 @@ export interface DoorHost {
   checkPorts?(networks: readonly NetworkRecord[]): Promise<void>;
   /** Resolves when doors have left the network, if no domain leads there. */
   release(network: NetworkRecord): Promise<void>;
+  /** Reports whether other hosts are still leaving the network. This host's door may be gone by then. */
+  isBeingLeft?(network: NetworkRecord): boolean;
   /** Runs `work`, whose steps this host's door doesn't follow before all are done. */
   unchangedDuring<T>(work: () => Promise<T>): Promise<T>;
   /** Resolves when this host's door has all changes. */

@@ -8,7 +8,7 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
+import { systemClock, systemTimers } from "../base/clock.ts";
 import { forbidden, invalidArgument, notFound, unavailable, WeftError } from "../base/errors.ts";
 import { render } from "../base/phrase.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
@@ -29,6 +29,7 @@ import { checkDnsRequest, checkZone, type DnsRequest } from "./dns-providers.ts"
 import { type DnsZone, putZone, zoneOf, zonesIn } from "./dns-zones.ts";
 import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, outdatedDoors, serviceManagerOf } from "./hosts.ts";
 import { siteAuthority } from "./issuer.ts";
+import { isBeingLeft, untilLeft } from "./leaving.ts";
 import { whyNoHook, whyNoLego } from "./lego.ts";
 import { checkOwnCertificate } from "./own-certificate.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
@@ -38,8 +39,6 @@ import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } f
 import { unvisitedBy } from "./unvisited.ts";
 import { trustsLoopback } from "./visitors.ts";
 
-/** How long the removal of a network waits for the doors of other hosts to leave it. */
-const LEAVE_MS = 3000;
 /** It exists while the service of Caddy's package is running. */
 const PACKAGE_SERVICE = "/sys/fs/cgroup/system.slice/caddy.service";
 const STOP_PACKAGE = say`Caddy's package runs its own server, which Weft doesn't use: ${remedy`unless you serve other sites with it, run ${command("systemctl disable --now caddy")}`}`;
@@ -94,10 +93,11 @@ export class Doors implements DoorHost {
     const leadsThere = ({ id }: ServiceRecord): boolean => doors.addressesOfService(id).some((vip) => vip.network.id === network.id);
     if (doors.servicesWithDomains().some(leadsThere)) return;
     await this.reconciler.follow();
-    const areGone = (): boolean =>
-      !cluster.endpointsOf(network.id).some(({ aliases }) => aliases.includes(DOOR)) && !cluster.hasLeftAddresses(network.id);
-    // The manager names those that stay.
-    await waitUntil({ clock: systemClock, timers: systemTimers }, areGone, LEAVE_MS, () => new Error()).catch(() => {});
+    await untilLeft(cluster, network.id, { clock: systemClock, timers: systemTimers });
+  }
+
+  isBeingLeft(network: NetworkRecord): boolean {
+    return network.cluster && isBeingLeft(this.#options.cluster, network.id);
   }
 
   unchangedDuring<T>(work: () => Promise<T>): Promise<T> {

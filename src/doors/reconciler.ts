@@ -65,7 +65,16 @@ export interface ReconcilerOptions {
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services" | "events" | "warnings" | "clusterHost">;
   readonly cluster: Pick<
     Cluster,
-    "self" | "nodes" | "doorRows" | "hostChanged" | "membersChanged" | "endpointsOf" | "hasLeftAddresses" | "services" | "isConnected"
+    | "self"
+    | "nodes"
+    | "doorRows"
+    | "hostChanged"
+    | "membersChanged"
+    | "endpointsOf"
+    | "hasLeftAddresses"
+    | "distances"
+    | "services"
+    | "isConnected"
   >;
   readonly programs: Pick<ProgramHost, "kill">;
   readonly native: Connector & DoorOptions["native"];

@@ -13,7 +13,6 @@ import { canonicalAddress, formatAddress, parseFamilyAddress, tryParseAddress } 
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
-import type { Json } from "../../store/store.ts";
 import type { AddressClaim, ClaimedAddresses, NetworkAddress, RowChange } from "../protocol.ts";
 import { ADDRESS_PREFIX, addressKey, type NodeId, type NodeRow, networkGuard, networkKey, nodeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
@@ -134,9 +133,6 @@ export class Addresses {
     }
   }
 }
-
-/** Reports whether an address's row is marked as kept. A container that runs with it also has an endpoint's row. */
-export const isKeptRow = (value: Json): boolean => (value as { readonly isKept?: unknown } | null)?.isKept === true;
 
 export function checkActive({ name, availability }: NodeRow): void {
   if (availability === "active") return;

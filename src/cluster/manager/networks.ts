@@ -12,8 +12,17 @@ import type { Json } from "../../store/store.ts";
 import { ENCRYPTS_LATER } from "../features.ts";
 import type { JoinRequest, NetworkChange } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
-import { addressKey, CLUSTER_KEY, NETWORK_CLAIMS_GUARD, NETWORKS_GUARD, networkGuard, networkKey, nodeKey, rangeKey } from "../rows.ts";
-import { isKeptRow } from "./addresses.ts";
+import {
+  addressKey,
+  CLUSTER_KEY,
+  isKeptRow,
+  NETWORK_CLAIMS_GUARD,
+  NETWORKS_GUARD,
+  networkGuard,
+  networkKey,
+  nodeKey,
+  rangeKey,
+} from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
 import { claimantsOf, howToUnclaim } from "./network-claims.ts";
 import { forgottenMarks, markGone, markOf } from "./removal-marks.ts";

@@ -16,6 +16,7 @@ import {
   ENDPOINT_PREFIX,
   type EndpointRow,
   endpointKey,
+  isKeptRow,
   type NodeId,
   type NodeRow,
   networkGuard,
@@ -25,7 +26,6 @@ import {
   readEndpoint,
 } from "../rows.ts";
 import { readable, shortened, whyInvalid } from "../texts.ts";
-import { isKeptRow } from "./addresses.ts";
 import type { Ledger, Plan } from "./ledger.ts";
 import { rangeOf } from "./ranges.ts";
 import { holderName } from "./services.ts";

@@ -47,7 +47,7 @@ export async function removeUserNetwork(
   if (network.composeName !== undefined || isDoorInUse(context) || [...context.state.services.values()].some(isMadeByLabels)) {
     await vacate?.(context, network);
     await context.door.host?.release(network);
-  }
+  } else if (context.door.host?.isBeingLeft?.(network)) await context.door.host.release(network);
   return removeNetwork(context, id, reference);
 }
 
