@@ -84,6 +84,20 @@ describe("weft doctor", () => {
     expect(await look()).toBe(before);
   });
 
+  it("doesn't say that there are no problems while a warning is urgent, until it is accepted as printed", async () => {
+    await a.must("network", "create", "-d", "macvlan", "-o", "parent=", "lan");
+    try {
+      const { code, stdout } = await doctor();
+      expect(stdout).toMatch(/\nwarning {2}daemon\n.* lan .*\n.*\n\n1 warning, no notes\n$/);
+      expect(code).toBe(0);
+      expect((await findings()).found).toMatchObject([{ Level: "note", Urgent: true }]);
+      await a.must(.../To accept this warning: weft (.*)/.exec(stdout)![1]!.split(" "));
+      expect((await doctor()).stdout).toMatch(/1 warning is accepted.*\n.*\n\nno problems, 1 note\n$/);
+    } finally {
+      await a.must("network", "rm", "lan");
+    }
+  });
+
   it("checks the DNS servers that the daemon has got by --set", async () => {
     const { stdout } = await hostA!.execute([WEFT, "--socket", a.socket, "doctor", "--format", "json"]);
     expect((JSON.parse(stdout) as Row[]).find(({ Check }) => Check === "DNS servers")!.Finding).toContain("test/support/dns/resolv.conf");
