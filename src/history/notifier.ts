@@ -62,23 +62,29 @@ export const errorMessage = (nodeName: string, notice: Omit<ErrorNotice, "posted
   text: notice.text,
 });
 
+/** An allowlist can't exclude one server from `internet`, but a new container ends an intruder's processes in any case. */
+function adviceForUnexpected(services: ReadonlySet<string>): string {
+  const [, project = "PROJECT", name = "SERVICE"] = (services.size === 1 && /^([\w-]+)\/([\w.-]+)$/.exec([...services][0]!)) || [];
+  const recreate = `docker compose up -d --force-recreate --no-deps ${name}`;
+  return `If you don't expect a server, check the container. To discard what runs in it, run \`${recreate}\` in the folder of ${project}.`;
+}
+
 /** What to do about each kind of notice among the rows. */
 function adviceFor(rows: readonly Row[]): string[] {
   const outward = rows.filter(({ direction }) => direction === "out");
   const allowed = outward.filter(({ result, isAudited }) => result !== "refused" && !isAudited);
-  const projects = new Set(allowed.map(({ service }) => /^([\w-]+)\//.exec(service)?.[1]));
-  const project = projects.size === 1 ? [...projects][0] : undefined;
   return [
     outward.length < rows.length && "If the internet shouldn't reach a port, remove it from `ports:`, or publish it on 127.0.0.1.",
-    allowed.length > 0 &&
-      `If you don't expect a server, check the container. To block the server, leave it out of the allowlist from \`weft policy suggest ${project ?? "PROJECT"}\`.`,
+    allowed.length > 0 && adviceForUnexpected(new Set(allowed.map(({ service }) => service))),
     allowed.length < outward.length && "If a refused server is needed, add it to the allowlist that `weft drops` names.",
   ].filter((line) => line !== false);
 }
 
 function textOf(rows: readonly Row[]): string {
-  const [lines, counts] = [[] as string[], new Map<string, number>()];
-  let bytes = 0;
+  const lines: string[] = [];
+  const counts = new Map<string, number>();
+  const advice = adviceFor(rows);
+  let bytes = advice.join("\n").length;
   for (const row of rows) {
     counts.set(row.service, (counts.get(row.service) ?? 0) + 1);
     if (counts.get(row.service)! > SERVICE_LINES_MAX) continue;
@@ -88,7 +94,7 @@ function textOf(rows: readonly Row[]): string {
     lines.push(line);
   }
   const more = rows.length - lines.length;
-  return [...lines, ...(more === 0 ? [] : [`and ${more} more: weft connections --since 1d --new`]), "", ...adviceFor(rows)].join("\n");
+  return [...lines, ...(more === 0 ? [] : [`and ${more} more: weft connections --since 1d --new`]), "", ...advice].join("\n");
 }
 
 export interface NotifierOptions {

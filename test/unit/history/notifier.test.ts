@@ -78,7 +78,10 @@ it("ends a message with the advice for each kind of notice in it", async () => {
   nowMs += 2 * DAY_MS;
   history.add(call("shop/app", "pool.example", 3333));
   refuse("blog/web", "evil.example");
-  expect(await adviceAfter()).toEqual([expect.stringContaining("`weft policy suggest shop`"), expect.stringContaining("`weft drops`")]);
+  expect(await adviceAfter()).toEqual([
+    expect.stringContaining("--no-deps app` in the folder of shop"),
+    expect.stringContaining("`weft drops`"),
+  ]);
 });
 
 it("keeps a container's name on its line", async () => {
