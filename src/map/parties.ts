@@ -18,6 +18,10 @@ export interface Party {
 export const FRONT_DOOR = "front door";
 const PRIVATE = /^(10|127|192\.168|172\.(1[6-9]|2\d|3[01])|169\.254|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])|0)\.|^(f[c-f]..:|::1?$)/;
 
+/** Reports whether it is a server without a name. */
+export const isAddress = ({ kind, name }: Party): boolean => kind === "server" && /^[\d.]+$|:/.test(name);
+export const isPublicAddress = (party: Party): boolean => isAddress(party) && !PRIVATE.test(party.name);
+
 /** "api-7d9f8b6c5-x2k4q" -> "api": the common part of pods' names. Kubernetes' suffixes have no vowels. */
 const stemOf = (name: string): string =>
   name.replace(/(-[bcdf24-9][b-df-hj-np-tv-xz24-9]{7,9})?-[b-df-hj-np-tv-xz24-9]{5}$|-\d+$/, "") || name;

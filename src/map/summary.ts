@@ -1,40 +1,17 @@
 // Sums up connections, drops and the history by project and service, for the page and for `weft connections --by-project`.
 import { groupBy } from "../base/group-by.ts";
-import type { Drop } from "./drops.ts";
-import type { MapHistory } from "./line.ts";
+import type { Call, State } from "./call.ts";
 import { allowlistsOf, Parties, type Party } from "./parties.ts";
-import { type End, type Fault, type Flow, RECENT_MS, type Traffic } from "./traffic.ts";
+import { compareWithOthers } from "./ranking.ts";
+import { type End, type Fault, RECENT_MS, type Traffic } from "./traffic.ts";
 
 /** How long a line stays after its last connection if the history lacks it. Short connections would make the picture flicker. */
 const KEPT_MS = 600_000;
 
+export type { Call };
+
 /** Sorts "web-2" before "web-10". */
 export const byName = new Intl.Collator("en", { numeric: true }).compare;
-
-/** The most notable first. audited: an allowlist would refuse it. */
-export const STATES = ["refused", "failed", "fault", "audited", "ok"] as const;
-export type State = (typeof STATES)[number];
-
-/** All connections of one party to a port of another. */
-export interface Call {
-  readonly from: Party;
-  readonly to: Party;
-  /** "lookup" for a name that was refused. */
-  readonly protocol: string;
-  readonly port: number;
-  readonly flows: Flow[];
-  /** Those of the last minute. */
-  readonly drops: Drop[];
-  row?: MapHistory["rows"][number];
-  state: State;
-  /** Whether any connection has worked. */
-  hasWorked: boolean;
-  bytesPerS: number;
-  /** When it last had a connection that this map has seen. */
-  seenMs: number;
-  /** It has had a connection in the last minute. */
-  isActive: boolean;
-}
 
 export interface Project {
   readonly name: string;
@@ -85,6 +62,8 @@ export function summarise(traffic: Traffic, before: readonly Call[] = []): Summa
         bytesPerS: 0,
         seenMs: 0,
         isActive: false,
+        alike: 1,
+        isInSwarm: false,
       });
     return known.get(key);
   };
@@ -131,6 +110,7 @@ export function summarise(traffic: Traffic, before: readonly Call[] = []): Summa
   }
   const calls = withoutOldLookups([...known.values()]);
   for (const call of calls) call.isActive = call.flows.length > 0 || atMs - call.seenMs < RECENT_MS;
+  compareWithOthers(calls);
   calls.sort((a, b) => byName(a.from.name, b.from.name) || byName(a.to.name, b.to.name) || a.port - b.port);
   return { traffic, parties: parties.all, calls, projects: projectsOf(traffic, parties, calls) };
 }

@@ -71,7 +71,7 @@ it("answers each of four questions with one click", async () => {
   const answer = page.getByRole("complementary");
   for (const [name, expected] of [
     ["Reached from the internet 2", /internet → shop\/postgres 5432.*PostgreSQL.*internet → proxy\/traefik 443/],
-    ["New this week 2", /home\/assistant → api\.telegram\.org 443.*monitoring\/grafana → stats\.grafana\.org 443/],
+    ["New this week 2", /monitoring\/grafana → stats\.grafana\.org 443.*home\/assistant → api\.telegram\.org 443/],
     ["Refused 2", /add pypi\.org to weft\.egress of git\/runner.*add pastebin\.com to weft\.egress of shop\/worker/],
   ] as const) {
     await page.getByRole("link", { name }).click();

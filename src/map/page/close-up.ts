@@ -5,10 +5,14 @@ import { byServer, groupOf, portsText } from "../questions.ts";
 import type { Call, Summary } from "../summary.ts";
 import { type Card, type Peer, peerBox, serviceBox, wiresOf } from "./boxes.ts";
 import { icon, make } from "./dom.ts";
+import { laneRoom } from "./lanes.ts";
 import { sentence } from "./parts.ts";
+import { addressesOf, ranked, splitBare, tierOf } from "./peers.ts";
 import { type Focus, linkTo } from "./views.ts";
 
 const PEERS_MAX = 200;
+const LANE_PX = 13;
+const LANES_MAX = 20;
 
 /** `order` has the keys of the boxes that this view has shown. New ones come last, so the others stay where they are. */
 export function closeUp(summary: Summary, { title, parties, calls }: Focus, order: string[]): Card {
@@ -30,10 +34,17 @@ export function closeUp(summary: Summary, { title, parties, calls }: Focus, orde
     groupBy(inbound, ({ from }) => from.name),
     (one) => peerOf("from", one),
   );
-  const servers = Array.from(isOutside ? groupBy(outbound, ({ to }) => to.name) : byServer(outbound), (one) => peerOf("to", one));
+  const { apart, bare } = splitBare(outbound);
+  const servers = isOutside
+    ? Array.from(
+        groupBy(outbound, ({ to }) => to.name),
+        (one) => peerOf("to", one),
+      )
+    : [...byServer(apart).map((one) => peerOf("to", one)), ...addressesOf(parties.length === 1 ? parties[0]!.name : title, bare)];
   const column = (heading: string, peers: Peer[], inner: "from" | "to"): HTMLElement => {
     const level = ({ calls }: Peer): number => calls.reduce((sum, call) => sum + services.indexOf(call[inner]), 0) / calls.length;
-    order.push(...peers.sort((a, b) => level(a) - level(b)).flatMap(({ key }) => (order.includes(key) ? [] : key)));
+    const inOrder = ranked(peers).sort((a, b) => tierOf(a) - tierOf(b) || level(a) - level(b));
+    order.push(...inOrder.flatMap(({ key }) => (order.includes(key) ? [] : key)));
     const shown = peers.sort((a, b) => order.indexOf(a.key) - order.indexOf(b.key)).slice(0, PEERS_MAX);
     const boxes = shown.map((one) => make("div", {}, peerBox(one, make("small", {}, ` ${portsText(one.calls)}`))));
     const rest = peers.length > PEERS_MAX && sentence(`and ${peers.length - PEERS_MAX} more`);
@@ -52,6 +63,7 @@ export function closeUp(summary: Summary, { title, parties, calls }: Focus, orde
           "div",
           { class: "columns" },
           column("Clients", clients, "to"),
+          laneRoom(Math.min(services.length, LANES_MAX), LANE_PX),
           make("div", {}, make("h3", {}, "Services"), ...middle),
           column("Servers", servers, "from"),
         ),

@@ -16,14 +16,16 @@ import { currentView, find, focusOf, linkTo, searchable } from "./views.ts";
 import { drawWires, type Wire } from "./wires.ts";
 
 /** The rows of a card with few services. The first number with which all cards fit on the screen is used, or else the last. */
-const ROW_COUNTS = [8, 7, 6, 5, 4, 3, 2, 4];
+const ROW_COUNTS = [8, 7, 6, 5, 4, 3, 5];
+/** As in cards.css. */
+const ROW_PX = 36;
 const HOVER_MS = 100;
 
 let hoverTimer = 0;
 let traffic = new Traffic();
 let summary: Summary | undefined;
 let drawn: readonly Card[] = [];
-/** Of the overview. It is fitted again when `shape` changes, which is the window's width and the number of projects. */
+/** Of the overview. It is fitted again when `shape` changes: the window's width, and the number of services in each project. */
 const layout = { rows: new Map() as Rows, rowsMin: 0, shape: "", scrollTop: 0 };
 /** Of a close-up. */
 let order: string[] = [];
@@ -64,7 +66,7 @@ function showHeader(shown: Summary): void {
   });
   fill(questions, links);
   // Visible even if another tab is in front.
-  const broken = shown.calls.filter(({ drops }) => drops.length > 0).length;
+  const broken = shown.calls.filter(({ drops, state }) => drops.length > 0 && state !== "ok").length;
   document.title = `${broken === 0 ? "" : `(${broken}) `}${isCluster ? "cluster" : host}: weft map`;
 }
 
@@ -77,13 +79,30 @@ function showCards(all: readonly Card[]): void {
 }
 
 function showOverview(shown: Summary): void {
-  const shape = `${innerWidth} ${shown.projects.length}`;
-  const isChanged = shape !== layout.shape;
-  for (const count of isChanged ? ROW_COUNTS : [layout.rowsMin]) {
-    if (isChanged) Object.assign(layout, { shape, rowsMin: count, rows: new Map() });
-    showCards(overview(shown, layout.rows, count, askedQuestion()?.isMeant));
-    if (cards.offsetHeight <= Math.min(stage.clientHeight, innerHeight)) return;
+  const draw = (): void => showCards(overview(shown, layout.rows, layout.rowsMin, askedQuestion()?.isMeant));
+  const shape = `${innerWidth} ${shown.projects.map(({ services }) => services.length)}`;
+  if (shape !== layout.shape) {
+    for (const rowsMin of ROW_COUNTS) {
+      Object.assign(layout, { shape, rowsMin, rows: new Map() });
+      draw();
+      if (cards.offsetHeight <= Math.min(stage.clientHeight, innerHeight)) break;
+    }
+    // The grid stretches a card to the height of its neighbours, which makes room for more rows.
+    for (const card of cards.children) {
+      const freePx = card.querySelector("p")!.getBoundingClientRect().top - card.querySelector(".columns")!.getBoundingClientRect().bottom;
+      const name = card.getAttribute("aria-label")!;
+      layout.rows.set(name, Array(layout.rows.get(name)!.length + Math.floor(freePx / ROW_PX)));
+    }
   }
+  draw();
+}
+
+/** If the answers don't fit on the screen, they leave out causes and remedies, which one click shows. */
+function fitPanel(): void {
+  panel.classList.remove("tight");
+  const answers = panel.querySelector(".legend")?.previousElementSibling;
+  const isBeside = panel.offsetTop === stage.offsetTop;
+  if (answers && isBeside && answers.getBoundingClientRect().bottom + panel.scrollTop > innerHeight) panel.classList.add("tight");
 }
 
 /** Brings out the lines of the box under the pointer, or those that answer the question. */
@@ -105,6 +124,7 @@ function show(): void {
   document.body.classList.toggle("asking", question !== undefined);
   showHeader(summary);
   fill(panel, focus ? details(summary, focus) : question ? wholeAnswer(summary, question) : briefs(summary));
+  fitPanel();
   if (focus) showCards([closeUp(summary, focus, order)]);
   else showOverview(summary);
   showWires();

@@ -1,18 +1,23 @@
 // The whole server: a card for each project, with its services at the left, and at the right whom they call.
 //
 // Other projects appear within a card by name, so a shared proxy or DNS server causes no lines across the picture. A card's size only
-// depends on its services, and a box keeps its row for as long as it is shown. So traffic moves nothing.
+// depends on the services, and a box keeps its row for as long as it is shown. So traffic moves nothing.
 import { groupBy } from "../../base/group-by.ts";
 import type { Party } from "../parties.ts";
-import { groupOf, isNew } from "../questions.ts";
-import { byName, type Call, type Project, type Summary } from "../summary.ts";
+import { groupOf } from "../questions.ts";
+import type { Call, Project, Summary } from "../summary.ts";
 import { type Card, type Peer, peerBox, serviceBox, wiresOf } from "./boxes.ts";
 import { type Child, make } from "./dom.ts";
+import { laneRoom } from "./lanes.ts";
 import { linkOf } from "./parts.ts";
+import { ADDRESSES, addressesOf, ranked, splitBare, TIERS, tierOf } from "./peers.ts";
 import { linkTo } from "./views.ts";
-import { stateOf } from "./wires.ts";
 
-const SERVICES_MAX = 12;
+const SERVICES_MAX = 20;
+/** A card with more services takes two columns and two rows of the grid. */
+const NARROW_MAX = 10;
+/** The room between two lanes. */
+const LANE_PX = { narrow: 6, wide: 13 };
 /** A service that so many other projects call is shared, and is only named below their cards. */
 const SHARED_MIN = 3;
 const [MORE, PROJECTS] = ["more", "projects"];
@@ -20,30 +25,38 @@ const [MORE, PROJECTS] = ["more", "projects"];
 /** By project: the key of the box in each row at the right. */
 export type Rows = Map<string, (string | undefined)[]>;
 
-const isNotable = ({ calls }: Peer): boolean => stateOf(calls) !== "ok" || calls.some(isNew);
-
 /** Servers by domain. A proxy's many sites share a box, unless one of them fails. */
 function peersOf({ name }: Project, calls: readonly Call[]): Peer[] {
   const isSite = ({ to, state }: Call): boolean => to.project !== "" && state === "ok";
   const sites = new Set(calls.filter(isSite).map(({ to }) => to)).size;
-  const groups = groupBy(calls, (call) => (sites > 2 && isSite(call) ? PROJECTS : `to ${groupOf(call.to)}`));
-  return Array.from(groups, ([key, own]) => {
+  const { apart, bare } = splitBare(calls);
+  const groups = groupBy(apart, (call) => (sites > 2 && isSite(call) ? PROJECTS : `to ${groupOf(call.to)}`));
+  const named = Array.from(groups, ([key, own]): Peer => {
     const { to } = own[0]!;
     if (key === PROJECTS) return { key, text: `${sites} other services`, kind: "service", href: linkTo("project", name), calls: own };
     return { key, text: groupOf(to), kind: to.kind, href: linkTo("name", groupOf(to)), calls: own };
   });
+  return [...named, ...addressesOf(name, bare)];
 }
 
 /** Gives each new peer a free row near its clients. If there are too many, the last row stands for the least notable ones. */
 function place({ name, services }: Project, peers: readonly Peer[], rows: (string | undefined)[]): Peer[] {
   const room = peers.length > rows.length ? rows.length - 1 : rows.length;
-  const rank = (one: Peer): number =>
-    4 * Number(isNotable(one)) + 2 * Number(rows.slice(0, room).includes(one.key)) + Number(one.key === PROJECTS);
-  const ranked = peers.toSorted((a, b) => rank(b) - rank(a));
-  const [shown, rest] = [ranked.slice(0, room), ranked.slice(room)];
+  const rank = (one: Peer): number => {
+    const tier = tierOf(one);
+    // A box that stands for many is worth more than one of a reader's new feeds, unless it would take the last row for a name.
+    if ([ADDRESSES, PROJECTS].includes(one.key) && room > 2) return Math.min(tier, TIERS.rareAndNew + 0.5);
+    // Among known peers of a tier, those that have a row keep it.
+    return tier > TIERS.new && !rows.slice(0, room).includes(one.key) ? tier + 0.5 : tier;
+  };
+  const inOrder = ranked(peers);
+  const chosen = inOrder.toSorted((a, b) => rank(a) - rank(b)).slice(0, room);
+  const shown = inOrder.filter((one) => chosen.includes(one));
+  const rest = inOrder.filter((one) => !chosen.includes(one));
   for (const [at, key] of rows.entries()) if (at >= room || !shown.some((one) => one.key === key)) rows[at] = undefined;
-  const level = ({ calls }: Peer): number => calls.reduce((sum, { from }) => sum + services.indexOf(from), 0) / calls.length;
-  const coming = shown.filter(({ key }) => !rows.includes(key)).sort((a, b) => level(a) - level(b) || byName(a.text, b.text));
+  const level = ({ key, calls }: Peer): number =>
+    key === ADDRESSES ? services.length - 1 : calls.reduce((sum, { from }) => sum + services.indexOf(from), 0) / calls.length;
+  const coming = shown.filter(({ key }) => !rows.includes(key)).sort((a, b) => level(a) - level(b));
   const free = [...rows.keys()].filter((at) => at < room && rows[at] === undefined);
   for (const [done, peer] of coming.entries()) {
     while (free.length > coming.length - done && free[0]! < Math.floor(level(peer))) free.shift();
@@ -98,11 +111,13 @@ function cardOf(
     left.push(cell(make("a", { class: "box service", href, "data-key": "others" }, `${services.length - shown.length} more`), calls));
   const right = rows.map((key) => peers.find((one) => one.key === key)).map((peer) => cell(peer && peerBox(peer), peer?.calls ?? []));
   const clients = inbound.flatMap(({ from, state }) => (from.project !== "" && state !== "refused" ? from : []));
+  const isWide = services.length > NARROW_MAX;
+  const lanes = laneRoom(shown.length, isWide ? LANE_PX.wide : LANE_PX.narrow);
   const element = make(
     "section",
-    { class: "card", "aria-label": name },
+    { class: isWide ? "card wide" : "card", "aria-label": name },
     make("h2", {}, make("a", { href }, name)),
-    make("div", { class: "columns" }, make("div", {}, ...left), make("div", {}, ...right)),
+    make("div", { class: "columns" }, lanes, make("div", {}, ...left), make("div", {}, ...right)),
     make(
       "p",
       { class: "soft" },
@@ -123,13 +138,13 @@ function cardOf(
   };
 }
 
-/** `rowsMin`: of each card. `isMeant`: picks the calls that answer the user's question. */
+/** `known` keeps its rows, and gets at least `rowsMin` for each card. `isMeant`: picks the calls that answer the user's question. */
 export function overview(summary: Summary, known: Rows, rowsMin: number, isMeant?: (call: Call) => boolean): Card[] {
   const between = summary.calls.filter(({ from, to }) => from.project !== "" && to.project !== "" && from.project !== to.project);
   const called = [...groupBy(between, ({ to }) => to)];
   const shared = new Set(called.flatMap(([to, calls]) => (new Set(calls.map(({ from }) => from.project)).size >= SHARED_MIN ? to : [])));
   return summary.projects.map((project) => {
-    const length = Math.max(rowsMin, Math.min(SERVICES_MAX, project.services.length));
+    const length = Math.max(rowsMin, known.get(project.name)?.length ?? 0, Math.min(SERVICES_MAX, project.services.length));
     const rows = Array.from({ length }, (_, at) => known.get(project.name)?.[at]);
     known.set(project.name, rows);
     return cardOf(summary, project, shared, rows, isMeant);

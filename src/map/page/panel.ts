@@ -1,15 +1,18 @@
 // The text beside the cards: the start of each answer, one whole answer, or the details of what the user has opened.
 import { allowlistsOf, membersOf, networkOf, type Party } from "../parties.ts";
-import { isExposed, isFailing, isNew, isReached, isRefused, isUnlisted } from "../questions.ts";
+import { isFailing, isNew, isReached, isRefused, isUnlisted } from "../questions.ts";
 import type { Call, Summary } from "../summary.ts";
 import { mark } from "./boxes.ts";
 import { type Child, icon, make } from "./dom.ts";
 import { section, sentence } from "./parts.ts";
-import { callRows, domainRow, faultRow } from "./rows.ts";
+import { callRows, domainRow, faultRow, type Row } from "./rows.ts";
 import { domainsOf, type Focus, linkTo } from "./views.ts";
 import { rateOf } from "./wires.ts";
 
-const [BRIEF_MAX, ROWS_MAX] = [3, 200];
+/** The start of an answer has all of its telling rows up to the maximum, and others up to the minimum. */
+const BRIEF_MIN = 3;
+const BRIEF_MAX = 10;
+const ROWS_MAX = 200;
 
 export interface Question {
   readonly kind: string;
@@ -25,29 +28,24 @@ export const QUESTIONS: readonly Question[] = [
   { kind: "failing", title: "Failing", icon: "warning", isMeant: isFailing },
 ];
 
-const limited = (rows: readonly (() => HTMLElement)[], most: number): HTMLElement[] => [
-  ...rows.slice(0, most).map((row) => row()),
+const limited = (rows: readonly Row[], most: number, isDetailed: boolean): HTMLElement[] => [
+  ...rows.slice(0, most).map((row) => row.item(isDetailed)),
   ...(rows.length > most ? [make("li", { class: "soft" }, `and ${rows.length - most} more`)] : []),
 ];
 
-/** An open database comes first. */
-export const rowsFor = ({ traffic, calls }: Summary, { isMeant }: Question, isDetailed = false): ReturnType<typeof callRows> =>
-  callRows(
-    traffic,
-    calls.filter(isMeant).sort((a, b) => Number(isExposed(b)) - Number(isExposed(a))),
-    isDetailed,
-  );
+export const rowsFor = ({ traffic, calls }: Summary, { isMeant }: Question): Row[] => callRows(traffic, calls.filter(isMeant));
 
 function answer(summary: Summary, question: Question, isWhole: boolean): HTMLElement {
   const { kind, title } = question;
-  const rows = rowsFor(summary, question, isWhole);
+  const rows = rowsFor(summary, question);
+  const brief = Math.max(BRIEF_MIN, rows.slice(0, BRIEF_MAX).findLastIndex(({ isTelling }) => isTelling) + 1);
   const isUnknown = kind === "new" && summary.traffic.history?.isYoung !== false;
   return make(
     "section",
     { class: kind },
     make("h2", {}, make("a", { href: linkTo(kind) }, icon(question.icon), ` ${title}`)),
     rows.length > 0
-      ? make("ul", {}, ...limited(rows, isWhole ? ROWS_MAX : BRIEF_MAX))
+      ? make("ul", {}, ...limited(rows, isWhole ? ROWS_MAX : brief, isWhole))
       : sentence(isUnknown ? "this needs a day of history" : "nothing seen"),
   );
 }
@@ -82,7 +80,7 @@ export function briefs(summary: Summary): Child[] {
     gaps(summary),
     section(
       "Busiest",
-      busiest.slice(0, BRIEF_MAX).map((call) => callRows(traffic, [call], true)[0]!()),
+      busiest.slice(0, BRIEF_MIN).map((call) => callRows(traffic, [call])[0]!.item(true)),
     ),
   ];
 }
@@ -95,7 +93,7 @@ export function wholeAnswer(summary: Summary, question: Question): Child[] {
   const behind = calls.filter(({ from, to, port, hasWorked }) => entrances.has(from) && to.project !== "" && port !== 53 && hasWorked);
   return [
     answer(summary, question, true),
-    section("Behind these web servers", limited(callRows(traffic, behind, false), ROWS_MAX)),
+    section("Behind these web servers", limited(callRows(traffic, behind), ROWS_MAX, false)),
     gaps(summary),
   ];
 }
@@ -117,7 +115,7 @@ function facts({ traffic }: Summary, party: Party): Child[] {
 
 export function details(summary: Summary, { title, parties, calls }: Focus): Child[] {
   const list = (heading: string, some: readonly Call[]): Child =>
-    section(heading, limited(callRows(summary.traffic, some, true), ROWS_MAX));
+    section(heading, limited(callRows(summary.traffic, some), ROWS_MAX, true));
   const passing = calls.filter((call) => !isUnlisted(call) && !isFailing(call));
   return [
     make("section", {}, make("h2", {}, title), ...(parties.length === 1 && parties[0]!.project !== "" ? facts(summary, parties[0]!) : [])),

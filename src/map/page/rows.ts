@@ -2,11 +2,14 @@
 import { groupBy } from "../../base/group-by.ts";
 import type { MapDomain } from "../line.ts";
 import { byServer, groupOf, INNER_PORTS, isExposed, isNew, isUnlisted, portsText, remedyFor } from "../questions.ts";
+import { byRank, isNoticed, isRare } from "../ranking.ts";
 import type { Call } from "../summary.ts";
 import type { Fault, Traffic } from "../traffic.ts";
 import { type Child, make } from "./dom.ts";
 import { linkOf, sentence } from "./parts.ts";
+import { ADDRESSES, addressesText, splitBare } from "./peers.ts";
 import { ageText, bytesText, plural, rateText } from "./text.ts";
+import { linkTo } from "./views.ts";
 import { rateOf } from "./wires.ts";
 
 const FLOWS_MAX = 10;
@@ -64,31 +67,62 @@ function connections(traffic: Traffic, calls: readonly Call[]): HTMLElement {
   return make("details", { class: "soft" }, make("summary", {}, figures(traffic, calls)), ...lines, rest);
 }
 
-/** Functions that make an item for each client and server, because long lists only show their start. */
-export function callRows(traffic: Traffic, calls: readonly Call[], isDetailed: boolean): (() => HTMLElement)[] {
+/** An item of a list. It is only made on demand, because long lists only show their start. */
+export interface Row {
+  /** It is an open database, has caused a notice, or is a rare call that is new or doesn't get through. */
+  readonly isTelling: boolean;
+  item(isDetailed: boolean): HTMLElement;
+}
+
+interface Entry {
+  readonly server: () => HTMLElement;
+  /** The most telling first. */
+  readonly calls: readonly Call[];
+}
+
+function itemOf(traffic: Traffic, { server, calls }: Entry, isDetailed: boolean): HTMLElement {
+  const call = calls[0]!;
+  const news = calls.find(isNew);
+  return make(
+    "li",
+    {},
+    make("p", {}, linkOf(call.from.name), " → ", server(), make("small", {}, ` ${portsText(calls)}`)),
+    isExposed(call) &&
+      sentence(`that is the port of ${INNER_PORTS[call.port]}. If it shouldn't be public, remove it from \`ports:\``, "bad"),
+    ...causes(traffic, call, isDetailed),
+    isUnlisted(call) && calls.length === 1 && sentence(`to allow it, ${remedyFor(call)}`),
+    isDetailed && news && sentence(`first seen ${ago(traffic, news.row!.firstAt)}`, "soft new"),
+    isDetailed && connections(traffic, calls),
+  );
+}
+
+const isTelling = (call: Call): boolean => isExposed(call) || isNoticed(call) || (isRare(call) && (isNew(call) || call.state !== "ok"));
+
+/** The entries of one client. */
+function entriesOf(calls: readonly Call[]): Entry[] {
+  const { apart, bare } = splitBare(calls);
   // Each refusal and failure has its own remedy.
-  const groups = groupBy(calls, (call) => (call.state === "ok" && !isExposed(call) ? call.from : call));
-  return [...groups.values()].flatMap(byServer).map(([text, same]) => () => {
-    const [call, news] = [same[0]!, same.find(isNew)];
-    const { from, to, port } = call;
-    return make(
-      "li",
-      {},
-      make(
-        "p",
-        {},
-        linkOf(from.name),
-        " → ",
-        linkOf(text === to.name ? text : groupOf(to), text),
-        make("small", {}, ` ${portsText(same)}`),
-      ),
-      isExposed(call) && sentence(`that is the port of ${INNER_PORTS[port]}. If it shouldn't be public, remove it from \`ports:\``, "bad"),
-      ...causes(traffic, call, isDetailed),
-      isUnlisted(call) && sentence(`to allow it, ${remedyFor(call)}`),
-      isDetailed && news && sentence(`first seen ${ago(traffic, news.row!.firstAt)}`, "soft new"),
-      isDetailed && connections(traffic, same),
-    );
+  const groups = groupBy(apart, (call) => (call.state === "ok" && !isExposed(call) ? "usual" : call));
+  const named = [...groups.values()].flatMap(byServer).map(([text, same]): Entry => {
+    const { to } = same[0]!;
+    return { server: () => linkOf(text === to.name ? text : groupOf(to), text), calls: same };
   });
+  const addresses = (): HTMLElement => make("a", { href: linkTo(ADDRESSES, bare[0]!.from.name) }, addressesText(bare));
+  return bare.length === 0 ? named : [...named, { server: addresses, calls: bare }];
+}
+
+/** A row for each client and server: an open database first, then new before known, and then by rank. */
+export function callRows(traffic: Traffic, calls: readonly Call[]): Row[] {
+  const isNews = (call: Call): boolean => isNew(call) && !call.isInSwarm;
+  const compare = (a: Call, b: Call): number =>
+    Number(isExposed(b)) - Number(isExposed(a)) || Number(isNews(b)) - Number(isNews(a)) || byRank(a, b);
+  return [...groupBy(calls.toSorted(compare), ({ from }) => from).values()]
+    .flatMap(entriesOf)
+    .sort((a, b) => compare(a.calls[0]!, b.calls[0]!))
+    .map((entry) => ({
+      isTelling: isTelling(entry.calls[0]!),
+      item: (isDetailed) => itemOf(traffic, entry, isDetailed),
+    }));
 }
 
 export const domainRow = ({ text, service, shownService = service, port, redirect, open, problem }: MapDomain): HTMLElement =>

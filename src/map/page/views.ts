@@ -1,11 +1,11 @@
 // What the page shows is in the address: #/project/shop, #/name/shop/web, #/refused. So links, the back button and a reload just work.
 import type { MapDomain } from "../line.ts";
-import { FRONT_DOOR, type Party } from "../parties.ts";
+import { FRONT_DOOR, isAddress, type Party } from "../parties.ts";
 import { groupOf } from "../questions.ts";
 import type { Call, Summary } from "../summary.ts";
 
 export interface View {
-  /** project; name, for a party or a domain; or a question. Empty: the whole server. */
+  /** project; name, for a party or a domain; addresses, for those that either calls; or a question. Empty: the whole server. */
   readonly kind: string;
   readonly name: string;
 }
@@ -27,6 +27,10 @@ export interface Focus {
 
 /** Undefined: the view has all projects. */
 export function focusOf(summary: Summary, { kind, name }: View): Focus | undefined {
+  if (kind === "addresses") {
+    const calls = summary.calls.filter(({ from, to }) => isAddress(to) && [from.name, from.project].includes(name));
+    return { title: `Addresses that ${name} calls`, parties: [...new Set(calls.map(({ to }) => to))], calls };
+  }
   if (kind !== "project" && kind !== "name") return undefined;
   const named = [...summary.parties.values()].filter((one) => one.name === name || groupOf(one) === name);
   const parties = kind === "name" ? named : (summary.projects.find((one) => one.name === name)?.services ?? []);
