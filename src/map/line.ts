@@ -37,6 +37,16 @@ export interface MapHistory {
   readonly isYoung: boolean;
 }
 
+/** An urgent diagnostic. */
+export interface MapProblem {
+  readonly code: string;
+  readonly subject: string;
+  readonly text: string;
+  readonly remedy: string;
+  /** The hosts that report it. None: the map shows one host. */
+  readonly hosts: readonly string[];
+}
+
 export interface MapLine {
   /** The first line: the name of the host whose connections follow. */
   readonly host?: string;
@@ -53,6 +63,8 @@ export interface MapLine {
   readonly faults?: readonly Fault__Output[];
   /** The front door, whenever its domains have changed. */
   readonly door?: MapDoor;
+  /** All problems, whenever they have changed. */
+  readonly problems?: readonly MapProblem[];
   /** The last line: why no more readings follow. The page asks again. */
   readonly error?: string;
 }

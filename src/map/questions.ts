@@ -1,5 +1,7 @@
 // What users ask of the calls in a summary: what the internet has reached, what is new, and what was refused and would allow it.
 import { groupBy } from "../base/group-by.ts";
+import { someOf } from "../base/text.ts";
+import type { MapProblem } from "./line.ts";
 import { allowlistsOf, FRONT_DOOR, membersOf, networkOf, type Party } from "./parties.ts";
 import { byName, type Call } from "./summary.ts";
 
@@ -26,6 +28,10 @@ export const isUnlisted = (call: Call): boolean => isRefused(call) || isAudited(
 export const isFailing = ({ state }: Call): boolean => state === "failed";
 /** A refusal has its own list. */
 export const isNew = ({ row, state }: Call): boolean => row?.isNew === true && state !== "refused";
+
+/** "on db-2: shop/web: ", or as much of that as the problem's text doesn't say. */
+export const placeOf = ({ subject, text, hosts }: MapProblem): string =>
+  `${hosts.length === 0 ? "" : `on ${someOf(hosts)}: `}${text.includes(subject) ? "" : `${subject}: `}`;
 
 /** "443", "53/udp", "icmp" */
 export const portText = ({ protocol, port }: Call): string =>

@@ -4,7 +4,7 @@ import type { Connection__Output } from "../api/generated/weft/v1/Connection.ts"
 import type { ConnectionEnd__Output } from "../api/generated/weft/v1/ConnectionEnd.ts";
 import type { Fault__Output } from "../api/generated/weft/v1/Fault.ts";
 import { type Drop, Unanswered } from "./drops.ts";
-import type { MapDoor, MapHistory, MapLine, Reading } from "./line.ts";
+import type { MapDoor, MapHistory, MapLine, MapProblem, Reading } from "./line.ts";
 
 /** How long a line remains after its last connection, and how long a drop counts as current. */
 export const RECENT_MS = 60_000;
@@ -29,6 +29,7 @@ export class Traffic {
   readonly drops = new Map<number, Drop>();
   readonly unanswered = new Unanswered();
   faults: readonly Fault[] = [];
+  problems: readonly MapProblem[] = [];
   /** Undefined: there are no domains. */
   door: MapDoor | undefined;
   host = "";
@@ -58,10 +59,11 @@ export class Traffic {
   #endedBefore: number[] = [];
 
   /** Applies one line, and reports whether it completes a reading. */
-  take({ host, cluster = false, period = "", faults, door, history, domainOf = [], reading }: MapLine): boolean {
+  take({ host, cluster = false, period = "", faults, problems, door, history, domainOf = [], reading }: MapLine): boolean {
     if (host !== undefined) [this.host, this.isCluster, this.period] = [host, cluster, period];
     if (door !== undefined) this.door = door.domains.length > 0 ? door : undefined;
     this.faults = faults ?? this.faults;
+    this.problems = problems ?? this.problems;
     this.history = history ?? this.history;
     for (const [name, domain] of domainOf) this.domainOf.set(name, domain);
     return reading !== undefined && this.apply(reading);

@@ -1,8 +1,11 @@
 // The map of a crowded server, on a laptop: what is on its first screen, and whether its lines can be told apart.
 // @needs map-page
+import { EventEmitter, once } from "node:events";
+import axe from "axe-core";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vitest";
-import { busyServer, NEW, row, SHOP } from "../support/map/busy-server.ts";
+import type { MapLine, MapProblem } from "../../src/map/line.ts";
+import { busyServer, NEW, REFUSED, row, SHOP } from "../support/map/busy-server.ts";
 import { layoutDefects, openMap, serveLines, startBrowser } from "../support/map/map-browser.ts";
 
 const LAPTOP = { width: 1440, height: 850 };
@@ -96,4 +99,78 @@ it("draws each line of a project with 15 services apart from the others, also in
   expect(inCloseUp.lines.sort()).toEqual([...calls, "proxy/traefik > gateway"].sort());
   expect(inCloseUp.merged).toEqual([]);
   expect(await layoutDefects(page)).toEqual([]);
+});
+
+const problemOf = (n: number): MapProblem => ({
+  code: "data-split",
+  subject: `shop/db-${n}`,
+  text: `the visitors of shop/db-${n} see different data, because it runs here and on db-2, each with its own /var/lib/postgresql/data`,
+  remedy:
+    "give it `labels: { weft.copies: one }` on all hosts, so that only the copy on db-2 gets visitors. To keep this host's data instead, " +
+    `first run \`weft project move shop/db-${n} homelab\`. To use all copies, each with its own data, give it \`labels: { weft.copies: many }\``,
+  hosts: [],
+});
+
+const itemsInView = (page: Page): Promise<string[]> =>
+  page
+    .locator("li")
+    .evaluateAll((items) =>
+      items.flatMap((item) => (item.getBoundingClientRect().bottom <= innerHeight ? (item as HTMLElement).innerText : [])),
+    );
+
+it("has no banner and nothing red or amber for a healthy server", async () => {
+  const page = await open(busyServer);
+  expect(await page.locator(".problems, .urgent, .bad, .exposed, .failed, .failing li, .refused li, .box.refused").count()).toBe(0);
+  expect(await page.title()).toBe("homelab: weft map");
+});
+
+it.each([
+  { diagnosed: 10, refused: 0, called: 0 },
+  { diagnosed: 4, refused: 3, called: 3 },
+  { diagnosed: 0, refused: 10, called: 0 },
+  { diagnosed: 0, refused: 0, called: 10 },
+  { diagnosed: 0, refused: 8, called: 8 },
+])(
+  "names $diagnosed diagnostics, $refused refusals and $called new servers on the first screen",
+  async ({ diagnosed, refused, called }) => {
+    const services = Object.keys(SHOP).map((name) => `shop/${name}`);
+    const problems = Array.from({ length: diagnosed }, (_, n) => problemOf(n));
+    const rows = [
+      ...services.slice(0, refused).map((service, n) => row(service, `drop-${n}.example`, 443, REFUSED)),
+      ...services.slice(0, called).map((service, n) => row(service, `pool-${n}.example`, 3333, NEW)),
+    ];
+    const page = await open(() => busyServer(rows).toSpliced(1, 0, { problems }));
+    const expected = [
+      ...problems.map(({ text, remedy }) => `${text}: ${remedy.replaceAll("`", "")}`),
+      ...rows.map(({ service, peer }) => `${service} → ${peer}`),
+    ];
+    const items = await itemsInView(page);
+    expect(expected.filter((text) => !items.some((item) => item.includes(text)))).toEqual([]);
+  },
+);
+
+it("shows a problem above the cards for as long as it lasts, and leads to it from other views", async () => {
+  const change = new EventEmitter();
+  const solved = once(change, "now");
+  const page = await open(async function* (): AsyncGenerator<MapLine> {
+    const lines = busyServer();
+    yield* lines.toSpliced(1, 0, { problems: [{ ...problemOf(1), text: "it runs twice", hosts: ["db-2"] }] });
+    await solved;
+    yield { ...lines.at(-1)!, problems: [] };
+  });
+  const banner = page.getByRole("region", { name: "Problems" });
+  await banner.getByText("on db-2: shop/db-1: it runs twice").waitFor();
+  expect((await banner.boundingBox())!.y).toBeLessThan((await cardOf(page, "blog").boundingBox())!.y);
+  await page.evaluate(axe.source);
+  for (const colorScheme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme });
+    expect(await page.evaluate("axe.run('.problems, header').then((all) => all.violations.map((one) => one.id))")).toEqual([]);
+  }
+  await page.getByRole("link", { name: "blog", exact: true }).click();
+  await banner.waitFor({ state: "detached" });
+  await page.getByRole("link", { name: "Problems 1" }).click();
+  await banner.waitFor();
+  change.emit("now");
+  await banner.waitFor({ state: "detached" });
+  expect(await page.getByRole("link", { name: /^Problems/ }).count()).toBe(0);
 });

@@ -3,12 +3,13 @@ import { isDeepStrictEqual } from "node:util";
 import { pause, systemTimers } from "../../base/clock.ts";
 import { WeftError } from "../../base/errors.ts";
 import { withDomains } from "../../map/domains.ts";
-import type { MapDomain, MapHistory, MapLine } from "../../map/line.ts";
+import type { MapDomain, MapHistory, MapLine, MapProblem } from "../../map/line.ts";
 import { domainText, redirectPlace } from "../../net/domain.ts";
 import { DOOR, DOOR_NETWORK } from "../../records/doors.ts";
 import type { CliSession } from "../session.ts";
 import { span } from "../text.ts";
 import { readPast } from "./past.ts";
+import { Problems } from "./problems.ts";
 
 const DAY_MS = 86_400_000;
 const WEEK_MS = 7 * DAY_MS;
@@ -57,6 +58,8 @@ export async function* mapLines(session: CliSession, shown: Shown, signal: Abort
   do {
     yield { host, ...(cluster && { cluster }), ...(sinceS !== undefined && { period: span(sinceS) }) };
     let [sent, historyMs]: [MapDomain[], number] = [[], 0];
+    const watched = new Problems(() => client.call("node", "Status", { cluster }), cluster);
+    let sentProblems: readonly MapProblem[] = [];
     for await (const reading of client.stream("diagnostics", "WatchConnections", { cluster }, signal)) {
       // Sent before the end of a reading, because the page then shows all together.
       if (!reading.more) {
@@ -64,6 +67,9 @@ export async function* mapLines(session: CliSession, shown: Shown, signal: Abort
         yield faults;
         if (!isDeepStrictEqual(domains, sent)) yield { door: { service: DOOR, network: DOOR_NETWORK, domains } };
         sent = domains;
+        const problems = await watched.current(Date.now());
+        if (!isDeepStrictEqual(problems, sentProblems)) yield { problems };
+        sentProblems = problems;
         if (Math.abs(Date.now() - historyMs) >= HISTORY_REFRESH_MS) {
           historyMs = Date.now();
           yield withDomains({ history: await readHistory(session, shown) });

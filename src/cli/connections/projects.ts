@@ -2,7 +2,7 @@
 import { notFound, unavailable } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { allowlistsOf, type Party } from "../../map/parties.ts";
-import { byServer, isFailing, isNew, isUnlisted, portsText, remedyFor } from "../../map/questions.ts";
+import { byServer, isFailing, isNew, isUnlisted, placeOf, portsText, remedyFor } from "../../map/questions.ts";
 import { type Call, type Summary, summarise } from "../../map/summary.ts";
 import { Traffic } from "../../map/traffic.ts";
 import type { CliSession } from "../session.ts";
@@ -102,6 +102,8 @@ export async function listProjects(session: CliSession, names: readonly string[]
   const { projects, parties, traffic } = await read(session, { ...shown, host });
   const unknown = names.find((name) => !parties.get(name)?.project && !projects.some((one) => one.name === name));
   if (unknown !== undefined) throw notFound(`there is no project or service ${unknown}: leave out the name to list all`);
+  for (const problem of traffic.problems)
+    session.report(`problem: ${placeOf(problem)}${problem.text}${problem.remedy && `: ${problem.remedy}`}`);
   const isWanted = ({ name, project }: Party): boolean => names.length === 0 || names.includes(name) || names.includes(project);
   const all = projects.flatMap(({ services, calls }) => services.filter(isWanted).map((one) => documentOf(one, calls)));
   if (session.format !== "table" || session.quiet)

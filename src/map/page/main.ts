@@ -11,6 +11,7 @@ import { followArrow } from "./keys.ts";
 import { overview, type Rows } from "./overview.ts";
 import { briefs, details, QUESTIONS, type Question, rowsFor, wholeAnswer } from "./panel.ts";
 import { sentence } from "./parts.ts";
+import { banner } from "./problems.ts";
 import { plural } from "./text.ts";
 import { currentView, find, focusOf, linkTo, searchable } from "./views.ts";
 import { drawWires, type Wire } from "./wires.ts";
@@ -35,7 +36,8 @@ const questions = make("nav", { "aria-label": "Questions" });
 const search = make("input", { type: "search", placeholder: "Search  /", "aria-label": "Find a name, address or domain", list: "names" });
 const names = make("datalist", { id: "names" });
 const [cards, wires] = [make("div", { class: "cards" }), makeSvg("svg", { class: "wires" })];
-const stage = make("main", {}, cards, wires);
+const above = make("div");
+const stage = make("main", {}, above, cards, wires);
 const panel = make("aside", { "aria-label": "Details" });
 const notice = make("div", { class: "notice", role: "alert" });
 document.body.append(make("header", {}, title, questions, search, names), make("div", { class: "body" }, stage, panel), notice);
@@ -50,7 +52,7 @@ const say = (heading: string, text: string): void => fill(notice, [make("h2", {}
 const askedQuestion = (): Question | undefined => QUESTIONS.find(({ kind }) => kind === currentView().kind);
 
 function showHeader(shown: Summary): void {
-  const { host, isCluster, period, unseen, missingHosts } = shown.traffic;
+  const { host, isCluster, period, unseen, missingHosts, problems } = shown.traffic;
   const services = shown.projects.reduce((sum, one) => sum + one.services.length, 0);
   const when = period !== "" ? `last ${period}` : shown.traffic.history?.rows.length ? "now and the last 7 days" : "now";
   fill(title, [
@@ -64,9 +66,10 @@ function showHeader(shown: Summary): void {
     const link = { class: kind, href: linkTo(isAsked ? "" : one.kind), "aria-current": isAsked && "page" };
     return make("a", link, icon(one.icon), ` ${one.title} `, make("b", {}, String(count)));
   });
-  fill(questions, links);
+  const toProblems = make("a", { class: "urgent", href: linkTo() }, icon("warning"), " Problems ", make("b", {}, String(problems.length)));
+  fill(questions, [problems.length > 0 && toProblems, ...links]);
   // Visible even if another tab is in front.
-  const broken = shown.calls.filter(({ drops, state }) => drops.length > 0 && state !== "ok").length;
+  const broken = problems.length + shown.calls.filter(({ drops, state }) => drops.length > 0 && state !== "ok").length;
   document.title = `${broken === 0 ? "" : `(${broken}) `}${isCluster ? "cluster" : host}: weft map`;
 }
 
@@ -125,6 +128,7 @@ function show(): void {
   showHeader(summary);
   fill(panel, focus ? details(summary, focus) : question ? wholeAnswer(summary, question) : briefs(summary));
   fitPanel();
+  fill(above, [focus === undefined && banner(summary.traffic.problems)]);
   if (focus) showCards([closeUp(summary, focus, order)]);
   else showOverview(summary);
   showWires();
@@ -134,7 +138,7 @@ function onLine(line: MapLine): void {
   if (line.host !== undefined) traffic = new Traffic();
   if (!traffic.take(line)) return;
   summary = summarise(traffic, summary?.calls);
-  if (summary.projects.length > 0) fill(notice, []);
+  if (summary.projects.length + traffic.problems.length > 0) fill(notice, []);
   else say("Nothing to see yet", "there is no container, sandbox or virtual machine. New ones appear here automatically");
   show();
 }

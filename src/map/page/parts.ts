@@ -11,10 +11,13 @@ export const linkOf = (name: string, text = name): HTMLElement => make("a", { hr
 /** Only for screen readers. */
 export const spoken = (text: string): HTMLElement => make("span", { class: "hidden" }, text);
 
+/** Makes code of what stands in backticks. */
+export const withCode = (text: string): Child[] => text.split("`").map((part, n) => (n % 2 === 0 ? part : make("code", {}, part)));
+
 /** "a `b` c" -> "A b c." */
 export function sentence(text: string, kind = "soft"): HTMLElement {
   const whole = `${text.slice(0, 1).toUpperCase()}${text.slice(1)}${/[.`]$|^$/.test(text) ? "" : "."}`;
-  return make("p", { class: kind }, ...whole.split("`").map((part, n) => (n % 2 === 0 ? part : make("code", {}, part))));
+  return make("p", { class: kind }, ...withCode(whole));
 }
 
 /** False: there are no items. */

@@ -118,3 +118,13 @@ it("prints the summary with `weft connections --by-project`", async () => {
   expect((await weft("shpo")).stderr).toContain("there is no project or service shpo");
   expect((await weft("--follow")).stderr).toContain("leave out --follow");
 });
+
+it("reports the daemon's urgent problems with `weft connections --by-project`, unless they are accepted", async () => {
+  const api = await serveApi();
+  onTestFinished(() => api.close());
+  const weft = (line: string): ReturnType<typeof cli> => cli(line.split(" "), { socketPath: api.socketPath });
+  await weft("network create -d macvlan -o parent= lan");
+  expect((await weft("connections --by-project --since 1d")).stderr).toMatch(/problem: .*network lan/);
+  await weft("warning accept parent-empty lan");
+  expect((await weft("connections --by-project --since 1d")).stderr).not.toContain("problem");
+});
