@@ -35,6 +35,10 @@ export const membersOf = ({ ends }: Party): End[] => [
   ...new Map(ends.filter(({ kind }) => kind !== "service").map((end) => [`${end.host} ${end.id}`, end])).values(),
 ];
 
+/** Reports whether it uses the network of another container, and with that its allowlists. */
+export const isSidecar = ({ ends }: Party): boolean =>
+  ends.some(({ observed, address, networkId }) => observed && address === "" && networkId !== "host");
+
 /** "weft.egress" and "weft.ingress", if it has them, and whether they are only audited. */
 export const allowlistsOf = ({ ends }: Party): { readonly lists: string[]; readonly isAudited: boolean } => ({
   lists: [...new Set(ends.flatMap(({ allowlists }) => allowlists))].sort(),

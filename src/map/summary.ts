@@ -1,7 +1,7 @@
 // Sums up connections, drops and the history by project and service, for the page and for `weft connections --by-project`.
 import { groupBy } from "../base/group-by.ts";
 import type { Call, State } from "./call.ts";
-import { allowlistsOf, Parties, type Party } from "./parties.ts";
+import { allowlistsOf, isSidecar, Parties, type Party } from "./parties.ts";
 import { compareWithOthers } from "./ranking.ts";
 import { type End, type Fault, RECENT_MS, type Traffic } from "./traffic.ts";
 
@@ -77,7 +77,7 @@ export function summarise(traffic: Traffic, before: readonly Call[] = []): Summa
     const call = callOf(...parties.ofRow(row), row.protocol || (row.peerKind === "name" ? "lookup" : "any"), row.port)!;
     Object.assign(call, { row, state: stateOfRow(row), hasWorked: row.workedAt !== "" });
     // It has passed, and the list may have changed since the audit. A refusal would have changed the row.
-    const isEnforced = (party: Party): boolean => party.ends.length > 0 && !allowlistsOf(party).isAudited;
+    const isEnforced = (party: Party): boolean => party.ends.length > 0 && !isSidecar(party) && !allowlistsOf(party).isAudited;
     if (call.state === "audited" && isEnforced(call.from) && (call.to.project === "" || isEnforced(call.to))) call.state = "ok";
     if (row.hostAddress !== "") named.set(`${call.from.name} ${parties.host().name} ${row.port}`, call.to);
     for (const address of row.calledAddresses) named.set(`${call.from.name} ${address}`, call.to);

@@ -73,8 +73,10 @@ export class ObservedReporter {
     this.#sandboxes = new Map(known.flatMap(({ kind, name, id }) => (kind === "container" ? [[name, id]] : [])));
     for (const container of containers.all.values()) {
       if (!container.isRunning) continue;
-      for (const { network, addresses } of containers.placesOf(container))
-        for (const address of network.isOfWeft ? [] : addresses.length === 0 ? [""] : addresses) {
+      // The controller reports the containers on Weft's networks, but doesn't know their sidecars.
+      const places = containers.placesOf(container).filter(({ network }) => !network.isOfWeft || container.owner !== undefined);
+      for (const { network, addresses } of places)
+        for (const address of addresses.length === 0 ? [""] : addresses) {
           const view = this.#containerView(container, network, address);
           if (this.#isSelected(view)) this.#end(view);
         }

@@ -1,5 +1,5 @@
 // The text beside the cards: the start of each answer, one whole answer, or the details of what the user has opened.
-import { allowlistsOf, membersOf, networkOf, type Party } from "../parties.ts";
+import { allowlistsOf, isSidecar, membersOf, networkOf, type Party } from "../parties.ts";
 import { isFailing, isNew, isReached, isRefused, isUnlisted } from "../questions.ts";
 import type { Call, Summary } from "../summary.ts";
 import { mark } from "./boxes.ts";
@@ -108,7 +108,9 @@ function facts({ traffic }: Summary, party: Party): Child[] {
   const has = `it has ${lists.join(" and ") || "no allowlist"}${isAudited ? ", which isn't enforced because of weft.audit" : ""}`;
   return [
     make("p", { class: "soft" }, "In ", make("a", { href: linkTo("project", party.project) }, party.project)),
-    members.length === 0 ? sentence("it doesn't run now") : isKnown && sentence(has),
+    members.length === 0
+      ? sentence("it doesn't run now")
+      : isKnown && sentence(isSidecar(party) ? "it uses the network of another container" : has),
     make("ul", {}, ...members.slice(0, ROWS_MAX)),
   ];
 }

@@ -13,6 +13,7 @@ const SUBNETS = [{ Subnet: "172.18.0.0/16", Gateway: "172.18.0.1" }, { Subnet: "
 const NETWORKS = [
   { Id: "n1", Name: "shop_default", Driver: "bridge", IPAM: { Config: SUBNETS } },
   { Id: "n2", Name: "docker_gwbridge", Driver: "bridge" },
+  { Id: "n3", Name: "media_default", Driver: "weft" },
 ];
 
 export const containerId = (number: number): string => number.toString(16).padStart(64, "0");
@@ -55,6 +56,19 @@ export class ObservedDocker {
     const Ports = [{ PrivatePort: 51820, Type: "udp" }];
     const NetworkSettings = { Networks: { shop_default: { NetworkID: "n1", IPAddress, GlobalIPv6Address } } };
     if (IPAddress !== undefined) this.#listed.set(Id, { Id, Names: [`/${name}`], State: "running", Labels, Ports, NetworkSettings });
+    this.#tell({ Type: "container", Action: "start", Actor: { ID: Id, Attributes: { ...Labels, name, image: "app" } } });
+  }
+
+  /** Starts a service of the project media: on Weft's network, or in the namespace of the container `owner`. */
+  startOnWeft(number: number, service: string, owner?: number): void {
+    const Id = containerId(number);
+    const name = `media-${service}-1`;
+    const Labels = { "com.docker.compose.project": "media", "com.docker.compose.service": service };
+    const place =
+      owner === undefined
+        ? { NetworkSettings: { Networks: { media_default: { NetworkID: "n3", IPAddress: `10.9.0.${number}` } } } }
+        : { HostConfig: { NetworkMode: `container:${containerId(owner)}` } };
+    this.#listed.set(Id, { Id, Names: [`/${name}`], State: "running", Labels, ...place });
     this.#tell({ Type: "container", Action: "start", Actor: { ID: Id, Attributes: { ...Labels, name, image: "app" } } });
   }
 

@@ -327,6 +327,16 @@ test("a view gets each line when it changes, and its end after a minute of silen
   expect([1, 2].flatMap(() => reporter.report([], Date.now()).goneEnds)).toEqual([first.ends[1]!.number]);
 });
 
+test("a live view has the sidecars of a container on Weft's networks, and leaves that container to the engine", async () => {
+  const docker = new ObservedDocker();
+  await docker.mirror.current();
+  docker.startOnWeft(2, "vpn");
+  docker.startOnWeft(3, "downloader", 2);
+  await docker.mirror.current();
+  const { ends } = new ObservedReporter(viewOf(docker), () => true).report([], Date.now());
+  expect(ends).toMatchObject([{ kind: "container", composeService: "media/downloader", networkName: "media_default", address: "" }]);
+});
+
 test("with 1,000 containers, Docker describes each once, and nothing stays when they are gone", async () => {
   const docker = new ObservedDocker();
   const numbers = Array.from({ length: 1000 }, (_, index) => index + 1);
