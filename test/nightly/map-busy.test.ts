@@ -7,6 +7,7 @@ import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vite
 import type { MapLine, MapProblem } from "../../src/map/line.ts";
 import { busyServer, NEW, REFUSED, row, SHOP } from "../support/map/busy-server.ts";
 import { layoutDefects, openMap, serveLines, startBrowser } from "../support/map/map-browser.ts";
+import { MapScene } from "../support/map/map-scenes.ts";
 
 const LAPTOP = { width: 1440, height: 850 };
 const MINERS = [row("feeds/miniflux", "pool.supportxmr.com", 3333, NEW), row("torrent/aria2", "45.9.148.21", 4444, NEW)];
@@ -173,4 +174,21 @@ it("shows a problem above the cards for as long as it lasts, and leads to it fro
   change.emit("now");
   await banner.waitFor({ state: "detached" });
   expect(await page.getByRole("link", { name: /^Problems/ }).count()).toBe(0);
+});
+
+it.each([
+  ["web\u202e\n\u001b", "web\\u202e\\n\\x1b"],
+  ["אתר", "אתר"],
+])("keeps the text around the label %j in its order", async (label, shown) => {
+  const scene = new MapScene();
+  const web = scene.end("container", "shop-web-1", "lab", { project: "shop", composeService: `shop/${label}` });
+  scene.drop(web, scene.end("outside", "", "", { address: "192.0.2.9" }), 443, "policy-refused", "", "weft.egress");
+  const page = await open(() => [{ host: "db-1", reading: scene.next() }]);
+  expect(await page.locator(".service .name").textContent()).toBe(shown);
+  const lefts = await page
+    .locator(".refused li p:first-child > *")
+    .evaluateAll((parts) => parts.map((one) => one.getBoundingClientRect().x));
+  expect(lefts).toHaveLength(3);
+  expect(lefts).toEqual(lefts.toSorted((a, b) => a - b));
+  expect(await page.locator("body").textContent()).not.toMatch(/[\p{Cc}\p{Bidi_Control}](?<!\n)/u);
 });

@@ -1,4 +1,6 @@
-// Creates elements. Text is always set as text, so a name can't become HTML.
+// Creates elements. Text is always set as text, so a name can't become HTML. Its control characters are shown as escapes, because
+// U+202E would reverse the text after it.
+import { printableInLine } from "../../base/text-output.ts";
 
 export type Child = Node | string | undefined | false;
 type Properties = Readonly<Record<string, string | boolean | undefined | ((event: never) => void)>>;
@@ -14,7 +16,7 @@ export function make<K extends keyof HTMLElementTagNameMap>(
     if (typeof value === "function") element.addEventListener(name.slice(2), value as EventListener);
     else if (value !== undefined && value !== false) element.setAttribute(name, value === true ? "" : value);
   }
-  element.append(...children.filter((child) => child !== undefined && child !== false));
+  for (const child of children) if (child) element.append(typeof child === "string" ? printableInLine(child) : child);
   return element;
 }
 

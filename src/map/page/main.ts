@@ -1,4 +1,5 @@
 // The page of `weft map`: reads the data, and shows the view that the address names.
+import { printableInLine } from "../../base/text-output.ts";
 import type { MapLine } from "../line.ts";
 import { isExposed } from "../questions.ts";
 import { type Summary, summarise } from "../summary.ts";
@@ -70,7 +71,7 @@ function showHeader(shown: Summary): void {
   fill(questions, [problems.length > 0 && toProblems, ...links]);
   // Visible even if another tab is in front.
   const broken = problems.length + shown.calls.filter(({ drops, state }) => drops.length > 0 && state !== "ok").length;
-  document.title = `${broken === 0 ? "" : `(${broken}) `}${isCluster ? "cluster" : host}: weft map`;
+  document.title = `${broken === 0 ? "" : `(${broken}) `}${isCluster ? "cluster" : printableInLine(host)}: weft map`;
 }
 
 function showCards(all: readonly Card[]): void {
