@@ -112,12 +112,11 @@ const problemOf = (n: number): MapProblem => ({
   hosts: [],
 });
 
-const itemsInView = (page: Page): Promise<string[]> =>
-  page
-    .locator("li")
-    .evaluateAll((items) =>
-      items.flatMap((item) => (item.getBoundingClientRect().bottom <= innerHeight ? (item as HTMLElement).innerText : [])),
-    );
+async function itemsInView(page: Page): Promise<string[]> {
+  const items = page.locator("li");
+  const bottoms = await items.evaluateAll((all) => all.map((item) => item.getBoundingClientRect().bottom));
+  return (await items.allInnerTexts()).filter((_, at) => bottoms[at]! <= LAPTOP.height);
+}
 
 it("has no banner and nothing red or amber for a healthy server", async () => {
   const page = await open(busyServer);
@@ -167,19 +166,20 @@ it("shows a problem above the cards for as long as it lasts, and leads to it fro
     await page.emulateMedia({ colorScheme });
     expect(await page.evaluate("axe.run('.problems, header').then((all) => all.violations.map((one) => one.id))")).toEqual([]);
   }
-  await page.getByRole("link", { name: "blog", exact: true }).click();
+  await page.getByRole("link", { name: "shop", exact: true }).click();
   await banner.waitFor({ state: "detached" });
   await page.getByRole("link", { name: "Problems 1" }).click();
   await banner.waitFor();
+  expect((await banner.boundingBox())!.y).toBeGreaterThan(0);
   change.emit("now");
   await banner.waitFor({ state: "detached" });
   expect(await page.getByRole("link", { name: /^Problems/ }).count()).toBe(0);
 });
 
 it.each([
-  ["web\u202e\n\u001b", "web\\u202e\\n\\x1b"],
-  ["אתר", "אתר"],
-])("keeps the text around the label %j in its order", async (label, shown) => {
+  ["control characters", "web\u202e\n\u001b", "web\\u202e\\n\\x1b"],
+  ["Hebrew", "אתר", "אתר"],
+])("keeps the text around a label with %s in its order", async (_, label, shown) => {
   const scene = new MapScene();
   const web = scene.end("container", "shop-web-1", "lab", { project: "shop", composeService: `shop/${label}` });
   scene.drop(web, scene.end("outside", "", "", { address: "192.0.2.9" }), 443, "policy-refused", "", "weft.egress");

@@ -27,7 +27,7 @@ let hoverTimer = 0;
 let traffic = new Traffic();
 let summary: Summary | undefined;
 let drawn: readonly Card[] = [];
-/** Of the overview. It is fitted again when `shape` changes: the window's width, and the number of services in each project. */
+/** Of the overview. It is fitted again when `shape` changes: the window's width, and the height that each project needs. */
 const layout = { rows: new Map() as Rows, rowsMin: 0, shape: "", scrollTop: 0 };
 /** Of a close-up. */
 let order: string[] = [];
@@ -84,13 +84,14 @@ function showCards(all: readonly Card[]): void {
 
 function showOverview(shown: Summary): void {
   const draw = (): void => showCards(overview(shown, layout.rows, layout.rowsMin, askedQuestion()?.isMeant));
-  const shape = `${innerWidth} ${shown.projects.map(({ services }) => services.length)}`;
-  if (shape !== layout.shape) {
+  const shape = (): string => `${innerWidth} ${shown.projects.map(({ services }) => Math.max(layout.rowsMin, services.length))}`;
+  if (shape() !== layout.shape) {
     for (const rowsMin of ROW_COUNTS) {
-      Object.assign(layout, { shape, rowsMin, rows: new Map() });
+      Object.assign(layout, { rowsMin, rows: new Map() });
       draw();
       if (cards.offsetHeight <= Math.min(stage.clientHeight, innerHeight)) break;
     }
+    layout.shape = shape();
     // The grid stretches a card to the height of its neighbours, which makes room for more rows.
     for (const card of cards.children) {
       const freePx = card.querySelector("p")!.getBoundingClientRect().top - card.querySelector(".columns")!.getBoundingClientRect().bottom;
@@ -162,6 +163,11 @@ addEventListener("hashchange", ({ oldURL }) => {
   (heading ?? [...cards.querySelectorAll<HTMLAnchorElement>(".service, h2 a")].find(({ href }) => href === oldURL))?.focus();
 });
 addEventListener("resize", show);
+questions.addEventListener("click", ({ target }) => {
+  if ((target as Element).closest(".urgent") === null) return;
+  layout.scrollTop = 0;
+  stage.scrollTop = 0;
+});
 // Lines wait until the pointer rests, or scrolling would redraw all of them in each frame. Also, removing the focused box causes an event
 // while the cards are incomplete.
 for (const type of ["pointerover", "pointerleave", "focusin", "focusout"]) {
