@@ -8,10 +8,10 @@ import type { Store } from "../store/store.ts";
 
 const KEY = "notices/errors";
 const LASTING_MS = 120_000;
-/** One mistake causes several problems within seconds. They share the first one's message, since messages are limited. */
-const JOINING_MS = 90_000;
 /** It also gives a new daemon the time to find a problem again. */
 const ENDED_MS = 60_000;
+/** Problems come and go in groups, and messages are limited. So those that are due within this time join the first one's message. */
+const JOINING_MS = 30_000;
 /** These only end when a person acts. */
 const FINAL = ["settings-refused", "restart-failed", "unit-broken"];
 /** ntfy turns more than 4,096 bytes into an attachment. */
@@ -112,8 +112,9 @@ export class ErrorNotices {
         const one = present.get(key);
         return one !== undefined && (FINAL.includes(one.code) || hasLasted(key, ms)) ? { ...one, key, line: one.message } : [];
       });
-    const begun = begunFor(LASTING_MS).length > 0 ? begunFor(JOINING_MS) : [];
-    const gone = changed.filter((key) => !present.has(key) && hasLasted(key, ENDED_MS));
+    const begun = begunFor(LASTING_MS).length > 0 ? begunFor(LASTING_MS - JOINING_MS) : [];
+    const goneFor = (ms: number): string[] => changed.filter((key) => !present.has(key) && hasLasted(key, ms));
+    const gone = goneFor(ENDED_MS).length > 0 ? goneFor(ENDED_MS - JOINING_MS) : [];
     const { lines, covered } = pack(begun.length > 0 ? begun : gone.map((key) => ended(key, this.#posted.get(key)!)));
     if (covered.length === 0) return null;
     const posted = async (): Promise<void> => {

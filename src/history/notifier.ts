@@ -17,6 +17,8 @@ import { noticeText } from "./words.ts";
 const SERVICE_PAUSE_MS = 3_600_000;
 /** ntfy.sh accepts 250 messages a day. Problems and new connections each leave some of them for the other. */
 const HOURLY_MAX = { all: 10, ofOneKind: 8 };
+/** The end of a problem can wait, so it leaves this many messages for new ones. */
+const LEFT_BY_ENDS = 2;
 const HOUR_MS = 3_600_000;
 /** So that one service doesn't push the others out of a message. */
 const SERVICE_LINES_MAX = 5;
@@ -129,7 +131,7 @@ export class Notifier {
     this.#sent = this.#sent.filter(({ atMs }) => isRecent(atMs, HOUR_MS));
     if (this.#failure !== null && isRecent(this.#failure.atMs, this.#failure.waitMs)) return;
     const title = titleOf(nodeName());
-    if (notice !== null && this.#maySend("problems")) {
+    if (notice !== null && this.#maySend("problems", notice.hasEnded ? LEFT_BY_ENDS : 0)) {
       if (await this.#send("problems", errorMessage(nodeName(), notice))) await notice.posted();
       return;
     }
@@ -157,8 +159,10 @@ export class Notifier {
     return [diagnostic("notify-failed")`cannot post notices to ${this.#options.url.host}: ${this.#failure.reason}; ${check}`];
   }
 
-  #maySend(kind: Kind): boolean {
-    return this.#sent.length < HOURLY_MAX.all && this.#sent.filter((one) => one.kind === kind).length < HOURLY_MAX.ofOneKind;
+  /** `spare`: how many of the hour's messages must remain afterwards. */
+  #maySend(kind: Kind, spare = 0): boolean {
+    const ofKind = this.#sent.filter((one) => one.kind === kind);
+    return this.#sent.length + spare < HOURLY_MAX.all && ofKind.length + spare < HOURLY_MAX.ofOneKind;
   }
 
   /** Reports whether the server has accepted it. */

@@ -223,6 +223,19 @@ it("puts problems that begin within half a minute into one message", async () =>
   expect(await after(70_000)).toEqual(["c: fix it"]);
 });
 
+it("joins ends in the same way, and leaves room for a new problem after many of them", async () => {
+  troubles = Array.from({ length: 12 }, (_, n) => trouble("restart-failed", `failure ${n}`, `${n}`));
+  await after(5000);
+  const cure = (ms: number): Promise<string[]> => {
+    troubles = troubles!.slice(1);
+    return after(ms);
+  };
+  expect([await cure(5000), await cure(20_000), await after(40_000)]).toEqual([[], [], ["ended: failure 0\nended: failure 1"]]);
+  while (troubles.length > 0) await cure(2 * MINUTE_MS);
+  troubles = [trouble("settings-refused", "a new one")];
+  expect(await after(5000)).toEqual(["a new one: fix it"]);
+});
+
 it("leaves room for new connections among many problems", async () => {
   for (let n = 0; n < 12; n++) {
     troubles = [...troubles!, trouble("restart-failed", `failure ${n}`, `${n}`)];
