@@ -10,6 +10,7 @@ import { type Domain, leadsToMembers, routeSpec, shownSpec } from "../../net/dom
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { DOMAIN_LABEL, labelledDomains } from "../../projects/labels.ts";
 import { portOf } from "../../records/domains.ts";
+import { composeNamesOf } from "../../records/projects.ts";
 import type { PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isManaged } from "../../records/traits.ts";
 import { asleepSince, programState } from "../plan/programs.ts";
@@ -91,7 +92,7 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
     ...diagnostic("port-not-listening", sandbox.name)`${phrase}`,
     cause,
     // Only containers get advice about a label.
-    text: render(phrase, "docker"),
+    text: render(phrase, composeNamesOf(sandbox) === null ? "docker" : "compose"),
   });
   const sockets = socketsOf(context, sandbox, arrival);
   if (sockets === null) {

@@ -14,9 +14,10 @@ export const spoken = (text: string): HTMLElement => make("span", { class: "hidd
 /** Makes code of what stands in backticks. */
 export const withCode = (text: string): Child[] => text.split("`").map((part, n) => (n % 2 === 0 ? part : make("code", {}, part)));
 
-/** "a `b` c" -> "A b c." */
+/** "a `b` c" -> "A b c." A name such as shop/web keeps its case. */
 export function sentence(text: string, kind = "soft"): HTMLElement {
-  const whole = `${text.slice(0, 1).toUpperCase()}${text.slice(1)}${/[.`]$|^$/.test(text) ? "" : "."}`;
+  const capitalised = text.replace(/^[a-z](?=[a-z']*(?:[ ,:]|$))/, (first) => first.toUpperCase());
+  const whole = `${capitalised}${/[.`]$|^$/.test(text) ? "" : "."}`;
   return make("p", { class: kind }, ...withCode(whole));
 }
 
