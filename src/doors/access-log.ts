@@ -1,7 +1,7 @@
 // The setting `door.accessLog`: a line for each request, in Caddy's own format, which CrowdSec and GoAccess read.
 //
-// The log has no credentials. Caddy hides cookies and Authorization by itself, and the filters here hide the values in queries. Weft's
-// build of Caddy only logs a few harmless headers. Other builds log all that no filter names.
+// The log has no credentials. Caddy hides cookies and Authorization by itself, and the filters here hide the values in queries and
+// the passwords in URLs. Weft's build of Caddy only logs a few harmless headers. Other builds log all that no filter names.
 import { execFile } from "node:child_process";
 import { chownSync, existsSync, statSync } from "node:fs";
 import { basename, dirname, normalize } from "node:path";
@@ -26,8 +26,12 @@ const SECRET_HEADERS = `
   .trim()
   .split(/\s+/);
 
+/** The user and password of a URL. */
+const USER = "^((?:[A-Za-z][A-Za-z0-9+.-]*:)?//)[^/?#]*(@)";
+/** A part of a query or fragment. Only a name with a value is kept: in `?TOKEN==`, the signs are the padding of base64. */
+const PARAMETER = "([?&#])(?:([^=&#?@]*=)[^=&#])?[^&]*";
 // biome-ignore lint/suspicious/noTemplateCurlyInString: it is Go's syntax for a group
-const WITHOUT_VALUES = { filter: "regexp", regexp: "([?&#](?:[^=&]*=)?)[^&]*", value: "${1}REDACTED" };
+const WITHOUT_VALUES = { filter: "regexp", regexp: `${USER}|${PARAMETER}`, value: "${1}${3}${4}REDACTED${2}" };
 
 /** The log for `logging`. It includes the loggers of logs.ts. */
 export const accessLog = (path: string): Route => ({

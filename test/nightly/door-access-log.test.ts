@@ -61,6 +61,16 @@ describe.each([
     expect(door.daemon.log).not.toContain("/first");
   });
 
+  it("logs no padded token, and no password in a URL", async () => {
+    const referer = "Referer: https://anna:se@cret@wiki.example.org/@anna?secret==";
+    expect(await door.status(`${SITE}/padded?secret==&secret=&page=secret==`, ...ANNA, "-H", referer)).toBe(200);
+    await expect.poll(() => readFileSync(path(), "utf8")).toContain("/padded");
+    expect(JSON.parse(readFileSync(path(), "utf8").trim().split("\n").at(-1)!).request).toMatchObject({
+      uri: "/padded?REDACTED&REDACTED&page=REDACTED",
+      headers: { Referer: ["https://REDACTED@wiki.example.org/@anna?REDACTED"] },
+    });
+  });
+
   it("writes what GoAccess reads", async () => {
     const { general, hosts } = JSON.parse(await must(["goaccess", path(), "--log-format=CADDY", "--no-global-config", "-o", "json"]));
     expect([general.failed_requests, hosts.data[0].data]).toEqual([0, VISITOR]);
