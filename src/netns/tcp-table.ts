@@ -18,10 +18,11 @@ export interface TcpConnection {
 
 const OPEN = "01";
 const SYN_SENT = "02";
+const TIME_WAIT = "06";
 const LISTENS = "0A";
 const LINE = /^\s*\d+: ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]{2}) (?:\S+ \S+ ([0-9A-F]+))?/;
 
-/** `onlyOpen`: leaves out those that one side has ended, or whose first SYN is on its way. */
+/** Leaves out connections that are over. `onlyOpen`: also those that one side has ended, or whose first SYN is on its way. */
 export function readTcpTable(text: string, onlyOpen = false): TcpConnection[] {
   const sockets = text.split("\n").flatMap((line) => {
     const [, local, localPort, remote, remotePort, state, retransmits = "0"] = LINE.exec(line) ?? [];
@@ -31,7 +32,7 @@ export function readTcpTable(text: string, onlyOpen = false): TcpConnection[] {
   });
   const listening = new Set(sockets.filter(({ state }) => state === LISTENS).map(({ localPort }) => localPort));
   return sockets
-    .filter(({ state, isUnanswered }) => (onlyOpen ? state === OPEN || isUnanswered : state !== LISTENS))
+    .filter(({ state, isUnanswered }) => (onlyOpen ? state === OPEN || isUnanswered : state !== LISTENS && state !== TIME_WAIT))
     .map(({ local, localPort, remote, remotePort, isUnanswered }) => ({
       ...{ local: addressText(local), localPort, remote: addressText(remote), remotePort },
       isCallers: listening.has(localPort),

@@ -91,6 +91,25 @@ describe.each([4, 6] as const)("IPv%i", (family) => {
     await daemon.must("rm", "-f", "server");
   });
 
+  test("connections that were closed before the first list or policy don't count as refused", async () => {
+    await serve("closed");
+    const place = async (name: string): Promise<string> => `${await addressOf(name, family)}:5432`;
+    // The client closes first, so its sockets stay in TIME_WAIT.
+    expect(await ask("closed", ...Array(20).fill(await place("db")))).toEqual(Array(20).fill("yes"));
+    const refused = async (): Promise<unknown> => JSON.parse(await daemon.must("drops", "closed", "--format", "json")).Wanted;
+    const open = await connect("closed", await addressOf("cache", family));
+    await daemon.must("policy", "allow", "-y", "--network", "lab", "--name", "away", "--from", "closed", "--to", "10.99.0.2:80");
+    // The engine asks about all forbidden connections at once, so this reset shows that it has.
+    await isReset("cache", open);
+    expect(await refused()).toMatchObject([{ Count: 1, Destination: expect.stringContaining(await addressOf("cache", family)) }]);
+    await daemon.must("policy", "rm", "--network", "lab", "away");
+    const again = await connect("closed", await addressOf("cache", family));
+    await daemon.must("sandbox", "update", "--egress", "none", "closed");
+    await isReset("cache", again);
+    expect(JSON.stringify(await refused())).not.toContain(await addressOf("db", family));
+    await daemon.must("rm", "-f", "closed");
+  });
+
   test("a network's first policy does the same", async () => {
     await serve("store");
     const address = await addressOf("store", family);

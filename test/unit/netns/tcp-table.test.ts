@@ -47,3 +47,10 @@ it("counts a connection as open once its SYN was repeated, and marks it", () => 
    1: 0200000A:9C42 076433C6:01BB 02 00000001:00000000 01:00000064 0000000A     0        0 4 2 0 100 0 0 1 7`;
   expect(readTcpTable(table, true)).toMatchObject([{ localPort: 40002, isUnanswered: true }]);
 });
+
+it("leaves out a connection in TIME_WAIT, but not one that only one side has closed", () => {
+  const table = `   0: 0200000A:9C41 076433C6:01BB 06 00000000:00000000 03:00001770 00000000     0        0 0 3 0
+   1: 0200000A:9C42 076433C6:01BB 05 00000000:00000000 00:00000000 00000000     0        0 4 1 0 20 4 30 10 -1
+   2: 0200000A:9C43 076433C6:01BB 08 00000000:00000000 00:00000000 00000000     0        0 5 1 0 20 4 30 10 -1`;
+  expect(readTcpTable(table).map(({ localPort }) => localPort)).toEqual([40002, 40003]);
+});
