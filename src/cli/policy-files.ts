@@ -2,13 +2,13 @@
 
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { parseAllDocuments } from "yaml";
 import type { Policy } from "../api/generated/weft/v1/Policy.ts";
 import { policyMessage } from "../api/policy-messages.ts";
 import { whyUnreadable } from "../base/file-errors.ts";
 import { MIB, readUpTo } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
 import { decodeText } from "../base/text-input.ts";
+import { yamlDocuments } from "../base/yaml.ts";
 import { objectsIn, otherObject, readManifest } from "../policy/manifest.ts";
 import { UsageError } from "./errors.ts";
 import type { CliHost } from "./session.ts";
@@ -76,11 +76,8 @@ const countDocuments = (text: string): number => 1 + (text.match(/\n---(?=\s|$)/
 
 /** Parses YAML or JSON. Throws UsageError. */
 export function documentsIn(name: string, text: string): [document: unknown, where: string][] {
-  const documents = parseAllDocuments(text, { merge: true });
-  const all = Array.isArray(documents) ? documents : [];
+  const all = attempt(name, () => yamlDocuments(text, { merge: true }));
   return all.flatMap((document, index) => {
-    const [error] = document.errors;
-    if (error !== undefined) throw new UsageError(`${name}: ${error.message.split("\n")[0]}`);
     const value: unknown = attempt(name, () => document.toJS());
     if (value === null) return []; // between two lines of ---
     return [[value, all.length === 1 ? name : `${name}: document ${index + 1}`]];

@@ -78,8 +78,8 @@ function serverOf(given: string, from: string): string {
 
 /** `context`: used instead of the file's current context. */
 export async function readKubeconfig(path: string, context: string | null = null): Promise<Access> {
-  const { parse } = await import("yaml");
-  return accessBy(path, parse, context);
+  const { yamlValue } = await import("../base/yaml.ts");
+  return accessBy(path, yamlValue, context);
 }
 
 /**
@@ -87,10 +87,10 @@ export async function readKubeconfig(path: string, context: string | null = null
  * reason.
  */
 export async function awaitKubeconfig(path: string): Promise<Access> {
-  const { parse } = await import("yaml");
+  const { yamlValue } = await import("../base/yaml.ts");
   let found: Access | null = null;
   const current = (): Access => {
-    found ??= accessBy(path, parse, null);
+    found ??= accessBy(path, yamlValue, null);
     return found;
   };
   if (existsSync(path)) current();

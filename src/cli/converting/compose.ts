@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parse } from "yaml";
 import { forbidden, unavailable } from "../../base/errors.ts";
+import { yamlValue } from "../../base/yaml.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import type { Config } from "./config.ts";
 
@@ -104,7 +104,7 @@ export class Compose {
   /** Returns the files as Compose resolves them, and the options with which other commands see the same services. */
   async config(sources: readonly Source[], services: readonly string[]): Promise<{ config: Config; profiles: string[] }> {
     const [text, profiles] = await this.#inProfiles(sources, this.isFirst ? ["config"] : ["config", "--format", "json"], services);
-    return { config: (this.isFirst ? parse(text) : JSON.parse(text)) as Config, profiles };
+    return { config: (this.isFirst ? yamlValue(text) : JSON.parse(text)) as Config, profiles };
   }
 
   /** Returns the hash by which Compose recognises an unchanged container, for each service. */
