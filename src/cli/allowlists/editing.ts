@@ -1,16 +1,33 @@
 // Edits a user's Compose file. Everything else in it stays, with its comments, anchors and variables.
 import { chmodSync, chownSync, existsSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { type Document, isAlias, isCollection, isMap, isScalar, isSeq, parseDocument, Scalar } from "yaml";
+import {
+  type Document,
+  isAlias,
+  isCollection,
+  isMap,
+  isNode,
+  isScalar,
+  isSeq,
+  type Node,
+  parseDocument,
+  Scalar,
+  type SchemaOptions,
+  visit,
+  type YAMLMap,
+} from "yaml";
 import { cannotWrite, orNull } from "../../base/errors.ts";
+import { yamlDocuments } from "../../base/yaml.ts";
 import { UsageError } from "../errors.ts";
 import { fieldsOf } from "./compose-files.ts";
 
 /** `text`: valid YAML with LF line ends. */
 export function editable(name: string, text: string): Document {
   // With this schema, all values stay text, so 022 doesn't become 22.
-  const document: Document = parseDocument(text, { merge: true, schema: "failsafe", customTags: ["null", "bool"] });
-  if (document.errors.length > 0) throw new UsageError(`${name} has several documents: write to another file`);
+  const options: SchemaOptions = { merge: true, schema: "failsafe", customTags: ["null", "bool"] };
+  // Without a document, the parser would drop the comments.
+  const [document = parseDocument(text, options), ...others] = yamlDocuments(text, options);
+  if (others.length > 0) throw new UsageError(`${name} has several documents: write to another file`);
   if (!isMap(document.contents)) document.contents = document.createNode({});
   return document;
 }
@@ -23,32 +40,85 @@ export function printed(document: Document, old: string, hasCrLf: boolean): stri
 
 export const valueAt = (root: unknown, path: readonly string[]): unknown => path.reduce((value, key) => fieldsOf(value)[key], root);
 
+/** Without quotes, some version of YAML may read such text as a number, a date, a boolean or null. */
+const NEEDS_QUOTES = /^(y|n|yes|no|on|off|true|false|null|~|=)?$|^[-+.\d]/i;
+
+/** Returns a node whose new text stays text. What the user has written keeps its spelling. */
+function nodeOf(document: Document, value: unknown): Node {
+  const node = isNode(value) ? value : document.createNode(value, { keepUndefined: true });
+  visit(node, {
+    Scalar(_, one) {
+      if (!one.range && typeof one.value === "string" && NEEDS_QUOTES.test(one.value)) one.type = Scalar.QUOTE_DOUBLE;
+    },
+  });
+  return node;
+}
+
+const resolved = (document: Document, node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
+
+/** Returns the node that a map has for this key, itself or from the maps that it merges with `<<`. */
+function inherited(document: Document, map: unknown, key: string): unknown {
+  if (!isMap(map)) return undefined;
+  if (map.has(key)) return resolved(document, map.get(key, true));
+  return map.items
+    .filter((pair) => isScalar(pair.key) && (pair.key.source ?? pair.key.value) === "<<")
+    .map((pair) => resolved(document, pair.value))
+    .flatMap((merged) => (isSeq(merged) ? merged.items : [merged]))
+    .map((one) => inherited(document, resolved(document, one), key))
+    .find((one) => one !== undefined);
+}
+
+/** Returns a map with the same content as the parent's key has now, which nothing else shares. */
+function ownMap(document: Document, parent: YAMLMap, key: string): YAMLMap {
+  const node = parent.get(key, true);
+  if (isMap(node)) return node;
+  const shared = inherited(document, parent, key);
+  if (!isMap(shared)) return nodeOf(document, fieldsOf(isSeq(shared) ? shared.toJS(document) : null)) as YAMLMap;
+  if (isAlias(node)) return nodeOf(document, { "<<": node }) as YAMLMap;
+  const copy = shared.clone() as YAMLMap;
+  visit(copy, {
+    Value(_, one) {
+      delete one.anchor;
+    },
+  });
+  return copy;
+}
+
+function refuseShared(node: unknown, path: readonly string[]): void {
+  if ((isCollection(node) || isScalar(node)) && node.anchor)
+    throw new UsageError(
+      `${path.join(".")} has the anchor &${node.anchor}, which others share: move it to a top-level key such as x-labels`,
+    );
+}
+
 /** Sets a value without changing what other services share with this one by anchors. */
 export function setAt(document: Document, path: readonly string[], value: unknown): void {
-  const [before, key] = [document.toJS(), path.at(-1)!];
-  for (let depth = 1; depth < path.length; depth++) {
-    const start = path.slice(0, depth);
-    const [node, fields] = [document.getIn(start, true), fieldsOf(valueAt(before, start))];
-    if (isCollection(node) && node.anchor)
-      throw new UsageError(
-        `${start.join(".")} has the anchor &${node.anchor}, which others share: move it to a top-level key such as x-labels`,
-      );
-    if (isSeq(node) && start.at(-1) === "labels") {
+  const key = path.at(-1)!;
+  let map = document.contents as YAMLMap;
+  for (const [depth, name] of path.slice(0, -1).entries()) {
+    const node: unknown = map.get(name, true);
+    if (isCollection(node)) refuseShared(node, path.slice(0, depth + 1));
+    if (isSeq(node) && name === "labels") {
       const item = node.items.find((one) => isScalar(one) && String(one.value).startsWith(`${key}=`));
       if (isScalar(item)) item.value = `${key}=${value}`;
       else node.add(document.createNode(`${key}=${value}`));
       return;
     }
-    const own = isAlias(node) && isMap(node.resolve(document)) ? { "<<": node } : fields;
-    if (!isMap(node)) document.setIn(start, document.createNode(own, { keepUndefined: true }));
+    const inner = ownMap(document, map, name);
+    map.set(nodeOf(document, name), inner);
+    map = inner;
   }
-  const old = document.getIn(path, true);
-  if (isScalar(old) && old.anchor)
-    throw new UsageError(
-      `${path.join(".")} has the anchor &${old.anchor}, which others share: move it to a top-level key such as x-labels`,
-    );
-  const isNewList = key === "weft.egress" && !isScalar(old);
-  document.setIn(path, isNewList ? Object.assign(new Scalar(value), { type: Scalar.QUOTE_DOUBLE }) : value);
+  const old: unknown = map.get(key, true);
+  const next = nodeOf(document, value);
+  if (isScalar(old)) refuseShared(old, path);
+  if (isScalar(old) && isScalar(next)) {
+    // It keeps its comments.
+    old.value = next.value;
+    if (next.type !== undefined && old.type === Scalar.PLAIN) old.type = next.type;
+    return;
+  }
+  if (key === "weft.egress" && isScalar(next)) next.type = Scalar.QUOTE_DOUBLE;
+  map.set(nodeOf(document, key), next);
 }
 
 /** A full disk or a crash leaves the old file. */
