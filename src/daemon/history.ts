@@ -87,6 +87,9 @@ export async function openHistory(
   const history = new History(Date.now, await readHistory(path, (message) => log.warn(message)));
   history.noticed = (row) => controller.events.report("connection", "new", row.service, eventAttributes(row));
   controller.allowlists.onRefusedAttempt((attempt) => recordRefusal(history, attempt, observed));
+  controller.allowlists.onResolvedName(({ sandbox, name }) =>
+    history.forgetLookup(serviceOf(composeNamesOf(sandbox), sandbox.name, observed), name),
+  );
   const saver = new Saver(history, (contents) => writeHistory(path, contents), systemClock.monotonicMs);
   const saves = job("history", () => saver.saveIfDue(), { everyMs: CHECK_MS });
   teardown.push("history", async () => {

@@ -248,6 +248,10 @@ export class EmbeddedDns implements NameService {
     return this.#resolvers.searchOf(id);
   }
 
+  isNeighbour(id: Id, name: string): boolean {
+    return this.#resolvers.isNeighbour(id, name);
+  }
+
   namesOf(address: string): readonly string[] {
     return this.#resolvers.lookedUp.of(address);
   }

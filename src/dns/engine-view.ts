@@ -39,6 +39,14 @@ export function withEngineNames(view: EngineView | undefined, networks: readonly
   return [{ network: "", hosts: { get }, addresses: new Map() }, ...zones, ...networks.map(withoutOthers)];
 }
 
+/** Reports whether a container on these networks has the name, running or not. Until Docker has told, any name without dots may be one. */
+export const isOnNetworks = ({ networks }: EngineView, name: string): boolean =>
+  networks.some(({ name: network, allNames }) => {
+    const ending = `.${network.toLowerCase()}`;
+    const own = name.endsWith(ending) ? name.slice(0, -ending.length) : name;
+    return allNames === undefined ? !own.includes(".") : allNames.some((one) => one.toLowerCase() === own);
+  });
+
 export const withoutContainer = (view: EngineView, { container, names }: Withheld): EngineView => ({
   ...view,
   networks: view.networks.map((one) => ({

@@ -109,6 +109,8 @@ export interface NameService {
   warning?(sandboxId: Id): Diagnostic | null;
   /** The sandbox's search domains, in lower case. */
   searchOf?(sandboxId: Id): readonly string[];
+  /** Reports whether the name belongs to its Compose project or to a container on its networks, even one that isn't running. */
+  isNeighbour?(sandboxId: Id, name: string): boolean;
   /** Reports whether its programs could forge the answers of its DNS servers, which then open nothing. */
   isForgeable?(sandboxId: Id): boolean;
   /** The host's search domains. */

@@ -13,7 +13,7 @@ import { composeNamesOf } from "../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { addressText } from "./allowlists.ts";
 import { AnswerCache } from "./cache.ts";
-import { withEngineDns, withEngineNames, withoutContainer } from "./engine-view.ts";
+import { isOnNetworks, withEngineDns, withEngineNames, withoutContainer } from "./engine-view.ts";
 import type { Outlook } from "./helper/snapshot.ts";
 import { LookedUpNames } from "./looked-up.ts";
 import { TYPE } from "./message.ts";
@@ -248,6 +248,11 @@ export class Resolvers {
   isRestricted(id: Id): boolean {
     const limits = this.#options.limits(id);
     return limits !== null && limits.isEnforced !== false;
+  }
+
+  isNeighbour(id: Id, name: string): boolean {
+    const engine = this.#options.engineView(id);
+    return (engine !== undefined && isOnNetworks(engine, name)) || this.view(id).project?.isDeclared(name) === true;
   }
 
   searchOf(id: Id): string[] {

@@ -154,6 +154,16 @@ export class History implements Recorder {
     else entry.otherLookupMs = this.nowMs();
   }
 
+  /** Forgets the refused lookups of a name that has turned out to be a neighbour's. */
+  forgetLookup(service: string, name: string): void {
+    const entry = this.#services.get(serviceName(service));
+    const peer = refusedName(name);
+    const row = peer && entry?.rows.out.get(rowKey({ service, direction: "out", peer, protocol: "", port: 0 }));
+    if (!entry || !row) return;
+    this.#remove(entry, row);
+    this.news++;
+  }
+
   /** The observed calls of a service to a name. `port` 0: any. */
   callTo(service: string, name: string, port: number): Row | undefined {
     const rows = [...(this.#services.get(service)?.rows.out.values() ?? [])];

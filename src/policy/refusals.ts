@@ -53,6 +53,12 @@ export class Refusals<What extends { readonly by: string }> {
     if (all.size > KEPT) all.delete(all.keys().next().value!);
   }
 
+  /** Forgets the refusals that match. They stay in `counts`. */
+  forget(sandbox: Id, isOver: (what: What) => boolean): void {
+    const all = this.#sandboxes.get(sandbox);
+    for (const [key, what] of all ?? []) if (isOver(what)) all!.delete(key);
+  }
+
   /** When this was last refused. NaN: never. */
   lastMs(sandbox: Id, what: What): number {
     return Date.parse(this.#sandboxes.get(sandbox)?.get(Object.values(what).join(" "))?.lastAt ?? "");

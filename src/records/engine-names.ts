@@ -17,6 +17,8 @@ export interface EngineNetwork {
   readonly neighbours: readonly Neighbour[];
   /** The names and aliases of its stopped containers on this host. Absent: there are none. */
   readonly stopped?: readonly string[];
+  /** The same for all its containers on this host, also those that have yet to start. Undefined: Docker hasn't told them yet. */
+  readonly allNames?: readonly string[] | undefined;
   /** Those of the container that asks. */
   readonly links: EndpointRecord["links"];
 }

@@ -9,7 +9,7 @@ import { isInside } from "../plan/dns-rebinding.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { openAddresses } from "./open-names.ts";
-import { reportAttempt, reportLookup } from "./refused-attempts.ts";
+import { reportAttempt, reportLookup, reportResolved } from "./refused-attempts.ts";
 
 /** A program tries its search domains within this time. */
 const SEARCH_MS = 2000;
@@ -30,6 +30,7 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
       const isListed = mayResolve(context, sandbox, name, isForKeys);
       // A grant's db.shop means the network's db, even while that doesn't run and other servers know the name.
       if (isListed && !isGrantSession(sandbox)) return true;
+      if (!isListed && isAbsentNeighbour(context, sandbox, name)) return false;
       const by = hiddenBy(context, sandbox, name);
       if (!isListed && isStepOfSearch(context, sandbox, name)) {
         if (mayBeMeant(context, sandbox, name)) refusals.add(id, { destination: name, by });
@@ -43,6 +44,7 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
       if (sandbox.audit && !mayResolve(context, asEnforced(sandbox), name, isForKeys)) note(name, auditedBy("egress", false), true);
     },
     open: async (asked, addresses, isLocal, targets = []) => {
+      if (isLocal) noteResolved(context, sandbox, asked);
       const from = isLocal ? undefined : ledNames.from(id, asked);
       const name = from === undefined || opensName(context, sandbox, asked, false) ? asked : from;
       ledNames.note(id, name, targets);
@@ -62,15 +64,43 @@ function mayResolve(context: ApplyContext, sandbox: SandboxRecord, name: string,
   return isForKeys && (mayAskKeys(context, sandbox, name) || ledNames.hasIn(sandbox.id, name));
 }
 
+const searchEndings = ({ names }: ApplyContext, { id }: SandboxRecord): string[] => [
+  "",
+  ...(names.searchOf?.(id).map((domain) => `.${domain}`) ?? []),
+];
+
+/**
+ * Reports whether the name means a neighbour that isn't running, with or without a search domain. The lookup would fail without a list
+ * too. If the list lacks that neighbour, the connection is refused later.
+ */
+function isAbsentNeighbour(context: ApplyContext, sandbox: SandboxRecord, name: string): boolean {
+  const { neighbourNames } = allowlistsOf(context);
+  // A name with dots may now be meant for the outside.
+  const wasNeighbour = (typed: string): boolean => !typed.includes(".") && neighbourNames.has(sandbox.id, typed);
+  return searchEndings(context, sandbox).some((ending) => {
+    const typed = name.slice(0, name.length - ending.length);
+    return name.endsWith(ending) && (wasNeighbour(typed) || context.names.isNeighbour?.(sandbox.id, typed) === true);
+  });
+}
+
+/** Nothing knew the name before its container was created, so lookups until then have counted as refused. */
+function noteResolved(context: ApplyContext, sandbox: SandboxRecord, name: string): void {
+  const { neighbourNames, refusals } = allowlistsOf(context);
+  if (!neighbourNames.note(sandbox.id, name)) return;
+  const names = searchEndings(context, sandbox).map((ending) => name + ending);
+  refusals.forget(sandbox.id, ({ destination }) => names.includes(destination));
+  for (const one of names) reportResolved(context, { sandbox, name: one });
+}
+
 /** Reports whether the program also asks for this name with or without a search domain, and that is allowed or has just been reported. */
 function isStepOfSearch(context: ApplyContext, sandbox: SandboxRecord, name: string): boolean {
-  const endings = context.names.searchOf?.(sandbox.id).map((domain) => `.${domain}`) ?? [];
+  const endings = searchEndings(context, sandbox);
   const sinceMs = Date.parse(context.clock.nowIso()) - SEARCH_MS;
   const isReported = (destination: string): boolean =>
     allowlistsOf(context).refusals.lastMs(sandbox.id, { destination, by: hiddenBy(context, sandbox, destination) }) > sinceMs;
-  return ["", ...endings].some((ending) => {
+  return endings.some((ending) => {
     const typed = name.slice(0, name.length - ending.length);
-    const others = name.endsWith(ending) ? ["", ...endings].flatMap((one) => (one === ending ? [] : typed + one)) : [];
+    const others = name.endsWith(ending) ? endings.flatMap((one) => (one === ending ? [] : typed + one)) : [];
     // `*.lan` would otherwise hide every refusal, because it allows evil.example.lan.
     const isMeant = (one: string): boolean => one === typed || !typed.includes(".") || !mayLookUp(context, sandbox, `other-${one}`);
     return others.some((one) => isReported(one) || (isMeant(one) && mayResolve(context, sandbox, one, false)));

@@ -49,6 +49,7 @@ export function withMachines(names: NameService, context: () => ServiceContext):
     whereTo: async (id, question) => (await names.whereTo?.(id, question)) ?? null,
     namesOf: (address) => names.namesOf?.(address) ?? [],
     searchOf: (id) => names.searchOf?.(id) ?? [],
+    isNeighbour: (id, name) => names.isNeighbour?.(id, name) ?? false,
     isForgeable: (id) => names.isForgeable?.(id) ?? false,
     hasFiles: (id) => names.hasFiles(id),
     warning: (id) => names.warning?.(id) ?? context().machines?.warning(id, context().state.sandboxes.get(id)?.name ?? id) ?? null,

@@ -62,3 +62,20 @@ export function onRefusedLookup(context: HasFeatures, listener: LookupListener):
 export function reportLookup(context: HasFeatures, lookup: RefusedLookup): void {
   for (const listener of lookupListenersOf(context)) listener(lookup);
 }
+
+/** A name that has led the sandbox to a neighbour for the first time. */
+export interface ResolvedName {
+  readonly sandbox: SandboxRecord;
+  readonly name: string;
+}
+
+const resolvedListenersOf = featureState((): ((resolved: ResolvedName) => void)[] => []);
+
+export function onResolvedName(context: HasFeatures, listener: (resolved: ResolvedName) => void): void {
+  resolvedListenersOf(context).push(listener);
+}
+
+/** Tells the history that earlier lookups of the name were for a neighbour. */
+export function reportResolved(context: HasFeatures, resolved: ResolvedName): void {
+  for (const listener of resolvedListenersOf(context)) listener(resolved);
+}

@@ -6,7 +6,7 @@ import { isSharedWithDocker } from "../../records/roles.ts";
 import { noteRefused } from "../apply/allowlists.ts";
 import { lookupLimits } from "../apply/lookups.ts";
 import { checkNames, closeNames, nameChecksOf } from "../apply/open-names.ts";
-import { onRefusedAttempt, onRefusedLookup } from "../apply/refused-attempts.ts";
+import { onRefusedAttempt, onRefusedLookup, onResolvedName } from "../apply/refused-attempts.ts";
 import { connect, disconnect } from "../changes/endpoints/connections.ts";
 import { exposeNetwork, hideNetwork } from "../changes/endpoints/expose.ts";
 import { withSubnetsLeft } from "../changes/endpoints/left-subnets.ts";
@@ -169,6 +169,7 @@ export const ALLOWLISTS = {
   noteRefused,
   onRefusedAttempt,
   onRefusedLookup,
+  onResolvedName,
   closeNames,
   checkNames,
   /** The host has moved to another network. */

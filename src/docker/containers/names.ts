@@ -40,7 +40,9 @@ interface Known {
   asking: Promise<void> | null;
   /** By the ids of the neighbours' endpoints, whose aliases never change. */
   names: ReadonlyMap<string, OtherNames>;
+  /** By Docker's ids of the networks. */
   stopped?: ReadonlyMap<string, string[]>;
+  all?: ReadonlyMap<string, string[]>;
 }
 
 /** Waits for the work as long as a DNS query may. */
@@ -142,6 +144,7 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
         networks: named.map(({ place, network }) => ({
           ...engineNetwork(network, place, known.names),
           stopped: known.stopped?.get(place.NetworkID) ?? [],
+          allNames: known.all && (known.all.get(place.NetworkID) ?? []),
         })),
         dns: { servers: Dns ?? [], search: DnsSearch ?? [], options: DnsOptions ?? [] },
         isPartial: foreign.some(([, { EndpointID }]) => !known.names.has(EndpointID)),
@@ -159,22 +162,28 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
     );
     known.names = new Map(found.flat());
     publish();
-    known.stopped = await this.#stoppedNames();
+    const { containers } = await docker.current();
+    const isOn = (one: Listed, isWanted: (network: string) => boolean): boolean => docker.networksOf(one).some(isWanted);
+    const stopped = containers.filter(({ State }) => State === "exited" || State === "restarting");
+    known.stopped = await this.#namesOf(stopped.filter((one) => isOn(one, (id) => records.network(id) !== undefined)));
+    publish();
+    known.all = await this.#namesOf(containers.filter((one) => isOn(one, (id) => named.some(({ place }) => place.NetworkID === id))));
     publish();
     return networks.length === places.length && known.names.size === members.length;
   }
 
-  /** The names of containers that aren't running, by Docker's id of each of their networks. */
-  async #stoppedNames(): Promise<Map<string, string[]>> {
-    const { docker, records } = this.#options;
-    const stopped = (await docker.current()).containers.filter(({ State }) => State === "exited" || State === "restarting");
+  /** The names and aliases of the containers, by Docker's id of each of their networks. */
+  async #namesOf(containers: readonly Listed[]): Promise<Map<string, string[]>> {
+    const { docker } = this.#options;
     const names = new Map<string, string[]>();
     const add = async (one: Listed): Promise<void> => {
       // The list leaves out the aliases.
-      for (const { NetworkID = "", Aliases } of endpointsOf(await docker.details(one.Id).catch(() => one)))
-        names.set(NetworkID, [...(names.get(NetworkID) ?? []), nameOf(one), ...(Aliases ?? [])]);
+      const described = await docker.details(one.Id).catch(() => one);
+      const ids = docker.networksOf(described ?? {});
+      for (const [at, { Aliases }] of endpointsOf(described).entries())
+        names.set(ids[at]!, [...(names.get(ids[at]!) ?? []), nameOf(one), ...(Aliases ?? [])]);
     };
-    await Promise.all(stopped.filter((one) => docker.networksOf(one).some((id) => records.network(id))).map(add));
+    await Promise.all(containers.map(add));
     return names;
   }
 

@@ -70,6 +70,7 @@ export async function removeSandbox(context: Context, reference: string, force: 
     for (const subject of [labelWarning(id), sleepWarning(id)]) context.warnings.delete(subject);
     context.openNames.forget(id);
     allowlistsOf(context).ledNames.forget(id);
+    allowlistsOf(context).neighbourNames.forget(id);
     context.programs?.forget(id);
     if (sandbox.machine !== undefined) context.machines?.removeFolder(sandbox.machine.folder);
     forgetMember(context, id);
