@@ -125,7 +125,7 @@ describe("real clients", () => {
 
   it("are told why a name doesn't help a program with its own resolver", async () => {
     await must("sed -i 's/internet:8080/api.example.org:8080, lists.example.org:8080/' compose.override.yaml && docker compose up -d");
-    expect((await projects.try("weft policy check shop")).stdout.match(/\w+(?=, which uses its own DNS server)/g)).toEqual([
+    expect((await projects.try("weft policy check shop")).stderr.match(/\w+(?=, which uses its own DNS server)/g)).toEqual([
       "direct",
       "dnsmasq",
     ]);

@@ -98,7 +98,8 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
     const LOST = { code: 1, stdout: expect.stringMatching(/^CLIENT.*\nshop\/app +pay.test +80\/tcp .*weft.egress of shop\/app\n$/) };
     expect(await projects.try("weft policy check shop -f compose.override.yaml", "shop")).toMatchObject(LOST);
     await must("weft policy check shop && docker-compose up -d");
-    expect(await projects.try("weft policy check shop")).toMatchObject(LOST);
+    const REFUSED = { code: 0, stderr: expect.stringContaining("is already refused by weft.egress of shop/app: pay.test (80/tcp)") };
+    expect(await projects.try("weft policy check shop -f compose.override.yaml", "shop")).toMatchObject(REFUSED);
     expect(await projects.reached("shop/app", ["pay.test", "store"])).toEqual(["store"]);
   });
 

@@ -1,11 +1,12 @@
 // `weft policy suggest --write`: adds a suggestion to a Compose file. Everything else in it stays, with its comments and variables.
 import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { parse } from "yaml";
 import { SERVES_HOST } from "../../base/platform.ts";
+import { yamlValue } from "../../base/yaml.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
+import { GATEWAY } from "./bypasses.ts";
 import { type Files, fieldsOf, variablesIn } from "./compose-files.ts";
 import { editable, printed, setAt, valueAt } from "./editing.ts";
 import type { Suggestion } from "./override.ts";
@@ -55,7 +56,7 @@ async function servicesByCompose(files: Files, env: Environment): Promise<string
 export async function amended(
   target: string,
   files: Files,
-  { suggested }: Suggestion,
+  { suggested, gateways }: Suggestion,
   override: string,
   env: Environment,
 ): Promise<string | null> {
@@ -84,9 +85,17 @@ export async function amended(
       return [[path, all.join(text?.includes("\n") ? "\n" : ", ")]];
     });
   });
-  for (const [name, fields] of Object.entries(fieldsOf(parse(override).networks)))
-    for (const [key, value] of present("networks", name, "driver") === "weft" ? [] : Object.entries(fieldsOf(fields)))
-      changes.push([["networks", name, key], value]);
+  for (const [name, fields] of Object.entries(fieldsOf(valueAt(yamlValue(override), ["networks"])))) {
+    const gateway = ["networks", name, "driver_opts", GATEWAY];
+    const lacksGateway = gateways.some(({ key }) => key === name) && present(...gateway) === undefined;
+    // For Compose 1, a definition in this file replaces that in the others, so it has to be complete.
+    const isComplete = present("networks", name, "driver") === "weft" && (!lacksGateway || document.hasIn(["networks", name]));
+    for (const [key, value] of isComplete ? [] : Object.entries(fieldsOf(fields))) {
+      if (key !== "driver_opts") changes.push([["networks", name, key], value]);
+      else for (const [option, text] of Object.entries(fieldsOf(value))) changes.push([["networks", name, key, option], text]);
+    }
+    if (lacksGateway) changes.push([gateway, "true"]);
+  }
   for (const [path, value] of changes) setAt(document, path, value);
   return changes.length === 0 ? null : printed(document, old, own?.[1].includes("\r".charCodeAt(0)) === true);
 }

@@ -1,11 +1,14 @@
 // The command line that applies suggested allowlists. It follows how the project runs: with which Compose, profiles, name and hosts.
 import { recreateLine } from "../../diagnostics/recreate.ts";
+import { GATEWAY } from "./bypasses.ts";
 import { type Network, type Service, shortName } from "./project.ts";
 
 /** What a suggestion (override.ts) changes. */
 export interface Changed {
   readonly suggested: readonly { readonly service: Service }[];
   readonly networks: readonly Network[];
+  /** Those among them that need `weft.gateway`, whether they have it or not. */
+  readonly gateways: readonly Network[];
   /** If other hosts have services that this one lacks: the services here. A plain `up` would start a second database. Otherwise null. */
   readonly ownPart: readonly Service[] | null;
 }
@@ -21,11 +24,21 @@ export interface Usage {
 export const isOfFirstCompose = ({ suggested }: Changed): boolean =>
   suggested.some(({ service }) => service.composeVersion.startsWith("1."));
 
-/** Docker's names of the networks that get another driver. */
-export const movedNetworks = ({ networks }: Changed): string[] => networks.flatMap(({ name, driver }) => (driver === "weft" ? [] : name));
+/** The networks that get another driver or option, so that they have to be recreated. */
+const recreated = ({ networks, gateways }: Changed): Network[] =>
+  networks.filter((one) => one.driver !== "weft" || (gateways.includes(one) && one.options[GATEWAY] !== "true"));
 
-/** Reports whether `weft project convert` is the way to apply it. With Compose 1, that can't tell new lists from other changes. */
-export const canConvert = (suggestion: Changed): boolean => movedNetworks(suggestion).length > 0 && !isOfFirstCompose(suggestion);
+/** Docker's names of these networks. */
+export const movedNetworks = (suggestion: Changed): string[] => recreated(suggestion).map(({ name }) => name);
+
+/**
+ * Reports whether `weft project convert` is the way to apply it. That only recreates networks for another driver. With Compose 1, it can't
+ * tell new lists from other changes.
+ */
+export function canConvert(suggestion: Changed): boolean {
+  const networks = recreated(suggestion);
+  return networks.length > 0 && networks.every(({ driver }) => driver !== "weft") && !isOfFirstCompose(suggestion);
+}
 
 const namesOf = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
 

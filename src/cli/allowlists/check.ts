@@ -7,6 +7,7 @@ import { coversPort, isListed } from "../../policy/listed.ts";
 import { isNeverOpened } from "../../policy/rules.ts";
 import { type Allowed, isComposeName, readEgress } from "../../policy/words.ts";
 import { DOOR } from "../../records/doors.ts";
+import { bypassesOf, DIRECTIONS, type Direction, foreignExit, hasList, type Lists, type Placed } from "./bypasses.ts";
 import {
   addressesOf,
   askedNames,
@@ -20,23 +21,25 @@ import {
   shortName,
 } from "./project.ts";
 
-export const DIRECTIONS = ["egress", "ingress"] as const;
-export type Direction = (typeof DIRECTIONS)[number];
-export type Lists = { [direction in Direction]?: readonly Allowed[] };
-
 /** How a file has a service's `weft.egress`. `places`: the keys of the networks whose `driver_opts` have it, and "" for the label. */
 export interface Written {
   words?: readonly string[];
   places?: readonly string[];
 }
 
+/** The settings of a service that decide whether its lists are enforced. */
+export type Settings = Partial<Pick<Service, "audited" | "hasPorts" | "hostAccess" | "netAdmin" | "networkMode" | "sharesWith">>;
+
 /** What Compose files change, by their keys of services and networks. */
 export interface Changes {
+  /** Only those with lists. */
   readonly services: Map<string, Lists & Written>;
-  readonly networks: Map<string, Lists & { isWeft?: boolean }>;
+  /** `sharesWith` has the key of a service. */
+  readonly settings: Map<string, Settings>;
+  readonly networks: Map<string, Lists & Partial<Pick<Network, "driver" | "options">>>;
 }
 
-export const noChanges = (): Changes => ({ services: new Map(), networks: new Map() });
+export const noChanges = (): Changes => ({ services: new Map(), settings: new Map(), networks: new Map() });
 
 function listsFrom(text: (key: string) => string | undefined): Lists {
   const lists: Lists = {};
@@ -51,6 +54,7 @@ function listsFrom(text: (key: string) => string | undefined): Lists {
 export class Judge {
   readonly #project: Project;
   readonly #lists: ReadonlyMap<Service, Lists>;
+  readonly #changes: Changes;
   readonly #networks: ReadonlyMap<string, Network & Lists>;
   /** Sentences on the connections that `refusal` has let pass because it can't judge them. */
   readonly undecided = new Set<string>();
@@ -59,6 +63,7 @@ export class Judge {
   constructor(project: Project, changes: Changes) {
     const { services, layout } = project;
     this.#project = project;
+    this.#changes = changes;
     const own = ({ name, lists }: Service): Lists => {
       const changed = changes.services.get(shortName(name)) ?? {};
       return {
@@ -68,9 +73,9 @@ export class Judge {
     };
     this.#lists = new Map(services.map((one) => [one, own(one)]));
     const changed = (network: Network): Network & Lists => {
-      const { isWeft, ...lists } = changes.networks.get(network.key || network.name) ?? {};
+      const { options, ...given } = changes.networks.get(network.key || network.name) ?? {};
       const now = network.driver === "weft" ? listsFrom((key) => network.options[key]) : {};
-      return { ...network, ...now, ...lists, ...(isWeft && { driver: "weft" }) };
+      return { ...network, ...now, ...given, options: { ...network.options, ...options } };
     };
     this.#networks = new Map(layout.networks.map((one) => [one.name, changed(one)]));
   }
@@ -81,28 +86,53 @@ export class Judge {
 
   /** The project's services that have a list, or whose networks have one. */
   get restricted(): Service[] {
-    const hasList = (one: Lists): boolean => DIRECTIONS.some((direction) => direction in one);
     return [...this.#lists].flatMap(([service, lists]) => ([lists, ...this.#weftNetworks(service)].some(hasList) ? service : []));
   }
 
-  /** Says which lists and entries would have no effect. */
+  /** The service and its networks as they are after the changes. */
+  placed(service: Service): Placed {
+    const changed = (one: Service): Service => {
+      const settings = this.#changes.settings.get(shortName(one.name));
+      const sharesWith = settings?.sharesWith ? `${this.#project.name}/${settings.sharesWith}` : one.sharesWith;
+      return this.#lists.has(one) ? { ...one, ...settings, sharesWith } : one;
+    };
+    const stack = this.#project.layout.services.map(changed).filter(({ name, sharesWith }) => [name, sharesWith].includes(service.name));
+    return {
+      service: changed(service),
+      lists: this.#lists.get(service) ?? {},
+      networks: service.networks.flatMap((name) => this.#networks.get(name) ?? []),
+      hasNetAdmin: stack.some(({ netAdmin }) => netAdmin),
+    };
+  }
+
+  /** Says which lists of networks would have no effect. */
+  networkWarnings(): string[] {
+    const all = [...this.#networks.values()];
+    return [...this.#changes.networks].flatMap(([key, lists]) => {
+      if (!hasList(lists)) return [];
+      const network = all.find((one) => (one.key || one.name) === key);
+      if (network === undefined) return `the list of network ${key} isn't checked, because no container of the project is on it`;
+      if (network.driver === "weft") return [];
+      return `the list of network ${network.name} restricts nothing, because its driver is ${network.driver}: run \`weft project convert\``;
+    });
+  }
+
+  /** Says which lists and entries of services would have no effect. */
   warnings(): string[] {
     const { services, elsewhere } = this.#project.layout;
     const known = [...services.flatMap((one) => [...namesOf(one), ...Object.keys(one.extraHosts)]), ...Object.keys(elsewhere)];
     const names = new Set([DOOR, ...known, ...this.#project.flows.map(({ server }) => server.name)].map((name) => name.toLowerCase()));
     const isUnknown = (name: string): boolean => (!name.includes(".") || isComposeName(name)) && !names.has(name);
     return this.restricted.flatMap((service) => {
-      const { name, sharesWith } = service;
-      if (sharesWith !== "") return `a list can't restrict ${name}, because it uses the network of ${sharesWith}: put it on that service`;
-      if (this.#weftNetworks(service).length === 0)
-        return `a list can't restrict ${name}, because it isn't on a Weft network: run \`weft project convert\`, or give it a network with \`driver: weft\``;
-      return DIRECTIONS.flatMap((direction) =>
-        (this.#lists.get(service)![direction] ?? []).flatMap((one) =>
+      const entries: Lists = this.#weftNetworks(service).length === 0 ? {} : this.#lists.get(service)!;
+      const idle = DIRECTIONS.flatMap((direction) =>
+        (entries[direction] ?? []).flatMap((one) =>
           one.kind === "name" && !one.below && isUnknown(one.name)
-            ? `weft.${direction} of ${name} has ${one.name}, but no container on the project's networks has this name`
+            ? `weft.${direction} of ${service.name} has ${one.name}, but no container on the project's networks has this name`
             : [],
         ),
       );
+      return [...bypassesOf(this.placed(service)), ...idle];
     });
   }
 
@@ -128,7 +158,12 @@ export class Judge {
     return directions.flatMap((direction) => this.#refusalAt(direction, flow) ?? [])[0] ?? null;
   }
 
-  #refusalAt(direction: Direction, flow: Flow): string | null {
+  /** Like `refusal`, but leaves out the lists that are audited, and those that the connection bypasses. */
+  enforcedRefusal(flow: Flow): string | null {
+    return DIRECTIONS.flatMap((direction) => this.#refusalAt(direction, flow, true) ?? [])[0] ?? null;
+  }
+
+  #refusalAt(direction: Direction, flow: Flow, onlyEnforced = false): string | null {
     const [end, peer] = direction === "egress" ? [flow.client, flow.server] : [flow.server, flow.client];
     const service = this.#project.serviceAt(end);
     const lists = service && this.#lists.get(service);
@@ -138,6 +173,7 @@ export class Judge {
     const carrying = own.filter(({ name, internal }) => (shared.length > 0 ? shared.includes(name) : peer.kind === "service" || !internal));
     // Without any Weft network, there is a warning, and the user wants to know what the list would do.
     if (shared.length > 0 && carrying.length === 0 && own.length > 0) return null;
+    if (onlyEnforced && (carrying.length === 0 || (shared.length === 0 && foreignExit(this.placed(service)) !== undefined))) return null;
     const refuses = ({ [direction]: allowed }: Lists): boolean => {
       if (allowed !== undefined && isMulticast(flow)) {
         this.undecided.add(`can't tell whether ${service.name} needs its multicast to ${peer.name}, which any weft.egress drops`);
@@ -150,7 +186,7 @@ export class Judge {
       return false;
     };
     const why = this.#project.hasOwnResolver(flow) ? ", which uses its own DNS server" : "";
-    if (refuses(lists)) return `weft.${direction} of ${service.name}${why}`;
+    if (!(onlyEnforced && service.audited) && refuses(lists)) return `weft.${direction} of ${service.name}${why}`;
     const network = carrying.find(refuses);
     return network === undefined ? null : `weft.${direction} of network ${network.name}`;
   }

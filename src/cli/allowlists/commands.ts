@@ -2,15 +2,18 @@
 import type { Command } from "commander";
 import { tryDurationMs } from "../../base/durations.ts";
 import { notFound } from "../../base/errors.ts";
+import { groupBy } from "../../base/group-by.ts";
 import { addCommand, collect } from "../command.ts";
 import { UsageError } from "../errors.ts";
 import type { CliRun, CliSession } from "../session.ts";
 import { roughly } from "../text.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
-import { endText, isLookup, OTHER_LOOKUPS, Project, shortName } from "./project.ts";
+import { endText, type Flow, isLookup, OTHER_LOOKUPS, Project, shortName } from "./project.ts";
 
 const SINCE = ["--since <duration>", "only use the connections of this period, such as 7d (default: the whole history)"] as const;
 
+const NO_LOSS = "The lists allow every recorded connection that has worked.\n";
+const NO_FURTHER_LOSS = "The lists allow every recorded connection that still works.\n";
 const UNDECIDED = "Weft found no loss, but can't tell whether the lists allow everything: see the warnings.\n";
 
 async function load({ client }: CliSession, name: string, since: string | undefined): Promise<Project> {
@@ -75,13 +78,23 @@ function registerSuggest(parent: Command, host: CliRun): void {
 
 /** What `check` takes from the containers instead of the files. */
 const assumptions = ({ services }: Project, files: Changes | undefined): string[] =>
-  services.flatMap(({ name, lists, audited }) => {
+  services.flatMap(({ name, lists }) => {
     const absent = lists.filter(({ key }) => files && !(key.slice("weft.".length) in (files.services.get(shortName(name)) ?? {})));
-    return [
-      ...absent.map(({ key }) => `the files lack the ${key} that ${name} has now: it is checked, but ends unless another file has it`),
-      ...(audited ? [`the lists of ${name} aren't enforced now, because it has the label weft.audit`] : []),
-    ];
+    return absent.map(({ key }) => `the files lack the ${key} that ${name} has now: it is checked, but ends unless another file has it`);
   });
+
+const portText = (protocol: string, port: number): string => (port === 0 ? protocol || "-" : `${port}/${protocol}`);
+
+/** One line for each list and client. */
+function refusedNotes(flows: readonly Flow[], now: Judge): string[] {
+  const groups = groupBy(flows, (flow) => `${endText(flow.client)} is already refused by ${now.enforcedRefusal(flow)}`);
+  return Array.from(groups, ([start, same]) => {
+    const servers = same.map(
+      (flow) => `${endText(flow.server)} (${isLookup(flow) ? "lookup" : portText(flow.row.protocol, flow.row.port)})`,
+    );
+    return `note: ${start}: ${[...new Set(servers)].sort().join(", ")}`;
+  }).sort();
+}
 
 function registerCheck(parent: Command, host: CliRun): void {
   addCommand<{ since?: string; file?: string[] }>(parent, host, {
@@ -105,6 +118,7 @@ function registerCheck(parent: Command, host: CliRun): void {
       );
       session.reportWarnings([
         ...read.warnings,
+        ...judge.networkWarnings(),
         ...absent.map((one) => `${one} isn't checked, because ${project.whereElse(one) ?? `project ${name} has no such container`}`),
       ]);
       if (judge.restricted.length === 0)
@@ -116,10 +130,13 @@ function registerCheck(parent: Command, host: CliRun): void {
         judge.undecided.add(
           `can't tell whether ${name} may look up all that it needs, because ${OTHER_LOOKUPS}: try its list with weft.audit`,
         );
-      const working = project.flows.filter(({ hasWorked }) => hasWorked);
-      const lost = working.flatMap((flow) => {
-        const [By, { protocol, port, connections, workedAt, lastAt }] = [judge.refusal(flow), flow.row];
-        if (By === null) return [];
+      const refused = project.flows.filter((flow) => flow.hasWorked && judge.refusal(flow) !== null);
+      // What the containers' lists refuse now can't be lost, and their user may have blocked it on purpose.
+      const now = new Judge(project, noChanges());
+      const blocked = new Set(refused.filter((flow) => now.enforcedRefusal(flow) !== null));
+      const losing = refused.filter((flow) => !blocked.has(flow));
+      const lost = losing.map((flow) => {
+        const { protocol, port, connections, workedAt, lastAt } = flow.row;
         const ends = { Client: endText(flow.client), Server: endText(flow.server) };
         return {
           ...ends,
@@ -127,19 +144,20 @@ function registerCheck(parent: Command, host: CliRun): void {
           Port: port,
           Count: Number(connections),
           LastAt: workedAt || lastAt,
-          By,
+          By: judge.refusal(flow)!,
         };
       });
       session.reportWarnings([...judge.undecided]);
+      for (const note of refusedNotes([...blocked], now)) session.report(note);
       lost.sort((a, b) => `${a.Client} ${a.Server}`.localeCompare(`${b.Client} ${b.Server}`, "en") || a.Port - b.Port);
       const age = (time: string): string => roughly((Date.parse(project.history.at) - Date.parse(time)) / 1000);
       if (lost.length > 0) session.host.exitCode = 1;
       else if (session.format === "table" && !session.quiet)
-        return session.print(judge.undecided.size > 0 ? UNDECIDED : "The lists allow every recorded connection that has worked.\n");
+        return session.print(judge.undecided.size > 0 ? UNDECIDED : blocked.size > 0 ? NO_FURTHER_LOSS : NO_LOSS);
       session.printList(lost, {
         header: ["CLIENT", "WOULD LOSE", "PORT", "COUNT", "LAST", "REFUSED BY"],
         cells: ({ Client, Server, Port, Protocol, Count, LastAt, By }) => [
-          ...[Client, Server, Port === 0 ? Protocol || "-" : `${Port}/${Protocol}`],
+          ...[Client, Server, portText(Protocol, Port)],
           ...[String(Count), age(LastAt), By],
         ],
         id: ({ Server }) => Server,

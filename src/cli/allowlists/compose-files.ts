@@ -3,13 +3,17 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { parseEnv } from "node:util";
+import { orNull } from "../../base/errors.ts";
 import { decodeText } from "../../base/text-input.ts";
+import { givesNetAdmin, hostAccessOf } from "../../net/capabilities.ts";
+import { AUDIT_LABEL } from "../../policy/audit.ts";
 import { type Allowed, allowlistWords, readEgress, requestedWords } from "../../policy/words.ts";
 import { misspeltLists } from "../../records/label-spelling.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import type { CliHost } from "../session.ts";
-import { type Changes, DIRECTIONS, type Lists, noChanges, type Written } from "./check.ts";
+import { DIRECTIONS, hasList, type Lists } from "./bypasses.ts";
+import { type Changes, noChanges, type Settings, type Written } from "./check.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 type Variables = CliHost["env"];
@@ -65,6 +69,33 @@ function listsAt(places: readonly unknown[], where: string, variables: Variables
   return lists;
 }
 
+/** Undefined: the file has no such value, or only Compose can resolve it. */
+function textAt(value: unknown, variables: Variables): string | undefined {
+  return value === undefined || value === null ? undefined : (orNull(() => interpolated(String(value), variables)) ?? undefined);
+}
+
+/** An override only has a part of a service, so rights and ports that it lacks stay as the container has them. */
+function settingsOf(service: Fields, variables: Variables): Settings {
+  const textsAt = (list: unknown): string[] =>
+    (Array.isArray(list) ? list : []).flatMap((one) => textAt(fieldsOf(one).source ?? one, variables) ?? []);
+  const settings: Settings = {};
+  const audit = textAt(fieldsOf(service.labels)[AUDIT_LABEL], variables);
+  if (audit !== undefined) settings.audited = audit.toLowerCase() === "true";
+  const [mode, owner = ""] = textAt(service.network_mode, variables)?.split(":") ?? [];
+  if (mode === "service") settings.sharesWith = owner;
+  else if (mode) settings.networkMode = mode;
+  const isPrivileged = textAt(service.privileged, variables) === "true";
+  const capabilities = textsAt(service.cap_add);
+  if (isPrivileged || capabilities.some(givesNetAdmin)) settings.netAdmin = true;
+  const mounted = textsAt(service.volumes).map((one) => one.split(":")[0]!);
+  const hostAccess = hostAccessOf({ isPrivileged, capabilities, pidMode: textAt(service.pid, variables) ?? "", mounted });
+  if (hostAccess !== "") settings.hostAccess = hostAccess;
+  if ([service.ports, service.expose].some((list) => Array.isArray(list) && list.length > 0)) settings.hasPorts = true;
+  return settings;
+}
+
+const hasListKey = (labels: unknown): boolean => DIRECTIONS.some((direction) => `weft.${direction}` in fieldsOf(labels));
+
 export type Files = readonly (readonly [name: string, bytes: Uint8Array])[];
 
 export function variablesIn(folder: string, env: Variables): Variables {
@@ -80,7 +111,10 @@ export function changesIn(files: Files, env: Variables): { readonly changes: Cha
     const { services, networks, include } = fieldsOf(document);
     if (include !== undefined) warnings.add(`${where}: the files of include aren't read: ${RESOLVED}`);
     for (const [name, service] of Object.entries(fieldsOf(services))) {
-      const { labels, networks: joined, extends: base } = fieldsOf(service);
+      const { labels, networks: joined, extends: base, deploy } = fieldsOf(service);
+      changes.settings.set(name, { ...changes.settings.get(name), ...settingsOf(fieldsOf(service), variables) });
+      if (hasListKey(fieldsOf(deploy).labels))
+        warnings.add(`${where}: the list in deploy.labels of ${name} restricts nothing: move it to the service's labels`);
       if (base !== undefined) warnings.add(`${where}: what ${name} extends isn't read: ${RESOLVED}`);
       const options = Object.values(fieldsOf(joined)).map((one) => fieldsOf(one).driver_opts);
       const lists = listsAt([...options, labels], `${where}: service ${name}`, variables);
@@ -89,9 +123,16 @@ export function changesIn(files: Files, env: Variables): { readonly changes: Cha
       if (Object.keys(lists).length > 0) changes.services.set(name, { ...changes.services.get(name), ...lists });
     }
     for (const [name, network] of Object.entries(fieldsOf(networks))) {
-      const { driver, driver_opts: options } = fieldsOf(network);
+      const { driver, driver_opts: options, labels } = fieldsOf(network);
+      if (hasListKey(labels))
+        warnings.add(`${where}: the list in the labels of network ${name} restricts nothing: move it to its driver_opts`);
       const lists = listsAt([options], `${where}: network ${name}`, variables);
-      changes.networks.set(name, { ...changes.networks.get(name), ...lists, ...(driver !== undefined && { isWeft: driver === "weft" }) });
+      const changed = { ...changes.networks.get(name), ...lists };
+      const driverName = textAt(driver, variables);
+      // The plugin for swarms is weft:swarm.
+      if (driverName) changed.driver = driverName.replace(/^weft:.*/, "weft");
+      const texts = Object.entries(fieldsOf(options)).map(([key, value]) => [key, textAt(value, variables) ?? ""]);
+      changes.networks.set(name, { ...changed, options: { ...changed.options, ...Object.fromEntries(texts) } });
     }
   }
   return { changes, warnings: [...warnings] };
@@ -114,7 +155,7 @@ export function listsIn(files: Files, env: Variables): ReturnType<typeof changes
       `${empty[0]} is empty, so it restricts nothing: if the command that wrote it failed, run it again before you start the project`,
     );
   const { changes, warnings } = changesIn(files, env);
-  if (changes.services.size === 0 && ![...changes.networks.values()].some((one) => one.egress ?? one.ingress)) {
+  if (changes.services.size === 0 && ![...changes.networks.values()].some(hasList)) {
     const why = warnings.map((one) => `. ${one}`).join("");
     throw new UsageError(`${files.map(([name]) => name).join(" and ")}: no service or network has weft.egress or weft.ingress${why}`);
   }

@@ -2,11 +2,12 @@
 //
 //   - It only names services that have containers, and networks that they are already on. Compose would add any other.
 //   - It only changes the driver of the project's own bridges that no other project uses, because the others can't be removed.
-//   - It repeats `driver: weft`, `weft.ingress` and `weft.audit`, because it may replace an earlier override that had them.
+//   - It repeats `driver: weft`, `weft.gateway`, `weft.ingress` and `weft.audit`, because it may replace an earlier override that had them.
 //   - It leaves `weft.driver` to the project's own file, where it would otherwise overrule or contradict a later change.
 //   - A list stays where the service has one now, because two differing values would stop the container.
 import { allowlistWords } from "../../policy/words.ts";
 import { applyLine, type Changed, canConvert, isOfFirstCompose } from "./apply.ts";
+import { GATEWAY, lackingGateway, type Placed } from "./bypasses.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
 import { type Network, type Project, type Service, shortName } from "./project.ts";
@@ -66,10 +67,28 @@ function movingSteps({ layout }: Project, { name, project, pools, internal, ipv6
   ];
 }
 
+const GATEWAY_EFFECTS = "`docker ps` then no longer shows that network's ports, and the host's firewall applies to them";
+
+/** Returns the network that needs `weft.gateway` for the service's list to hold, with a note. `network` undefined: Weft can't set it. */
+function gatewayFor(placed: Placed): { readonly network?: Network; readonly notes: string[] } {
+  const moved = placed.networks.map((one) => (willBeWeft(one) ? { ...one, driver: "weft" } : one));
+  // An override repeats the option, so it counts as lacking here.
+  const networks = moved.map((one) => ({ ...one, options: { ...one.options, [GATEWAY]: "" } }));
+  const lacking = lackingGateway({ ...placed, networks }).map(({ name }) => moved.find((one) => one.name === name)!);
+  const having = lacking.find(({ options }) => options[GATEWAY] === "true");
+  if (having !== undefined) return { network: having, notes: [] };
+  if (lacking.length === 0) return { notes: [] };
+  const network = lacking.find(({ key, shared, options }) => key !== "" && !shared && options[GATEWAY] === undefined);
+  if (network === undefined)
+    return { notes: [`its NET_ADMIN can bypass the list until you recreate network ${lacking[0]!.name} with ${GATEWAY}: "true"`] };
+  return { network, notes: [`network ${network.key} gets ${GATEWAY}, so that its NET_ADMIN can't bypass the list. ${GATEWAY_EFFECTS}`] };
+}
+
 /** `files`: what the project's files have, which may be newer than its containers. `asLabels`: new lists become labels. */
 export function suggest(project: Project, files: Changes, asLabels: boolean): Suggestion {
   const [judge, written] = [new Judge(project, noChanges()), new Judge(project, files)];
   const [suggested, skipped, changed]: [Suggested[], string[], Set<Network>] = [[], [], new Set()];
+  const gateways = new Set<string>();
   const recorded = project.history.services.map(({ name }) => name);
   for (const service of project.services) {
     const networks = project.layout.networks.filter(({ name }) => service.networks.includes(name));
@@ -92,8 +111,13 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
     const first = hasDriverOptions(service) && !asLabels ? (own.find(({ internal }) => !internal) ?? own[0]) : undefined;
     const open = networks.filter((one) => !willBeWeft(one)).map(({ name }) => `it can reach all neighbours on Docker's network ${name}`);
     if (service.audited) open.push("its lists aren't enforced until you remove weft.audit");
+    const placed = written.placed(service);
+    const { hostAccess } = placed.service;
+    if (hostAccess !== "") open.push(`it can bypass the list, because ${hostAccess} makes it root on the host`);
+    const gateway = gatewayFor(placed);
+    if (gateway.network !== undefined) gateways.add(gateway.network.name);
     const places = kept.length > 0 ? (kept as string[]) : [first?.key ?? ""];
-    suggested.push({ service, entries, added, notes: [...notes, ...open], places, isNew: words === undefined });
+    suggested.push({ service, entries, added, notes: [...notes, ...open, ...gateway.notes], places, isNew: words === undefined });
     for (const one of own) changed.add(one);
   }
   for (const name of new Set([...recorded, ...Object.keys(project.layout.elsewhere)])) {
@@ -109,7 +133,9 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
   const steps = shared.flatMap((one) => movingSteps(project, one));
   const isSplit = Object.keys(project.layout.elsewhere).some((name) => !project.services.some((one) => one.name === name));
   const warnings = project.doubts(suggested.map(({ service }) => service));
-  return { suggested, skipped, steps, networks: [...changed], warnings, ownPart: isSplit ? project.services : null };
+  const networks = [...changed];
+  const needing = networks.filter(({ name }) => gateways.has(name));
+  return { suggested, skipped, steps, networks, gateways: needing, warnings, ownPart: isSplit ? project.services : null };
 }
 
 const quoted = (text: string): string => JSON.stringify(text).replaceAll("$", "$$$$");
@@ -132,10 +158,12 @@ function serviceLines({ service, entries, notes, places }: Suggested): string[] 
 }
 
 /** `isWhole`: Compose 1 replaces a network's definition instead of merging it, so an internal network would open. */
-function networkLines(network: Network, isWhole: boolean): string[] {
+function networkLines(network: Network, isWhole: boolean, needsGateway: boolean): string[] {
   const { key, options, internal, ipv6, ipamDriver, pools } = network;
-  if (!isWhole) return section(key, ["driver: weft"]);
-  const kept = Object.entries(options).filter(([option]) => !option.startsWith("com.docker.network.enable_"));
+  if (!isWhole) return section(key, ["driver: weft", ...section("driver_opts", needsGateway ? [`${GATEWAY}: "true"`] : [])]);
+  const kept = Object.entries(needsGateway ? { ...options, [GATEWAY]: "true" } : options).filter(
+    ([option]) => !option.startsWith("com.docker.network.enable_"),
+  );
   const config = pools.map(({ subnet, gateway, ipRange }) => {
     const given = Object.entries({ subnet, gateway: gateway.replace(/\/.*/, ""), ip_range: ipRange }).filter(([, value]) => value !== "");
     return `- { ${given.map(([field, value]) => `${field}: ${quoted(value)}`).join(", ")} }`;
@@ -173,6 +201,6 @@ export function overrideText(project: string, suggestion: Suggestion, isForPanel
     ...warnings.map((text) => `Warning: ${text}`),
   ];
   const services = section("services", [...suggested.flatMap(serviceLines), ...skipped.map(comment)]);
-  const changed = networks.flatMap((one) => networkLines(one, isFirstCompose));
+  const changed = networks.flatMap((one) => networkLines(one, isFirstCompose, suggestion.gateways.includes(one)));
   return `${[...head.map(comment), ...services, ...section("networks", changed)].join("\n")}\n`;
 }

@@ -5,9 +5,9 @@ import { type Files, namingIn } from "./compose-files.ts";
 import type { Suggestion } from "./override.ts";
 import { type Project, shortName } from "./project.ts";
 
-/** Compose reads the file from now on. If it finds another driver there, even `run` stops the services that it needs, and then fails. */
+/** Compose reads the file from now on. If it finds a changed network, even `run` stops the services that it needs, and then fails. */
 const PENDING = [
-  "The file changes the driver of a network. Until you apply it or undo the change, other Compose commands",
+  "The file changes a network. Until you apply it or undo the change, other Compose commands",
   "can stop your services, also those of cron jobs and update scripts. Don't use `down`: anonymous volumes would start empty.",
 ];
 

@@ -25,6 +25,10 @@ export interface LayoutService extends Readonly<Record<"name" | "composeVersion"
   readonly dnsServers: string[];
   readonly audited: boolean;
   readonly hasData: boolean;
+  readonly netAdmin: boolean;
+  readonly hostAccess: string;
+  readonly hasPorts: boolean;
+  readonly preferredNetwork: string;
 }
 
 export interface LayoutNetwork extends Readonly<Record<"name" | "key" | "driver" | "ipamDriver" | "project", string>> {

@@ -73,7 +73,12 @@ export interface Inspected {
   readonly Name: string;
   readonly Created?: string;
   readonly Image: string;
-  readonly Config: { readonly Hostname: string; readonly Labels: Labels | null; readonly StopSignal?: string };
+  readonly Config: {
+    readonly Hostname: string;
+    readonly Labels: Labels | null;
+    readonly StopSignal?: string;
+    readonly ExposedPorts?: Readonly<Record<string, object>> | null;
+  };
   readonly State?: {
     readonly Status?: string;
     readonly Running?: boolean;
@@ -91,6 +96,9 @@ export interface Inspected {
   };
   readonly HostConfig?: {
     readonly NetworkMode?: string;
+    readonly PidMode?: string;
+    readonly Privileged?: boolean;
+    readonly CapAdd?: Texts;
     readonly AutoRemove?: boolean;
     readonly PortBindings?: Bindings;
     readonly PublishAllPorts?: boolean;

@@ -4,6 +4,7 @@ import { networkInterfaces } from "node:os";
 import { forbidden } from "../../base/errors.ts";
 import type { ComposeLayout, LayoutNetwork, LayoutService } from "../../controller/state/engines.ts";
 import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
+import { givesNetAdmin, hostAccessOf } from "../../net/capabilities.ts";
 import { AUDIT_LABEL } from "../../policy/audit.ts";
 import { isOneOff } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
@@ -84,15 +85,28 @@ function keyOf(name: string, labels: NonNullable<NetworkAnswer["Labels"]>): stri
   return key === name && labels["com.docker.compose.version"]?.startsWith("1.") ? "" : key;
 }
 
+function preferredNetwork({ NetworkSettings }: Inspected): string {
+  const ranked = Object.entries(NetworkSettings?.Networks ?? {}).map(([name, { GwPriority = 0 }]) => ({ name, priority: GwPriority }));
+  const [first, second] = ranked.sort((a, b) => b.priority - a.priority);
+  return first !== undefined && second !== undefined && first.priority > second.priority ? first.name : "";
+}
+
 function describe(members: readonly Listed[], inspected: Inspected): Omit<LayoutService, "name" | "audited" | "hasData" | "sharesWith"> {
-  const [{ Labels, HostConfig }] = members as [Listed];
+  const [{ Labels, HostConfig, Mounts }] = members as [Listed];
   const mode = HostConfig?.NetworkMode ?? "";
   const places = Object.entries(inspected.NetworkSettings?.Networks ?? {}).map(
     ([network, { DriverOpts }]) => [network, DriverOpts] as const,
   );
   const addresses = members.flatMap(endpointsOf).flatMap(({ IPAddress, GlobalIPv6Address }) => [IPAddress || [], GlobalIPv6Address || []]);
   const extraHosts = (inspected.HostConfig?.ExtraHosts ?? []).map((text) => /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(text));
+  const { Privileged: isPrivileged = false, CapAdd, PidMode: pidMode = "", PortBindings } = inspected.HostConfig ?? {};
+  const capabilities = CapAdd ?? [];
+  const mounted = (Mounts ?? []).map(({ Source = "" }) => Source);
   return {
+    netAdmin: isPrivileged || capabilities.some(givesNetAdmin),
+    hostAccess: hostAccessOf({ isPrivileged, capabilities, pidMode, mounted }),
+    hasPorts: Object.keys({ ...inspected.Config.ExposedPorts, ...PortBindings }).length > 0,
+    preferredNetwork: preferredNetwork(inspected),
     aliases: [...new Set([...members.map(nameOf), ...endpointsOf(inspected).flatMap(({ Aliases }) => Aliases ?? [])])],
     addresses: addresses.flat(),
     composeVersion: Labels?.["com.docker.compose.version"] ?? "",

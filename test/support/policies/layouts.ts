@@ -14,6 +14,10 @@ export const service = (name: string, more: Partial<LayoutService> = {}): Layout
   dnsServers: [],
   audited: false,
   hasData: false,
+  netAdmin: false,
+  hostAccess: "",
+  hasPorts: false,
+  preferredNetwork: "",
   ...more,
 });
 

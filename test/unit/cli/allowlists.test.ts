@@ -146,7 +146,6 @@ describe("suggest", () => {
     const { stdout } = await weft("suggest shop");
     expect(parse(stdout)).toMatchObject({ services: { app: { labels: { "weft.egress": "*.pay.example" } } } });
     expect(parse(stdout).networks).toEqual({ default: { driver: "weft" } });
-    expect((await weft("check shop")).stdout).toMatch(/shop\/app +telemetry.example +443\/tcp +1 .*weft.egress of shop\/app/);
   });
 
   it("names a service in one way in all lists, and marks ports that the internet has reached", async () => {
@@ -361,6 +360,72 @@ describe("suggest --write", () => {
     expect(stderr).toContain("COMPOSE_FILE is a.yml");
   });
 
+  it.each(["2048", "1.10", "1e3", "0x1f", "2001-01-01", "no"])("writes the name %s of a service or network as text", async (name) => {
+    services = [service(`shop/${name}`)];
+    networks = [network("shop_default", name)];
+    api.history.present(`shop/${name}`, true);
+    writeFileSync(join(api.folder, "compose.yaml"), `services: { "${name}": {} }`);
+    for (const before of ["", `services: { "${name}": { networks: ["${name}"] } }`]) {
+      writeFileSync(path(), before);
+      expect((await weft(`suggest shop --write ${path()}`)).code).toBe(0);
+      const root = parse(readFileSync(path(), "utf8"), { version: "1.1", mapAsMap: true });
+      const maps = [root.get("services"), root.get("services").get(name).get("networks"), root.get("networks")];
+      expect(maps.map((one) => [...one.keys()])).toEqual([[name], [name], [name]]);
+    }
+  });
+
+  it.each(['{ v: "1.10", n: 7 }', "[v=1.10]"])("keeps the types of the labels %s, which it copies from an anchor", async (labels) => {
+    const { text } = await write(`x-base: &base { labels: ${labels} }\nservices: { app: { <<: *base }, db: {} }`);
+    expect(parse(text, { merge: true }).services.app.labels).toMatchObject({ v: "1.10", ...(labels.includes("n:") && { n: 7 }) });
+  });
+
+  it("keeps a file's comments if it has nothing else", async () => {
+    expect((await write("# Mine.\n")).text).toContain("# Mine.");
+  });
+
+  describe("for a VPN container", () => {
+    const OPTIONS = { "com.docker.network.driver.mtu": "1400" };
+    const WITH_OPTIONS = `networks: { default: { driver_opts: ${JSON.stringify(OPTIONS)} } }`;
+    const GATEWAY = { "weft.gateway": "true" };
+
+    beforeEach(() => {
+      services[0] = service("shop/app", { netAdmin: true, hasPorts: true });
+    });
+
+    it("adds weft.gateway to the network's options, says what else that does, and passes its own check", async () => {
+      const { text, stdout } = await write(WITH_OPTIONS);
+      expect(parse(text).networks.default).toEqual({ driver: "weft", driver_opts: { ...OPTIONS, ...GATEWAY } });
+      expect(stdout).toMatch(/gets weft.gateway.*docker ps.*firewall.*`weft project convert shop`/s);
+      expect((await weft("check shop -f -", text)).stderr).not.toContain("NET_ADMIN");
+      expect(await write(text)).toMatchObject({ text });
+    });
+
+    it("advises recreating a Weft network, until it has the option", async () => {
+      networks[0] = network("shop_default", "default", { driver: "weft" });
+      const { text, stdout } = await write("networks: { default: { driver: weft } }", "name: shop\nservices: { app: {}, db: {} }");
+      expect(parse(text).networks.default).toEqual({ driver: "weft", driver_opts: GATEWAY });
+      expect(stdout).toContain("docker network rm shop_default; docker compose up -d --force-recreate`");
+      networks[0] = network("shop_default", "default", { driver: "weft", options: GATEWAY });
+      expect((await write(text)).stdout).not.toMatch(/network rm|gets weft.gateway/);
+      expect(parse((await weft("suggest shop")).stdout).networks.default.driver_opts).toEqual(GATEWAY);
+    });
+
+    it.each([
+      ["other projects use", { shared: true }],
+      ["has weft.gateway=false", { options: { "weft.gateway": "false" } }],
+    ])("only notes the need for a network that %s", async (_, more) => {
+      networks[0] = network("shop_default", "default", { driver: "weft", ...more });
+      const { text, stdout } = await write("");
+      expect(text).not.toContain("weft.gateway");
+      expect(stdout).toContain("its NET_ADMIN can bypass the list until you recreate network shop_default");
+    });
+
+    it("leaves the network alone if the container has no ports", async () => {
+      services[0] = service("shop/app", { netAdmin: true });
+      expect((await write("")).text).not.toContain("weft.gateway");
+    });
+  });
+
   it("leaves other values as they are spelt", async () => {
     const before =
       "services:\n  app:\n    environment:\n      UMASK: 022\n      ID: 123456789012345678901\n      V: 1.10\n    ports: !reset []\n";
@@ -453,6 +518,99 @@ describe("check", () => {
       const result = await weft(`check shop ${files}`, fileWith("db: { labels: { weft.egress: none } }"));
       expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining("compose.override.yaml is empty") });
     }
+  });
+
+  describe("after a deliberate block", () => {
+    const lists = [{ key: "weft.egress", network: "", text: "nas.lan, db" }];
+    const file = fileWith('app: { labels: { weft.egress: "nas.lan, db" } }');
+
+    beforeEach(() => {
+      services[0] = service("shop/app", { lists });
+      networks[0] = network("shop_default", "default", { driver: "weft" });
+    });
+
+    it.each(["check shop", "check shop -f -"])("only notes what is already refused: %s", async (argv) => {
+      expect(await weft(argv, file)).toMatchObject({
+        code: 0,
+        stdout: "The lists allow every recorded connection that still works.\n",
+        stderr: expect.stringContaining("note: shop/app is already refused by weft.egress of shop/app: pay.example (443/tcp)\n"),
+      });
+    });
+
+    it("still fails for a further loss", async () => {
+      expect(await lost(fileWith("app: { labels: { weft.egress: db } }"))).toEqual(["nas.lan 445"]);
+    });
+
+    it("still fails if the container's list isn't enforced now", async () => {
+      services[0] = service("shop/app", { lists, audited: true });
+      expect(await lost(file), "audited").toEqual(["pay.example 443"]);
+      services[0] = service("shop/app", { lists, networks: ["shop_default", "proxy"] });
+      networks[1] = network("proxy", "", { driver: "macvlan" });
+      expect(await lost(file), "another way out").toEqual(["pay.example 443"]);
+      services[0] = service("shop/app", { lists });
+      networks[0] = network("shop_default", "default");
+      expect(await lost(file), "on a bridge").toEqual(["pay.example 443"]);
+    });
+  });
+
+  describe("of a list that won't be enforced", () => {
+    const BOTH = { networks: ["shop_default", "proxy"] };
+    const VPN = { netAdmin: true, hasPorts: true };
+    const EGRESS = "labels: { weft.egress: internet }";
+    const INGRESS = "labels: { weft.ingress: internet }";
+    const warnings = async (file: string): Promise<string[]> =>
+      (await weft("check shop -f -", file)).stderr.split("\n").filter((line) => line.includes("warning") && !line.includes("history"));
+
+    it.each<[string, Partial<LayoutService>, Partial<LayoutNetwork>, string]>([
+      [EGRESS, { networks: [], networkMode: "host" }, {}, "it has network_mode: host: remove that"],
+      [`${EGRESS}, network_mode: host`, {}, {}, "it has network_mode: host: remove that"],
+      [EGRESS, { networks: [], networkMode: "container", sharesWith: "shop/db" }, {}, "it uses the network of shop/db"],
+      [`${EGRESS}, network_mode: "service:db"`, {}, {}, "it uses the network of shop/db"],
+      [EGRESS, BOTH, {}, "proxy carries the traffic with its neighbours there past them"],
+      [INGRESS, BOTH, { ipv6: true }, "proxy carries all IPv6 traffic"],
+      [EGRESS, BOTH, { driver: "macvlan" }, "proxy carries its outbound traffic and its ports"],
+      [INGRESS, { ...BOTH, preferredNetwork: "proxy" }, {}, "proxy carries its outbound traffic and its ports"],
+      [EGRESS, { ...BOTH, preferredNetwork: "proxy" }, { ipv6: true }, "proxy carries the traffic with its neighbours"],
+      [EGRESS, VPN, {}, 'add `weft.gateway: "true"` to the driver_opts of network shop_default'],
+      [`${EGRESS}, cap_add: [NET_ADMIN], ports: ["80:80"]`, {}, {}, 'add `weft.gateway: "true"`'],
+      [EGRESS, { hostAccess: "privileged" }, {}, "privileged makes it root on the host"],
+      [`${EGRESS}, cap_add: [CAP_SYS_ADMIN]`, {}, {}, "SYS_ADMIN makes it root on the host"],
+      [`${EGRESS}, volumes: ["/var/run/docker.sock:/s:ro"]`, {}, {}, "Docker's socket makes it root on the host"],
+      [EGRESS, { audited: true }, {}, "it has the label weft.audit"],
+      ['labels: { weft.egress: internet, weft.audit: "true" }', {}, {}, "it has the label weft.audit"],
+      [`${INGRESS}, deploy: { ${EGRESS} }`, {}, {}, "the list in deploy.labels of app restricts nothing"],
+    ])("warns for { %s } with %j and %j", async (settings, app, proxy, expected) => {
+      services[0] = service("shop/app", app);
+      networks[1] = network("proxy", "", proxy);
+      expect(await warnings(fileWith(`app: { ${settings} }`))).toEqual([expect.stringContaining(expected)]);
+    });
+
+    it("warns of a sidecar's NET_ADMIN, but not once the network has the option", async () => {
+      services = [service("shop/app", { hasPorts: true }), service("shop/db", { networks: [], sharesWith: "shop/app", netAdmin: true })];
+      const file = (options: string): string => `services: { app: { ${EGRESS} } }\nnetworks: { default: { driver: weft, ${options} } }`;
+      expect(await warnings(file(""))).toEqual([expect.stringContaining("it has NET_ADMIN")]);
+      expect(await warnings(file('driver_opts: { weft.gateway: "true" }'))).toEqual([]);
+    });
+
+    it("warns if the file moves the network back to a bridge", async () => {
+      networks[0] = network("shop_default", "default", { driver: "weft" });
+      const file = `services: { app: { ${EGRESS} } }\nnetworks: { default: { driver: bridge } }`;
+      expect(await warnings(file)).toEqual([expect.stringContaining("isn't on a Weft network")]);
+    });
+
+    it("warns if a bridge is the only way out", async () => {
+      services[0] = service("shop/app", BOTH);
+      networks[0] = network("shop_default", "default", { internal: true });
+      expect(await warnings(fileWith(`app: { ${EGRESS} }`))).toEqual([expect.stringContaining("shop/app won't start with weft.egress")]);
+    });
+
+    it("warns of a network's list on a bridge, or beside a network without one", async () => {
+      const file = (driver: string): string => `networks: { default: { driver: ${driver}, driver_opts: { weft.egress: internet } } }`;
+      expect(await warnings(file("bridge"))).toEqual([expect.stringContaining("restricts nothing, because its driver is bridge")]);
+      services[0] = service("shop/app", BOTH);
+      networks[1] = network("proxy", "", { driver: "weft" });
+      expect(await warnings(file("weft"))).toEqual([expect.stringContaining("of shop_default doesn't restrict shop/app on proxy")]);
+    });
   });
 
   it("warns of a list or an entry that would have no effect", async () => {
