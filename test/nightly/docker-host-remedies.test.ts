@@ -64,7 +64,7 @@ it.each([
     if (syntax === "docker") await host.weft("cluster", "init");
     const overlay = syntax === "docker" ? "-o weft.driver=overlay" : "driver_opts: { weft.driver: overlay }";
     await up(syntax, container, [overlay]);
-    await expectRemedy("net-admin-veth", status, ({ steps }) => up(syntax, container, [steps[0]!.text]));
+    await expectRemedy("net-admin-unconfined", status, ({ steps }) => up(syntax, container, [steps[0]!.text]));
   },
   90_000,
 );

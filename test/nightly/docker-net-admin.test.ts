@@ -97,14 +97,14 @@ it("warns of a sidecar that came later, until the containers are restarted", asy
   await host.docker("remove", "late", "early");
 });
 
-it("warns of Docker's own veth, which a container with ports gets on networks without weft.gateway", async () => {
+it("notes Docker's own veth, which a container with ports gets on networks without weft.gateway", async () => {
   await host.docker("network", "create", "-d", "weft", "plain");
   await host.docker("start", "bridged", "--network", "plain", ...NET_ADMIN);
   expect([await exposure("bridged"), await warnings()]).toEqual([ONE_TAP, []]);
   await host.docker("remove", "bridged");
   await host.docker("start", "bridged", "--network", "plain", "-p", "8080:80", ...NET_ADMIN);
   expect([(await exposure("bridged")).kinds, await whyNoFastPath("bridged")]).toEqual([["veth", "veth"], undefined]);
-  expect(await warnings()).toEqual([expect.stringMatching(/a veth that isn't Weft's: create it again, .* weft\.gateway=true/)]);
+  expect(await warnings()).toEqual([expect.stringMatching(/Docker's veth, as it could without Weft: .* plain with -o weft\.gateway=true/)]);
   await host.docker("remove", "bridged");
   await start("bridged", ...NET_ADMIN);
   expect([await exposure("bridged"), await warnings()]).toEqual([ONE_TAP, []]);

@@ -1,11 +1,16 @@
 // Shows which containers have no fast path because they might misuse a veth (plan/veths.ts), and which can misuse one all the same.
+import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { recreateNetwork } from "../../diagnostics/recreate.ts";
+import { recreateCommand } from "../../diagnostics/recreate.ts";
+import { composeNamesOf, shownNetworkName } from "../../records/projects.ts";
 import type { SandboxRecord } from "../../records/records.ts";
-import { viewEndpoints } from "../plan/endpoints.ts";
+import { isEgress } from "../../records/roles.ts";
+import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
+import { restrictionsAt } from "../plan/exits.ts";
 import { isDoubted, vethRisk, wantsVeth } from "../plan/veths.ts";
 import type { ViewContext } from "../state/context.ts";
 import { rightsOf } from "../state/rights.ts";
+import { GATEWAY_BRIDGE } from "./paths.ts";
 import { stackInode } from "./sandboxes.ts";
 
 /** Counts the veths in the sandbox's namespace, which may be about to disappear. */
@@ -41,11 +46,8 @@ export async function vethWarnings(context: ViewContext): Promise<readonly Diagn
     const pid = admins.get(inodes[at] ?? 0);
     if (pid === undefined || stackInode(context, sandbox) === null) return [];
     const { own, foreign } = await countVeths(context, sandbox);
-    const through = (what: string, advice: Phrase): Diagnostic =>
-      diagnostic(
-        "net-admin-veth",
-        sandbox.name,
-      )`process ${pid} in sandbox ${sandbox.name} has NET_ADMIN, and can reach all networks of this host through ${what}: ${advice}`;
+    const start = `process ${pid} in sandbox ${sandbox.name} has NET_ADMIN, and can reach all networks of this host through`;
+    const through = (what: string, advice: Phrase): Diagnostic => diagnostic("net-admin-veth", sandbox.name)`${start} ${what}: ${advice}`;
     if (own + foreign === 0) {
       // It has deleted its veth, or Docker has moved an interface back to the host.
       const isOpen = await rightsOf(context)
@@ -57,7 +59,7 @@ export async function vethWarnings(context: ViewContext): Promise<readonly Diagn
     const isOwnToBlame = own > 0 && (foreign === 0 || sandbox.engine !== "docker");
     return [
       ...(isOwnToBlame ? [through("the sandbox's veth", replacement(sandbox))] : []),
-      ...(foreign === 0 ? [] : [through("a veth that isn't Weft's", withoutForeign(context, sandbox))]),
+      ...(foreign === 0 ? [] : [ofForeignVeth(context, sandbox, start)]),
     ];
   });
   return (await Promise.all(warnings)).flat();
@@ -71,10 +73,46 @@ function replacement({ engine, name }: SandboxRecord): Phrase {
     : remedy`create the container or pod again`;
 }
 
-function withoutForeign({ state }: ViewContext, { engine, id }: SandboxRecord): Phrase {
-  if (engine !== "docker") return remedy`create it again, only on Weft's networks, or without NET_ADMIN`;
+/** The container's own lists and policies, and those that keep it from its neighbours. */
+function rulesAtStake(context: ViewContext, sandbox: SandboxRecord): string[] {
+  const { state } = context;
+  const rules = viewEndpoints(context, sandbox).flatMap((view) => {
+    const endpoints = isEgress(view.network) ? [view.endpoint] : state.endpointsOfNetwork(view.network.id);
+    const inbound = endpoints.flatMap((endpoint) => {
+      const server = state.sandboxes.get(endpoint.sandboxId ?? "");
+      return server === undefined || server.isUnnamed ? [] : restrictionsAt(context, server, viewEndpoint(context, endpoint), "ingress");
+    });
+    return [...(sandbox.isUnnamed ? [] : restrictionsAt(context, sandbox, view, "egress")), ...inbound];
+  });
+  return [...new Set(rules)];
+}
+
+/** Docker's veth is the same risk as without Weft, so it only matters to a user who relies on Weft's rules. */
+function ofForeignVeth(context: ViewContext, sandbox: SandboxRecord, start: string): Diagnostic {
+  const warn = diagnostic("net-admin-veth", sandbox.name);
+  if (sandbox.engine !== "docker")
+    return warn`${start} a veth that isn't Weft's: ${remedy`create it again, only on Weft's networks, or without NET_ADMIN`}`;
+  const rules = rulesAtStake(context, sandbox);
+  const advice = withoutDockersVeth(context, sandbox);
+  if (rules.length > 0) return warn`${start} Docker's veth, past ${someOf(rules)}: ${remedy`${advice}`}`;
+  return diagnostic(
+    "net-admin-unconfined",
+    sandbox.name,
+  )`${start} Docker's veth, as it could without Weft: ${remedy`to confine it, ${advice}`}`;
+}
+
+function withoutDockersVeth(context: ViewContext, sandbox: SandboxRecord): Phrase {
+  const bridges = (sandbox.foreign ?? []).flatMap(({ name, driver }) => (driver === "bridge" && name !== GATEWAY_BRIDGE ? name : []));
+  if (bridges.length > 0) return say`create it again without Docker's network ${someOf(bridges)}`;
+  const networks = viewEndpoints(context, sandbox).flatMap(({ network }) => (isEgress(network) ? [] : network));
   // Docker's containers on macvlan always get its bridge, too.
-  const isOnMacvlan = state.endpointsOfSandbox(id).some(({ networkId }) => state.networks.get(networkId)?.driver === "macvlan");
-  const where = isOnMacvlan ? "on ipvlan instead of macvlan" : say`only on Weft's networks with ${option("weft.gateway", "true")}`;
-  return remedy`create it again, ${where}, or without NET_ADMIN. For a new option, ${recreateNetwork("NETWORK")}. Docker adds that veth for its ports and bridges, with the same risk without Weft`;
+  if (networks.some(({ driver }) => driver === "macvlan")) return say`create it again on ipvlan instead of macvlan`;
+  const network = networks.find(({ internal }) => !internal) ?? networks[0];
+  const name = network === undefined ? "NETWORK" : shownNetworkName(network);
+  const gateway = option("weft.gateway", "true");
+  const steps =
+    composeNamesOf(sandbox) === null
+      ? say`recreate network ${name} with ${gateway}, and then its containers`
+      : say`give network ${name} ${gateway}, and run ${recreateCommand(name)}`;
+  return say`${steps}. \`docker ps\` then no longer shows that network's ports, and the host's firewall applies to them, so open them there first`;
 }

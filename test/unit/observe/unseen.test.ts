@@ -12,6 +12,7 @@ import type { Observing } from "../../../src/ports/observed.ts";
 import { type CliResult, cli } from "../../support/cli.ts";
 import { containerId, NO_ENGINE } from "../../support/docker/observed-docker.ts";
 import { serveApi } from "../../support/fakes/api.ts";
+import { service } from "../../support/policies/layouts.ts";
 
 const POLL = { timeout: 60_000 };
 const LONG = { timeout: 120_000 };
@@ -48,13 +49,7 @@ async function start(isRootless: boolean, startObserving: Observing["startObserv
     server.close().closeAllConnections();
     rmSync(folder, { recursive: true });
   });
-  const services = Object.keys(DRIVERS).map((name) => ({
-    ...{ name: `shop/${name}`, aliases: [], addresses: [], composeVersion: "2.40.3", networkMode: "", sharesWith: "" },
-    ...{ networks: ["shop_default"], lists: [], extraHosts: {} },
-    dnsServers: [],
-    audited: false,
-    hasData: false,
-  }));
+  const services = Object.keys(DRIVERS).map((name) => service(`shop/${name}`));
   const addressing = { ipv6: false, pools: [], ipamDriver: "default" };
   const networks = [
     { name: "shop_default", key: "default", driver: "bridge", internal: false, shared: false, project: "shop", options: {}, ...addressing },
