@@ -3,6 +3,7 @@ import { invalidArgument, type WeftError } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { ListedPolicy, NewPolicy } from "../controller/types.ts";
+import { show } from "../diagnostics/shown.ts";
 import type { History } from "../history/history.ts";
 import { PORT_MAX, parseProtocol } from "../net/port-spec.ts";
 import type { Observer } from "../observe/observer.ts";
@@ -125,6 +126,7 @@ export const policyHandlers = (
       diagnosis: explained.isAllowed || isAboutPath ? diagnosis : null,
       ...place,
       steps,
+      warnings: (explained.warnings ?? []).map((one) => show(one, controller.names).message),
       doubt: (allowed && explained.doubt) || "",
       unchecked: allowed ? [...(explained.unchecked ?? [])] : [],
     };

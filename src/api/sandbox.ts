@@ -14,7 +14,7 @@ import type { CreateSandboxRequest__Output } from "./generated/weft/v1/CreateSan
 import type { VirtualMachine__Output } from "./generated/weft/v1/VirtualMachine.ts";
 import { filtered, hasLabel, inNaturalOrder, type Matchers, matching } from "./lists.ts";
 import type { AllHandlers } from "./server.ts";
-import { warningFields } from "./warnings.ts";
+import { messagesOf, warningFields } from "./warnings.ts";
 
 const STATES: readonly string[] = ["created", "running", "asleep", "exited"];
 
@@ -160,7 +160,8 @@ export function sandboxHandlers(
       // `weft run` asks as soon as its program has ended, perhaps because of the last refusal.
       await datapath.refusalsHeard();
       const { wanted, callers } = controller.allowlists.refused(request.sandbox);
-      return { destinations: wanted.map((one) => ({ ...one })), callers: callers.map((one) => ({ ...one })) };
+      const warnings = messagesOf(controller.allowlists.oneOffWarnings(request.sandbox), controller.names);
+      return { destinations: wanted.map((one) => ({ ...one })), callers: callers.map((one) => ({ ...one })), warnings };
     },
   };
 }

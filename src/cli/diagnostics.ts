@@ -39,7 +39,8 @@ async function showReasons(session: CliSession, all: boolean): Promise<void> {
 }
 
 async function showRefused(session: CliSession, sandbox: string): Promise<void> {
-  const { destinations, callers } = await session.client.call("sandbox", "ListRefused", { sandbox });
+  const { destinations, callers, warnings } = await session.client.call("sandbox", "ListRefused", { sandbox });
+  session.reportWarnings(warnings);
   const nowMs = Date.now();
   // The latest come first, as in other lists.
   const wanted = destinations

@@ -189,6 +189,7 @@ export function register(program: Command, host: CliRun): void {
         const why = steps.length === 0 ? ": nothing limits either of them" : "";
         return `${answer.allowed ? "allowed" : "refused"} on network ${place}${why}\n${lines}`;
       });
+      session.reportWarnings(answer.warnings);
       if (!answer.allowed) session.host.exitCode = 1;
     },
   }).option(OF_NETWORK, "network to check (default: the first one that both are on)");

@@ -58,6 +58,7 @@ import { dataNotes, dataWarnings } from "./views/data-warnings.ts";
 import { declaredNames } from "./views/declared-names.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { withAllEndpoints } from "./views/networks.ts";
+import { oneOffWarnings } from "./views/one-offs.ts";
 import { projectNotes } from "./views/project-notes.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { countObjects } from "./views/sandboxes.ts";
@@ -272,6 +273,7 @@ export class CnmController {
       ...dataWarnings(this.#context),
       ...sharingWarnings(this.#context),
       ...allLabelWarnings(this.#context),
+      ...oneOffWarnings(this.#context),
       ...(keys?.warnings ?? []),
     ];
   }

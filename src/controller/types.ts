@@ -117,6 +117,8 @@ export interface Explanation {
   readonly doubt?: string;
   /** What `steps` and `isAllowed` leave out. */
   readonly unchecked?: readonly UncheckedLists[];
+  /** About containers of `docker compose run` that the policies refuse. */
+  readonly warnings?: readonly Diagnostic[];
 }
 
 export interface AttachRequest {

@@ -9,9 +9,11 @@ import { holderOf } from "../plan/address-owners.ts";
 import { opensPort } from "../plan/allowlists.ts";
 import { isInside } from "../plan/dns-rebinding.ts";
 import { viewEndpoint } from "../plan/endpoints.ts";
+import { hasPolicies } from "../plan/policies.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
-import { refusedBy, stepsAt } from "../views/explain.ts";
+import { judgedOf, refusedBy, sidesAt, stepsAt } from "../views/explain.ts";
+import { noteOneOff } from "../views/one-offs.ts";
 import { reportAttempt } from "./refused-attempts.ts";
 
 type RefusedContext = Pick<
@@ -74,6 +76,10 @@ export function noteRefused(context: RefusedContext, refused: readonly Refusal[]
     } else {
       const { destination, by } = destinationOf(context, endpoint, address, wanted);
       allowlistsOf(context).refusals.add(endpoint.sandboxId, { destination, by: isAudit ? auditedBy("egress", false) : by });
+    }
+    if (!isAudit && hasPolicies(context, { id: endpoint.sandboxId })) {
+      const sides = sidesAt(context, endpoint, isCaller ? "ingress" : "egress", address, wanted);
+      for (const judged of sides.flatMap((side) => judgedOf(side) ?? [])) noteOneOff(context, judged);
     }
     const name = (isCaller ? undefined : nameFor(context, endpoint.sandboxId, address)) ?? "";
     if (!isCaller && isOldAddress(context, endpoint, address, name, wanted)) continue;

@@ -42,6 +42,7 @@ import { explainFailure } from "../views/explain-failure.ts";
 import { explainResolved, resolveExplained } from "../views/explain-name.ts";
 import { listNames } from "../views/names.ts";
 import { inspectNetwork, listNetworks } from "../views/networks.ts";
+import { oneOffWarnings } from "../views/one-offs.ts";
 import { onOtherHosts } from "../views/other-hosts-sandboxes.ts";
 import { listPolicies } from "../views/policy-effects.ts";
 import { composeAddress, meaningOf } from "../views/references.ts";
@@ -170,6 +171,7 @@ export const ALLOWLISTS = {
   onRefusedAttempt,
   onRefusedLookup,
   onResolvedName,
+  oneOffWarnings,
   closeNames,
   checkNames,
   /** The host has moved to another network. */

@@ -29,6 +29,7 @@ import type { ExplainedStep, Explanation } from "../types.ts";
 import { uncheckedLists } from "./explain-unchecked.ts";
 import { throughHostPort, throughRelay } from "./host-ports.ts";
 import { findNetwork } from "./networks.ts";
+import { type Judged, oneOffWarning, oneOffWarnings } from "./one-offs.ts";
 import { guardedBy, isHostAddress, pathTo, sharedForeign } from "./paths.ts";
 
 /** "other": a protocol without ports, for which `number` is 0. Null: any port will do. */
@@ -158,14 +159,16 @@ function explainOn(
   if (client.station === null && server.station === null)
     throw invalidArgument(`neither ${from} nor ${to} is a sandbox on network ${network.name}: use at least one`);
   const isItself = client.station !== null && client.station === server.station;
-  const steps = isItself
+  const sides: Side[] = isItself
     ? []
     : [
-        ...stepsOf(context, { network, own, direction: "egress", subject: client, peer: vipNamed(own, to) ?? server, port }),
-        ...receiversOf(context, own, server).flatMap((subject) =>
-          stepsOf(context, { network, own, direction: "ingress", subject, peer: client, port }),
-        ),
+        { network, own, direction: "egress", subject: client, peer: vipNamed(own, to) ?? server, port },
+        ...receiversOf(context, own, server).map((subject): Side => ({ network, own, direction: "ingress", subject, peer: client, port })),
       ];
+  const steps = sides.flatMap((side) => stepsOf(context, side));
+  const ofOneOff = sides.flatMap((side) => judgedOf(side) ?? []).flatMap((judged) => oneOffWarning(context, judged) ?? []);
+  // The user may ask about the service, because the refused container is gone.
+  const warnings = ofOneOff.length > 0 ? ofOneOff : oneOffWarnings(context, from);
   const isOpen = steps.every(({ isAllowed }) => isAllowed);
   const [sender, receiver] = [sandboxOf(context, client), sandboxOf(context, server)];
   if (isOpen && sender !== undefined && server.station === null && server.name === undefined) {
@@ -176,7 +179,7 @@ function explainOn(
   }
   if (isOpen && receiver !== undefined && client.station === null) steps.push(...throughRelay(context, network, receiver, from, port));
   const unchecked = isItself ? [] : uncheckedLists(context, own, { ...client, text: from }, { ...server, text: to });
-  return { found: { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed), unchecked }, ends: [client, server] };
+  return { found: { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed), unchecked, warnings }, ends: [client, server] };
 }
 
 /** Which list or policy refuses a connection of an endpoint's sandbox: "policy web-db". Empty: it is no longer refused. */
@@ -184,13 +187,16 @@ export const refusedBy = (context: Records, endpoint: EndpointRecord, direction:
   stepsAt(context, endpoint, direction, address, port).find(({ isAllowed }) => !isAllowed)?.by ?? "";
 
 /** The decisions of the lists and policies of an endpoint's sandbox about a connection. None: nothing limits it. */
-export function stepsAt(
+export const stepsAt = (
   context: Records,
   endpoint: EndpointRecord,
   direction: Direction,
   address: string,
   port: Port,
-): readonly ExplainedStep[] {
+): readonly ExplainedStep[] => sidesAt(context, endpoint, direction, address, port).flatMap((side) => stepsOf(context, side));
+
+/** That connection, on each network whose lists and policies apply to it. */
+export function sidesAt(context: Records, endpoint: EndpointRecord, direction: Direction, address: string, port: Port): Side[] {
   const network = context.state.networks.get(endpoint.networkId);
   if (network === undefined || endpoint.sandboxId === null) return [];
   // For egress from overlays, the lists of all networks count.
@@ -199,8 +205,21 @@ export function stepsAt(
     const own = stationNetwork(context, view.network);
     const subject = peerAt(own, bareAddress(view.endpoint.ipv4 ?? view.endpoint.ipv6 ?? ""));
     const peer = peerAt(own, address);
-    return subject === null || peer === null ? [] : stepsOf(context, { network: view.network, own, direction, subject, peer, port });
+    return subject === null || peer === null ? [] : { network: view.network, own, direction, subject, peer, port };
   });
+}
+
+/** Null: its subject is no sandbox. */
+export function judgedOf({ network, direction, subject, peer, port }: Side): Judged | null {
+  if (subject.station === null) return null;
+  const wanted = port && { protocol: port.protocol, first: port.number };
+  return {
+    networkId: network.id,
+    direction,
+    subject: subject.station,
+    peer: { station: peer.station, addresses: peer.addresses },
+    port: wanted,
+  };
 }
 
 /** Null: the text is neither an address nor a name on the network. */

@@ -28,6 +28,7 @@ export const CONTAINERS = {
   "egress-address-idle": ["warning", "sandbox", "A sandbox's connections don't use its egress address, or get no replies there."],
   "allowlist-audited": ["warning", "sandbox", "A container's allowlists aren't enforced, because it has the label `weft.audit`."],
   "rules-bypassed": ["warning", "sandbox", "Another network carries a container's traffic past its allowlists or policies."],
+  "policy-refuses-run": ["warning", "service", "A policy that allows `web` has refused its `docker compose run`."],
   "fault-bypassed": ["warning", "sandbox", "One of Docker's networks carries a container's traffic past a fault."],
   "second-copy": ["error", "sandbox", "A container is a spare: another host owns the data of its service."],
   "owner-down": ["error", "service", "A service can't be reached, because the host that owns its data is down."],

@@ -24,6 +24,8 @@ const ENDANGER_DATA = [
   "copies-differ",
   "copies-undecided",
   "data-moved",
+  // Backups often run that way.
+  "policy-refuses-run",
   "project-clash",
   "project-merged",
   "project-not-separated",

@@ -52,7 +52,6 @@ const READERS: Readonly<Record<string, string>> = {
   "src/cli/domain.ts": "likewise",
   "src/cli/detached.ts": "the kernel's",
   "src/cli/docker-words.ts": "commander's",
-  "src/cli/policy-files.ts": "the YAML parser's",
   "src/cli/session.ts": "none: a template's output",
   "src/docker/containers/failed-starts.ts": "Docker's",
   "src/docker/networks/shared-networks.ts": "Docker's",
