@@ -133,6 +133,19 @@ networks:
   });
 });
 
+it("moves a VPN container from a bridge to an enforced list as `suggest` advises", { timeout: 300_000 }, async () => {
+  const must = (line: string): Promise<string> => projects.must(line, "tunnel");
+  projects.write("tunnel/compose.yaml", 'services: { vpn: { image: web, cap_add: [NET_ADMIN], ports: ["8081:80"] } }');
+  await must("docker-compose up -d");
+  await expect.poll(() => projects.try("weft policy suggest tunnel"), SOON).toMatchObject({ code: 0 });
+  const applying = /^To apply it, run `(.*)`$/m.exec(await must("weft policy suggest tunnel --write"))![1]!;
+  await must(`echo y | ${applying}`);
+  expect(await projects.reached("tunnel/vpn", ["evil.test"])).toEqual([]);
+  expect(await must("curl -sf --noproxy '*' 127.0.0.1:8081/hosts")).toContain("localhost");
+  expect((await status()).filter(({ text }) => text.includes("tunnel"))).toEqual([]);
+  await must("docker-compose down -t 0");
+});
+
 it("tells a `docker compose run` that a policy refuses to use the project's name", { timeout: 300_000 }, async () => {
   const must = (line: string): Promise<string> => projects.must(line, "blog");
   projects.write("blog/compose.yaml", "services: { web: { image: web }, db: { image: web } }\nnetworks: { default: { driver: weft } }");
