@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import type { MissingHost__Output } from "../../api/generated/weft/v1/MissingHost.ts";
 import { unavailable } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
+import { printableInLine } from "../../base/text-output.ts";
 import { addCommand } from "../command.ts";
 import { UsageError } from "../errors.ts";
 import type { CliRun, CliSession } from "../session.ts";
@@ -17,7 +18,7 @@ const HOME = "\x1b[H";
 const CLEAR_TO_LINE_END = "\x1b[K";
 const CLEAR_BELOW = "\x1b[J";
 
-const idOf = (row: Row): string => `${row.Client} ${row.Server} ${portText(row)}`;
+const idOf = (row: Row): string => printableInLine(`${row.Client} ${row.Server} ${portText(row)}`);
 
 interface Request {
   readonly names: string[];
@@ -82,7 +83,7 @@ async function follow(session: CliSession, request: Request): Promise<void> {
       const size = session.host.size();
       // A report on stderr would be overwritten.
       const missing = known.length === 0 ? [] : [`missing: ${someOf(known.map(({ name }) => name))}`];
-      const notes = [...missing, ...unseen.slice(0, 1)].map((note) => `${note.slice(0, size?.columns)}\n`);
+      const notes = [...missing, ...unseen.slice(0, 1)].map((note) => `${printableInLine(note).slice(0, size?.columns)}\n`);
       const rows = size === null ? undefined : size.rows - notes.length;
       draw(session, `${overview(listing.rows(), listing.at, size?.columns, rows)}${notes.join("")}`);
     }

@@ -1,5 +1,6 @@
 // Connections as a readable table. Those between the same two ends on the same port share a line, because a busy server has thousands.
 import { compareText } from "../../base/text.ts";
+import { printableInLine } from "../../base/text-output.ts";
 import { amount, span, table } from "../text.ts";
 import type { Row } from "./listing.ts";
 
@@ -80,5 +81,5 @@ export function overview(rows: readonly Row[], at: string, columns?: number, hei
   );
   const others = lines.length - shown.length;
   if (others > 0) return `${text}and ${others} more with less traffic\n`;
-  return causes.length === 0 ? text : `${text}\n${causes.join("\n")}\n`;
+  return causes.length === 0 ? text : `${text}\n${causes.map(printableInLine).join("\n")}\n`;
 }

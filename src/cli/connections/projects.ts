@@ -1,6 +1,7 @@
 // `weft connections --by-project`: the map's first screen as text.
 import { notFound, unavailable } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
+import { printableInLine } from "../../base/text-output.ts";
 import { allowlistsOf, type Party } from "../../map/parties.ts";
 import { byServer, isFailing, isNew, isUnlisted, placeOf, portsText, remedyFor } from "../../map/questions.ts";
 import { type Call, type Summary, summarise } from "../../map/summary.ts";
@@ -107,10 +108,10 @@ export async function listProjects(session: CliSession, names: readonly string[]
   const isWanted = ({ name, project }: Party): boolean => names.length === 0 || names.includes(name) || names.includes(project);
   const all = projects.flatMap(({ services, calls }) => services.filter(isWanted).map((one) => documentOf(one, calls)));
   if (session.format !== "table" || session.quiet)
-    session.printList(all, { header: [], cells: () => [], id: (one) => `${one.Project}/${one.Service}` });
+    session.printList(all, { header: [], cells: () => [], id: (one) => printableInLine(`${one.Project}/${one.Service}`) });
   else if (all.length === 0) session.print("There is no container or sandbox.\n");
   else
     for (const [project, services] of groupBy(all, ({ Project }) => Project))
-      session.print(`${[project, ...services.flatMap((one) => linesOf(one, session.host.columns))].join("\n")}\n`);
-  for (const text of traffic.gaps()) session.report(text);
+      session.print(`${[project, ...services.flatMap((one) => linesOf(one, session.host.columns))].map(printableInLine).join("\n")}\n`);
+  for (const text of traffic.gaps()) session.report(printableInLine(text));
 }

@@ -61,6 +61,23 @@ const busy = (): void =>
     [connection(1, { clientBytes: 7000, serverBytes: 4_000_000 }), connection(3, { clientBytes: 1000, beganMs: BEGIN_MS + 1500 }), drop()],
   );
 
+it.each(["--by-project", "--by-project -q"])("%s keeps a label's text on its line", async (options) => {
+  const labels = { "com.docker.compose.project": "a\nforged\u202e", "com.docker.compose.service": "b\nforged\x1b[2J" };
+  const { containers, sandboxes } = api.controller;
+  await containers.attach({
+    engine: "docker",
+    namespacePath: "/run/docker/netns/job",
+    name: "job",
+    attach: { network: "shop", ipv4: "10.1.0.7" },
+  });
+  const described = { name: "job", hostname: "job", labels, aliases: [], network: domain, exposed: [] };
+  await containers.describe(sandboxes.inspect("job").sandbox.id, described);
+  read([connection(1, { client: { address: "10.1.0.7", port: 40000 } })], [], []);
+  const { code, stdout } = await weft(`connections ${options}`);
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/b\\nforged/)]);
+  expect(stdout).not.toMatch(/^forged|(?!\n)\p{C}/mu);
+});
+
 /** Ends the command when it has printed this text. */
 const until = (text: string): Pick<CliSetting, "interrupted" | "onOutput"> => {
   const stop = new AbortController();
