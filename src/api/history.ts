@@ -36,6 +36,7 @@ const rowMessage = (row: Row): HistoryRow => ({
   calledAddresses: [...(row.calledAddresses ?? [])],
   askedNames: [...(row.askedNames ?? [])],
   direct: row.isDirect === true,
+  tunnelled: row.isTunnelled === true,
   noticedAt: row.noticedMs === 0 ? "" : iso(row.noticedMs),
 });
 
@@ -55,6 +56,7 @@ export function listHistory(history: History | null, { names, sinceS }: ListHist
     })),
     gaps: found.gaps.map(({ fromMs, untilMs }) => ({ from: iso(fromMs), until: iso(untilMs) })),
     recordedFrom: iso(found.fromMs),
+    sandboxesRecordedFrom: iso(Math.max(found.fromMs, found.sandboxesFromMs ?? 0)),
     at: iso(nowMs),
     overflowed: [...found.overflowed],
   };

@@ -21,6 +21,7 @@ const count = z.number().min(0).max(1e19);
 const head = z.object({
   format: z.literal(1),
   fromMs: time,
+  sandboxesFromMs: time.optional(),
   untilMs: time,
   greeted: z.string(),
   gaps: z.array(z.object({ fromMs: time, untilMs: time })),
@@ -41,6 +42,7 @@ const row = z.object({
   peer: z.object({ kind: z.enum(["service", "name", "address", "host", "internet", "others"]), name: z.string(), isPublic: z.boolean() }),
   protocol: z.string(),
   port: z.number(),
+  isTunnelled: z.literal(true).optional(),
   ...{ connections: count, sentBytes: count, receivedBytes: count, closed: count, unanswered: count, refused: count },
   ...{ firstMs: time, lastMs: time, workedMs: time, refusedMs: time, noticedMs: time },
   result: z.enum(RESULTS),

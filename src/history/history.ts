@@ -13,11 +13,12 @@ import {
   type Subject,
   serviceName,
 } from "./names.ts";
+import { type KeptRow, portKey, SERVERS_MAX, ServiceRows } from "./service-rows.ts";
 import type { Contents, Gap, Recorder, Result, Row, Service, Sighting } from "./types.ts";
 
 export const DAY_MS = 86_400_000;
 export const KEPT_MS = 90 * DAY_MS;
-/** For a service and direction. Further peers share a row. */
+/** For a service and direction. Beyond that, the least telling peers share a row. */
 export const SERVICE_ROWS = 200;
 /** Once the host has this many, only services with fewer than FEW_ROWS get more. */
 export const HOST_ROWS = 20_000;
@@ -26,8 +27,8 @@ const FEW_ROWS = 8;
 const PUBLIC_SHARE = 0.75;
 /** Beyond this, the one that was idle longest is forgotten. Scripts may give each container a new name. */
 export const SERVICES_MAX = 2000;
-/** A service with this many public servers on a port goes wherever its users ask, like a feed reader. One more is no news. */
-const OPEN_ENDED = 20;
+/** Shared rows that keep their port may exceed a limit by this factor. */
+const WITH_SHARED = 1.25;
 const GAP_MS = 15_000;
 const GAPS_MAX = 200;
 /** Observation takes a refusal of the engine for a closed port or a silent server, and reports it within this time. */
@@ -39,9 +40,7 @@ const AUDIT_MS = 5000;
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 interface Entry extends Mutable<Service> {
-  readonly rows: Readonly<Record<Sighting["direction"], Map<string, Mutable<Row>>>>;
-  /** How many rows have each `portKey`. */
-  readonly ports: Map<string, number>;
+  readonly rows: Readonly<Record<Sighting["direction"], ServiceRows>>;
   /** This daemon has seen it. It may still run, however long it has been silent. */
   isPresent: boolean;
   /** When observation last saw one of its containers come or go. Its lists only change with its containers. */
@@ -51,12 +50,13 @@ interface Entry extends Mutable<Service> {
 }
 
 /** In one literal: with spreads, V8 takes much more time and memory. */
-const newRow = ({ service, direction, peer, protocol, port }: Subject, nowMs: number): Mutable<Row> => ({
+const newRow = ({ service, direction, peer, protocol, port, isTunnelled }: Subject, nowMs: number): KeptRow => ({
   service,
   direction,
   peer,
   protocol,
   port,
+  isTunnelled,
   connections: 0,
   sentBytes: 0,
   receivedBytes: 0,
@@ -77,12 +77,18 @@ const newRow = ({ service, direction, peer, protocol, port }: Subject, nowMs: nu
   isAudited: undefined,
 });
 
-const rowKey = ({ peer, protocol, port }: Subject): string => `${peer.kind} ${peer.name} ${protocol} ${port}`;
-const portKey = ({ direction, peer, protocol, port }: Subject): string => `${direction} ${peer.isPublic} ${protocol} ${port}`;
-const rowsOf = ({ rows }: Entry): Mutable<Row>[] => [...rows.out.values(), ...rows.in.values()];
+const rowsOf = ({ rows }: Entry): KeptRow[] => [...rows.out.all(), ...rows.in.all()];
 
-function serviceOf({ rows, ports: _, isPresent: __, presentMs: ___, lookups, ...service }: Entry): Service {
-  const known = new Set([...rows.out.values()].flatMap(({ peer, askedNames = [] }) => [peer.name, ...askedNames].map(serviceHost)));
+/** Adds a displaced row to the shared one that stands for it from now on. */
+function merge(shared: KeptRow, row: Row): void {
+  for (const key of ["connections", "sentBytes", "receivedBytes", "closed", "unanswered", "refused"] as const) shared[key] += row[key];
+  if (row.lastMs >= shared.lastMs) shared.result = row.result;
+  for (const key of ["lastMs", "workedMs", "refusedMs"] as const) shared[key] = Math.max(shared[key], row[key]);
+  shared.firstMs = Math.min(shared.firstMs, row.firstMs);
+}
+
+function serviceOf({ rows, isPresent: _, presentMs: __, lookups, ...service }: Entry): Service {
+  const known = new Set(rows.out.all().flatMap(({ peer, askedNames = [] }) => [peer.name, ...askedNames].map(serviceHost)));
   const times = [...lookups].flatMap(([name, atMs]) => (known.has(serviceHost(name)) ? [] : atMs));
   return times.length === 0 ? service : { ...service, otherLookupMs: Math.max(...times) };
 }
@@ -90,6 +96,10 @@ function serviceOf({ rows, ports: _, isPresent: __, presentMs: ___, lookups, ...
 /** Reports whether the row stands for servers beyond the limit. */
 export const isOverflow = (row: Subject): boolean =>
   row.direction === "out" && ["internet", "others"].includes(row.peer.kind) && !isUndirected(row);
+
+/** Reports whether the user has been told of so many refusals that one more is no news. */
+const hasManyRefusals = (rows: ServiceRows): boolean =>
+  rows.all().filter(({ noticedMs, refused, isAudited }) => noticedMs !== 0 && (refused > 0 || isAudited)).length > SERVERS_MAX;
 
 /** Null: it says nothing about that, like the bytes that a client sends. */
 function resultOf({ connections, receivedBytes, closed, unanswered, refused }: Sighting, isEcho: boolean): Result | null {
@@ -115,6 +125,7 @@ export class History implements Recorder {
   #greeted: string;
   #gaps: Gap[];
   #fromMs: number;
+  readonly #sandboxesFromMs: number;
   #untilMs: number;
   /** The time since #untilMs is a gap, however short: another daemon has recorded until then. */
   #isInterrupted: boolean;
@@ -122,6 +133,7 @@ export class History implements Recorder {
   constructor(nowMs: () => number, saved?: Contents) {
     this.nowMs = nowMs;
     this.#fromMs = saved?.fromMs ?? nowMs();
+    this.#sandboxesFromMs = saved === undefined ? this.#fromMs : (saved.sandboxesFromMs ?? nowMs());
     this.#untilMs = saved?.untilMs ?? this.#fromMs;
     this.#isInterrupted = saved !== undefined;
     this.#greeted = saved?.greeted ?? "";
@@ -133,7 +145,7 @@ export class History implements Recorder {
       const entry = this.#services.get(subject.service);
       const [sharedAddress, hostAddress] = [row.sharedAddress, row.hostAddress].map((one) => checkedAddress(subject, one));
       const [calledAddresses, askedNames] = [checkedCalls(subject, row.calledAddresses), checkedNames(subject, row.askedNames)];
-      if (entry !== undefined && !entry.rows[subject.direction].has(rowKey(subject)))
+      if (entry !== undefined && entry.rows[subject.direction].get(subject) === undefined)
         this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress, hostAddress, calledAddresses, askedNames }));
     }
     this.expire();
@@ -144,7 +156,7 @@ export class History implements Recorder {
     entry.isPresent = true;
     entry.presentMs = this.nowMs();
     entry.isStartRecorded ||= fromStart;
-    for (const row of fromStart ? entry.rows.out.values() : []) if (row.isDirect) this.#restarted.add(row);
+    for (const row of fromStart ? entry.rows.out.all() : []) if (row.isDirect) this.#restarted.add(row);
   }
 
   lookedUp(service: string, name: string): void {
@@ -166,8 +178,12 @@ export class History implements Recorder {
 
   /** The observed calls of a service to a name. `port` 0: any. */
   callTo(service: string, name: string, port: number): Row | undefined {
-    const rows = [...(this.#services.get(service)?.rows.out.values() ?? [])];
+    const rows = this.#services.get(service)?.rows.out.all() ?? [];
     return rows.find((row) => row.peer.name === name && [0, row.port].includes(port) && row.calledAddresses !== undefined);
+  }
+
+  hasRow(subject: Subject): boolean {
+    return this.#services.get(subject.service)?.rows[subject.direction].get(subject) !== undefined;
   }
 
   add(sighting: Sighting): void {
@@ -176,9 +192,8 @@ export class History implements Recorder {
     const [nowMs, seen] = [this.nowMs(), checkedSubject(sighting)];
     const entry = this.#entry(seen.service, nowMs);
     const rows = entry.rows[seen.direction];
-    const subject = rows.has(rowKey(seen)) ? seen : this.#withinLimits(entry, seen);
-    const known = rows.get(rowKey(subject));
-    const row = known ?? this.#put(entry, newRow(subject, nowMs));
+    const isFull = rows.size >= this.#limitOf(seen);
+    const { row, isNew, isOpenEnded } = this.#rowFor(entry, seen, nowMs);
     const isEcho = refused === 0 && row.refusedMs !== 0 && nowMs - row.refusedMs < ECHO_MS;
     const result = resultOf(sighting, isEcho);
     const isFirstSuccess = result === "ok" && row.workedMs === 0;
@@ -201,26 +216,29 @@ export class History implements Recorder {
     if (result === "ok") row.workedMs = nowMs;
     if (refused > 0) row.refusedMs = nowMs;
     // One attempt that was certainly for this name settles it, but not what a later notice says.
-    const shared = checkedAddress(subject, sighting.sharedAddress);
-    if (known === undefined || isFirstRefusal || (shared === undefined && result !== null)) row.sharedAddress = shared;
+    const shared = checkedAddress(row, sighting.sharedAddress);
+    if (isNew || isFirstRefusal || (shared === undefined && result !== null)) row.sharedAddress = shared;
     // A name may move to another server. Refusals don't say whose address it has.
-    if (sighting.hostAddress !== undefined || connections > 0) row.hostAddress = checkedAddress(subject, sighting.hostAddress);
+    if (sighting.hostAddress !== undefined || connections > 0) row.hostAddress = checkedAddress(row, sighting.hostAddress);
     // An address whose attempts fail mustn't be allowed because another one works. Datagrams may work without an answer.
-    if (sighting.calledAddresses !== undefined && (result === "ok" || subject.protocol !== "tcp"))
-      row.calledAddresses = checkedCalls(subject, [...(row.calledAddresses ?? []), ...sighting.calledAddresses]);
+    if (sighting.calledAddresses !== undefined && (result === "ok" || row.protocol !== "tcp"))
+      row.calledAddresses = checkedCalls(row, [...(row.calledAddresses ?? []), ...sighting.calledAddresses]);
 
-    if (known !== undefined && !isFirstSuccess && !isFirstRefusal) return;
-    this.news++;
+    if (!isNew && !isFirstSuccess && !isFirstRefusal) return;
+    // Such rows displace each other without end.
+    const isEndless = isFull && (isOpenEnded || rows.isOpenEnded(row));
     // An open port and a refusal are news on a service's first day, too: neither is something to get used to.
-    const isNewDestination = known === undefined && nowMs - entry.firstMs >= DAY_MS && !this.#isOpenEnded(entry, row);
-    const isNotice = row.direction === "in" ? row.peer.kind === "internet" && isFirstSuccess : isFirstRefusal || isNewDestination;
+    const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isEndless && !(isOpenEnded && row.peer.isPublic);
+    const isNewRefusal = isFirstRefusal && !(isEndless && hasManyRefusals(rows));
+    const isNotice = row.direction === "in" ? row.peer.kind === "internet" && isFirstSuccess : isNewRefusal || isNewDestination;
+    if (isNotice || !isEndless) this.news++;
     if (!isNotice || this.#isNoticedByAddress(entry, row, nowMs)) return;
     row.noticedMs = nowMs;
     this.#notices.add(row);
     this.noticed(row);
   }
 
-  #noteOrigin(row: Mutable<Row>, { askedNames, isDirect, connections }: Sighting): void {
+  #noteOrigin(row: KeptRow, { askedNames, isDirect, connections }: Sighting): void {
     if (askedNames) row.askedNames = checkedNames(row, [...(row.askedNames ?? (row.workedMs === 0 ? [] : [row.peer.name])), ...askedNames]);
     if ((askedNames && connections > 0 && this.#restarted.delete(row)) || isDirect) row.isDirect = isDirect;
   }
@@ -235,7 +253,7 @@ export class History implements Recorder {
   #isLookupAudited(entry: Entry, row: Row, { askedNames }: Sighting, nowMs: number): boolean {
     if (row.peer.kind !== "name") return false;
     return (askedNames ?? [row.peer.name]).some((name) => {
-      const lookup = entry.rows.out.get(rowKey({ ...row, peer: { ...row.peer, name }, protocol: "", port: 0 }));
+      const lookup = entry.rows.out.get({ ...row, peer: { ...row.peer, name }, protocol: "", port: 0 });
       return this.#isStillAudited(entry, lookup, nowMs);
     });
   }
@@ -290,6 +308,7 @@ export class History implements Recorder {
     const services = entries.map(serviceOf);
     return {
       fromMs: this.#fromMs,
+      sandboxesFromMs: this.#sandboxesFromMs,
       untilMs: this.#untilMs,
       greeted: this.#greeted,
       gaps: this.#gaps,
@@ -315,7 +334,7 @@ export class History implements Recorder {
     let entry = this.#services.get(name);
     if (entry === undefined) {
       if (this.#services.size >= SERVICES_MAX) this.#forget(this.#services.values().next().value!);
-      const rows = { out: new Map(), in: new Map() };
+      const rows = { out: new ServiceRows(), in: new ServiceRows() };
       entry = {
         name,
         firstMs: nowMs,
@@ -325,7 +344,6 @@ export class History implements Recorder {
         isPresent: false,
         presentMs: 0,
         rows,
-        ports: new Map(),
         lookups: new Map(),
       };
       this.news++;
@@ -345,46 +363,58 @@ export class History implements Recorder {
     this.#services.delete(entry.name);
   }
 
-  #put(entry: Entry, row: Mutable<Row>): Mutable<Row> {
-    entry.rows[row.direction].set(rowKey(row), row);
-    entry.ports.set(portKey(row), (entry.ports.get(portKey(row)) ?? 0) + 1);
+  #put(entry: Entry, row: KeptRow): KeptRow {
+    entry.rows[row.direction].put(row);
     if (row.noticedMs !== 0) this.#notices.add(row);
     this.#rowCount++;
     return row;
   }
 
   #remove(entry: Entry, row: Row): void {
-    entry.rows[row.direction].delete(rowKey(row));
-    const left = entry.ports.get(portKey(row))! - 1;
-    if (left === 0) entry.ports.delete(portKey(row));
-    else entry.ports.set(portKey(row), left);
+    entry.rows[row.direction].remove(row);
     this.#notices.delete(row);
     this.#rowCount--;
   }
 
-  /** Returns the subject if there is room for its row, or else that of a shared row. That keeps the port if other rows have it. */
-  #withinLimits(entry: Entry, subject: Subject): Subject {
-    const { isPublic } = subject.peer;
-    const limit = (this.#rowCount < HOST_ROWS ? SERVICE_ROWS : FEW_ROWS) * (isPublic && subject.direction === "out" ? PUBLIC_SHARE : 1);
-    if (entry.rows[subject.direction].size < limit) return subject;
-    const shared = { ...subject, peer: anyPeer(isPublic) };
-    const isUsualPort = (entry.ports.get(portKey(subject)) ?? 0) > 1 || entry.rows[subject.direction].has(rowKey(shared));
-    return isUsualPort ? shared : { ...shared, protocol: "", port: 0 };
+  #limitOf({ peer, direction }: Subject): number {
+    return (this.#rowCount < HOST_ROWS ? SERVICE_ROWS : FEW_ROWS) * (peer.isPublic && direction === "out" ? PUBLIC_SHARE : 1);
+  }
+
+  /** Returns the subject's own row, or a shared one if no other gives way. `isOpenEnded`: the subject is new, but one of many. */
+  #rowFor(entry: Entry, subject: Subject, nowMs: number): { row: KeptRow; isNew: boolean; isOpenEnded: boolean } {
+    const rows = entry.rows[subject.direction];
+    const known = rows.get(subject);
+    if (known !== undefined) return { row: known, isNew: false, isOpenEnded: false };
+    const isFull = rows.size >= this.#limitOf(subject);
+    const row = this.#put(entry, newRow(subject, nowMs));
+    const isOpenEnded = rows.isOpenEnded(row);
+    if (!isFull || (subject.peer.name === "" && subject.protocol === "")) return { row, isNew: true, isOpenEnded };
+    const least = rows.leastTelling(row, nowMs);
+    this.#remove(entry, least);
+    const shared = this.#sharedBy(rows, least);
+    const before = rows.get(shared);
+    if (least === row) return { row: before ?? this.#put(entry, newRow(shared, nowMs)), isNew: before === undefined, isOpenEnded };
+    merge(before ?? this.#put(entry, newRow(shared, least.lastMs)), least);
+    return { row, isNew: true, isOpenEnded };
+  }
+
+  /** Returns the subject of the row that stands for one without room. It keeps the port if other rows have it. */
+  #sharedBy(rows: ServiceRows, subject: Subject): Subject {
+    const shared = { ...subject, peer: anyPeer(subject.peer.isPublic) };
+    const isUsualPort = rows.countOnPort(subject) > 1 && rows.size < this.#limitOf(subject) * WITH_SHARED;
+    return isUsualPort || rows.get(shared) !== undefined ? shared : { ...shared, protocol: "", port: 0 };
   }
 
   /** Reports whether the same attempt has just caused a notice under another name of its address. */
   #isNoticedByAddress(entry: Entry, row: Row, nowMs: number): boolean {
     const isSame = (one: Row): boolean =>
-      one.sharedAddress === row.sharedAddress && portKey(one) === portKey(row) && one.result === row.result;
+      one.sharedAddress === row.sharedAddress &&
+      one.direction === row.direction &&
+      portKey(one) === portKey(row) &&
+      one.result === row.result;
     return (
       row.sharedAddress !== undefined &&
       rowsOf(entry).some((one) => one.noticedMs !== 0 && nowMs - one.noticedMs < SAME_ATTEMPT_MS && isSame(one))
     );
-  }
-
-  #isOpenEnded(entry: Entry, row: Row): boolean {
-    if (!row.peer.isPublic) return false;
-    const anyPort = entry.rows.out.get(rowKey({ ...row, peer: anyPeer(true), protocol: "", port: 0 }));
-    return (entry.ports.get(portKey(row)) ?? 0) > OPEN_ENDED || (anyPort !== undefined && anyPort !== row);
   }
 }

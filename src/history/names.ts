@@ -33,15 +33,16 @@ function checkedPeer({ kind, name, isPublic }: Peer, direction: Sighting["direct
   return address === null ? anyPeer(isPublic) : { kind, name: formatAddress(address), isPublic };
 }
 
-export type Subject = Pick<Sighting, "service" | "direction" | "peer" | "protocol" | "port">;
+export type Subject = Pick<Sighting, "service" | "direction" | "peer" | "protocol" | "port" | "isTunnelled">;
 
 /** Returns what a sighting is about, in a form that is safe to store and to print. */
-export const checkedSubject = ({ service, direction, peer, protocol, port }: Subject): Subject => ({
+export const checkedSubject = ({ service, direction, peer, protocol, port, isTunnelled }: Subject): Subject => ({
   service: serviceName(service),
   direction,
   peer: checkedPeer(peer, direction),
   protocol: PROTOCOL.test(protocol) ? protocol : "",
   port: Number.isInteger(port) && port > 0 && port <= PORT_MAX ? port : 0,
+  isTunnelled,
 });
 
 /** Returns an address that is kept with a peer's name. Other peers have none. */
@@ -78,5 +79,6 @@ export const worded = (row: Row): Worded => ({
   ...row,
   peerKind: row.peer.kind,
   peer: row.peer.name,
+  tunnelled: row.isTunnelled,
   result: row.isAudited ? "audited" : row.result,
 });

@@ -38,6 +38,8 @@ export interface Sighting extends Counts {
   readonly protocol: string;
   /** The server's port. 0: there is none, or it isn't known. */
   readonly port: number;
+  /** It went through a tunnel in the container's namespace, such as a VPN. Allowlists only see the tunnel's own packets. */
+  readonly isTunnelled?: true | undefined;
   /** The peer's name is a guess, because the service has looked up several names with this address. */
   readonly sharedAddress?: string | undefined;
   /** The peer's name leads to this address: this host's, or another host's on one of Weft's networks. An allowlist needs both. */
@@ -87,6 +89,8 @@ export interface Gap {
 export interface Contents {
   /** When the record begins. */
   readonly fromMs: number;
+  /** When it begins for sandboxes and virtual machines. Absent: it was written by a version that left them out. */
+  readonly sandboxesFromMs?: number | undefined;
   /** When containers were last observed. */
   readonly untilMs: number;
   /** The hash of the URL that has received a first message. Empty: none. */
@@ -101,6 +105,7 @@ export interface Recorder {
   /** Called for each container when observation finds it. `fromStart`: it was observed from its first packet. */
   present(service: string, fromStart: boolean): void;
   add(sighting: Sighting): void;
+  hasRow(subject: Pick<Sighting, "service" | "direction" | "peer" | "protocol" | "port" | "isTunnelled">): boolean;
   /** Called for the names outside that a container's resolver has answered. */
   lookedUp(service: string, name: string): void;
   /** Called about once a second while containers are observed. Longer pauses are gaps in the history. */

@@ -11,6 +11,7 @@ export interface Worded {
   readonly result: string;
   /** Unless it is empty, `peer` is only a guess at the name of this address. */
   readonly sharedAddress?: string | undefined;
+  readonly tunnelled?: boolean | undefined;
 }
 
 const PEERS: Readonly<Record<string, string>> = { host: "this host", others: "other peers" };
@@ -33,7 +34,8 @@ const certainPeer = (row: Worded): string => (row.sharedAddress ? `${row.sharedA
 
 /** "shop/app tried to reach drop.evil.example on 3333/tcp: refused" */
 export function noticeText(row: Worded): string {
-  const port = row.protocol === "" ? "" : ` ${row.port === 0 ? "with" : "on"} ${portText(row)}`;
+  const way = row.tunnelled ? " through a tunnel" : "";
+  const port = row.protocol === "" ? way : ` ${row.port === 0 ? "with" : "on"} ${portText(row)}${way}`;
   if (row.direction === "in") return `the internet reached ${row.service}${port}`;
   const server = row.peerKind === "internet" ? "more public servers than the history keeps" : certainPeer(row);
   if (row.result === "audited") return `${row.service} called ${server}${port}: its allowlist would refuse that, but isn't enforced`;

@@ -89,8 +89,10 @@ export class Project {
     this.#byName = new Map(layout.services.map((one) => [one.name, one]));
     this.inside = insideRules(layout.hostAddresses.map((one) => `${one}/${one.includes(":") ? 128 : 32}`)).map(({ prefix }) => prefix);
     const flows = new Map<string, Flow>();
+    // Lists only see a tunnel's own packets.
+    const rows = history.rows.filter(({ tunnelled }) => !tunnelled);
     // Both ends of a connection between services have a row.
-    for (const row of history.rows.map((one) => withSites(one, layout)).sort((a, b) => a.direction.localeCompare(b.direction))) {
+    for (const row of rows.map((one) => withSites(one, layout)).sort((a, b) => a.direction.localeCompare(b.direction))) {
       const isDoor = row.peerKind === "service" && FRONT_DOOR.test(row.peer) && !this.#byName.has(row.peer);
       const ends = [
         { kind: "service", name: row.service, isPublic: false },

@@ -42,7 +42,10 @@ async function readHistory(session: CliSession, { host, cluster, sinceS }: Shown
     const nowMs = Date.parse(answer.at);
     const learntMs = Math.min(...answer.services.map(({ firstAt }) => Date.parse(firstAt))) + DAY_MS;
     return {
-      rows: rows.map((row) => ({ ...row, isNew: Date.parse(row.firstAt) > Math.max(nowMs - WEEK_MS, learntMs) })),
+      // The map draws the tunnel itself. Its peers would look like leaks, unless one has caused a notice.
+      rows: rows
+        .filter(({ tunnelled, noticedAt }) => !tunnelled || noticedAt !== "")
+        .map((row) => ({ ...row, isNew: Date.parse(row.firstAt) > Math.max(nowMs - WEEK_MS, learntMs) })),
       limits: [...limits, ...(cluster ? [`the last week is only shown for the containers of host ${host}`] : [])],
       isYoung: learntMs > nowMs,
     };

@@ -37,6 +37,7 @@ export const pastDocument = (row: HistoryRow__Output) => {
     ...{ Closed: figure(row.closed), Unanswered: figure(row.unanswered), Refused: figure(row.refused) },
     ...{ FirstAt: row.firstAt, LastAt: row.lastAt, WorkedAt: row.workedAt, Result: resultText(row) },
     ...{ NoticedAt: row.noticedAt, SharedAddress: row.sharedAddress },
+    Tunnelled: row.tunnelled,
   };
 };
 
@@ -46,7 +47,7 @@ function pairs(rows: readonly HistoryRow__Output[]): HistoryRow__Output[] {
   const rank = ({ direction, result }: HistoryRow__Output): number =>
     result === "audited" ? 4 : result === "refused" ? 2 : direction === "in" ? 0 : result === "ok" ? 3 : 1;
   for (const row of rows) {
-    const key = [...endsOf(row), portText(row), row.peerKind].join("\n");
+    const key = [...endsOf(row), portText(row), row.peerKind, row.tunnelled].join("\n");
     const other = kept.get(key);
     if (other === undefined || rank(row) > rank(other)) kept.set(key, row);
   }
@@ -77,6 +78,15 @@ function limitsOf({ at, recordedFrom, gaps, overflowed, unseen }: ListHistoryRes
     ...unseen,
     overflowed.length > 0 && `${someOf(overflowed)} had more peers than the history keeps, so some are missing by name`,
   ].filter((one) => one !== false);
+}
+
+/** What an empty answer can't rule out, even without gaps. Daemons of earlier versions record no sandboxes. */
+function unwatched({ at, recordedFrom, sandboxesRecordedFrom: from }: ListHistoryResponse__Output, sinceS: number): string[] {
+  const isLater = from > recordedFrom && Date.parse(at) - Date.parse(from) < sinceS * 1000;
+  return [
+    `the history doesn't cover ${from === "" ? "sandboxes, virtual machines, " : ""}pods, podman's containers or the host's own programs`,
+    ...(isLater ? [`sandboxes and virtual machines are only recorded since ${localTime(from)}`] : []),
+  ];
 }
 
 export interface Past {
@@ -111,14 +121,14 @@ export async function listPast(session: CliSession, names: readonly string[], si
       cells: (one) => [
         ...[one.Client, one.Server, ports.get(one)!, String(one.Connections)],
         ...[one.SentBytes, one.ReceivedBytes].map((bytes) => amount(Number(bytes), "B")),
-        ...[age(one.FirstAt), age(one.LastAt), one.Result],
+        ...[age(one.FirstAt), age(one.LastAt), one.Tunnelled ? `${one.Result}, in a tunnel` : one.Result],
       ],
       id: (one) => `${one.Client} ${one.Server} ${ports.get(one)}`,
       right: NUMBERS,
       whole: WHOLE,
     });
   }
-  for (const text of limits) session.report(text);
+  for (const text of [...limits, ...(all.length === 0 ? unwatched(answer, sinceS) : [])]) session.report(text);
   const guessed = [...new Set(rows.flatMap(({ peer, sharedAddress }) => (sharedAddress === "" ? [] : peer)))];
   if (guessed.length > 0) session.report(`the rows of ${someOf(guessed)} are a guess, because other names have the same address`);
   const isAddress = (name: string): boolean => tryParseAddress(name.replace(/\/\d+$|(?<=\.\d+):\d+$/, "")) !== null;

@@ -36,6 +36,7 @@ export const row = (service: string, peer: string, port: number, more: Partial<R
   calledAddresses: [],
   askedNames: [],
   direct: false,
+  tunnelled: false,
   isNew: false,
   ...more,
 });

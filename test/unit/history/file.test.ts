@@ -52,6 +52,18 @@ describe("the file", () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
+  it("of 0.5.0 opens whole, and doesn't claim to cover the sandboxes of its time", async () => {
+    const times = { firstMs: 1000, lastMs: 2000 };
+    const services = [{ name: "media/app", ...times, postedMs: 0, isStartRecorded: true }];
+    const head = { format: 1, fromMs: 1000, untilMs: 2000, greeted: "", gaps: [], services };
+    const old = { ...times, workedMs: 2000, refusedMs: 0, noticedMs: 0, result: "ok" };
+    const rows = Array.from({ length: 230 }, (_, n) => ({ ...call("media/app", `93.0.0.${n}`, 20_000 + n), ...old }));
+    writeFileSync(path, gzipSync([head, ...rows].map((one) => `${JSON.stringify(one)}\n`).join("")));
+    const contents = new History(() => 5000, await readHistory(path, expect.unreachable)).contents();
+    expect(contents).toEqual({ fromMs: 1000, sandboxesFromMs: 5000, untilMs: 2000, greeted: "", gaps: [], services, rows });
+    expect(new History(() => 9000, contents).contents().sandboxesFromMs).toBe(5000);
+  });
+
   it("isn't trusted with names", async () => {
     writeFileSync(path, replaced("api.example", "\\u001b[2J")(readFileSync(path)));
     const { rows } = new History(Date.now, await readHistory(path, expect.unreachable)).contents();

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { DAY_MS, History, HOST_ROWS, SERVICE_ROWS, SERVICES_MAX } from "../../../src/history/history.ts";
 import { refusedName, worded } from "../../../src/history/names.ts";
 import { select } from "../../../src/history/select.ts";
+import type { Sighting } from "../../../src/history/types.ts";
 import { noticeText } from "../../../src/history/words.ts";
 import { call, failed, visit } from "../../support/map/sightings.ts";
 
@@ -106,6 +107,99 @@ describe("limits", () => {
     for (let n = 0; n <= SERVICES_MAX; n++, clock.ms++) history.add(call(`job-${n}`, "api.example", 443));
     const { services, rows, fromMs } = history.contents();
     expect([services.length, rows.length, services[0]!.name, fromMs]).toEqual([SERVICES_MAX, SERVICES_MAX, "job-1", firstMs]);
+  });
+});
+
+describe("a full history", () => {
+  const peerAt = (n: number): string => `93.${n >> 16}.${(n >> 8) & 255}.${n & 255}`;
+  /** The nth peer of a torrent client, or the nth feed of a reader. */
+  const BUSY: Record<string, (n: number) => Sighting> = {
+    "peers on one port": (n) => call("media/app", peerAt(n), 6881),
+    "peers on high ports": (n) => call("media/app", peerAt(n), 20_000 + ((n * 7919) % 40_000)),
+    "peers on any port": (n) => call("media/app", peerAt(n), 1024 + ((n * 7919) % 64_000), { protocol: n % 2 === 0 ? "udp" : "tcp" }),
+    "291 feeds": (n) => call("media/app", `site-${n % 291}.example`, 443),
+  };
+
+  it.each(Object.keys(BUSY))("of %s names a miner once, keeps it, and says nothing else", (kind) => {
+    const { history, clock, told } = start();
+    let calls = 0;
+    const work = (): void => {
+      for (let n = 0; n < 1000; n++, clock.ms++) history.add(BUSY[kind]!(calls++));
+    };
+    work();
+    clock.ms += 2 * DAY_MS;
+    for (const _ of [1, 2]) {
+      work();
+      history.add(call("media/app", "pool.example", 45_700));
+      history.add(call("media/app", "93.255.0.7", 3333));
+      history.add(call("media/app", "93.255.0.1", 22));
+    }
+    work();
+    const servers = ["pool.example on 45700", "93.255.0.7 on 3333", "93.255.0.1 on 22"];
+    expect(told).toEqual(servers.map((one) => `media/app reached ${one}/tcp`));
+    expect(peersOf(history, "media")).toEqual(expect.arrayContaining(servers.map((one) => one.replace(" on ", ":"))));
+    const { rows, overflowed } = select(history, [], 0);
+    expect(rows.length).toBeLessThanOrEqual(SERVICE_ROWS);
+    expect(rows.reduce((sum, row) => sum + row.connections, 0)).toBe(calls + 6);
+    expect(overflowed).toEqual(["media/app"]);
+  });
+
+  it("tells of a name on its peers' port, and keeps a rare call to a bare address", () => {
+    const { history, clock, told } = start();
+    history.add(call("media/app", "93.255.0.1", 873));
+    for (let n = 0; n < 1000; n++, clock.ms++) history.add(BUSY["peers on one port"]!(n));
+    clock.ms += DAY_MS;
+    history.add(call("media/app", "pool.example", 6881));
+    history.add(call("media/app", "93.255.0.1", 873));
+    expect(told).toEqual(["media/app reached pool.example on 6881/tcp"]);
+  });
+
+  it("gives a new feed the row of one that has been idle for a week, and no other", () => {
+    const { history, clock } = start();
+    for (let n = 0; n < 291; n++) history.add(BUSY["291 feeds"]!(n));
+    history.add(call("media/app", "new.example", 443));
+    expect(peersOf(history, "media")).not.toContain("new.example:443");
+    clock.ms += 8 * DAY_MS;
+    history.add(call("media/app", "new.example", 443));
+    expect(peersOf(history, "media")).toContain("new.example:443");
+  });
+
+  it.each([
+    ["refused peers", (n: number) => ({ ...BUSY["peers on high ports"]!(n), ...failed("refused") })],
+    ["a scan of the LAN", (n: number) => call("media/app", `10.0.${n >> 8}.${n & 255}`, 1 + n)],
+    ["a scan of one name", (n: number) => call("media/app", "target.example", 1 + n)],
+  ])("stops telling of %s, but not of a miner", (_, sighting) => {
+    const { history, clock, told } = start();
+    history.present("media/app", true);
+    clock.ms += DAY_MS;
+    for (let n = 0; n < 1000; n++) history.add(sighting(n));
+    told.length = 0;
+    for (let n = 0; n < 1000; n++) history.add(sighting(n % 2 === 0 ? n : 20_000 + n));
+    expect(told.length).toBeLessThanOrEqual(8);
+    history.add(call("media/app", "pool.example", 3333));
+    expect(told.at(-1)).toBe("media/app reached pool.example on 3333/tcp");
+  });
+
+  it("stays within its limit, loses no count, and falls silent if the same calls repeat", () => {
+    const peers = fc.oneof(
+      fc.nat(300).map(peerAt),
+      fc.nat(300).map((n) => `site-${n}.example`),
+    );
+    const ports = fc.oneof(fc.integer({ min: 440, max: 450 }), fc.integer({ min: 1, max: 65_535 }));
+    fc.assert(
+      fc.property(fc.array(fc.tuple(peers, ports), { minLength: 400, maxLength: 400 }), (calls) => {
+        const { history, clock, told } = start();
+        for (let day = 0; day < 5; day++, clock.ms += DAY_MS) {
+          told.length = 0;
+          for (const [peer, port] of calls) history.add(call("media/app", peer, port));
+        }
+        const { rows } = history.contents();
+        expect(told).toEqual([]);
+        expect(rows.length).toBeLessThanOrEqual(SERVICE_ROWS);
+        expect(rows.reduce((sum, row) => sum + row.connections, 0)).toBe(5 * calls.length);
+      }),
+      { numRuns: 5 },
+    );
   });
 });
 

@@ -50,7 +50,9 @@ it("answers whether a domain was reached", async () => {
   expect(JSON.parse(stdout)).toMatchObject([{ Client: "blog/web", Server: "cdn.evil.example", Port: 443, Connections: 1, Result: "ok" }]);
   expect(await weft("connections", "--since", "1d", "evil.example")).toMatchObject({
     stdout: "No connection of or to evil.example was recorded in the last 1d.\n",
-    stderr: expect.stringMatching(/^weft: servers are only kept by the name that a container looked up.*CNAME\)\n$/),
+    stderr: expect.stringMatching(
+      /^weft: the history doesn't cover pods, .*own programs\nweft: servers are only kept by the name that a container looked up.*CNAME\)\n$/,
+    ),
   });
   expect((await weft("connections", "--since", "2026-01-01", "other.example")).stdout).toContain("recorded in the last 2d.");
   const json = await weft("connections", "--since", "90d", "93.184.216.34", "--format", "json");
