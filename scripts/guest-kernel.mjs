@@ -35,7 +35,7 @@ export const GUEST_MODULES = [
  * nf_conntrack and ext4 request crc32c by name.
  */
 export const SYSTEM_MODULES = [
-  ...["virtio_pci", "virtio_net", "virtio_blk", "9p", "9pnet_virtio", "crc32c_generic", "ext4", "overlay", "tun"],
+  ...["virtio_pci", "virtio_net", "virtio_blk", "9p", "9pnet_virtio", "crc32c_generic", "ext4", "overlay", "tun", "wireguard"],
   ...[
     "nf_tables",
     "nft_chain_nat",

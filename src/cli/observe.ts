@@ -6,7 +6,7 @@ import type { CliRun } from "./session.ts";
 const CHOICES = [
   {
     word: "on",
-    summary: "Show and remember what all of Docker's containers talk to, on any network",
+    summary: "Show and remember what Docker's containers, sandboxes and VMs talk to",
     done: "Weft now observes all of Docker's containers: see `weft map` or `weft connections`.\n",
   },
   {

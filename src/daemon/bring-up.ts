@@ -33,6 +33,7 @@ import type { PodHost } from "../kubernetes/node.ts";
 import { Observer } from "../observe/observer.ts";
 import { isTurnedOn, turnObservation } from "../observe/switch.ts";
 import { native } from "../ports/native.ts";
+import { isUsersSandbox } from "../records/traits.ts";
 import { DOCKER_PREFIX } from "../store/keys.ts";
 import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
@@ -129,6 +130,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     native: native(),
     engine: controller,
     carried: { datapath, names },
+    isUsers: (id) => isUsersSandbox(controller.sandboxes.inspect(id).sandbox),
     recorder: history,
     log,
   });

@@ -8,6 +8,7 @@ import { orNull } from "../base/errors.ts";
 import { readText } from "../base/read-text.ts";
 import type { DockerSettings } from "../docker/mirror/settings.ts";
 import type { Observed, Observing } from "../ports/observed.ts";
+import type { Container } from "./containers.ts";
 
 export const CGROUP_ROOT = "/sys/fs/cgroup";
 const OWN_CGROUPS = readText("/proc/self/cgroup") ?? "";
@@ -36,6 +37,8 @@ export interface Cgroup {
   readonly container: string | null;
   /** It has run before it was observed, although it is only reported now. */
   readonly isOlder?: boolean;
+  /** Set for a sandbox, which Docker can't describe. */
+  readonly sandbox?: Container | undefined;
 }
 
 /** Where readings come from: the BPF programs on these cgroups, or the engine (without-bpf.ts). */
@@ -87,6 +90,18 @@ export class Cgroups {
 
   read(ignored: number[], gone: number[], idleMs: number): Promise<Observed> {
     return this.#native.readObserved(ignored, gone, idleMs);
+  }
+
+  /** The path of the network namespace of the cgroup's processes. Null: it has none, or they are hidden from the daemon. */
+  namespaceOf(id: number): string | null {
+    const [name] = [...this.#byName].find(([, cgroup]) => cgroup.id === id) ?? [];
+    if (name === undefined) return null;
+    // With an init system, the processes are in a cgroup below.
+    for (const below of ["", "init.scope"]) {
+      const pid = Number.parseInt(readText(join(this.folder, name, below, "cgroup.procs")) ?? "", 10);
+      if (pid > 0) return `/proc/${pid}/ns/net`;
+    }
+    return null;
   }
 
   close(): Promise<void> {

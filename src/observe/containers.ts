@@ -96,11 +96,16 @@ export class Containers {
     return entryAt(this.#subnets, address)?.network;
   }
 
+  /** The container whose namespace it uses. */
+  ownerOf({ owner }: Container): Container | undefined {
+    if (owner === undefined) return undefined;
+    return this.all.get(owner) ?? this.#byName.get(owner) ?? [...this.all.values()].find(({ id }) => id.startsWith(owner));
+  }
+
   /** Its networks, or those of the container whose namespace it uses. */
-  placesOf({ owner, places }: Container): readonly Place[] {
-    if (owner === undefined) return places;
-    const found = this.all.get(owner) ?? this.#byName.get(owner) ?? [...this.all.values()].find(({ id }) => id.startsWith(owner));
-    return (found?.places ?? []).map(({ network }) => ({ network, addresses: [] }));
+  placesOf(container: Container): readonly Place[] {
+    if (container.owner === undefined) return container.places;
+    return (this.ownerOf(container)?.places ?? []).map(({ network }) => ({ network, addresses: [] }));
   }
 
   /** Reports whether this Docker has denied knowing the container. If that is still open, it is asked. */

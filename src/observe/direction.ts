@@ -34,6 +34,12 @@ export function isReply(container: Container, { group, seen: { isInbound, protoc
   return container.udpPorts.has(localPort) || (isOnHost && localPort < EPHEMERAL_FIRST);
 }
 
+/** Reports whether datagrams that look like a client's answer the container's own calls. Behind NAT, clients only reach published ports. */
+export function isLateReply(container: Container, seen: ObservedEdge, calling: ReadonlySet<number>): boolean {
+  if (!seen.isInbound || seen.protocol !== UDP || !calling.has(seen.port) || container.udpPorts.has(seen.port)) return false;
+  return container.places[0]?.network !== HOST_NETWORK && seen.local !== "" && !isPublic(seen.local);
+}
+
 /** Reports whether a public server without a name may really be a client. */
 export function mayBeClient(
   { group, hasCalled, seen: { protocol, local, localPort, port } }: Guessed,
@@ -47,6 +53,6 @@ export function mayBeClient(
   if (container.udpPorts.has(localPort) || group.served.has(localPort)) return true;
   if ((port === DNS_PORT || port === NTP_PORT) && hasCallersPort) return false;
   // Behind Docker's NAT, clients only reach published ports.
-  if (network.driver === "bridge" && container.owner === undefined && !isPublic(local)) return false;
+  if (network.driver === "bridge" && container.owner === undefined && (local === "" || !isPublic(local))) return false;
   return network === HOST_NETWORK || container.owner !== undefined || !group.fromStart;
 }

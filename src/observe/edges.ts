@@ -7,13 +7,17 @@ import { protocolName } from "../net/port-spec.ts";
 import type { Observed, ObservedEdge } from "../ports/observed.ts";
 import type { Cgroup } from "./cgroups.ts";
 import type { Container, Containers, Network } from "./containers.ts";
-import { DNS_PORT, isReply, mayBeClient, TCP, UDP, UNDIRECTED } from "./direction.ts";
+import { DNS_PORT, isLateReply, isReply, mayBeClient, TCP, UDP, UNDIRECTED } from "./direction.ts";
 import { Lookups, NAMES_MAX } from "./lookups.ts";
 import { type Attempted, nameAttempts, UNNAMED } from "./naming.ts";
 import type { Peers } from "./peers.ts";
 
 /** An edge without traffic is removed after this time, here and in the kernel. */
 export const IDLE_MS = 120_000;
+/** For one cgroup. The kernel makes room for a torrent client's new peers all the time. */
+const EDGES_MAX = 2048;
+/** Beyond this, the kernel may have no edge for a call whose reply is still to come. */
+const KEPT_EDGES = 256;
 /** How long the views show a line after its last packet. */
 const SHOWN_MS = 60_000;
 /** A lost SYN is repeated after a second. */
@@ -78,6 +82,8 @@ interface Group {
   readonly lookups: Lookups;
   /** The UDP ports on which it has had a client. */
   readonly served: Set<number>;
+  /** Those from which it has called while it had more than KEPT_EDGES. */
+  readonly calling: Set<number>;
   container: Container | undefined;
   goneMs: number | undefined;
 }
@@ -97,7 +103,7 @@ function originOf({ lookups, fromStart }: Group, { peer, address, isInbound }: L
 }
 
 export class Edges {
-  /** Without those that the engine reports. */
+  /** Without those that the engine reports, and those inside tunnels. */
   readonly lines = new Set<Line>();
   readonly #containers: Containers;
   readonly #peers: Peers;
@@ -122,6 +128,13 @@ export class Edges {
     return this.#byContainer.has(id);
   }
 
+  /** The cgroup of the container whose network this one uses, or else the same. */
+  ownerOf(cgroup: number): number {
+    const container = this.#containers.all.get(this.#groups.get(cgroup)?.containerId ?? "");
+    const owner = container && this.#containers.ownerOf(container);
+    return this.#byContainer.get(owner?.id ?? "")?.id ?? cgroup;
+  }
+
   /** Reports whether counts that were read up to that time still wait for Docker's description. */
   holdsBack(readMs: number): boolean {
     return [...this.#open].some(({ untold }) => untold !== null && untold.sinceMs <= readMs);
@@ -138,14 +151,24 @@ export class Edges {
     fromStart: boolean,
     nowMs: number,
   ): void {
-    for (const { id, container, isOlder } of added) {
+    for (const { id, container, isOlder, sandbox } of added) {
       if (container === null) this.#ignore(id);
       else {
-        const names = { containerId: container, container: undefined, lookups: new Lookups(), served: new Set<number>() };
-        const group: Group = { id, ...names, fromStart: fromStart && !isOlder, addedMs: nowMs, edges: new Map(), goneMs: undefined };
+        const names = { containerId: container, container: sandbox, lookups: new Lookups() };
+        const group: Group = {
+          id,
+          ...names,
+          served: new Set(),
+          calling: new Set(),
+          fromStart: fromStart && !isOlder,
+          addedMs: nowMs,
+          edges: new Map(),
+          goneMs: undefined,
+        };
         this.#groups.set(id, group);
         this.#byContainer.set(container, group);
         this.#changing.add(group);
+        if (sandbox !== undefined) this.#recorder?.present(sandbox.service, group.fromStart);
       }
     }
     for (const { id } of gone) {
@@ -246,7 +269,7 @@ export class Edges {
   #count(seen: ObservedEdge, nowMs: number): Edge | undefined {
     const group = this.#groupOf(seen.cgroup);
     if (group === undefined) return undefined;
-    const key = `${seen.isInbound} ${seen.peer || seen.isPrivate} ${seen.protocol} ${seen.port}`;
+    const key = `${seen.isInbound} ${seen.peer || seen.isPrivate} ${seen.protocol} ${seen.port} ${seen.isTunnelled}`;
     if (isOfKernel(seen)) return undefined;
     const edge: Edge = group.edges.get(key) ?? {
       group,
@@ -259,8 +282,9 @@ export class Edges {
       lines: [],
       isOfEngine: false,
     };
-    const isFirst = !group.edges.has(key);
+    const isFirst = !group.edges.delete(key);
     group.edges.set(key, edge);
+    if (group.edges.size > EDGES_MAX) this.#dropOldest(group);
     this.#open.add(edge);
     [edge.seen, edge.lastMs] = [seen, nowMs];
     edge.untold ??= { sentBytes: 0, receivedBytes: 0, connections: 0, closed: 0, sinceMs: nowMs };
@@ -272,6 +296,8 @@ export class Edges {
     if (seen.attempts > 0) edge.pending.push({ count: seen.attempts, atMs: nowMs });
     if (seen.attempts > 0) edge.hasCalled = true;
     if (seen.isInbound && seen.protocol === UDP) group.served.add(seen.port);
+    if (group.calling.size > EDGES_MAX) group.calling.clear();
+    if (!seen.isInbound && seen.protocol === UDP && group.edges.size > KEPT_EDGES) group.calling.add(seen.localPort);
     // An answer most likely belongs to the latest attempt.
     for (let answered = seen.connections + seen.resets; answered > 0 && edge.pending.length > 0; ) {
       const latest = edge.pending.at(-1)!;
@@ -280,6 +306,12 @@ export class Edges {
       if (latest.count === 0) edge.pending.pop();
     }
     return edge;
+  }
+
+  #dropOldest({ edges }: Group): void {
+    const [key, { lines }] = edges.entries().next().value!;
+    for (const line of lines) this.lines.delete(line);
+    edges.delete(key);
   }
 
   /** Reports whether Docker may be about to tell more about either end. */
@@ -304,6 +336,7 @@ export class Edges {
     edge.untold = null;
     if (pending.length === 0) this.#open.delete(edge);
     if (sentBytes + receivedBytes + connections + closed + unanswered === 0) return;
+    if (isLateReply(this.#containers.ownerOf(container) ?? container, seen, group.calling)) return;
 
     const isNew = connections + closed + unanswered > 0;
     // Bytes belong to the connections that are open, whatever name or container has got the address since. Datagrams have none.
@@ -338,6 +371,7 @@ export class Edges {
       direction: seen.isInbound ? "in" : "out",
       protocol: line.protocol,
       port: seen.port,
+      isTunnelled: seen.isTunnelled,
     } as const;
     // Each further name gets one attempt. The bytes can't be told apart, and stay with the latest name.
     const outcome = (["connections", "closed", "unanswered"] as const).find((key) => counts[key] > 0);
@@ -349,11 +383,13 @@ export class Edges {
     const host = isNamedHost ? { hostAddress: line.address } : line.peer.kind === "host" ? { calledAddresses: [line.address] } : {};
     for (const each of [...others, line]) {
       const own = each === line ? counts : one;
-      if (!edge.isOfEngine) this.#show(each, own, nowMs);
+      if (!edge.isOfEngine && !seen.isTunnelled) this.#show(each, own, nowMs);
+      // A VPN's server is still one after a restart of the daemon, which has missed the first packet.
+      const isUndirected = mayBeClient(edge, each) && !this.#recorder?.hasRow({ ...subject, peer: each.peer });
       this.#recorder?.add({
         ...subject,
         ...own,
-        ...(mayBeClient(edge, each) ? UNDIRECTED : { ...guess, ...host, ...originOf(group, each), peer: each.peer }),
+        ...(isUndirected ? UNDIRECTED : { ...guess, ...host, ...originOf(group, each), peer: each.peer }),
       });
     }
   }
@@ -376,7 +412,7 @@ export class Edges {
       return before;
     }
     const network = this.#peers.networkOf(container, local);
-    edge.isOfEngine = this.#peers.isOfEngine(network, edge.seen);
+    edge.isOfEngine = !edge.seen.isTunnelled && this.#peers.isOfEngine(network, edge.seen);
     const line: Line = {
       ...{ container, network, isInbound, local, address, peer, peerContainer, isThisHost, protocol: protocolName(protocol), port },
       ...{ firstMs: nowMs, lastMs: nowMs, sentBytes: 0, receivedBytes: 0, connections: 0, failures: 0, cause: null },

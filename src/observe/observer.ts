@@ -5,7 +5,7 @@
 //   Docker ── containers ─────┘
 //
 // The programs are attached without Docker's API, which at boot only answers after it has started its containers. They stay while Docker
-// restarts.
+// restarts. Weft's own sandboxes and virtual machines are recorded with or without Docker (sandboxes.ts).
 import { existsSync, mkdirSync } from "node:fs";
 import { basename } from "node:path";
 import { pause, systemTimers, threadsMs } from "../base/clock.ts";
@@ -14,6 +14,7 @@ import { type Job, job } from "../base/jobs.ts";
 import { render } from "../base/phrase.ts";
 import { IS_ROOTLESS } from "../base/platform.ts";
 import { someOf } from "../base/text.ts";
+import type { EndView } from "../controller/views/ends.ts";
 import type { DockerMirror } from "../docker/mirror/mirror.ts";
 import type { Recorder } from "../history/types.ts";
 import { allOwnAddresses } from "../net/own-addresses.ts";
@@ -23,7 +24,9 @@ import { Cgroups, hasCgroupV2, isOwnContainer, parentOf, type Source } from "./c
 import { type Container, Containers } from "./containers.ts";
 import { Edges, IDLE_MS, type Line } from "./edges.ts";
 import { type Engine, Peers } from "./peers.ts";
-import { type Carried, EngineSource } from "./without-bpf.ts";
+import { ObservedSandboxes, serviceAt } from "./sandboxes.ts";
+import { type TunnelOptions, Tunnels } from "./tunnels.ts";
+import { type Carried, EngineSource, sharing } from "./without-bpf.ts";
 
 const READING_MS = 1000;
 /** How long `catchUp` waits at most, for a Docker that is slow to describe a container. */
@@ -51,10 +54,12 @@ export interface ObserverOptions {
   readonly isOn: boolean;
   readonly mirror: DockerMirror;
   readonly docker: { readonly api: string; readonly plugin: string | null };
-  readonly native: Observing;
+  readonly native: Observing & TunnelOptions["native"];
   readonly engine: Engine;
-  /** For hosts that forbid BPF. */
+  /** For sandboxes, and for hosts that forbid BPF. */
   readonly carried?: Carried;
+  /** Reports whether a sandbox of Weft is a user's, and belongs in the history. Absent: none does. */
+  readonly isUsers?: (sandbox: string) => boolean;
   /** Null: the history is off. */
   readonly recorder: Recorder | null;
   readonly log: { info(fields: object, message: string): void };
@@ -76,7 +81,11 @@ export class Observer {
   readonly #machine: Machine;
   #obstacle: string | null;
   #readings: Job | null = null;
-  #attached: { readonly folder: string; readonly cgroups: Source; readonly edges: Edges } | null = null;
+  #attached: { readonly folder: string; readonly cgroups: Source; readonly edges: Edges; readonly tunnels?: Tunnels } | null = null;
+  #sandboxes: ObservedSandboxes | null = null;
+  #sandboxesReadMs = 0;
+  readonly #carried: (() => Carried) | undefined;
+  readonly #peers: Peers;
   #failure: { readonly reason: string; readonly atMs: number } | null = null;
   /** The dockerd whose settings were last read. */
   #dockerd: { readonly pid: number | null; readonly parent: ReturnType<typeof parentOf> } | null = null;
@@ -90,6 +99,8 @@ export class Observer {
     this.#machine = options.machine ?? THIS_MACHINE;
     this.#obstacle = obstacle(this.#machine, options.isOn);
     this.containers = new Containers(options.mirror, basename(options.docker.plugin ?? "weft", ".sock"), threadsMs);
+    this.#peers = new Peers(this.containers, options.engine, allOwnAddresses);
+    this.#carried = options.carried && sharing(options.carried);
     if (this.#obstacle === null) this.#startReading();
   }
 
@@ -102,7 +113,7 @@ export class Observer {
     const readings = this.#readings;
     [this.#obstacle, this.#readings] = [obstacle(this.#machine, false), null];
     await readings?.end();
-    await this.#detach();
+    await this.#stop();
     if (isOn) throw unavailable(`cannot observe containers, because ${reason}`);
   }
 
@@ -111,7 +122,7 @@ export class Observer {
     const { mirror, docker } = this.#options;
     if (!mirror.isRunning || (await mirror.read().catch(() => null)) === null) {
       const why = mirror.isRunning ? null : whyDockerIsHidden(docker.api);
-      return `Weft observes nothing yet, because ${why ? render(why) : `no Docker answers at ${docker.api}: start it, or set docker.api`}`;
+      return `Weft observes no containers yet, because ${why ? render(why) : `no Docker answers at ${docker.api}: start it, or set docker.api`}`;
     }
     return this.#isPartial ? `Weft doesn't observe Docker's own networks, because ${WITHOUT_BPF}` : "";
   }
@@ -121,6 +132,11 @@ export class Observer {
   }
 
   #startReading(): Job {
+    const { engine, recorder } = this.#options;
+    if (this.#sandboxes === null && this.#carried !== undefined && recorder !== null) {
+      const parts = { engine, recorder, containers: this.containers, peers: this.#peers };
+      this.#sandboxes = new ObservedSandboxes({ ...parts, carried: this.#carried(), isRecorded: this.#isRecorded });
+    }
     this.#readings ??= job("observed-connections", () => this.#read(), { everyMs: READING_MS });
     return this.#readings;
   }
@@ -161,6 +177,8 @@ export class Observer {
     await waitWhile(() => this.readMs < startMs + (this.#isPartial ? READING_MS : 0));
     const { readMs } = this;
     await waitWhile((edges) => edges.holdsBack(readMs));
+    while (this.#sandboxes?.isBusy && this.#sandboxesReadMs < startMs + READING_MS && threadsMs() - startMs < CATCH_UP_MS)
+      await pause(systemTimers, READING_MS / 20);
   }
 
   /** Sentences on what the live views lack, and why. None: they show every container. The engine reports what is on Weft's networks. */
@@ -174,14 +192,28 @@ export class Observer {
   /** The same for the history, which needs observation on Weft's networks too, and the services of those containers. */
   unrecorded(): { readonly unseen: string[]; readonly unseenServices: string[] } {
     const all = this.#unobserved();
-    const unseenServices = [...new Set(all.map(({ service }) => service))].sort();
-    return { unseen: this.#sentences(all, (names) => `can't record the traffic of ${names}`), unseenServices };
+    const sandboxes = this.#obstacle === null ? [] : this.#options.engine.networks.ends().filter(this.#isRecorded);
+    const unseenServices = [...new Set([...all.map(({ service }) => service), ...sandboxes.map(serviceAt)])].sort();
+    const lack = (names: string): string => `can't record the traffic of ${names}`;
+    const names = [...new Set(sandboxes.map(({ name }) => name))];
+    const ofSandboxes = names.length === 0 ? [] : [`Weft ${lack(someOf(names))}, because ${this.#obstacle}`];
+    return { unseen: [...this.#sentences(all, lack), ...ofSandboxes], unseenServices };
   }
 
   async end(): Promise<void> {
     await this.#readings?.end();
+    await this.#stop();
+  }
+
+  async #stop(): Promise<void> {
+    const sandboxes = this.#sandboxes;
+    this.#sandboxes = null;
+    await sandboxes?.close();
     await this.#detach();
   }
+
+  readonly #isRecorded = ({ kind, host, id }: EndView): boolean =>
+    (kind === "sandbox" || kind === "machine") && host === "" && this.#options.isUsers?.(id) === true;
 
   readonly #isBeside = (one: Container): boolean =>
     this.containers.placesOf(one).some(({ network }) => !network.isOfWeft && network.driver !== "null");
@@ -216,11 +248,18 @@ export class Observer {
   }
 
   async #read(): Promise<void> {
+    const missed = (await this.#sandboxes?.read()) ?? 0;
+    this.#sandboxesReadMs = threadsMs();
     if (this.#attached?.cgroups.exists === false) await this.#detach();
     if (this.#attached === null || !this.containers.isFollowed) await this.#attach();
-    if (this.#attached === null) return;
-    this.#options.mirror.follow();
-    const { cgroups, edges } = this.#attached;
+    const { docker, mirror, recorder } = this.#options;
+    if (this.#attached === null) {
+      // Without Docker, the sandboxes are all that there is to observe.
+      if (this.#sandboxes !== null && missed === 0 && !existsSync(docker.api)) recorder?.tick();
+      return;
+    }
+    mirror.follow();
+    const { cgroups, edges, tunnels } = this.#attached;
     const { ignored, gone } = edges.orders();
     const reading = await cgroups.read(ignored, gone, IDLE_MS);
     const nowMs = threadsMs();
@@ -229,10 +268,11 @@ export class Observer {
       cgroups.scan();
       edges.follow(cgroups.news(), true, nowMs);
     }
-    edges.take(reading, nowMs);
+    this.#peers.begin(nowMs);
+    edges.take((await tunnels?.mark(reading, nowMs)) ?? reading, nowMs);
     this.readMs = nowMs;
-    if (reading.missedPackets > 0) this.#missedMs = nowMs;
-    else this.#options.recorder?.tick();
+    if (reading.missedPackets + missed > 0) this.#missedMs = nowMs;
+    else recorder?.tick();
     if (nowMs - this.#expiredMs < EXPIRY_MS) return;
     this.#expiredMs = nowMs;
     edges.expire(nowMs);
@@ -241,7 +281,7 @@ export class Observer {
 
   /** Attaches the programs where the running dockerd puts its containers, unless they are there. */
   async #attach(): Promise<void> {
-    const { docker, mirror, native, engine, carried, recorder, log } = this.#options;
+    const { docker, mirror, native, engine, recorder, log } = this.#options;
     if (this.#failure !== null && threadsMs() - this.#failure.atMs < RETRY_MS) return;
     const pid = mirror.isRunning ? mirror.dockerd.pid() : null;
     const runsSystemd = existsSync("/run/systemd/system");
@@ -251,7 +291,7 @@ export class Observer {
     const { folder, isOfSystemd } = this.#dockerd.parent;
     if (this.#attached?.folder === folder || (isOfSystemd && !existsSync(folder))) return;
     await this.#detach();
-    const newEdges = (): Edges => new Edges(this.containers, new Peers(this.containers, engine, allOwnAddresses), recorder);
+    const newEdges = (): Edges => new Edges(this.containers, this.#peers, recorder);
     let cgroups: Cgroups | undefined;
     try {
       // Docker would create it for its first container, whose first packets would then be missed.
@@ -261,14 +301,21 @@ export class Observer {
       edges.follow(cgroups.news(), false, threadsMs());
       await native.startObserving(folder, edges.orders().ignored);
       edges.follow(cgroups.news(), false, threadsMs());
-      [this.#attached, this.#failure] = [{ folder, cgroups, edges }, null];
+      const tunnels = new Tunnels({
+        native,
+        namespaceOf: cgroups.namespaceOf.bind(cgroups),
+        ownerOf: (cgroup) => edges.ownerOf(cgroup),
+        isAssigned: (address) => this.#peers.isAssigned(address),
+      });
+      this.#attached = { folder, cgroups, edges, tunnels };
+      this.#failure = null;
       log.info({ cgroup: folder }, "observing Docker's containers");
     } catch (error) {
       await cgroups?.close();
       const { syscall, code, message } = error as NodeJS.ErrnoException;
-      if (carried !== undefined && (code === "EPERM" || code === "ENOSYS")) {
+      if (this.#carried !== undefined && (code === "EPERM" || code === "ENOSYS")) {
         [this.#attached, this.#failure] = [
-          { folder, cgroups: new EngineSource(carried, engine, this.containers), edges: newEdges() },
+          { folder, cgroups: new EngineSource(this.#carried(), engine, this.containers), edges: newEdges() },
           null,
         ];
         return log.info({ error: message }, "observing only Weft's networks, because BPF isn't available");

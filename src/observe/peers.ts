@@ -90,6 +90,11 @@ export class Peers {
     return { peer: { kind: isNear ? "others" : "internet", name: "", isPublic: !isNear } };
   }
 
+  /** Reports whether the address is the host's, or one that Docker or Weft has given to a container. */
+  isAssigned(address: string): boolean {
+    return this.#containers.holderOf(address)?.isRunning || this.#ownAddresses().has(address) || this.#endAt(address) !== undefined;
+  }
+
   /** Reports whether the address is another host's on one of Weft's networks. */
   isOfOtherHost(address: string): boolean {
     return this.#endAt(address)?.kind === "host";

@@ -1,11 +1,13 @@
 // Observation where BPF is forbidden, as in LXC. The engine then carries every packet of Weft's networks, and Weft answers their DNS
-// queries. This turns both into the readings that the BPF programs would give. Each start of a container counts as one cgroup.
+// queries. This turns both into the readings that the BPF programs would give. Each start of a container counts as one cgroup. Weft's own
+// sandboxes are always observed this way (sandboxes.ts).
 import { onAnyChange } from "../base/generation.ts";
 import { ignore, job } from "../base/jobs.ts";
+import type { EndView } from "../controller/views/ends.ts";
 import type { DatapathService, WatchedConnection } from "../datapath/datapath-api.ts";
 import type { Observed, ObservedAnswer, ObservedEdge } from "../ports/observed.ts";
 import type { Cgroup, Source } from "./cgroups.ts";
-import type { Containers } from "./containers.ts";
+import type { Container, Containers } from "./containers.ts";
 import { TCP } from "./direction.ts";
 import { type Engine, isPublic } from "./peers.ts";
 
@@ -21,6 +23,14 @@ export interface Carried {
   readonly names: { onAnswer: ((sandbox: string, message: Uint8Array) => void) | null };
 }
 
+/** Which ends are observed instead of Docker's containers, and what they are called. */
+export interface Sandboxes {
+  readonly isRecorded: (end: EndView) => boolean;
+  readonly containerOf: (end: EndView) => Container;
+}
+
+const isOfContainer = ({ kind, host }: EndView): boolean => kind === "container" && host === "";
+
 type Edge = { -readonly [Key in keyof ObservedEdge]: ObservedEdge[Key] };
 
 interface Run {
@@ -29,6 +39,7 @@ interface Run {
   /** Null: Docker hasn't told which container it is, so its traffic waits. */
   container: string | null;
   readonly isOlder: boolean;
+  sandbox: Container | undefined;
   /** Null: it hasn't ended. */
   readingsLeft: number | null;
   readonly edges: Map<string, Edge>;
@@ -41,6 +52,20 @@ const isReset = (one: WatchedConnection): boolean =>
 const isAccepted = (one: WatchedConnection | undefined): boolean =>
   one !== undefined && (one.protocol !== TCP || one.isOlder || (one.serverPackets > 0 && !isReset(one)));
 
+/** The resolver has one listener. Returns a function that gives each source a `Carried` of its own. */
+export function sharing({ datapath, names }: Carried): () => Carried {
+  const all = new Set<Carried["names"]>();
+  return () => {
+    for (const one of all) if (one.onAnswer === null) all.delete(one);
+    const own: Carried["names"] = { onAnswer: null };
+    all.add(own);
+    names.onAnswer = (sandbox, message) => {
+      for (const { onAnswer } of all) onAnswer?.(sandbox, message);
+    };
+    return { datapath, names: own };
+  };
+}
+
 export class EngineSource implements Source {
   readonly exists = true;
   readonly #engine: Engine;
@@ -50,14 +75,20 @@ export class EngineSource implements Source {
   readonly #byAddress = new Map<string, Run>();
   /** The last reports of open connections. */
   readonly #open = new Map<number, WatchedConnection>();
+  readonly #datapath: Carried["datapath"];
+  readonly #sandboxes: Sandboxes | undefined;
+  /** Ends the watching. Null: there is nobody to watch. */
+  #watching: AbortController | null = null;
   #lastId = 0;
   #missed = 0;
   readonly close: () => Promise<void>;
 
-  constructor({ datapath, names }: Carried, engine: Engine, containers: Pick<Containers, "named">) {
-    [this.#engine, this.#containers] = [engine, containers];
+  constructor({ datapath, names }: Carried, engine: Engine, containers: Pick<Containers, "named">, sandboxes?: Sandboxes) {
+    this.#engine = engine;
+    this.#containers = containers;
+    this.#datapath = datapath;
+    this.#sandboxes = sandboxes;
     this.scan(true);
-    const ending = new AbortController();
     const scans = job("observed-containers", () => this.scan(), { pauseMs: PAUSE_MS });
     const stopListening = onAnyChange(scans.cause);
     names.onAnswer = (sandbox, bytes) => {
@@ -68,34 +99,48 @@ export class EngineSource implements Source {
     };
     this.close = async () => {
       names.onAnswer = null;
-      ending.abort();
       stopListening();
       await scans.end();
+      this.#watching?.abort();
     };
-    this.#watch(datapath, ending.signal).catch(ignore);
+  }
+
+  get hasRuns(): boolean {
+    return this.#runs.size > 0;
   }
 
   scan(isOlder = false): void {
-    const ends = this.#engine.networks.ends().filter(({ kind, host }) => kind === "container" && host === "");
+    const isObserved = this.#sandboxes?.isRecorded ?? isOfContainer;
+    const ends = this.#engine.networks.ends().filter((end) => (end.host === "" && this.#runs.has(end.id)) || isObserved(end));
     for (const run of this.#runs.values()) run.readingsLeft ??= LAST_READINGS;
-    for (const { id, name, address } of ends) {
+    for (const end of ends) {
+      const { id, name, address } = end;
       const run = this.#runs.get(id) ?? { id: ++this.#lastId, container: null, isOlder, edges: new Map(), answers: [] };
-      this.#runs.set(id, Object.assign(run, { name, readingsLeft: null }));
+      this.#runs.set(id, Object.assign(run, { name, readingsLeft: null, sandbox: this.#sandboxes?.containerOf(end) }));
       this.#byAddress.set(address, this.#runs.get(id)!);
     }
+    const isWanted = this.hasRuns || this.#sandboxes === undefined;
+    if (!isWanted || this.#watching !== null) return;
+    this.#watching = new AbortController();
+    this.#watch(this.#datapath, this.#watching.signal).catch(ignore);
   }
 
   news(): ReturnType<Source["news"]> {
     const [added, gone]: [Cgroup[], Cgroup[]] = [[], []];
     for (const [id, run] of this.#runs) {
       if (run.container === null) {
-        run.container = this.#containers.named(run.name)?.id ?? null;
+        run.container = (run.sandbox ?? this.#containers.named(run.name))?.id ?? null;
         if (run.container !== null) added.push(run);
       }
       if (run.readingsLeft === null || run.readingsLeft > 0) continue;
       gone.push(run);
       this.#runs.delete(id);
       for (const [address, holder] of this.#byAddress) if (holder === run) this.#byAddress.delete(address);
+    }
+    if (!this.hasRuns && this.#sandboxes !== undefined) {
+      this.#watching?.abort();
+      this.#watching = null;
+      this.#open.clear();
     }
     return { added, gone };
   }

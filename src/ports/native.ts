@@ -12,7 +12,7 @@ import { createRequire } from "node:module";
 import { unavailable } from "../base/errors.ts";
 import { ADDON_PATH } from "../base/paths.ts";
 import type { AddressInfo, InterfaceConfig, LinkInfo, NextHop, RateLimit, RouteConfig, RoutingInfo } from "./network-info.ts";
-import type { Observing } from "./observed.ts";
+import type { Observing, WireguardPeer } from "./observed.ts";
 import type { Aead, Poller } from "./poller.ts";
 
 export type {
@@ -590,6 +590,8 @@ export interface Native extends Observing {
   /** Returns the index of an interface in the daemon's own namespace, by its name or an alternative name; null if it doesn't exist. */
   linkIndex(name: string): number | null;
   addresses(namespace: string | null): Promise<AddressInfo[]>;
+  /** Leaves out the peers without an endpoint. */
+  wireguardPeers(namespace: string, interfaceName: string): Promise<WireguardPeer[]>;
   routing(namespace: string | null): Promise<RoutingInfo>;
   /** Asks the kernel how packets to these addresses would leave. Null: there is no route. */
   nextHops(namespace: string | null, addresses: string[]): Promise<(NextHop | null)[]>;

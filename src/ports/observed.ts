@@ -4,8 +4,9 @@
 export interface ObservedEdge {
   readonly cgroup: number;
   readonly isInbound: boolean;
-  /** The container's own address and port, in the edge's first packet. */
+  /** The container's own address. Empty: it isn't known. */
   readonly local: string;
+  /** In the edge's first packet. */
   readonly localPort: number;
   /** Empty: all peers beyond the cgroup's limit. */
   readonly peer: string;
@@ -23,6 +24,17 @@ export interface ObservedEdge {
   readonly connections: number;
   /** Attempts that the server rejected. */
   readonly resets: number;
+  /** Set by src/observe/tunnels.ts. */
+  readonly isTunnelled?: true;
+}
+
+/** A peer of the kernel's WireGuard, with all that was ever exchanged with it. */
+export interface WireguardPeer {
+  readonly address: string;
+  readonly port: number;
+  readonly localPort: number;
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
 }
 
 /** What a socket has received from port 53. */

@@ -1,5 +1,6 @@
 // How a service and its members differ from those that users create. Traits follow from labels, so records of earlier versions have them.
 import { isDoor } from "./doors.ts";
+import { LAPTOP_LABEL } from "./laptops.ts";
 import type { SandboxRecord } from "./records.ts";
 
 export interface Traits {
@@ -18,3 +19,10 @@ const OF_DOOR: Traits = { managedAs: "the front door", yieldsPorts: true, needsR
 export const traitsOf = (record: Pick<SandboxRecord, "labels" | "engine">): Traits => (isDoor(record) ? OF_DOOR : OF_USERS);
 
 export const isManaged = (record: Pick<SandboxRecord, "labels" | "engine">): boolean => traitsOf(record).managedAs !== null;
+
+/** Marks the sandbox that stands in for a sleeping container, and has that container's id. */
+export const PLACEHOLDER_LABEL = "weft.stands-in-for";
+
+/** Reports whether it is a sandbox or virtual machine that a user has created: no container, and none that Weft needs for a feature. */
+export const isUsersSandbox = (sandbox: Pick<SandboxRecord, "labels" | "engine">): boolean =>
+  sandbox.engine === undefined && !isDoor(sandbox) && !(PLACEHOLDER_LABEL in sandbox.labels) && !(LAPTOP_LABEL in sandbox.labels);

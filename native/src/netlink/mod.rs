@@ -17,6 +17,7 @@
 //   unanswered lists the clients that wait for an answer
 //   aborting   ends connections to peers that are gone
 //   ipsec      whether the host has policies for IPsec
+//   wireguard  lists the peers of a WireGuard interface
 //   nftables   redirects ports of a loopback address
 //   rule_watch reports changes that other programs make to a table of rules
 //   host_watch reports changes of interfaces, addresses, routes and rules
@@ -43,6 +44,7 @@ pub mod socket;
 mod unanswered;
 pub mod veths;
 pub mod wire;
+mod wireguard;
 
 pub use links::{LinkSettings, interface_request};
 

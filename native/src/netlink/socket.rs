@@ -50,6 +50,10 @@ impl Netlink {
         Self::open_for(libc::NETLINK_SOCK_DIAG, "NETLINK_SOCK_DIAG")
     }
 
+    pub fn open_generic() -> SystemResult<Self> {
+        Self::open_for(libc::NETLINK_GENERIC, "NETLINK_GENERIC")
+    }
+
     fn open_for(protocol: libc::c_int, name: &str) -> SystemResult<Self> {
         let fd = sockets::open(libc::AF_NETLINK, libc::SOCK_RAW, protocol, name)?;
         Ok(Self { fd, sequence: 0, buffer: vec![0; RECEIVE_BYTES] })

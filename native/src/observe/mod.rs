@@ -25,12 +25,15 @@ use crate::node::promise::on_thread;
 const OBJECT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/observe.o"));
 const RING_BYTES: usize = 1 << 20;
 const ANSWER_HEADER_BYTES: usize = 16;
+/// Half of the programs' limit. Beyond this, a cgroup's idle outbound edges go early, so a new server still gets one among many peers.
+const KEPT_EDGES: usize = 256;
 
 #[repr(C)]
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct Edge {
     cgroup: u64,
     peer: [u8; 16],
+    local: [u8; 16],
     port: u16,
     protocol: u8,
     is_inbound: u8,
@@ -47,7 +50,6 @@ struct Counts {
     resets: u32,
     share: u16,
     local_port: u16,
-    local: [u8; 16],
 }
 
 #[repr(C)]
@@ -57,6 +59,8 @@ struct Group {
     reading: u32,
     answer_bytes: u32,
     edges: [u32; 4],
+    granted: u32,
+    after_answers: u32,
 }
 
 #[repr(C)]
@@ -120,7 +124,7 @@ fn change(edge: &Edge, now: &Counts, before: &Counts) -> ObservedEdge {
     ObservedEdge {
         cgroup: edge.cgroup as f64,
         is_inbound: edge.is_inbound != 0,
-        local: text(now.local),
+        local: text(edge.local),
         local_port: now.local_port.into(),
         peer: text(edge.peer),
         is_private: edge.is_private != 0,
@@ -181,6 +185,7 @@ impl Observer {
             }
         })
         .map_err(|errno| SystemError::new("BPF_MAP_LOOKUP_BATCH", "edges", errno))?;
+        let stale = self.with_surplus(stale, now);
         self.remove(&stale, &gone).map_err(|errno| SystemError::new("BPF_MAP_DELETE_ELEM", "edges", errno))?;
         // After the edges, so that the lookup of each connection is in this reading or an earlier one.
         let mut answers = Vec::new();
@@ -191,8 +196,25 @@ impl Observer {
         Ok(Observed { edges, answers, missed_packets: state.missed.swap(0, Ordering::Relaxed) as f64 })
     }
 
+    /// Adds to `stale` the outbound edges beyond KEPT_EDGES that have been idle longest. Those that have changed `now` stay.
+    fn with_surplus(&self, stale: Vec<Edge>, now: Instant) -> HashSet<Edge> {
+        let mut stale: HashSet<Edge> = stale.into_iter().collect();
+        let mut shares: HashMap<(u64, u16), Vec<(Instant, &Edge)>> = HashMap::new();
+        for (edge, (counts, changed_at)) in &self.known {
+            if edge.is_inbound == 0 && !stale.contains(edge) {
+                shares.entry((edge.cgroup, counts.share)).or_default().push((*changed_at, edge));
+            }
+        }
+        for edges in shares.values_mut().filter(|edges| edges.len() > KEPT_EDGES) {
+            edges.sort_unstable_by_key(|(changed_at, _)| *changed_at);
+            let oldest = &edges[..edges.len() - KEPT_EDGES];
+            stale.extend(oldest.iter().filter(|(changed_at, _)| *changed_at != now).map(|(_, edge)| **edge));
+        }
+        stale
+    }
+
     /// Removes edges and cgroups, and gives the edges' room back to their cgroups.
-    fn remove(&mut self, stale: &[Edge], gone: &HashSet<u64>) -> Result<(), Errno> {
+    fn remove(&mut self, stale: &HashSet<Edge>, gone: &HashSet<u64>) -> Result<(), Errno> {
         let mut groups: HashMap<u64, Group> = HashMap::new();
         for edge in stale {
             bpf::delete(self.edges.as_raw_fd(), edge)?;

@@ -1,6 +1,7 @@
-// Tells the history what was refused to Docker's containers, and to their clients. It keeps nothing about programs and virtual machines.
+// Tells the history what was refused to Docker's containers, to users' sandboxes and virtual machines, and to their clients.
 // Clients that watch connections hear of refused lookups, those of all sandboxes.
 import type { Id, SandboxRecord } from "../../records/records.ts";
+import { isUsersSandbox } from "../../records/traits.ts";
 import type { ViewContext } from "../state/context.ts";
 import { featureState, type HasFeatures } from "../state/features.ts";
 import { type EndView, endAt } from "../views/ends.ts";
@@ -36,7 +37,7 @@ export function onRefusedAttempt(context: HasFeatures, listener: Listener): void
 /** `networkId`: where it happened; null for a lookup. */
 export function reportAttempt(context: Needs, id: Id, networkId: Id | null, attempt: Omit<RefusedAttempt, "sandbox" | "end">): void {
   const sandbox = context.state.sandboxes.get(id);
-  if (sandbox?.engine !== "docker") return;
+  if (sandbox === undefined || (sandbox.engine !== "docker" && !isUsersSandbox(sandbox))) return;
   for (const listener of listenersOf(context))
     listener({ ...attempt, sandbox, end: networkId === null ? undefined : endAt(context, networkId, attempt.address) });
 }

@@ -4,16 +4,18 @@
 //   app 172.18.0.2 ── 172.18.0.3 db, which also is the DNS server and the internet
 import { mkdirSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { CGROUP_ROOT, Cgroups, hasCgroupV2 } from "../../../src/observe/cgroups.ts";
 import { IDLE_MS } from "../../../src/observe/edges.ts";
+import { Tunnels } from "../../../src/observe/tunnels.ts";
 import { native } from "../../../src/ports/native.ts";
 import type { Observed } from "../../../src/ports/observed.ts";
 import { containerId, ObservedDocker } from "../../support/docker/observed-docker.ts";
 import { type Background, type Host, Lab, must } from "../../support/hosts.ts";
 
 const CALLS = ["python3", "-I", "-S", join(ROOT, "test/support/map/observed-calls.py")];
+const TUNNEL = join(ROOT, "test/support/map/tunnel.py");
 const [APP, DB, JOB, STRANGER] = [1, 2, 3, 4].map((number) => `docker-${containerId(number)}.scope`) as [string, string, string, string];
 const FOLDERS = [APP, `${APP}/init.scope`, DB, STRANGER, "ssh.service"];
 
@@ -23,12 +25,10 @@ let app: Host;
 let db: Host;
 let docker: ObservedDocker;
 let cgroups: Cgroups;
+let tunnels: Tunnels;
 
-const inCgroup = (name: string, ...steps: string[]): string[] => [
-  ...["sh", "-ec", 'echo $$ >"$0"; exec "$@"', join(parent, name, "cgroup.procs")],
-  ...CALLS,
-  ...steps,
-];
+const entering = (name: string): string[] => ["sh", "-ec", 'echo $$ >"$0"; exec "$@"', join(parent, name, "cgroup.procs")];
+const inCgroup = (name: string, ...steps: string[]): string[] => [...entering(name), ...CALLS, ...steps];
 const call = async (name: string, ...steps: string[]): Promise<string[]> => (await app.must(inCgroup(name, ...steps))).trim().split("\n");
 
 async function start(): Promise<void> {
@@ -38,6 +38,12 @@ async function start(): Promise<void> {
   await docker.mirror.current();
   await cgroups?.close();
   cgroups = new Cgroups(parent, native());
+  tunnels = new Tunnels({
+    native: native(),
+    namespaceOf: (cgroup) => cgroups.namespaceOf(cgroup),
+    ownerOf: (cgroup) => docker.edges.ownerOf(cgroup),
+    isAssigned: (address) => docker.peers.isAssigned(address),
+  });
   docker.edges.follow(cgroups.news(), false, docker.nowMs);
   await native().startObserving(parent, docker.edges.orders().ignored);
 }
@@ -48,7 +54,7 @@ async function read(idleMs = IDLE_MS): Promise<Observed> {
   const reading = await native().readObserved(ignored, gone, idleMs);
   docker.nowMs += 3000;
   docker.edges.follow(cgroups.news(), true, docker.nowMs);
-  docker.edges.take(reading, docker.nowMs);
+  docker.edges.take(await tunnels.mark(reading, docker.nowMs), docker.nowMs);
   await docker.mirror.current();
   return reading;
 }
@@ -71,7 +77,7 @@ beforeAll(async () => {
   const names = ["api.example=198.51.100.7", "cdn.example=198.51.100.8", "unused.example=198.51.100.99", "*=198.51.100.9"];
   const servers = [
     lab.background(db, inCgroup(DB, "serve", "5432", "50000")),
-    lab.background(db, [...CALLS, "serve", "443"]),
+    lab.background(db, [...CALLS, "serve", "443", "3333"]),
     lab.background(app, inCgroup(APP, "serve", "8000")),
     lab.background(db, ["python3", join(ROOT, "test/support/dns/dns-double.py"), "198.51.100.53", ...names]),
   ];
@@ -187,6 +193,46 @@ test("a container with thousands of peers or lookups takes nothing from others, 
   await read(0);
   await call(APP, "tcp,198.51.100.20,443");
   expect((await read()).edges).toMatchObject([{ peer: "198.51.100.20", port: 443, connections: 1 }]);
+});
+
+test("among thousands of peers, a server that was looked up has a row at once, and another when the peers are idle", async () => {
+  const ask = "ask,198.51.100.53,api.example";
+  await call(APP, ask, "ports,100.200.0.1,20000,700", "spray,100.128.0.1,6881,700", ask, "tcp,198.51.100.7,3333");
+  expect((await rows()).map((row) => row.split(",")[0])).toContain("shop/app -> api.example 3333/tcp: 1 ok");
+  await call(APP, "tcp,198.51.100.20,443");
+  expect((await rows()).map((row) => row.split(",")[0])).toContain("shop/app -> 198.51.100.20 443/tcp: 1 ok");
+});
+
+test("what goes through a tunnel is marked, but not the tunnel, a leak to the same peer, or another unknown address", async () => {
+  const server = lab.background(db, ["python3", TUNNEL, "server", "198.51.100.1", "1194"]);
+  await server.until(/ready/);
+  const vpn = lab.background(app, [...entering(APP), "python3", TUNNEL, "client", "198.51.100.1", "1194", "198.51.100.128/25"]);
+  onTestFinished(async () => void (await Promise.all([server.end(), vpn.end()])));
+  await vpn.until(/ready/);
+  await call(APP, "tcp,198.51.100.200,443", "tcp,fd64::1,443");
+  await app.ip("route del 198.51.100.128/25\naddress add 172.18.9.9/32 dev eth0\nroute add 198.51.100.21 via 172.18.0.3 src 172.18.9.9");
+  await call(APP, "tcp,198.51.100.200,443,2", "tcp,198.51.100.21,443");
+  expect((await rows()).map((row) => row.split(",")[0])).toEqual([
+    "shop/app -> 198.51.100.1 1194/udp: 1 ok",
+    "shop/app -> 198.51.100.200 443/tcp in a tunnel: 1 ok",
+    "shop/app -> 198.51.100.200 443/tcp: 2 ok",
+    "shop/app -> 198.51.100.21 443/tcp: 1 ok",
+    "shop/app -> fd64::1 443/tcp in a tunnel: 1 ok",
+  ]);
+  const drawn = [...docker.edges.lines].map(({ address, connections }) => `${address} ${connections}`);
+  expect(drawn.sort()).toEqual(["198.51.100.1 1", "198.51.100.200 2", "198.51.100.21 1"]);
+});
+
+test("calls that NAT leads from the namespace's own addresses to a published port have worked", async () => {
+  const rules = `table inet published {
+    chain output { type nat hook output priority -100; tcp dport 15432 dnat ip to 172.18.0.3:5432; tcp dport 15432 dnat ip6 to [fd18::3]:5432; }
+    chain postrouting { type nat hook postrouting priority 100; ip saddr 127.0.0.0/8 oifname eth0 masquerade; }
+  }`;
+  await app.must(["sh", "-ec", 'echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet; nft "$0"', rules]);
+  onTestFinished(async () => void (await app.must(["nft", "delete table inet published"])));
+  const steps = ["127.0.0.1", "172.18.0.2", "fd18::2"].map((address) => `tcp,${address},15432`);
+  expect(await call(APP, ...steps, "tcp,127.0.0.1,8000")).toEqual(["ok", "ok", "ok", "ok"]);
+  expect(await rows()).toEqual(["shop/app -> shop/db 5432/tcp: 3 ok, 300+300 bytes"]);
 });
 
 test("no program stays when observation stops", async () => {

@@ -25,6 +25,7 @@ export class ObservedDocker {
   readonly history: History;
   readonly mirror = new DockerMirror(dockerdAt("", () => null));
   readonly containers: Containers;
+  readonly peers: Peers;
   readonly edges: Edges;
   readonly #listed = new Map<string, object>();
   #tell: (event: DockerEvent) => void = () => {};
@@ -46,7 +47,8 @@ export class ObservedDocker {
     };
     this.mirror.follow();
     this.containers = new Containers(this.mirror, "weft", () => this.nowMs);
-    this.edges = new Edges(this.containers, new Peers(this.containers, engine, () => [HOST_ADDRESS]), this.history);
+    this.peers = new Peers(this.containers, engine, () => [HOST_ADDRESS]);
+    this.edges = new Edges(this.containers, this.peers, this.history);
   }
 
   /** Starts a service of the project shop, with a UDP port. Without addresses, it has ended before anybody could ask. */
@@ -76,12 +78,12 @@ export class ObservedDocker {
   rows(): string[] {
     return this.history
       .contents()
-      .rows.map(({ service, direction, peer, port, protocol, connections, closed, unanswered, sentBytes, receivedBytes }) => {
+      .rows.map(({ service, direction, peer, port, protocol, connections, closed, unanswered, sentBytes, receivedBytes, isTunnelled }) => {
         const counts = Object.entries({ ok: connections, closed, unanswered }).flatMap(([word, count]) =>
           count ? `${count} ${word}` : [],
         );
         const ends = `${service} ${direction === "out" ? "->" : "<-"} ${peer.name || peer.kind}`;
-        return `${ends} ${port}/${protocol}: ${counts.join(", ")}, ${sentBytes}+${receivedBytes} bytes`;
+        return `${ends} ${port}/${protocol}${isTunnelled ? " in a tunnel" : ""}: ${counts.join(", ")}, ${sentBytes}+${receivedBytes} bytes`;
       })
       .sort();
   }

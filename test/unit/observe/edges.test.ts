@@ -225,6 +225,35 @@ test("a UDP server's reply to a client from before the programs doesn't record t
   ]);
 });
 
+test.each([
+  ["isn't the internet reaching an unpublished port", 6881, []],
+  ["can't be told from a client at a published one", 51_820, ["the internet reached shop/app on 51820/udp"]],
+])("a late reply to one of a torrent client's many calls %s", async (_, localPort, notices) => {
+  const docker = new ObservedDocker();
+  await start(docker, 1, "app", "172.18.0.2");
+  const datagram = { protocol: 17, localPort, connections: 1, sentBytes: 32 };
+  read(
+    docker,
+    Array.from({ length: 300 }, (_, n) => edge(1, `93.0.${n >> 8}.${n & 255}`, { ...datagram, port: 20_000 + n })),
+  );
+  read(docker, [edge(1, "93.0.0.1", { ...datagram, isInbound: true, port: localPort })]);
+  expect(docker.history.notices().map((row) => noticeText(worded(row)))).toEqual(notices);
+});
+
+test("a VPN's server keeps its row when the next daemon finds the tunnel open", async () => {
+  const before = new ObservedDocker();
+  await start(before, 1, "vpn", "172.18.0.2");
+  const datagram = edge(1, "198.51.100.7", { protocol: 17, local: "2001:db8::2", port: 1194, connections: 1, sentBytes: 32 });
+  read(before, [datagram]);
+  const docker = new ObservedDocker(undefined, before.history);
+  await docker.mirror.current();
+  docker.edges.follow({ added: [{ id: 1, container: containerId(1) }], gone: [] }, false, docker.nowMs);
+  docker.start(1, "vpn", "172.18.0.2");
+  await docker.mirror.current();
+  read(docker, [datagram]);
+  expect(docker.rows()).toEqual(["shop/vpn -> 198.51.100.7 1194/udp: 2 ok, 64+0 bytes"]);
+});
+
 describe("a public peer that may be a client", () => {
   const DATAGRAM = { protocol: 17, localPort: 51_821, port: 12_345, connections: 1, sentBytes: 32 };
 

@@ -39,7 +39,14 @@ async function start(isRootless: boolean, startObserving: Observing["startObserv
     else answer.end(JSON.stringify(url === "/networks" ? NETWORKS : CONTAINERS));
   });
   await once(server.listen(docker.api), "listening");
-  const native = { startObserving, async stopObserving() {}, readObserved: async () => ({ edges: [], answers: [], missedPackets: 0 }) };
+  const native = {
+    startObserving,
+    async stopObserving() {},
+    readObserved: async () => ({ edges: [], answers: [], missedPackets: 0 }),
+    links: async () => [],
+    addresses: async () => [],
+    wireguardPeers: async () => [],
+  };
   const mirror = new DockerMirror({ ...dockerdAt(docker.api, () => process.pid), isRunning: () => !isRootless });
   const observer = new Observer({ machine, mirror, isOn: true, docker, native, engine: NO_ENGINE, recorder: null, log: { info() {} } });
   const api = await serveApi(undefined, observer);

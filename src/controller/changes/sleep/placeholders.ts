@@ -8,6 +8,7 @@ import { unavailable } from "../../../base/errors.ts";
 import { command, type Phrase, remedy, say } from "../../../base/phrase.ts";
 import { shortId } from "../../../base/text.ts";
 import type { Asleep, Id, PublishedPort, SandboxRecord, ServiceRecord } from "../../../records/records.ts";
+import { PLACEHOLDER_LABEL } from "../../../records/traits.ts";
 import { settleRest } from "../../apply/settle.ts";
 import { type Context, sleepWarning } from "../../state/context.ts";
 import { isName } from "../../state/names.ts";
@@ -20,8 +21,6 @@ import { updateSandbox } from "../sandboxes/update.ts";
 import { openReturnPaths } from "../services/return-paths.ts";
 import { awaitListening, isContainerRunning, isTemporary, outputAdvice, sleeperOf, sleepOn, store, warn, warnWhileLate } from "./steps.ts";
 
-/** Its value is the container's id. */
-const PLACEHOLDER_LABEL = "weft.stands-in-for";
 /** Leaves room for the rest of a placeholder's name. */
 const NAME_MAX = 100;
 /** How long the engine may take to describe a container that it has started. */
