@@ -109,7 +109,7 @@ export class EmbeddedDns implements NameService {
     this.#helper = new DnsHelper({ native, warn, stateDir: options.stateDir, outageS: options.outageS ?? 0 });
     this.#listeners = new Listeners({
       native,
-      resolverOf: (id) => this.#resolvers.of(id),
+      resolverOf: (id) => this.#noting(id, this.#resolvers.of(id)),
       helped: (sandbox, sockets) => this.#serve(sandbox, sockets, this.#resolvers.of(sandbox.id), false),
       attachments: (id) => this.#followed.attachments(id),
     });
@@ -125,21 +125,27 @@ export class EmbeddedDns implements NameService {
     this.#forwarder = outside === null ? null : new Forwarder({ resolver: this.#resolvers.ofHost(), open, address: outside.forwarder });
   }
 
-  #serve({ id, namespacePath }: SandboxRecord, sockets: LoopbackService, answering: Answering, isBeforeDocker: boolean): Serving {
-    const isLimited = (): boolean => this.#resolvers.isRestricted(id);
-    const local = this.#resolvers.local(id);
+  /** Passes the answers to `onAnswer` too. */
+  #noting(id: Id, answering: Answering): Answering {
     const noted = (message: Uint8Array | null): Uint8Array | null => {
       if (message !== null) this.onAnswer?.(id, message);
       return message;
     };
-    const answer: Answering["answer"] = (bytes, overTcp) => {
-      const message = answering.answer(bytes, overTcp);
-      return this.onAnswer === null ? message : message instanceof Promise ? message.then(noted) : noted(message);
+    return {
+      answer: (bytes, overTcp) => {
+        const message = answering.answer(bytes, overTcp);
+        return this.onAnswer === null ? message : message instanceof Promise ? message.then(noted) : noted(message);
+      },
     };
+  }
+
+  #serve({ id, namespacePath }: SandboxRecord, sockets: LoopbackService, answering: Answering, isBeforeDocker: boolean): Serving {
+    const isLimited = (): boolean => this.#resolvers.isRestricted(id);
+    const local = this.#resolvers.local(id);
     return this.#helper.serve({
       namespacePath,
       sockets,
-      answering: { answer },
+      answering: this.#noting(id, answering),
       isLimited,
       lifetimeS: (query, isPrompt) => {
         if (this.#followed.sandbox(id) === undefined || this.#limits(id) !== null) return 0;

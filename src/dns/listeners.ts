@@ -10,8 +10,7 @@ import type { LoopbackService, Native } from "../ports/native.ts";
 import { isNetfilterError } from "../ports/port.ts";
 import { type Id, isServedByEngine, type SandboxRecord } from "../records/records.ts";
 import type { NameRecords } from "./names.ts";
-import type { Resolver } from "./resolver.ts";
-import { ResolverServer, type Serving } from "./server.ts";
+import { type Answering, ResolverServer, type Serving } from "./server.ts";
 
 const DNS_PORT = 53;
 /** The nftables table in the sandbox's namespace. */
@@ -35,7 +34,7 @@ export const SILENT: Service = { answers: false, ipv6: null };
 
 export interface ListenersOptions {
   readonly native: Pick<Native, "openLoopbackService" | "openLoopbackServices" | "removeLoopbackService">;
-  readonly resolverOf: (id: Id) => Resolver;
+  readonly resolverOf: (id: Id) => Answering;
   /** Serves the sandbox's resolver together with the DNS helper, and takes ownership of the sockets. */
   readonly helped: (sandbox: SandboxRecord, sockets: LoopbackService) => Serving;
   readonly attachments: NameRecords["attachments"];

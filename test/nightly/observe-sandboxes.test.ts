@@ -59,6 +59,11 @@ test("the host's only sandbox is recorded, although it ends at once", LONG, asyn
   expect((await daemon.cli(["connections", "--since", "1h", "agent"])).stderr).not.toMatch(/can't record|have been observed/);
 });
 
+test("so is the next one, which gets the same answer and perhaps the same address", LONG, async () => {
+  await run("--rm", "--name", "second", "--network", "lab", "--", ...CALLS, "tcp,evil.example,443,2");
+  await expect.poll(() => rows("evil.example"), POLL).toBe("agent evil.example 443 ok\nsecond evil.example 443 ok");
+});
+
 test("so is a virtual machine, with the name that it has looked up", LONG, async () => {
   await daemon.must("vm", "create", "--network", "lab", "box");
   const machine = await bootMachine(lab, daemon, "box", "datagram");
