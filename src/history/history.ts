@@ -101,6 +101,12 @@ export const isOverflow = (row: Subject): boolean =>
 const hasManyRefusals = (rows: ServiceRows): boolean =>
   rows.all().filter(({ noticedMs, refused, isAudited }) => noticedMs !== 0 && (refused > 0 || isAudited)).length > SERVERS_MAX;
 
+/** Reports whether a name's row has the address. After a restart, the daemon doesn't know the lookups of open connections. */
+const isKnownByName = (rows: ServiceRows, row: Row): boolean =>
+  row.peer.kind === "address" &&
+  !row.isDirect &&
+  rows.all().some((one) => one.calledAddresses?.includes(row.peer.name) && portKey(one) === portKey(row));
+
 /** Null: it says nothing about that, like the bytes that a client sends. */
 function resultOf({ connections, receivedBytes, closed, unanswered, refused }: Sighting, isEcho: boolean): Result | null {
   if (connections > 0) return "ok";
@@ -228,7 +234,8 @@ export class History implements Recorder {
     // Such rows displace each other without end.
     const isEndless = isFull && (isOpenEnded || rows.isOpenEnded(row));
     // An open port and a refusal are news on a service's first day, too: neither is something to get used to.
-    const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isEndless && !(isOpenEnded && row.peer.isPublic);
+    const isUsual = isEndless || (isOpenEnded && row.peer.isPublic);
+    const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isUsual && !isKnownByName(rows, row);
     const isNewRefusal = isFirstRefusal && !(isEndless && hasManyRefusals(rows));
     const isNotice = row.direction === "in" ? row.peer.kind === "internet" && isFirstSuccess : isNewRefusal || isNewDestination;
     if (isNotice || !isEndless) this.news++;

@@ -260,6 +260,14 @@ describe("notices", () => {
     expect(told).toEqual(["the internet reached shop/db on 5432/tcp", "shop/app tried to look up evil.example: refused"]);
   });
 
+  it("don't come for a known server whose lookup was before the daemon's start", () => {
+    const { history, clock, told } = start();
+    history.add(call("shop/app", "mqtt.example", 8883, { calledAddresses: ["93.0.0.1"] }));
+    clock.ms += DAY_MS;
+    for (const port of [8883, 3333]) history.add(call("shop/app", "93.0.0.1", port));
+    expect(told).toEqual(["shop/app reached 93.0.0.1 on 3333/tcp"]);
+  });
+
   it("don't come for a feed reader's further sites, but for its call to the LAN or to another port", () => {
     const { history, clock, told } = start();
     for (let n = 0; n < 20; n++) history.add(call("feeds/reader", `site-${n}.example`, 443));
