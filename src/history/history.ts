@@ -176,7 +176,7 @@ export class History implements Recorder {
   forgetLookup(service: string, name: string): void {
     const entry = this.#services.get(serviceName(service));
     const peer = refusedName(name);
-    const row = peer && entry?.rows.out.get(rowKey({ service, direction: "out", peer, protocol: "", port: 0 }));
+    const row = peer && entry?.rows.out.get({ service, direction: "out", peer, protocol: "", port: 0 });
     if (!entry || !row) return;
     this.#remove(entry, row);
     this.news++;
@@ -235,7 +235,8 @@ export class History implements Recorder {
     const isEndless = isFull && (isOpenEnded || rows.isOpenEnded(row));
     // An open port and a refusal are news on a service's first day, too: neither is something to get used to.
     const isUsual = isEndless || (isOpenEnded && row.peer.isPublic);
-    const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isUsual && !isKnownByName(rows, row);
+    const isKnown = (): boolean => isKnownByName(rows, row) || (sighting.isOnHost === true && this.#isKnownToServer(row, nowMs));
+    const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isUsual && !isKnown();
     const isNewRefusal = isFirstRefusal && !(isEndless && hasManyRefusals(rows));
     const isNotice = row.direction === "in" ? row.peer.kind === "internet" && isFirstSuccess : isNewRefusal || isNewDestination;
     if (isNotice || !isEndless) this.news++;
@@ -243,6 +244,17 @@ export class History implements Recorder {
     row.noticedMs = nowMs;
     this.#notices.add(row);
     this.noticed(row);
+  }
+
+  /**
+   * Reports whether this host has called the row's server before. Calls to a published port at 127.0.0.1 go through docker-proxy on Docker's
+   * bridge, so only the server has a row for them. Their client is first seen when the server moves to Weft.
+   */
+  #isKnownToServer({ peer, protocol, port }: Row, nowMs: number): boolean {
+    const visits = peer.kind === "service" ? (this.#services.get(peer.name)?.rows.in.all() ?? []) : [];
+    return visits.some(
+      (one) => one.peer.kind === "host" && one.protocol === protocol && one.port === port && nowMs - one.firstMs > ECHO_MS,
+    );
   }
 
   #noteOrigin(row: KeptRow, { askedNames, isDirect, connections }: Sighting): void {

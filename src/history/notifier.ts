@@ -22,6 +22,7 @@ const LEFT_BY_ENDS = 2;
 const HOUR_MS = 3_600_000;
 /** So that one service doesn't push the others out of a message. */
 const SERVICE_LINES_MAX = 5;
+const COMMANDS_MAX = 3;
 const ANSWER_MS = 15_000;
 const [RETRY_MIN_MS, RETRY_MAX_MS] = [10_000, 600_000];
 
@@ -66,9 +67,12 @@ export const errorMessage = (nodeName: string, notice: Omit<ErrorNotice, "posted
 
 /** An allowlist can't exclude one server from `internet`, but a new container ends an intruder's processes in any case. */
 function adviceForUnexpected(services: ReadonlySet<string>): string {
-  const [, project = "PROJECT", name = "SERVICE"] = (services.size === 1 && /^([\w-]+)\/([\w.-]+)$/.exec([...services][0]!)) || [];
-  const recreate = `docker compose up -d --force-recreate --no-deps ${name}`;
-  return `If you don't expect a server, check the container. To discard what runs in it, run \`${recreate}\` in the folder of ${project}.`;
+  const commands = [...services].slice(0, COMMANDS_MAX).flatMap((service) => {
+    const [, project, name] = /^([\w-]+)\/([\w.-]+)$/.exec(service) ?? [];
+    return name === undefined ? [] : `\`docker compose up -d --force-recreate --no-deps ${name}\` in the folder of ${project}`;
+  });
+  const check = "If you don't expect a server, check what has called it";
+  return commands.length === 0 ? `${check}.` : `${check}. To discard what runs in that container, run ${commands.join(", or ")}.`;
 }
 
 /** What to do about each kind of notice among the rows. */

@@ -52,6 +52,8 @@ export interface Sighting extends Counts {
   readonly isDirect?: true | undefined;
   /** A list in audit mode would have refused the latest attempt. */
   readonly isAudited?: true | undefined;
+  /** The service uses the host's network. Rows don't keep this. */
+  readonly isOnHost?: boolean;
 }
 
 export const RESULTS = ["ok", "closed", "unanswered", "refused"] as const;

@@ -6,7 +6,7 @@ import type { Peer, Recorder, Sighting } from "../history/types.ts";
 import { protocolName } from "../net/port-spec.ts";
 import type { Observed, ObservedEdge } from "../ports/observed.ts";
 import type { Cgroup } from "./cgroups.ts";
-import type { Container, Containers, Network } from "./containers.ts";
+import { type Container, type Containers, HOST_NETWORK, type Network } from "./containers.ts";
 import { DNS_PORT, isLateReply, isReply, mayBeClient, TCP, UDP, UNDIRECTED } from "./direction.ts";
 import { Lookups, NAMES_MAX } from "./lookups.ts";
 import { type Attempted, nameAttempts, UNNAMED } from "./naming.ts";
@@ -389,6 +389,7 @@ export class Edges {
       this.#recorder?.add({
         ...subject,
         ...own,
+        isOnHost: each.network === HOST_NETWORK,
         ...(isUndirected ? UNDIRECTED : { ...guess, ...host, ...originOf(group, each), peer: each.peer }),
       });
     }

@@ -144,6 +144,17 @@ describe("a full history", () => {
     expect(overflowed).toEqual(["media/app"]);
   });
 
+  it("doesn't tell of a call from the host's network that its server has had through docker-proxy", () => {
+    const { history, clock, told } = start();
+    for (const service of ["home/assistant", "shop/web"]) history.present(service, true);
+    history.add(visit("host", "home/broker", 1883));
+    clock.ms += DAY_MS;
+    history.add(visit("host", "home/broker", 22));
+    for (const port of [1883, 22]) history.add(call("home/assistant", "home/broker", port, { isOnHost: true }));
+    history.add(call("shop/web", "home/broker", 1883));
+    expect(told).toEqual(["home/assistant reached home/broker on 22/tcp", "shop/web reached home/broker on 1883/tcp"]);
+  });
+
   it("tells of a name on its peers' port, and keeps a rare call to a bare address", () => {
     const { history, clock, told } = start();
     history.add(call("media/app", "93.255.0.1", 873));
