@@ -188,6 +188,12 @@ export class History implements Recorder {
     return rows.find((row) => row.peer.name === name && [0, row.port].includes(port) && row.calledAddresses !== undefined);
   }
 
+  calledUdpPort(service: string, address: string): number | undefined {
+    const rows = this.#services.get(service)?.rows.out.all() ?? [];
+    const isThere = (row: Row): boolean => row.peer.name === address || row.calledAddresses?.includes(address) === true;
+    return rows.find((row) => row.protocol === "udp" && row.port !== 0 && isThere(row))?.port;
+  }
+
   hasRow(subject: Subject): boolean {
     return this.#services.get(subject.service)?.rows[subject.direction].get(subject) !== undefined;
   }

@@ -107,6 +107,8 @@ export interface Recorder {
   /** Called for each container when observation finds it. `fromStart`: it was observed from its first packet. */
   present(service: string, fromStart: boolean): void;
   add(sighting: Sighting): void;
+  /** Returns the UDP port at which the service has called this address. Undefined: it hasn't. */
+  calledUdpPort(service: string, address: string): number | undefined;
   hasRow(subject: Pick<Sighting, "service" | "direction" | "peer" | "protocol" | "port" | "isTunnelled">): boolean;
   /** Called for the names outside that a container's resolver has answered. */
   lookedUp(service: string, name: string): void;

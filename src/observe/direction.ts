@@ -40,6 +40,10 @@ export function isLateReply(container: Container, seen: ObservedEdge, calling: R
   return container.places[0]?.network !== HOST_NETWORK && seen.local !== "" && !isPublic(seen.local);
 }
 
+/** Reports whether datagrams that look like a public client's go to a port that the kernel has chosen for a call. */
+export const mayBeKeepalive = ({ udpPorts }: Container, { isInbound, protocol, peer, port }: ObservedEdge): boolean =>
+  isInbound && protocol === UDP && port >= EPHEMERAL_FIRST && !udpPorts.has(port) && peer !== "" && isPublic(peer);
+
 /** Reports whether a public server without a name may really be a client. */
 export function mayBeClient(
   { group, hasCalled, seen: { protocol, local, localPort, port } }: Guessed,

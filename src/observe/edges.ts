@@ -7,7 +7,7 @@ import { protocolName } from "../net/port-spec.ts";
 import type { Observed, ObservedEdge } from "../ports/observed.ts";
 import type { Cgroup } from "./cgroups.ts";
 import { type Container, type Containers, HOST_NETWORK, type Network } from "./containers.ts";
-import { DNS_PORT, isLateReply, isReply, mayBeClient, TCP, UDP, UNDIRECTED } from "./direction.ts";
+import { DNS_PORT, isLateReply, isReply, mayBeClient, mayBeKeepalive, TCP, UDP, UNDIRECTED } from "./direction.ts";
 import { Lookups, NAMES_MAX } from "./lookups.ts";
 import { type Attempted, nameAttempts, UNNAMED } from "./naming.ts";
 import type { Peers } from "./peers.ts";
@@ -324,12 +324,36 @@ export class Edges {
     return !this.#containers.gateways.has(address) && this.#containers.networkAt(address) !== undefined;
   }
 
+  /** After a restart of the daemon or a pause, the first datagram may be a server's. If the history knows that server, it stays one. */
+  #correctKeepalive(container: Container, edge: Edge): void {
+    const { seen, group } = edge;
+    if (!mayBeKeepalive(this.#containers.ownerOf(container) ?? container, seen)) return;
+    const port = this.#recorder?.calledUdpPort(container.service, seen.peer);
+    if (port === undefined) return;
+    group.served.delete(seen.port);
+    edge.seen = { ...seen, isInbound: false, port, localPort: seen.port };
+    edge.hasCalled = true;
+  }
+
+  /**
+   * Reports whether a call to a neighbour's address is meant for the service that had it before. Containers that are recreated together
+   * swap addresses, while the last calls are still to be read, and while clients remember the old ones.
+   */
+  #isForFormerHolder(client: Container, { seen, lines }: Edge, hasFailed: boolean, readMs: number): boolean {
+    const former = lines[0]?.peer;
+    if (seen.isInbound || former?.kind !== "service" || this.#peers.at(seen.peer, false).peer.name === former.name) return false;
+    const holder = this.#containers.holderOf(seen.peer);
+    return hasFailed || !client.isRunning || (holder !== undefined && holder.sinceMs > readMs);
+  }
+
   #tell(edge: Edge, nowMs: number): void {
     const { group, pending } = edge;
     const { container } = group;
     if (container === undefined || this.#isEarly(container, edge, nowMs)) return;
     if (isReply(container, edge)) edge.seen = { ...edge.seen, isInbound: true, port: edge.seen.localPort };
+    else this.#correctKeepalive(container, edge);
     const { seen } = edge;
+    const readMs = edge.untold?.sinceMs ?? nowMs;
     const { sentBytes = 0, receivedBytes = 0, connections = 0, closed = 0 } = edge.untold ?? {};
     let unanswered = 0;
     while (pending.length > 0 && nowMs - pending[0]!.atMs > UNANSWERED_MS) unanswered += pending.shift()!.count;
@@ -340,7 +364,8 @@ export class Edges {
 
     const isNew = connections + closed + unanswered > 0;
     // Bytes belong to the connections that are open, whatever name or container has got the address since. Datagrams have none.
-    const isSame = edge.lines.length > 0 && !isNew && seen.protocol === TCP;
+    const isOpen = edge.lines.length > 0 && !isNew && seen.protocol === TCP;
+    const isSame = isOpen || this.#isForFormerHolder(container, edge, connections === 0 && isNew, readMs);
     const { names, isGuess } = edge.named;
     const untoldNames = isSame || edge.areNamesTold ? names.slice(0, 1) : names;
     edge.areNamesTold ||= !isSame;

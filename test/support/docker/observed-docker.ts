@@ -61,6 +61,16 @@ export class ObservedDocker {
     this.#tell({ Type: "container", Action: "start", Actor: { ID: Id, Attributes: { ...Labels, name, image: "app" } } });
   }
 
+  /** Removes a container. */
+  remove(number: number): void {
+    this.#listed.delete(containerId(number));
+    this.#tell({
+      Type: "container",
+      Action: "destroy",
+      Actor: { ID: containerId(number), Attributes: { name: this.containers.all.get(containerId(number))!.name } },
+    });
+  }
+
   /** Starts a service of the project media: on Weft's network, or in the namespace of the container `owner`. */
   startOnWeft(number: number, service: string, owner?: number): void {
     const Id = containerId(number);

@@ -73,6 +73,49 @@ test("a neighbour whose start Docker reports late is still recorded by its name"
   expect(docker.rows()).toEqual(["shop/app -> shop/db 443/tcp: 1 ok, 10+20 bytes"]);
 });
 
+describe("when containers are recreated, and a neighbour gets the database's address", () => {
+  const toDb = (counts: Partial<ObservedEdge>): ObservedEdge[] => [edge(1, "172.18.0.3", { port: 5432, ...counts })];
+
+  async function swapped(removed: readonly number[]): Promise<ObservedDocker> {
+    const docker = new ObservedDocker();
+    await start(docker, 1, "app", "172.18.0.2");
+    await start(docker, 2, "db", "172.18.0.3");
+    read(docker, toDb(WORKED));
+    for (const number of removed) docker.remove(number);
+    await start(docker, 3, "cache", "172.18.0.3");
+    return docker;
+  }
+
+  test("the last call of a client that has ended was to the database", async () => {
+    const docker = await swapped([1, 2]);
+    read(docker, toDb(WORKED));
+    read(docker, [], 2000);
+    expect(docker.rows()).toEqual(["shop/app -> shop/db 5432/tcp: 2 ok, 20+40 bytes"]);
+  });
+
+  test("so are a running client's failed attempts, but not its connections that work", async () => {
+    const docker = await swapped([2]);
+    read(docker, toDb({ attempts: 1, resets: 1 }));
+    expect(docker.rows()).toEqual(["shop/app -> shop/db 5432/tcp: 1 ok, 1 closed, 10+20 bytes"]);
+    read(docker, toDb(WORKED));
+    expect(docker.rows()).toContain("shop/app -> shop/cache 5432/tcp: 1 ok, 10+20 bytes");
+  });
+});
+
+test("a known VPN server isn't a visitor if its datagram is the first after a restart, but a stranger is", async () => {
+  const before = new ObservedDocker();
+  await start(before, 1, "vpn", "172.18.0.2");
+  const datagrams = { protocol: 17, localPort: 43_428, connections: 1, sentBytes: 10, receivedBytes: 20 };
+  read(before, [edge(1, "93.184.216.34", { ...datagrams, port: 1194 })]);
+  const docker = new ObservedDocker(undefined, before.history);
+  await start(docker, 1, "vpn", "172.18.0.2");
+  const inbound = { ...datagrams, isInbound: true, port: 43_428 };
+  read(docker, [edge(1, "93.184.216.34", inbound)]);
+  expect(docker.rows()).toEqual(["shop/vpn -> 93.184.216.34 1194/udp: 2 ok, 20+40 bytes"]);
+  read(docker, [edge(1, "93.184.216.35", inbound)]);
+  expect(docker.rows()).toContain("shop/vpn <- internet 43428/udp: 1 ok, 10+20 bytes");
+});
+
 describe("a call by a domain has one row, with all connections and bytes", () => {
   const network = { id: "w", name: "w", ipam: [{ subnet: "10.1.0.0/24" }] };
   const ends = [
