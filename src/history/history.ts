@@ -253,8 +253,8 @@ export class History implements Recorder {
   }
 
   /**
-   * Reports whether this host has called the row's server before. Calls to a published port at 127.0.0.1 go through docker-proxy on Docker's
-   * bridge, so only the server has a row for them. Their client is first seen when the server moves to Weft.
+   * Reports whether this host has called the row's server before. Calls to a published port at 127.0.0.1 go through docker-proxy on
+   * Docker's bridge, so only the server has a row for them. Their client is first seen when the server moves to Weft.
    */
   #isKnownToServer({ peer, protocol, port }: Row, nowMs: number): boolean {
     const visits = peer.kind === "service" ? (this.#services.get(peer.name)?.rows.in.all() ?? []) : [];
