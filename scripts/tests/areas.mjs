@@ -15,7 +15,7 @@ export const AREAS = {
   kubernetes: /^kubernetes-|^upstream-policies$/,
   lan: /^lan-/,
   machines: /^(machine|gvproxy|laptop)/,
-  map: /^map|^observe|^grafana$/,
+  map: /^map|^observe|^notices-|^grafana$/,
   packages:
     /^(arm64|demo|desktop-kernels|first-examples|installed(-.*)?|journey-tutorial|laptop|pages|publish-files|release|site(-.*)?|stock-systems|stock-ubuntu)$/,
   podman: /^podman|^lan-containers$/,
