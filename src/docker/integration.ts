@@ -16,6 +16,7 @@ import { deleteUnlisted, releaseUnlisted } from "./addresses/leftovers.ts";
 import { Comparison } from "./containers/comparison.ts";
 import { Descriptions } from "./containers/descriptions.ts";
 import { DroppedNetworks } from "./containers/dropped-networks.ts";
+import { exitedSites } from "./containers/exited-sites.ts";
 import { FailedStarts } from "./containers/failed-starts.ts";
 import { identify } from "./containers/identity.ts";
 import { reportsOf } from "./containers/reports.ts";
@@ -28,7 +29,7 @@ import { Gateways } from "./gateway/gateways.ts";
 import { awaitsLabels } from "./gateway/phases.ts";
 import { completeLists, type DockerContext } from "./host.ts";
 import type { DockerEvent } from "./mirror/api.ts";
-import { containerNameIn, listStored } from "./mirror/files/identity.ts";
+import { containerNameIn, listStored, wasStopped } from "./mirror/files/identity.ts";
 import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
 import { Installations } from "./networks/installations.ts";
@@ -268,7 +269,9 @@ export class Integration {
   #containerReports(): Diagnostic[] {
     const all = this.comparison.compare();
     const loops = this.#restartLoops.warnings(this.context.docker.snapshot?.containers ?? [], performance.now());
-    return [...reportsOf(this.context, all), ...loops, ...unknownOptionWarnings(this.context, all)];
+    const hasEndedByItself = (id: string): boolean =>
+      this.descriptions.sleeper.placeholderOf(id) === undefined && wasStopped(this.context.docker.files, id) === false;
+    return [...reportsOf(this.context, all), ...loops, ...exitedSites(all, hasEndedByItself), ...unknownOptionWarnings(this.context, all)];
   }
 
   #register(): void {

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { killServed } from "../support/containers/engine-hosts.ts";
-import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
+import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { BUSYBOX, ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { selfSigned } from "../support/domains/door-hosts.ts";
@@ -125,6 +125,32 @@ it("follows changed labels, keeps what was set by hand, and reports mistakes", a
   await host.weft(...advice.split(" "));
   expect(await status()).not.toContain("differs");
 }, 180_000);
+
+it("warns of a site that has crashed or was lost in Docker's restart, but not of one that was stopped", async () => {
+  const app = "image: plain, container_name: app, hostname: wiki, labels: { weft.domain: wiki.internal }";
+  project = new ComposeProject(host, "home", `{ services: { app: { ${app} } }, networks: { default: { driver: weft } } }`);
+  await project.run("up", "-d");
+  await expect.poll(byDomain, SOON).toBe("wiki");
+  const startAsPrinted = async (): Promise<void> => {
+    const start = ({ steps }: Shown): Promise<string> => host.command(...steps.at(-1)!.text.split(" ").slice(1));
+    await expectRemedy("container-exited", diagnostics, start, { timeoutMs: SOON.timeout });
+    await expect.poll(byDomain, SOON).toBe("wiki");
+  };
+  await host.machine.do(["kill", "-9", await host.command("inspect", "-f", "{{.State.Pid}}", "app")]);
+  await startAsPrinted();
+  await host.stopDocker();
+  await host.startDocker();
+  await startAsPrinted();
+  await project.run("stop", "-t", "0");
+  await expect.poll(() => host.weft("domain", "ls"), SOON).not.toMatch(/ open$/m);
+  expect(await diagnostics()).toEqual([]);
+}, 180_000);
+
+it("warns of a site that Docker keeps restarting", async () => {
+  await up("command: /bin/busybox false, labels: { weft.domain: wiki.internal }");
+  const repair = (): Promise<void> => up("labels: { weft.domain: wiki.internal }");
+  await expectRemedy("container-restarting", diagnostics, repair, { timeoutMs: 90_000 });
+}, 240_000);
 
 it("gives a proxy that only resolves at its start an address that outlasts sleep", async () => {
   const resolves = "/bin/busybox nslookup -type=a app 127.0.0.11 > /etc/first; exec /bin/busybox sleep 999";

@@ -3,6 +3,7 @@ export const CONTAINERS = {
   "container-not-started": ["error", "sandbox", "Docker couldn't start a container while Weft or the cluster's managers were down."],
   "container-no-address": ["error", "sandbox", "A container didn't start, because Weft had no address for it."],
   "container-refused": ["error", "sandbox", "A container didn't start, because Weft refused it or failed to connect it."],
+  "container-exited": ["warning", "sandbox", "A container with a domain has exited by itself, and Docker doesn't restart it."],
   "container-restarting": ["warning", "sandbox", "A container with a domain keeps exiting, and Docker keeps restarting it."],
   "container-address-changed": ["error", "sandbox", "A container has a new address, which other hosts only learn from a manager."],
   "container-disconnected": ["error", "network", "Running containers lost a network, and only rejoin it when they restart."],

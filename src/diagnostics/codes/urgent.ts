@@ -34,6 +34,7 @@ const ENDANGER_DATA = [
 
 const KEEP_A_SITE_DOWN = [
   "container-cut-off",
+  "container-exited",
   "container-restarting",
   "container-settings-lost",
   "dns-not-redirected",

@@ -1,10 +1,7 @@
-// Warns of a site whose container keeps exiting. Only Docker's state "restarting" counts: after `docker stop`, programs have all kinds of
-// exit codes, so a container that stays down may have been stopped on purpose.
+// Warns of a site whose container keeps exiting, and which Docker keeps restarting. exited-sites.ts has those that stay down.
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
-import { composeReference } from "../../records/compose-references.ts";
-import { composeNamesOf } from "../../records/projects.ts";
 import { type Listed, nameOf } from "../mirror/answers.ts";
+import { isSite, objectOf } from "./exited-sites.ts";
 
 /** After a single crash, Docker starts the container again within this time. */
 const LOOP_MS = 10_000;
@@ -21,7 +18,7 @@ export class RestartLoops {
   #seen = new Map<string, Sightings>();
 
   warnings(containers: readonly Listed[], nowMs: number): Diagnostic[] {
-    const sites = containers.filter(({ Labels }) => Labels?.[DOMAIN_LABEL] && !isOneOff({ labels: Labels }));
+    const sites = containers.filter(isSite);
     const seen = new Map<string, Sightings>();
     for (const { Id, State } of sites) {
       const before = this.#seen.get(Id);
@@ -34,9 +31,7 @@ export class RestartLoops {
       if (sightings === undefined || sightings.lastMs - sightings.firstMs < LOOP_MS) return [];
       const name = nameOf(container);
       const advice = remedy`fix what ${command(`docker logs --tail 20 ${name}`)} shows`;
-      // Between two runs, Weft has no sandbox that would give the service's name.
-      const compose = composeNamesOf({ engine: "docker", labels: container.Labels ?? {} });
-      const warn = diagnostic("container-restarting", name, { object: compose === null ? name : composeReference(compose) });
+      const warn = diagnostic("container-restarting", name, { object: objectOf(container) });
       return warn`container ${name} keeps exiting, so it can't serve its domain: ${advice}`;
     });
   }

@@ -33,6 +33,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "container-closed": "Correct its [allowlists](policies.md), and recreate it.",
   "container-cut-off": RESTART,
   "container-disconnected": "Restart those containers.",
+  "container-exited": "Start it, and give it a restart policy.",
   "container-gateway": "Remove the cause that it names, and restart the container.",
   "container-hidden": "Run Weft where it sees dockerd's process, and restart the container.",
   "container-network-dropped": "[Reconnect it](troubleshooting.md#a-container-has-lost-its-network-or-its-fixed-address).",

@@ -132,6 +132,12 @@ export const listStored = (files: DataRoot): ListedContainer[] | null =>
     return root.containers().flatMap((id) => orNull(() => readListed(root, id)) ?? []);
   });
 
+const stopFile = z.object({ HasBeenManuallyStopped: z.boolean() });
+
+/** Reports whether `docker stop` or `kill` has ended the container's last run. Docker's own shutdown doesn't count. Null: unknown. */
+export const wasStopped = (files: DataRoot, id: string): boolean | null =>
+  orNull(() => containerFile(files.findRoot(), id, "config.v2.json", stopFile).HasBeenManuallyStopped);
+
 /** The name of the container with this namespace. Null: the files don't say. */
 export const containerNameIn = (files: DataRoot, namespacePath: string): string | null =>
   orNull(() => files.read(namespacePath, ({ root, sandbox }) => readListed(root, sandbox.Cid).name));
