@@ -37,9 +37,19 @@ export interface Changes {
   /** `sharesWith` has the key of a service. */
   readonly settings: Map<string, Settings>;
   readonly networks: Map<string, Lists & Partial<Pick<Network, "driver" | "options">>>;
+  /** The keys of each service's networks. */
+  readonly joined: Map<string, readonly string[]>;
+  /** The networks that have a `name:`, or that are external. */
+  readonly named: Map<string, { readonly name: string; readonly isExternal: boolean }>;
 }
 
-export const noChanges = (): Changes => ({ services: new Map(), settings: new Map(), networks: new Map() });
+export const noChanges = (): Changes => ({
+  services: new Map(),
+  settings: new Map(),
+  networks: new Map(),
+  joined: new Map(),
+  named: new Map(),
+});
 
 function listsFrom(text: (key: string) => string | undefined): Lists {
   const lists: Lists = {};
@@ -117,6 +127,18 @@ export class Judge {
     });
   }
 
+  /** Says which networks the files add to the service, unless they are known to be Weft's. */
+  #addedNetworks(service: Service): string[] {
+    const { joined, named, networks } = this.#changes;
+    return (joined.get(shortName(service.name)) ?? []).flatMap((key) => {
+      const { name = key, isExternal = false } = named.get(key) ?? {};
+      const known = [...this.#networks.values()].find((one) => (one.key === key && !isExternal) || one.name === name);
+      if (known !== undefined && service.networks.includes(known.name)) return [];
+      if ((known?.driver ?? networks.get(key)?.driver) === "weft") return [];
+      return `the files add ${service.name} to network ${name}: unless that has the driver weft, its neighbours there bypass the lists`;
+    });
+  }
+
   /** Says which lists and entries of services would have no effect. */
   warnings(): string[] {
     const { services, elsewhere } = this.#project.layout;
@@ -132,7 +154,7 @@ export class Judge {
             : [],
         ),
       );
-      return [...bypassesOf(this.placed(service)), ...idle];
+      return [...bypassesOf(this.placed(service)), ...this.#addedNetworks(service), ...idle];
     });
   }
 

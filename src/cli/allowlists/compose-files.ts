@@ -113,6 +113,7 @@ export function changesIn(files: Files, env: Variables): { readonly changes: Cha
     for (const [name, service] of Object.entries(fieldsOf(services))) {
       const { labels, networks: joined, extends: base, deploy } = fieldsOf(service);
       changes.settings.set(name, { ...changes.settings.get(name), ...settingsOf(fieldsOf(service), variables) });
+      changes.joined.set(name, [...new Set([...(changes.joined.get(name) ?? []), ...Object.keys(fieldsOf(joined))])]);
       if (hasListKey(fieldsOf(deploy).labels))
         warnings.add(`${where}: the list in deploy.labels of ${name} restricts nothing: move it to the service's labels`);
       if (base !== undefined) warnings.add(`${where}: what ${name} extends isn't read: ${RESOLVED}`);
@@ -123,7 +124,10 @@ export function changesIn(files: Files, env: Variables): { readonly changes: Cha
       if (Object.keys(lists).length > 0) changes.services.set(name, { ...changes.services.get(name), ...lists });
     }
     for (const [name, network] of Object.entries(fieldsOf(networks))) {
-      const { driver, driver_opts: options, labels } = fieldsOf(network);
+      const { driver, driver_opts: options, labels, name: given, external } = fieldsOf(network);
+      const isExternal = external !== undefined && String(external) !== "false";
+      const dockersName = textAt(given ?? fieldsOf(external).name, variables);
+      if (isExternal || dockersName !== undefined) changes.named.set(name, { name: dockersName ?? name, isExternal });
       if (hasListKey(labels))
         warnings.add(`${where}: the list in the labels of network ${name} restricts nothing: move it to its driver_opts`);
       const lists = listsAt([options], `${where}: network ${name}`, variables);

@@ -70,6 +70,12 @@ function withSites(row: HistoryRow__Output, { sites }: Layout): HistoryRow__Outp
     : row;
 }
 
+/** Of a call through a tunnel, lists only see the lookup, and only if the container has asked its usual resolver. */
+function outsideTunnels(row: HistoryRow__Output): HistoryRow__Output[] {
+  if (!row.tunnelled) return [row];
+  return row.peerKind === "name" && !row.direct ? [{ ...row, protocol: "", port: 0, workedAt: row.lastAt }] : [];
+}
+
 export class Project {
   readonly name: string;
   readonly layout: Layout;
@@ -89,8 +95,7 @@ export class Project {
     this.#byName = new Map(layout.services.map((one) => [one.name, one]));
     this.inside = insideRules(layout.hostAddresses.map((one) => `${one}/${one.includes(":") ? 128 : 32}`)).map(({ prefix }) => prefix);
     const flows = new Map<string, Flow>();
-    // Lists only see a tunnel's own packets.
-    const rows = history.rows.filter(({ tunnelled }) => !tunnelled);
+    const rows = history.rows.flatMap(outsideTunnels);
     // Both ends of a connection between services have a row.
     for (const row of rows.map((one) => withSites(one, layout)).sort((a, b) => a.direction.localeCompare(b.direction))) {
       const isDoor = row.peerKind === "service" && FRONT_DOOR.test(row.peer) && !this.#byName.has(row.peer);

@@ -41,6 +41,27 @@ async function lost(file: string): Promise<string[]> {
   return rows;
 }
 
+it("warns of a network that the files add to a service with a list, unless it is Weft's", async () => {
+  const warnings = async (networks: string): Promise<string[]> => {
+    const db = "db: { networks: [default, extra], labels: { weft.egress: none } }";
+    const { stderr } = await weft("check shop -f -", `services: { ${db} }\nnetworks: { default: { driver: weft }, extra: ${networks} }`);
+    return stderr.match(/the files add .*?:/g) ?? [];
+  };
+  expect(await warnings("{}")).toEqual(["the files add shop/db to network extra:"]);
+  expect(await warnings("{ external: true, name: proxy }")).toEqual(["the files add shop/db to network proxy:"]);
+  expect(await warnings("{ driver: weft }")).toEqual([]);
+  expect(await warnings("{ external: true, name: shop_default }")).toEqual([]);
+});
+
+it("keeps the lookups for calls through a tunnel, unless they use the tunnel too", async () => {
+  record(call("shop/app", "93.184.216.34", 51820, { protocol: "udp", isDirect: true }));
+  record(call("shop/app", "tracker.example", 6969, { isTunnelled: true, askedNames: ["tracker.example"] }));
+  record(call("shop/app", "private.example", 443, { isTunnelled: true, askedNames: ["private.example"], isDirect: true }));
+  expect(await suggested()).toBe("93.184.216.34:51820/udp, tracker.example:53");
+  expect(await lost((await weft("suggest shop")).stdout)).toEqual([]);
+  expect(await lost(fileWith('app: { labels: { weft.egress: "93.184.216.34:51820/udp" } }'))).toEqual(["tracker.example 0"]);
+});
+
 describe("suggest", () => {
   it("lists what has worked, says what it leaves out, and passes its own check", async () => {
     record(call("shop/app", "pay.example", 443), call("shop/app", "shop/db", 5432), visit("shop/app", "shop/db", 5432));
