@@ -29,7 +29,7 @@ import { Gateways } from "./gateway/gateways.ts";
 import { awaitsLabels } from "./gateway/phases.ts";
 import { completeLists, type DockerContext } from "./host.ts";
 import type { DockerEvent } from "./mirror/api.ts";
-import { containerNameIn, listStored, wasStopped } from "./mirror/files/identity.ts";
+import { containerNameIn, listStored, ownExitCode } from "./mirror/files/identity.ts";
 import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
 import { Installations } from "./networks/installations.ts";
@@ -269,9 +269,9 @@ export class Integration {
   #containerReports(): Diagnostic[] {
     const all = this.comparison.compare();
     const loops = this.#restartLoops.warnings(this.context.docker.snapshot?.containers ?? [], performance.now());
-    const hasEndedByItself = (id: string): boolean =>
-      this.descriptions.sleeper.placeholderOf(id) === undefined && wasStopped(this.context.docker.files, id) === false;
-    return [...reportsOf(this.context, all), ...loops, ...exitedSites(all, hasEndedByItself), ...unknownOptionWarnings(this.context, all)];
+    const exitCodeOf = (id: string): number | null =>
+      this.descriptions.sleeper.placeholderOf(id) === undefined ? ownExitCode(this.context.docker.files, id) : null;
+    return [...reportsOf(this.context, all), ...loops, ...exitedSites(all, exitCodeOf), ...unknownOptionWarnings(this.context, all)];
   }
 
   #register(): void {

@@ -1,6 +1,6 @@
 // A healthy project with allowlists raises no alarm, and an alarm ends with its cause: with a real Docker and Compose.
 // @needs partner:docker:newest
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { ListedProjects } from "../support/docker/listed-projects.ts";
@@ -158,3 +158,23 @@ it("tells a `docker compose run` that a policy refuses to use the project's name
   });
   await must(job);
 });
+
+it("warns of a crashed database that a site depends on, but not of its migration or of other containers", async () => {
+  projects.write(
+    "wiki/compose.yaml",
+    `
+services:
+  app: { image: web, depends_on: [db, migrate], labels: { weft.domain: wiki.internal } }
+  db: { image: web }
+  migrate: { image: web, entrypoint: [busybox, "true"] }
+  job: { image: web, entrypoint: [busybox, "false"] }
+networks:
+  default: { driver: weft }
+`,
+  );
+  onTestFinished(async () => void (await projects.must("docker-compose down -t 0", "wiki")), 120_000);
+  await projects.must("docker-compose up -d && kill -9 $(docker inspect -f '{{.State.Pid}}' wiki-db-1)", "wiki");
+  const start = ({ steps }: Shown): Promise<string> => projects.must(steps.at(-1)!.text);
+  const { text } = await expectRemedy("container-exited", status, start, { timeoutMs: SOON.timeout });
+  expect(text).toMatch(/^container wiki-db-1 has exited.* wiki\/app lacks a service that it depends on$/);
+}, 300_000);

@@ -1,7 +1,7 @@
-// Warns of a site whose container keeps exiting, and which Docker keeps restarting. exited-sites.ts has those that stay down.
+// Warns of a container that a site needs, if it keeps exiting and Docker keeps restarting. exited-sites.ts has those that stay down.
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import { type Listed, nameOf } from "../mirror/answers.ts";
-import { isSite, objectOf } from "./exited-sites.ts";
+import { neededBySites } from "./site-parts.ts";
 
 /** After a single crash, Docker starts the container again within this time. */
 const LOOP_MS = 10_000;
@@ -18,21 +18,21 @@ export class RestartLoops {
   #seen = new Map<string, Sightings>();
 
   warnings(containers: readonly Listed[], nowMs: number): Diagnostic[] {
-    const sites = containers.filter(isSite);
+    const sites = neededBySites(containers);
     const seen = new Map<string, Sightings>();
-    for (const { Id, State } of sites) {
+    for (const { Id, State } of sites.map(({ container }) => container)) {
       const before = this.#seen.get(Id);
       if (State === "restarting") seen.set(Id, { firstMs: before?.firstMs ?? nowMs, lastMs: nowMs });
       else if (State === "running" && before !== undefined && nowMs - before.lastMs < RECOVERED_MS) seen.set(Id, before);
     }
     this.#seen = seen;
-    return sites.flatMap((container) => {
+    return sites.flatMap(({ container, object, effect }) => {
       const sightings = seen.get(container.Id);
       if (sightings === undefined || sightings.lastMs - sightings.firstMs < LOOP_MS) return [];
       const name = nameOf(container);
       const advice = remedy`fix what ${command(`docker logs --tail 20 ${name}`)} shows`;
-      const warn = diagnostic("container-restarting", name, { object: objectOf(container) });
-      return warn`container ${name} keeps exiting, so it can't serve its domain: ${advice}`;
+      const warn = diagnostic("container-restarting", name, { object });
+      return warn`container ${name} keeps exiting, so ${effect}: ${advice}`;
     });
   }
 }

@@ -132,11 +132,13 @@ export const listStored = (files: DataRoot): ListedContainer[] | null =>
     return root.containers().flatMap((id) => orNull(() => readListed(root, id)) ?? []);
   });
 
-const stopFile = z.object({ HasBeenManuallyStopped: z.boolean() });
+const endFile = z.object({ HasBeenManuallyStopped: z.boolean(), State: z.object({ ExitCode: z.number() }) });
 
-/** Reports whether `docker stop` or `kill` has ended the container's last run. Docker's own shutdown doesn't count. Null: unknown. */
-export const wasStopped = (files: DataRoot, id: string): boolean | null =>
-  orNull(() => containerFile(files.findRoot(), id, "config.v2.json", stopFile).HasBeenManuallyStopped);
+/** Returns the exit code of a container that has ended by itself, or with Docker. Null: `docker stop` or `kill` did it, or it is unknown. */
+export function ownExitCode(files: DataRoot, id: string): number | null {
+  const end = orNull(() => containerFile(files.findRoot(), id, "config.v2.json", endFile));
+  return end === null || end.HasBeenManuallyStopped ? null : end.State.ExitCode;
+}
 
 /** The name of the container with this namespace. Null: the files don't say. */
 export const containerNameIn = (files: DataRoot, namespacePath: string): string | null =>
