@@ -14,6 +14,14 @@ const ENDED_MS = 60_000;
 const JOINING_MS = 30_000;
 /** These only end when a person acts. */
 const FINAL = ["settings-refused", "restart-failed", "unit-broken"];
+/** While one of these lasts, Weft can't tell whether the problems whose codes begin like this have ended. */
+const HIDING: Readonly<Record<string, string>> = {
+  "caddy-missing": "domain-",
+  "docker-failed": "",
+  "door-failed": "domain-",
+  "firewall-blocks-port": "domain-certificate",
+  "service-port-taken": "domain-certificate",
+};
 /** ntfy turns more than 4,096 bytes into an attachment. */
 export const TEXT_MAX_BYTES = 3500;
 /** In UTF-16 code units, of at most three bytes each. So any line fits into a message. */
@@ -104,7 +112,9 @@ export class ErrorNotices {
     if (!this.#isStored) await this.#save();
     if (troubles === null) return null;
     const present = new Map(troubles.flatMap((one) => (one.isAccepted ? [] : [[keyOf(one), one] as const])));
-    const changed = [...present.keys(), ...this.#posted.keys()].filter((key) => present.has(key) !== this.#posted.has(key));
+    const hidden = [...present.values()].flatMap(({ code }) => HIDING[code] ?? []);
+    const absent = [...this.#posted.keys()].filter((key) => !present.has(key) && !hidden.some((start) => key.startsWith(start)));
+    const changed = [...[...present.keys()].filter((key) => !this.#posted.has(key)), ...absent];
     this.#sinceMs = new Map(changed.map((key) => [key, this.#sinceMs.get(key) ?? monotonicMs]));
     const hasLasted = (key: string, ms: number): boolean => monotonicMs - this.#sinceMs.get(key)! >= ms;
     const begunFor = (ms: number): Change[] =>

@@ -236,6 +236,18 @@ it("joins ends in the same way, and leaves room for a new problem after many of 
   expect(await after(5000)).toEqual(["a new one: fix it"]);
 });
 
+it("doesn't post the end of a problem that another one only hides", async () => {
+  const certificate = trouble("domain-certificate", "no certificate", "shop.example.com");
+  const lasting = async (...present: Trouble[]): Promise<string[]> => {
+    troubles = present;
+    return [...(await after(5000)), ...(await after(2 * MINUTE_MS)), ...(await after(2 * MINUTE_MS))];
+  };
+  expect(await lasting(certificate)).toEqual(["no certificate: fix it"]);
+  expect(await lasting(trouble("firewall-blocks-port", "ufw", "80/tcp"))).toEqual(["ufw: fix it"]);
+  expect(await lasting(certificate)).toEqual(["ended: ufw"]);
+  expect(await lasting()).toEqual(["ended: no certificate"]);
+});
+
 it("leaves room for new connections among many problems", async () => {
   for (let n = 0; n < 12; n++) {
     troubles = [...troubles!, trouble("restart-failed", `failure ${n}`, `${n}`)];
