@@ -131,7 +131,7 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
 function remedyOf({ labels }: SandboxRecord, service: ServiceRecord | undefined, port: number, open: number): Phrase {
   const domain = domainsOf(service).find((one) => portOf(service!, one) === port);
   if (service === undefined || domain === undefined) return remedy`make the two ports match`;
-  const fixed = (one: Domain): Domain => (one === domain ? { ...one, port: open } : one);
+  const fixed = (one: Domain): Domain => (leadsToMembers(one) && portOf(service, one) === port ? { ...one, port: open } : one);
   return labels[DOMAIN_LABEL] && labelledDomains(service).includes(domain)
     ? remedy`use ${label(DOMAIN_LABEL, labelledDomains(service).map(fixed).map(shownSpec).join(","))}`
     : remedy`run ${command(`weft service update --domain-add ${routeSpec(fixed(domain))} ${service.name}`)}`;
