@@ -22,6 +22,7 @@ import { PortNames } from "./names.ts";
 import type { AllHandlers } from "./server.ts";
 import { memberMessage } from "./service.ts";
 import { refusedBy, relayNames, stackOf, traceOptions } from "./trace.ts";
+import { unpublishedPorts } from "./unpublished.ts";
 
 /** Shorter intervals would load the data path noticeably. */
 const INTERVAL_MIN_MS = 100;
@@ -228,7 +229,8 @@ export function diagnosticsHandlers(
     async ListHistory(request) {
       if (request.wait) await observation?.catchUp();
       await observation?.look();
-      return { ...listHistory(history, request), ...observation?.unrecorded() };
+      const isUnpublished = observation ? unpublishedPorts(observation.containers, controller.sandboxes) : undefined;
+      return { ...listHistory(history, request, isUnpublished), ...observation?.unrecorded() };
     },
     WatchConnections: (request, { signal }) =>
       request.cluster

@@ -41,13 +41,17 @@ const rowMessage = (row: Row): HistoryRow => ({
 });
 
 /** `history` is null if it is switched off. */
-export function listHistory(history: History | null, { names, sinceS }: ListHistoryRequest__Output): ListHistoryResponse {
+export function listHistory(
+  history: History | null,
+  { names, sinceS }: ListHistoryRequest__Output,
+  isUnpublished: (row: Row) => boolean = () => false,
+): ListHistoryResponse {
   if (history === null) throw forbidden("this host keeps no history, because the setting history is false");
   const nowMs = history.nowMs();
   const sinceMs = Number(sinceS) === 0 ? 0 : nowMs - Number(sinceS) * 1000;
   const found = select(history, names, sinceMs);
   return {
-    rows: found.rows.map(rowMessage),
+    rows: found.rows.map((row) => ({ ...rowMessage(row), unpublished: isUnpublished(row) })),
     services: found.services.map(({ name, firstMs, isStartRecorded, otherLookupMs = 0 }) => ({
       name,
       firstAt: iso(firstMs),

@@ -17,6 +17,8 @@ import type { Common } from "./startup.ts";
 /** Notices within this time share a message. */
 const CHECK_MS = 5000;
 const OTHERS_READ = 0o004;
+/** The first has ended by the time that it could be posted. The history posts the second at once. */
+const UNPOSTED = ["notify-failed", "database-exposed"];
 
 interface Sources {
   /** Null: it is switched off. */
@@ -37,8 +39,7 @@ export function troublesOf({ monitor, accepted, cluster }: Pick<Sources, "monito
     const message = printableInLine(`${text}: start it, or run \`weft node rm --force ${name}\` if it is gone`);
     return { code: "host-down", object: name, isError: true, isAccepted: false, text, message };
   });
-  // By the time that it could be posted, it has ended.
-  const urgent = monitor.last.filter(({ urgent, code }) => urgent && code !== "notify-failed");
+  const urgent = monitor.last.filter(({ urgent, code }) => urgent && !UNPOSTED.includes(code));
   const ofThisHost = urgent.map((one): Trouble => {
     const { code, object, text } = one;
     const isError = one.severity === "error";

@@ -1,4 +1,5 @@
 // Starts the API and the metrics, once the daemon forwards packets.
+import { exposedDatabases } from "../api/exposed-databases.ts";
 import { allHandlers } from "../api/handlers.ts";
 import type { NodeFacts } from "../api/node.ts";
 import { type AllHandlers, type ApiServer, startApi } from "../api/server.ts";
@@ -85,6 +86,7 @@ interface Serving {
 export async function serve(served: Served): Promise<Serving> {
   const { config, controller, datapath, keys, cluster, faults, doors, jobs, log, teardown, inheritedFd, underlay, kubernetes } = served;
   const accepted = await openAcceptedWarnings(served.store);
+  const { history, observation } = served.facts;
   const monitor = monitorDiagnostics(served, () => [
     ...served.ownWarnings(),
     ...memoryWarnings(),
@@ -93,6 +95,7 @@ export async function serve(served: Served): Promise<Serving> {
     ...doors.warnings(),
     ...missingInterfaces(datapath),
     ...jobs.warnings(),
+    ...(history && observation ? exposedDatabases(history, observation.containers, controller.sandboxes) : []),
   ]);
   const unaccepted = async (): Promise<Shown[]> => accepted.without(await monitor.current());
   const watching = new AbortController();

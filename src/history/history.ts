@@ -172,11 +172,22 @@ export class History implements Recorder {
     else entry.otherLookupMs = this.nowMs();
   }
 
+  /** No connection ends the refusal of a lookup if the name's server isn't called, or is called by a sidecar. */
+  answered(service: string, name: string): void {
+    const row = this.#lookupOf(service, name);
+    if (row?.result === "refused") row.result = "ok";
+  }
+
+  #lookupOf(service: string, name: string): KeptRow | undefined {
+    const peer = refusedName(name);
+    const rows = this.#services.get(serviceName(service))?.rows.out;
+    return peer === null ? undefined : rows?.get({ service, direction: "out", peer, protocol: "", port: 0 });
+  }
+
   /** Forgets the refused lookups of a name that has turned out to be a neighbour's. */
   forgetLookup(service: string, name: string): void {
     const entry = this.#services.get(serviceName(service));
-    const peer = refusedName(name);
-    const row = peer && entry?.rows.out.get({ service, direction: "out", peer, protocol: "", port: 0 });
+    const row = this.#lookupOf(service, name);
     if (!entry || !row) return;
     this.#remove(entry, row);
     this.news++;
@@ -186,6 +197,11 @@ export class History implements Recorder {
   callTo(service: string, name: string, port: number): Row | undefined {
     const rows = this.#services.get(service)?.rows.out.all() ?? [];
     return rows.find((row) => row.peer.name === name && [0, row.port].includes(port) && row.calledAddresses !== undefined);
+  }
+
+  /** The rows of all ports that the internet has tried. */
+  publicVisits(): Row[] {
+    return [...this.#services.values()].flatMap(({ rows }) => rows.in.all().filter(({ peer }) => peer.kind === "internet"));
   }
 
   calledUdpPort(service: string, address: string): number | undefined {

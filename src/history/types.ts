@@ -112,6 +112,8 @@ export interface Recorder {
   hasRow(subject: Pick<Sighting, "service" | "direction" | "peer" | "protocol" | "port" | "isTunnelled">): boolean;
   /** Called for the names outside that a container's resolver has answered. */
   lookedUp(service: string, name: string): void;
+  /** The same, but for the service that has the network namespace, and so the allowlist. */
+  answered(service: string, name: string): void;
   /** Called about once a second while containers are observed. Longer pauses are gaps in the history. */
   tick(): void;
 }

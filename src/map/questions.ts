@@ -1,27 +1,14 @@
 // What users ask of the calls in a summary: what the internet has reached, what is new, and what was refused and would allow it.
 import { groupBy } from "../base/group-by.ts";
 import { someOf } from "../base/text.ts";
+import { INNER_PORTS } from "../history/words.ts";
 import type { MapProblem } from "./line.ts";
 import { allowlistsOf, FRONT_DOOR, membersOf, networkOf, type Party } from "./parties.ts";
 import { byName, type Call } from "./summary.ts";
 
-/** Servers that are hardly ever meant to be public. */
-export const INNER_PORTS: Readonly<Record<number, string>> = {
-  1433: "SQL Server",
-  2375: "Docker's API",
-  2379: "etcd",
-  3306: "MySQL",
-  5432: "PostgreSQL",
-  5672: "RabbitMQ",
-  6379: "Redis",
-  9092: "Kafka",
-  9200: "Elasticsearch",
-  11211: "memcached",
-  27017: "MongoDB",
-};
-
 export const isReached = ({ from, hasWorked }: Call): boolean => from.kind === "internet" && hasWorked;
-export const isExposed = (call: Call): boolean => isReached(call) && call.port in INNER_PORTS && call.state !== "refused";
+export const isExposed = (call: Call): boolean =>
+  isReached(call) && call.port in INNER_PORTS && call.state !== "refused" && !call.row?.unpublished;
 export const isRefused = ({ state }: Call): boolean => state === "refused";
 const isAudited = ({ state }: Call): boolean => state === "audited";
 export const isUnlisted = (call: Call): boolean => isRefused(call) || isAudited(call);

@@ -38,6 +38,8 @@ export interface Container {
   owner: string | undefined;
   /** The UDP ports that it exposes or publishes. */
   udpPorts: ReadonlySet<number>;
+  /** The TCP ports that Docker publishes for other machines. */
+  publishedTcpPorts: ReadonlySet<number>;
   isRunning: boolean;
   /** When that last changed. */
   sinceMs: number;
@@ -136,7 +138,7 @@ export class Containers {
 
   #name(id: string, name: string, image: string, labels: Readonly<Record<string, string | undefined>>): Container {
     const names = { name, service: serviceOf(name, image, labels), compose: composeNamesIn(labels) };
-    const unknown = { places: [], owner: undefined, udpPorts: new Set<number>() };
+    const unknown = { places: [], owner: undefined, udpPorts: new Set<number>(), publishedTcpPorts: new Set<number>() };
     const container = this.all.get(id) ?? { id, ...names, ...unknown, isRunning: false, sinceMs: this.#nowMs() };
     // Once its tag has moved on, Docker lists an image by its id.
     if (container.name !== name) Object.assign(container, names);
@@ -169,6 +171,8 @@ export class Containers {
     for (const address of container.places.flatMap(({ addresses }) => addresses))
       if (this.#holders.get(address) === container) this.#holders.delete(address);
     container.udpPorts = new Set(one.Ports?.flatMap(({ PrivatePort, Type }) => (Type === "udp" ? PrivatePort : [])));
+    const published = one.Ports?.filter(({ Type, IP }) => Type === "tcp" && IP && IP !== "::1" && !IP.startsWith("127."));
+    container.publishedTcpPorts = new Set(published?.map(({ PrivatePort }) => PrivatePort));
     const isOwn = ({ network }: Place): number => Number(network.name.startsWith(`${container.compose?.project}_`));
     container.places = endpointsOf(one)
       .flatMap(({ NetworkID = "", IPAddress, GlobalIPv6Address }): Place[] => {

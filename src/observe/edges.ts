@@ -209,8 +209,11 @@ export class Edges {
     if (container === undefined) return;
     const isNear = (one: string): boolean =>
       ["0.0.0.0", "::"].includes(one) || this.#isOfNeighbour(one) || this.#peers.at(one, false).peer.kind === "service";
-    for (const [name, addresses] of lookups.news)
-      if (name.includes(".") && !addresses.some(isNear)) this.#recorder?.lookedUp(container.service, name);
+    for (const [name, addresses] of lookups.news) {
+      if (!name.includes(".") || addresses.some(isNear)) continue;
+      this.#recorder?.lookedUp(container.service, name);
+      this.#recorder?.answered((this.#containers.ownerOf(container) ?? container).service, name);
+    }
     lookups.news.clear();
   }
 

@@ -32,6 +32,7 @@ function containerOf(end: EndView): Container {
     places: [{ network: { id: network?.id ?? "", name: network?.name ?? "", driver: "weft", isOfWeft: true }, addresses: [] }],
     owner: undefined,
     udpPorts: new Set(ports.flatMap(({ protocol, port }) => (protocol === "udp" ? port : []))),
+    publishedTcpPorts: new Set(),
     isRunning: true,
     sinceMs: threadsMs(),
   };

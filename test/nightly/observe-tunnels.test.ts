@@ -1,9 +1,10 @@
 // What Weft learns of a VPN container with a sidecar, and of a client on the host's network, before and after they move to Weft's networks.
 // @needs partner:docker:newest
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
-import { OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
+import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { ListedProjects } from "../support/docker/listed-projects.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
@@ -71,4 +72,27 @@ test("a call from the host's network to a published port at 127.0.0.1 is ok", LO
   const rows = (): Promise<string> => must("weft connections --since 1h media/home --format '{{.Server}} {{.Port}} {{.Result}}'");
   await expect.poll(rows, POLL).toMatch(/^media\/broker 80 ok\n?$/);
   await must("weft policy suggest media >draft.yaml && weft policy check media -f draft.yaml");
+});
+
+test.each([
+  ["Docker's bridge", "bridge", ""],
+  ["Weft's network", "weft", "driver: weft"],
+  ["Weft's network, where Docker lists no ports", "gateway", 'driver: weft, driver_opts: { weft.gateway: "true" }'],
+])("on %s, a database that the internet has reached has a warning until it is only on loopback", LONG, async (_, name, network) => {
+  const up = (port: string): Promise<string> => {
+    const services = `services: { db: { image: web, entrypoint: [busybox, httpd, -f, -p, "6379"], ports: ["${port}:6379"], stop_signal: SIGKILL } }`;
+    projects.write(`${name}/compose.yaml`, `${services}\nnetworks: { default: { ${network} } }`);
+    return projects.must("docker-compose up -d --force-recreate", name);
+  };
+  const visit = async (): Promise<number | null> =>
+    (await world.hosts[0]!.machine.outside(["curl", "-s", "-m", "5", "--noproxy", "*", `${HOST_ADDRESS}:6379`])).code;
+  const rows = (): Promise<string> => projects.must(`weft connections --since 1h ${name}/db --format '{{.Client}} {{.Unpublished}}'`);
+  const status = async (): Promise<Shown[]> => fromStatus(await projects.must("weft status --format json"));
+  onTestFinished(async () => void (await projects.must("docker-compose down", name)), POLL.timeout);
+  await up("6379");
+  await expect.poll(visit, POLL).toBe(0);
+  await expect.poll(rows, POLL).toContain("internet false");
+  await up("6379");
+  await expectRemedy("database-exposed", status, () => up("127.0.0.1:6379"), { timeoutMs: POLL.timeout });
+  await expect.poll(rows, POLL).toContain("internet true");
 });

@@ -38,6 +38,7 @@ export const pastDocument = (row: HistoryRow__Output) => {
     ...{ FirstAt: row.firstAt, LastAt: row.lastAt, WorkedAt: row.workedAt, Result: resultText(row) },
     ...{ NoticedAt: row.noticedAt, SharedAddress: row.sharedAddress },
     Tunnelled: row.tunnelled,
+    Unpublished: row.unpublished,
   };
 };
 
@@ -85,6 +86,7 @@ function unwatched({ at, recordedFrom, sandboxesRecordedFrom: from }: ListHistor
   const isLater = from > recordedFrom && Date.parse(at) - Date.parse(from) < sinceS * 1000;
   return [
     `the history doesn't cover ${from === "" ? "sandboxes, virtual machines, " : ""}pods, podman's containers or the host's own programs`,
+    ...(from === "" ? [] : ["a sandbox that asks DNS servers itself, as on the network bridge, is only found by its servers' addresses"]),
     ...(isLater ? [`sandboxes and virtual machines are only recorded since ${localTime(from)}`] : []),
   ];
 }

@@ -59,7 +59,7 @@ export interface Listed extends Connected {
   readonly Image?: string;
   readonly Created?: number;
   readonly HostConfig?: { readonly NetworkMode?: string };
-  readonly Ports?: readonly { readonly PrivatePort: number; readonly Type: string }[] | null;
+  readonly Ports?: readonly { readonly PrivatePort: number; readonly Type: string; readonly IP?: string }[] | null;
   readonly Mounts?: readonly Mount[] | null;
 }
 

@@ -1,7 +1,8 @@
 // The items of the panel's lists: calls, domains and faults.
 import { groupBy } from "../../base/group-by.ts";
+import { INNER_PORTS } from "../../history/words.ts";
 import type { MapDomain } from "../line.ts";
-import { byServer, groupOf, INNER_PORTS, isExposed, isNew, isUnlisted, portsText, remedyFor } from "../questions.ts";
+import { byServer, groupOf, isExposed, isNew, isUnlisted, portsText, remedyFor } from "../questions.ts";
 import { byRank, isNoticed, isRare } from "../ranking.ts";
 import type { Call } from "../summary.ts";
 import type { Fault, Traffic } from "../traffic.ts";
@@ -89,6 +90,7 @@ function itemOf(traffic: Traffic, { server, calls }: Entry, isDetailed: boolean)
     make("p", {}, linkOf(call.from.name), " → ", server(), make("small", {}, ` ${portsText(calls)}`)),
     isExposed(call) &&
       sentence(`that is the port of ${INNER_PORTS[call.port]}. If it shouldn't be public, remove it from \`ports:\``, "bad"),
+    calls.every(({ row }) => row?.unpublished) && sentence("no longer published"),
     ...causes(traffic, call, isDetailed),
     isUnlisted(call) && calls.length === 1 && sentence(`to allow it, ${remedyFor(call)}`),
     isDetailed && news && sentence(`first seen ${ago(traffic, news.row!.firstAt)}`, "soft new"),

@@ -48,6 +48,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "copies-undecided": "Set [`weft.copies`](projects.md#what-counts-as-data).",
   "data-moved": "If that was a slip, [move it back](projects.md#moving-data).",
   "data-split": ONE_COPY,
+  "database-exposed": "Stop publishing the port, or publish it only on 127.0.0.1.",
   "deploy-project-withheld": DEPLOY,
   "deploy-withheld": DEPLOY,
   "discovery-blocked": "Allow [that traffic](macvlan.md#mdns-and-ssdp), or use another network.",

@@ -37,6 +37,7 @@ export const row = (service: string, peer: string, port: number, more: Partial<R
   askedNames: [],
   direct: false,
   tunnelled: false,
+  unpublished: false,
   isNew: false,
   ...more,
 });

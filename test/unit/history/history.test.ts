@@ -155,6 +155,15 @@ describe("a full history", () => {
     expect(told).toEqual(["home/assistant reached home/broker on 22/tcp", "shop/web reached home/broker on 1883/tcp"]);
   });
 
+  it("ends the refusal of a lookup when the name is answered, and keeps its count", () => {
+    const { history } = start();
+    history.add(call("media/vpn", "tracker.example", 0, { ...failed("refused"), protocol: "" }));
+    history.answered("media/vpn", "other.example");
+    expect(history.contents().rows).toMatchObject([{ result: "refused" }]);
+    history.answered("media/vpn", "tracker.example");
+    expect(history.contents().rows).toMatchObject([{ result: "ok", refused: 1 }]);
+  });
+
   it("tells of a name on its peers' port, and keeps a rare call to a bare address", () => {
     const { history, clock, told } = start();
     history.add(call("media/app", "93.255.0.1", 873));
