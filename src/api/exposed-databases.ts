@@ -2,7 +2,7 @@
 // a router or a cloud's firewall may keep strangers out.
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { DAY_MS, type History } from "../history/history.ts";
-import { INNER_PORTS } from "../history/words.ts";
+import { INNER_PORTS } from "../net/inner-ports.ts";
 import type { Containers } from "../observe/containers.ts";
 import { type Sandboxes, unpublishedPorts } from "./unpublished.ts";
 

@@ -79,10 +79,11 @@ function adviceForUnexpected(services: ReadonlySet<string>): string {
 function adviceFor(rows: readonly Row[]): string[] {
   const outward = rows.filter(({ direction }) => direction === "out");
   const allowed = outward.filter(({ result, isAudited }) => result !== "refused" && !isAudited);
+  const refused = outward.find((row) => !allowed.includes(row));
   return [
     outward.length < rows.length && "If the internet shouldn't reach a port, remove it from `ports:`, or publish it on 127.0.0.1.",
     allowed.length > 0 && adviceForUnexpected(new Set(allowed.map(({ service }) => service))),
-    allowed.length < outward.length && "If a refused server is needed, add it to the allowlist that `weft drops` names.",
+    refused !== undefined && `If a refused server is needed, add it to the client's allowlist: see \`weft drops ${refused.service}\`.`,
   ].filter((line) => line !== false);
 }
 

@@ -14,21 +14,6 @@ export interface Worded {
   readonly tunnelled?: boolean | undefined;
 }
 
-/** Servers that are hardly ever meant to be public. */
-export const INNER_PORTS: Readonly<Record<number, string>> = {
-  1433: "SQL Server",
-  2375: "Docker's API",
-  2379: "etcd",
-  3306: "MySQL",
-  5432: "PostgreSQL",
-  5672: "RabbitMQ",
-  6379: "Redis",
-  9092: "Kafka",
-  9200: "Elasticsearch",
-  11211: "memcached",
-  27017: "MongoDB",
-};
-
 const PEERS: Readonly<Record<string, string>> = { host: "this host", others: "other peers" };
 const RESULTS: Readonly<Record<string, string>> = { closed: "port closed", unanswered: "no answer", audited: "would be refused" };
 

@@ -1,7 +1,7 @@
 // What users ask of the calls in a summary: what the internet has reached, what is new, and what was refused and would allow it.
 import { groupBy } from "../base/group-by.ts";
 import { someOf } from "../base/text.ts";
-import { INNER_PORTS } from "../history/words.ts";
+import { INNER_PORTS } from "../net/inner-ports.ts";
 import type { MapProblem } from "./line.ts";
 import { allowlistsOf, FRONT_DOOR, membersOf, networkOf, type Party } from "./parties.ts";
 import { byName, type Call } from "./summary.ts";

@@ -29,7 +29,9 @@ export function compareWithOthers(calls: readonly Call[]): void {
     for (const call of same) call.alike = same.length;
   const bare = calls.filter(({ to }) => isPublicAddress(to));
   for (const swarm of Array.from(groupBy(bare, clientOf).values(), swarmOf)) {
-    const works = swarm.some(({ state, hasWorked }) => state !== "failed" && hasWorked);
+    // The peers that work may have given way in the history, and share its row for the internet.
+    const shared = calls.filter(({ from, row }) => from === swarm[0]?.from && row?.peerKind === "internet");
+    const works = [...swarm, ...shared].some(({ state, hasWorked }) => state !== "failed" && hasWorked);
     for (const call of swarm) {
       call.isInSwarm = true;
       if (works && call.state === "failed") call.state = "ok";

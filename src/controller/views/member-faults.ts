@@ -8,6 +8,9 @@ import type { ViewContext } from "../state/context.ts";
 import type { MemberStatus } from "../state/member-events.ts";
 import { missedPorts } from "./closed-ports.ts";
 
+/** The failure of a member whose container is paused. */
+export const PAUSED = "it is paused";
+
 /** For a member that gets no connections: "web-1 has ended", "web-1 is unhealthy (it is paused)". */
 export function memberText({ sandbox: { name }, state, failure }: MemberStatus): string {
   if (state === "ended") return `${name} has ended`;
@@ -20,7 +23,7 @@ export function memberText({ sandbox: { name }, state, failure }: MemberStatus):
 export function unhealthyMember(service: ServiceRecord, member: MemberStatus): (Diagnosis & Diagnostic) | null {
   if (member.state !== "unhealthy" || member.asleepSince !== undefined || isDoor(service)) return null;
   const text = `member ${memberText(member)}, so service ${service.name} sends it no connections`;
-  const advice = remedy`repair the member, or correct the service's health check`;
+  const advice = member.failure === PAUSED ? remedy`unpause it` : remedy`repair the member, or correct the service's health check`;
   return { cause: "unhealthy", text, ...diagnostic("member-unhealthy", member.sandbox.name)`${text}: ${advice}` };
 }
 

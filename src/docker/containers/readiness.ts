@@ -1,5 +1,7 @@
 // Why a container can't serve, according to Docker's description of its state.
+
 import type { NotReady } from "../../controller/state/members.ts";
+import { PAUSED } from "../../controller/views/member-faults.ts";
 import type { Inspected } from "../mirror/answers.ts";
 
 /** In characters. */
@@ -7,7 +9,7 @@ const OUTPUT_MAX = 160;
 
 /** Null: it can serve. */
 export function notReadyIn({ Paused, Health }: Inspected["State"] = {}): NotReady | null {
-  if (Paused) return { state: "unhealthy", reason: "it is paused" };
+  if (Paused) return { state: "unhealthy", reason: PAUSED };
   if (Health?.Status === "starting") return { state: "starting", reason: "Docker's health check hasn't succeeded yet" };
   if (Health?.Status !== "unhealthy") return null;
   const { ExitCode = 0, Output = "" } = Health.Log?.at(-1) ?? {};

@@ -1,6 +1,6 @@
 // The items of the panel's lists: calls, domains and faults.
 import { groupBy } from "../../base/group-by.ts";
-import { INNER_PORTS } from "../../history/words.ts";
+import { INNER_PORTS } from "../../net/inner-ports.ts";
 import type { MapDomain } from "../line.ts";
 import { byServer, groupOf, isExposed, isNew, isUnlisted, portsText, remedyFor } from "../questions.ts";
 import { byRank, isNoticed, isRare } from "../ranking.ts";
@@ -127,12 +127,13 @@ export function callRows(traffic: Traffic, calls: readonly Call[]): Row[] {
     }));
 }
 
+/** It isn't red, because the site may be stopped on purpose. If not, the cause is among the problems at the top. */
 export const domainRow = ({ text, service, shownService = service, port, redirect, open, problem }: MapDomain): HTMLElement =>
   make(
     "li",
     {},
     make("p", {}, make("b", {}, text), redirect === "" ? ` → ${shownService}:${port}` : ` redirects to ${redirect}`),
-    problem !== "" && sentence(`${open ? "open, but" : "closed:"} ${problem}`, open ? "soft" : "bad"),
+    problem !== "" && sentence(`${open ? "open, but" : "closed:"} ${problem}`),
   );
 
 export function faultRow({ atMs }: Traffic, { id, from, to, cut, delayMs, loss, endsAt, endsWithCall, by }: Fault): HTMLElement {

@@ -80,7 +80,7 @@ it("ends a message with the advice for each kind of notice in it", async () => {
   refuse("blog/web", "evil.example");
   expect(await adviceAfter()).toEqual([
     expect.stringContaining("--no-deps app` in the folder of shop"),
-    expect.stringContaining("`weft drops`"),
+    expect.stringContaining("`weft drops blog/web`"),
   ]);
 });
 

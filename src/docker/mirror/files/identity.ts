@@ -134,7 +134,7 @@ export const listStored = (files: DataRoot): ListedContainer[] | null =>
 
 const endFile = z.object({ HasBeenManuallyStopped: z.boolean(), State: z.object({ ExitCode: z.number() }) });
 
-/** Returns the exit code of a container that has ended by itself, or with Docker. Null: `docker stop` or `kill` did it, or it is unknown. */
+/** Returns the exit code of a container that has ended by itself, or with Docker. Null: it was stopped or killed, or that is unknown. */
 export function ownExitCode(files: DataRoot, id: string): number | null {
   const end = orNull(() => containerFile(files.findRoot(), id, "config.v2.json", endFile));
   return end === null || end.HasBeenManuallyStopped ? null : end.State.ExitCode;

@@ -51,7 +51,7 @@ it("answers whether a domain was reached", async () => {
   expect(await weft("connections", "--since", "1d", "evil.example")).toMatchObject({
     stdout: "No connection of or to evil.example was recorded in the last 1d.\n",
     stderr: expect.stringMatching(
-      /^weft: the history doesn't cover pods, .*own programs\nweft: servers are only kept by the name that a container looked up.*CNAME\)\n$/,
+      /^weft: the history doesn't cover pods, .*own programs\nweft: a sandbox that asks DNS servers itself.*\nweft: servers are only kept by the name that a container looked up.*CNAME\)\n$/,
     ),
   });
   expect((await weft("connections", "--since", "2026-01-01", "other.example")).stdout).toContain("recorded in the last 2d.");
