@@ -28,6 +28,7 @@ const ONLY_API = {
   route: "config ls rm",
   sandbox: "create inspect ls rename rm stop update",
   service: "create inspect ls ps rm update",
+  warning: "accept ls restore",
 };
 
 const leaves = (command: Command): Command[] => (command.commands.length === 0 ? [command] : command.commands.flatMap(leaves));
