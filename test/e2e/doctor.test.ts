@@ -193,7 +193,10 @@ describe("weft doctor", () => {
   it("says why it can't read the settings", async () => {
     const { code, stdout } = await doctor("--format", "json", "--config", "/nowhere/weft.json");
     const Finding = "cannot read the configuration /nowhere/weft.json: no such file";
-    expect([code, JSON.parse(stdout)[0]]).toEqual([1, { Check: "settings", Level: "problem", Finding, Remedy: "check the path" }]);
+    expect([code, JSON.parse(stdout)[0]]).toEqual([
+      1,
+      { Check: "settings", Level: "problem", Urgent: true, Finding, Remedy: "check the path" },
+    ]);
   });
 
   it("goes on with the defaults if the settings are wrong", async () => {
