@@ -176,7 +176,13 @@ describe.each(["compose", "docker"] as const)("with %s", { timeout: 120_000 }, (
       await connected(settings(found));
       await expect.poll(() => host.weft("status"), SOON).toContain("its neighbours on Docker's network dual");
     });
-    await expectRemedy("rules-bypassed", status, runCommands);
+    // Compose's users are told to change their file, which here lacks that network already.
+    const leave = (found: Shown): Promise<unknown> => {
+      if (syntax === "docker") return runCommands(found);
+      expect(found.remedy).toContain("remove that network from its service in the Compose file");
+      return shell(`cd ${host.disk}/home && docker-compose up -d --force-recreate`).then(described);
+    };
+    await expectRemedy("rules-bypassed", status, leave);
   });
 
   it("moves an option from docker_gwbridge to the network", async () => {
