@@ -1,6 +1,7 @@
 // The warnings that the user of this host has accepted as deliberate. Each is for one code and one object, and stays until the user
 // restores it, also while the warning is absent: its container may be about to return.
 import { invalidArgument, notFound } from "../base/errors.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { someOf } from "../base/text.ts";
 import { CODES, command, say } from "./diagnostic.ts";
 import type { Shown } from "./shown.ts";
@@ -88,4 +89,4 @@ export class AcceptedWarnings {
 
 /** The command that accepts a warning. */
 export const acceptCommand = ({ code, object }: Named): string =>
-  ["weft warning accept", code, /^[\w./:-]*$/.test(object) ? object : `'${object.replaceAll("'", "'\\''")}'`].join(" ").trimEnd();
+  object === "" ? `weft warning accept ${code}` : `weft warning accept ${code} ${shellWord(object)}`;

@@ -24,3 +24,7 @@ export const shownNetworkName = ({ name, composeName }: Pick<NetworkRecord, "nam
 /** The name that users know: "shop/web". */
 export const shownServiceName = ({ name, project, composeName }: Pick<ServiceRecord, "name" | "project" | "composeName">): string =>
   project === undefined || composeName === undefined ? name : `${project}/${composeName}`;
+
+/** Compose writes `depends_on` as "db:service_started:false,cache:service_healthy:true". */
+export const dependenciesOf = ({ labels }: Pick<SandboxRecord, "labels">): string[] =>
+  (labels["com.docker.compose.depends_on"] ?? "").split(",").flatMap((one) => one.split(":")[0] || []);

@@ -1,6 +1,5 @@
 // The names of a Compose project's services. In its containers, DNS leads them to that project or nowhere (src/dns/project-view.ts).
-import { composeNamesOf } from "../../records/projects.ts";
-import type { SandboxRecord } from "../../records/records.ts";
+import { composeNamesOf, dependenciesOf } from "../../records/projects.ts";
 import type { ViewContext } from "../state/context.ts";
 import { otherClaims, projectsOf } from "../state/projects.ts";
 
@@ -22,7 +21,3 @@ export function declaredNames(context: Pick<ViewContext, "state" | "cluster" | "
   const needed = [...state.sandboxes.values()].flatMap((one) => (composeNamesOf(one)?.project === project ? dependenciesOf(one) : []));
   return new Set([...running, ...claims, ...names, ...otherNames, ...needed].map((name) => name.toLowerCase()));
 }
-
-/** Compose writes `depends_on` as "db:service_started:false,cache:service_healthy:true". */
-const dependenciesOf = ({ labels }: Pick<SandboxRecord, "labels">): string[] =>
-  (labels["com.docker.compose.depends_on"] ?? "").split(",").flatMap((one) => one.split(":")[0] || []);

@@ -1,7 +1,7 @@
 // Finds the containers without which a site fails: those with a domain, and those that a running one depends on.
 import { DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
 import { composeReference } from "../../records/compose-references.ts";
-import { composeNamesOf } from "../../records/projects.ts";
+import { composeNamesOf, dependenciesOf } from "../../records/projects.ts";
 import { isRunning, type Listed, nameOf } from "../mirror/answers.ts";
 
 export interface SitePart {
@@ -19,11 +19,11 @@ function objectOf(container: Listed): string {
   return compose === null ? nameOf(container) : composeReference(compose);
 }
 
-/** Compose's label has entries such as "db:service_started:false". Returns names such as "shop/db". */
-function dependenciesOf({ Labels }: Listed): string[] {
-  const compose = composeNamesOf({ engine: "docker", labels: Labels ?? {} });
-  const entries = Labels?.["com.docker.compose.depends_on"]?.split(",") ?? [];
-  return compose === null ? [] : entries.map((entry) => composeReference({ ...compose, composeName: entry.split(":")[0]! }));
+/** Returns names such as "shop/db". */
+function servicesNeededBy({ Labels }: Listed): string[] {
+  const labels = Labels ?? {};
+  const compose = composeNamesOf({ engine: "docker", labels });
+  return compose === null ? [] : dependenciesOf({ labels }).map((composeName) => composeReference({ ...compose, composeName }));
 }
 
 export function neededBySites(containers: readonly Listed[]): SitePart[] {
@@ -33,7 +33,7 @@ export function neededBySites(containers: readonly Listed[]): SitePart[] {
     parts.set(container, { container, object: objectOf(container), isSite: true, effect: "it doesn't serve its domain" });
   // The loop also visits the parts that it adds.
   for (const { container: user, object } of parts.values()) {
-    const needed = isRunning(user) ? dependenciesOf(user) : [];
+    const needed = isRunning(user) ? servicesNeededBy(user) : [];
     const effect = `${object} lacks a service that it depends on`;
     for (const container of needed.length === 0 ? [] : all)
       if (!parts.has(container) && needed.includes(objectOf(container)))
