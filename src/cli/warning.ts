@@ -80,7 +80,7 @@ export function register(program: Command, host: CliRun): void {
     .option("--accepted", "list only the accepted ones");
   addCommand(warning, host, {
     usage: "accept <code> [object]",
-    summary: "Stop warning of one code for one object on this host, also after its container is recreated",
+    summary: "Hide a warning about one object on this host, even if its container is recreated",
     examples: [
       "weft warning accept domain-bypassed shop/web",
       "weft warning accept domain-bypassed      # if only one object has that warning",
@@ -93,7 +93,7 @@ export function register(program: Command, host: CliRun): void {
   });
   addCommand(warning, host, {
     usage: "restore <code> [object]",
-    summary: "Make an accepted warning count again",
+    summary: "Show an accepted warning again",
     examples: ["weft warning restore domain-bypassed shop/web"],
     async run(session, [code = "", object = ""]) {
       const restored = (await session.client.call("node", "RestoreWarning", { code, object })).warning!;

@@ -14,7 +14,7 @@ const ENDED_MS = 60_000;
 const JOINING_MS = 30_000;
 /** These only end when a person acts. */
 const FINAL = ["settings-refused", "restart-failed", "unit-broken"];
-/** While one of these lasts, Weft can't tell whether the problems whose codes begin like this have ended. */
+/** Each key is a problem that hides others. Its value is the prefix of their codes. Weft can't tell whether those have ended. */
 const HIDING: Readonly<Record<string, string>> = {
   "caddy-missing": "domain-",
   "docker-failed": "",

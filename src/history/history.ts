@@ -172,7 +172,7 @@ export class History implements Recorder {
     else entry.otherLookupMs = this.nowMs();
   }
 
-  /** No connection ends the refusal of a lookup if the name's server isn't called, or is called by a sidecar. */
+  /** Marks a refused lookup as working. A later connection can't do that, because a sidecar may make it, or nobody. */
   answered(service: string, name: string): void {
     const row = this.#lookupOf(service, name);
     if (row?.result === "refused") row.result = "ok";

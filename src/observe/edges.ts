@@ -327,7 +327,7 @@ export class Edges {
     return !this.#containers.gateways.has(address) && this.#containers.networkAt(address) !== undefined;
   }
 
-  /** After a restart of the daemon or a pause, the first datagram may be a server's. If the history knows that server, it stays one. */
+  /** A server may send the first datagram after a restart or a pause. The edge counts as outbound if the history has that server. */
   #correctKeepalive(container: Container, edge: Edge): void {
     const { seen, group } = edge;
     if (!mayBeKeepalive(this.#containers.ownerOf(container) ?? container, seen)) return;
