@@ -1,5 +1,5 @@
 // weft-acme orders one certificate by TLS-ALPN-01 or DNS-01. lego is the ACME client, and has the clients of DNS providers.
-// src/doors/lego.ts starts this program and decides everything else. Each message is one line of JSON:
+// src/doors/certificates/lego.ts starts this program and decides everything else. Each message is one line of JSON:
 //
 //	stdin   the order, with all secrets, which therefore are neither in the arguments nor in a file
 //	stdout  {"keyAuthorization"}, when the challenge is known and its DNS record is created

@@ -1,4 +1,4 @@
-// lego's DNS providers that Weft offers. src/doors/dns-providers.ts checks their variables.
+// lego's DNS providers that Weft offers. src/doors/certificates/dns-providers.ts checks their variables.
 package main
 
 import (

@@ -26,7 +26,7 @@ export const GO = {
 };
 export const BUILD_TAGS = "nobadger,nomysql,nopgx";
 export const ACME_SOURCE = "packaging/acme";
-/** What `caddy version` prints. The daemon tells by its end that request headers are kept (src/doors/caddy.ts). */
+/** What `caddy version` prints. The daemon tells by its end that request headers are kept (src/doors/process/caddy.ts). */
 export const CADDY_VERSION = `${CADDY.version}-weft`;
 const OWN_ARCHITECTURE = process.arch === "arm64" ? "arm64" : "amd64";
 
@@ -38,7 +38,7 @@ const CHANGES = [
     file: "modules/caddyhttp/server.go",
     old: "\tfor k := range r.Header {\n",
     // Caddy removes request headers with _ or . in their names, unless their start up to that character is listed. S3's metadata can have
-    // any name. Weft removes all spellings of the headers that it protects (src/doors/headers.ts). That is slow, so the variable tells it
+    // any name. Weft removes all spellings of the headers that it protects (src/doors/routes/headers.ts). That is slow, so the variable tells it
     // when there are no such names.
     text: `\tisPlain := true
 \tfor name := range r.Header {
@@ -79,7 +79,7 @@ $&\t\tbreak // Changed for Weft: all headers are kept.\n`,
   {
     file: "replacer.go",
     old: "func readFileIntoBuffer(filename string, size int) ([]byte, error) {\n",
-    // Each request reads which member it goes to (src/doors/kept.ts, `hashedSignText`), which takes a tenth of a busy door's time. Signs
+    // Each request reads which member it goes to (src/doors/routes/kept.ts, `hashedSignText`), which takes a tenth of a busy door's time. Signs
     // that decide who gets in are never cached.
     text: `var recentSigns sync.Map
 

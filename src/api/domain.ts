@@ -2,7 +2,7 @@
 import { invalidArgument } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
 import type { Controller } from "../controller/controller.ts";
-import type { Held } from "../doors/certificates.ts";
+import type { Held } from "../doors/certificates/rows.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { domainText } from "../net/domain.ts";
 import { shownServiceName } from "../records/projects.ts";

@@ -54,13 +54,13 @@ export const DEPLOY = "deploy";
 export const KEPT_ADDRESSES = "kept-addresses";
 /** Domains have restrictions or `strip`, which earlier versions ignore. All hosts need this, because any may become a door or a manager. */
 export const DOMAIN_OPTIONS = "domain-options";
-/** A front door never takes the visitors of an unknown proxy for local (src/doors/clients.ts). Without it, `weft status` warns. */
+/** A front door never takes the visitors of an unknown proxy for local (src/doors/routes/clients.ts). Without it, `weft status` warns. */
 export const KNOWN_CLIENTS = "known-clients";
 /** Managers remove short-lived hosts that are gone (manager/expiry.ts). Only the managers that serve need this. */
 export const EXPIRY = "expiry";
 /** Services with data have an owner (src/projects/data). Only managers need this. */
 export const OWNERS = "owners";
-/** Hosts tell the front doors about their allowlists and ACME orders (src/doors/host-reports.ts). Only managers and doors need this. */
+/** Hosts tell the front doors about their allowlists and ACME orders (src/doors/cluster/host-reports.ts). Only managers and doors need this. */
 export const DOOR_REPORTS = "door-reports";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";

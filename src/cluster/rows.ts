@@ -167,7 +167,7 @@ const node = row({
   relays: z.literal(true).exactOptional(),
   /** The version of its program caddy. Absent: it has none, or its daemon can't run a door. */
   caddy: z.string().exactOptional(),
-  /** What it tells the front doors of other hosts: see src/doors/host-reports.ts. Absent: nothing. */
+  /** What it tells the front doors of other hosts: see src/doors/cluster/host-reports.ts. Absent: nothing. */
   doorReport: z.string().exactOptional(),
   /** Set while its disk is full, read-only or failing. */
   lacksDisk: z.literal(true).exactOptional(),

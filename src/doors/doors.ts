@@ -22,22 +22,22 @@ import { isNamesake } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { permits } from "../trust/site-authority.ts";
-import { whyApart } from "./apart.ts";
-import { INITIAL_CONFIG, isUsable, objection, userWith } from "./caddy.ts";
-import { type Held, namesIn, type Pair } from "./certificates.ts";
-import { checkDnsRequest, checkZone, type DnsRequest } from "./dns-providers.ts";
-import { type DnsZone, putZone, zoneOf, zonesIn } from "./dns-zones.ts";
-import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, outdatedDoors, serviceManagerOf } from "./hosts.ts";
-import { siteAuthority } from "./issuer.ts";
-import { isBeingLeft, untilLeft } from "./leaving.ts";
-import { whyNoHook, whyNoLego } from "./lego.ts";
-import { checkOwnCertificate } from "./own-certificate.ts";
+import { checkDnsRequest, checkZone, type DnsRequest } from "./certificates/dns-providers.ts";
+import { type DnsZone, putZone, zoneOf, zonesIn } from "./certificates/dns-zones.ts";
+import { siteAuthority } from "./certificates/issuer.ts";
+import { whyNoHook, whyNoLego } from "./certificates/lego.ts";
+import { checkOwnCertificate } from "./certificates/own-certificate.ts";
+import { ownWith, removeOwn, renew, retryIn, storeOwn } from "./certificates/requests.ts";
+import { type Held, namesIn, type Pair } from "./certificates/rows.ts";
+import { whyApart } from "./cluster/apart.ts";
+import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, outdatedDoors, serviceManagerOf } from "./cluster/hosts.ts";
+import { isBeingLeft, untilLeft } from "./cluster/leaving.ts";
+import { INITIAL_CONFIG, isUsable, objection, userWith } from "./process/caddy.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
-import { ownWith, removeOwn, renew, retryIn, storeOwn } from "./requests.ts";
-import { lenientHosts } from "./stand-ins.ts";
-import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./states.ts";
-import { unvisitedBy } from "./unvisited.ts";
-import { trustsLoopback } from "./visitors.ts";
+import { lenientHosts } from "./routes/stand-ins.ts";
+import { trustsLoopback } from "./routes/visitors.ts";
+import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./status/states.ts";
+import { unvisitedBy } from "./status/unvisited.ts";
 
 /** It exists while the service of Caddy's package is running. */
 const PACKAGE_SERVICE = "/sys/fs/cgroup/system.slice/caddy.service";
@@ -58,7 +58,9 @@ export class Doors implements DoorHost {
   readonly reconciler: Reconciler;
   readonly #options: DoorsOptions;
   readonly #requests = new SerialQueue();
-  readonly #isUnvisited = unvisitedBy(async (name) => (await import("./reach.ts")).addressesOf(name, this.#options.nameServers()));
+  readonly #isUnvisited = unvisitedBy(async (name) =>
+    (await import("./certificates/reach.ts")).addressesOf(name, this.#options.nameServers()),
+  );
 
   constructor(options: DoorsOptions) {
     this.#options = options;

@@ -136,7 +136,7 @@ export function whyUnanswered(context: WithDoor, service: ServiceRecord, port: n
 
 const everywhere = <Reason>(reasons: readonly (Reason | null)[]): Reason | null => (reasons.includes(null) ? null : (reasons[0] ?? null));
 
-/** For each member that a request may reach. Other hosts report on theirs (src/doors/reports.ts). */
+/** For each member that a request may reach. Other hosts report on theirs (src/doors/status/reports.ts). */
 function failuresOf(context: WithDoor, service: ServiceRecord, port: number): (string | null)[] {
   const here = context.state.membersOfService(service.id).map((record) => ({ ...statusHere(context, service, record), record }));
   const elsewhere = membersElsewhere(context, service.id).map(({ status }) => ({ ...status, record: null }));

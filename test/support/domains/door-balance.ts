@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { HOLD_MS } from "../../../src/doors/upstreams.ts";
+import { HOLD_MS } from "../../../src/doors/routes/upstreams.ts";
 import { sockets } from "../../../src/nat/listeners.ts";
 import { isIpv6 } from "../../../src/net/text.ts";
 import { Daemon, eventually } from "../daemon.ts";

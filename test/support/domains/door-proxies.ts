@@ -3,7 +3,7 @@ import { chmodSync, copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { GUESSES_MAX } from "../../../src/doors/guesses.ts";
+import { GUESSES_MAX } from "../../../src/doors/routes/guesses.ts";
 import { bracketed, isIpv6 } from "../../../src/net/text.ts";
 import { Daemon, eventually } from "../daemon.ts";
 import { expectRemedy, fromStatus, type Shown } from "../diagnostics.ts";

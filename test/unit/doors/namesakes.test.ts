@@ -1,6 +1,6 @@
 // The sites of projects that stay on their host although they have the `ipam` line.
 import { expect, it } from "vitest";
-import { DomainKinds } from "../../../src/doors/kinds.ts";
+import { DomainKinds } from "../../../src/doors/cluster/kinds.ts";
 import { DataStory } from "../../support/sim/data-stories.ts";
 
 /** For each domain at this door, whether it leads to a service of the cluster. */

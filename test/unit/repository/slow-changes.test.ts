@@ -110,7 +110,7 @@ describe("--changed", () => {
 
   it.each([
     ["src/dns/resolver.ts", ["dns"]],
-    ["src/doors/issuer.ts", ["domains"]],
+    ["src/doors/certificates/issuer.ts", ["domains"]],
     ["src/controller/changes/sleep/wake.ts", ["sleep"]],
     ["wasm/esp/replay.ts", ["datapath", "encryption"]],
     ["src/base/errors.ts", ["host", "versions"]],

@@ -1,6 +1,6 @@
 // A site stays closed unless it is protected as its labels say. test/nightly/docker-domains-access.test.ts has a real Docker and door.
 import { beforeEach, describe, expect, it } from "vitest";
-import { admitsFewer } from "../../../../../src/doors/reloads.ts";
+import { admitsFewer } from "../../../../../src/doors/routes/reloads.ts";
 import { domainSpec, parseDomains, restrictedBy } from "../../../../../src/net/domain.ts";
 import { restrictedPlaces, whyKeptOut } from "../../../../../src/projects/access.ts";
 import { gapsAmong } from "../../../../../src/records/domains.ts";

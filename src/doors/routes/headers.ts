@@ -1,0 +1,77 @@
+// The headers in which a door tells members and login services about a request. Visitors can neither set nor remove them.
+import { PACKAGED_CADDY_PATH } from "../../base/paths.ts";
+import type { Json } from "../../store/store.ts";
+import { answer, type Route } from "./pieces.ts";
+
+/** CGI and its heirs make the same variable of X-Real-Ip, X_Real_Ip and X.Real.Ip. */
+function spellings(name: string): string[] {
+  const at = name.indexOf("-");
+  if (at < 0) return [name];
+  return spellings(name.slice(at + 1)).flatMap((rest) => ["-", "_", "."].map((mark) => name.slice(0, at) + mark + rest));
+}
+
+/** Some frameworks and login services take the last five for the request's real name, path and method. */
+const OF_PROXIES = [
+  ...["Forwarded", "X-Forwarded*", "X-Real-Ip"],
+  ...["X-Original-Url", "X-Original-Uri", "X-Original-Host", "X-Original-Method", "X-Rewrite-Url"],
+];
+
+/** Those of Authelia and tinyauth, of oauth2-proxy, and of Authentik. */
+export const IDENTITY = [
+  ...["User", "Groups", "Email", "Name"].map((name) => `Remote-${name}`),
+  ...["User", "Groups", "Email", "Preferred-Username"].map((name) => `X-Auth-Request-${name}`),
+  ...["Username", "Groups", "Entitlements", "Email", "Name", "Uid", "Jwt"].map((name) => `X-Authentik-${name}`),
+];
+
+/** Another proxy in front may set these, so they pass. It only replaces the usual spelling, so any other is its visitor's. */
+const OF_OTHER_PROXIES = [
+  ...IDENTITY,
+  ...["X-Remote-User", "X-Webauth-User", "Tailscale-User-Login", "Tailscale-User-Name", "Cf-Access-Authenticated-User-Email"],
+  ...["Client-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "True-Client-Ip", "Cf-Connecting-Ip", "Fastly-Client-Ip"],
+];
+
+const OTHER_SPELLINGS = [...OF_PROXIES, ...OF_OTHER_PROXIES].flatMap((name) => spellings(name.toLowerCase()).slice(1));
+
+/** This includes requests from proxies in `door.trust`, which pass on what they don't know. clients.ts has read X-Forwarded-For by now. */
+export const UNFORGED: readonly Route[] = [
+  { handle: [{ handler: "headers", request: { delete: OF_PROXIES.map((name) => name.toLowerCase()) } }] },
+  // Only Weft's build of Caddy sets this variable, if no name has _ or . (scripts/release/caddy.mjs).
+  {
+    match: [{ vars: { plain_names: ["", "false"] } }],
+    handle: [{ handler: "headers", request: { delete: OTHER_SPELLINGS } }],
+  },
+];
+
+/** Members get exactly one address, so nothing that the client wrote before it can be taken for the client's. */
+export const FORWARDED: Route = {
+  "X-Forwarded-For": ["{http.vars.client_ip}"],
+  "X-Real-Ip": ["{http.vars.client_ip}"],
+  "X-Forwarded-Host": ["{http.request.hostport}"],
+  "X-Forwarded-Proto": ["https"],
+};
+
+export const USER = "Remote-User";
+
+/** Radicale reads the second. */
+export const userHeaders = (value: string): Route => ({ [USER]: [value], "X-Remote-User": [value] });
+
+/** A proxy removes the headers that `Connection` names, including those that the door has set. */
+export const ANONYMOUS: Json = {
+  handler: "headers",
+  request: {
+    delete: ["Remote-*", "X-Remote-User", "X-Auth-*", "X-Authentik-*"].flatMap(spellings),
+    replace: { Connection: [{ search_regexp: "(?i)(?:x-)?remote-[^,]*|(?:x-auth|x-authentik)-[^,]*", replace: "" }] },
+  },
+};
+
+/** For a Caddy that drops headers (caddy.ts). An S3 server may otherwise store an object without its metadata, and report success. */
+export const LOST_SIGNED_HEADER: Route = {
+  match: [{ header_regexp: { Authorization: { pattern: "SignedHeaders=[^,]*[_.]" } } }],
+  handle: [
+    answer(
+      501,
+      "This request has a signed header with _ or . in its name, which this server's Caddy removes. The operator can install the package " +
+        `weft-caddy, and set door.caddy to ${PACKAGED_CADDY_PATH}.`,
+    ),
+  ],
+};

@@ -1,0 +1,183 @@
+// Who may visit a site, by address. A visitor can ask any door for any name, whatever DNS says, so a name alone keeps nobody out.
+import type { LimitedCaller } from "../../controller/plan/site-callers.ts";
+import { addressBits, addressRange, tryParseAddress } from "../../net/address.ts";
+import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../../net/prefix.ts";
+import { LOCAL_VISITORS } from "../../records/doors.ts";
+import type { Json } from "../../store/store.ts";
+import { hiddenRefusal, isHidden } from "./hidden-clients.ts";
+import { answer, type Route, subroute } from "./pieces.ts";
+import { FROM_STAND_IN } from "./stand-ins.ts";
+import { hasSign, signText } from "./state-files.ts";
+
+/** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
+const PRIVATE = [
+  ...["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16"],
+  ...["fc00::/7", "::1/128", "fe80::/10"],
+].map((text) => parsePrefix(text));
+/** No LAN is larger, whatever a host reports. */
+const LAN_LENGTH_MIN = { 4: 8, 6: 48 };
+
+export interface Surroundings {
+  /** The subnets that the hosts are attached to. */
+  readonly attached: readonly string[];
+  /** Addresses and subnets that count in any case: those of the hosts, and of the door's networks. */
+  readonly own: readonly string[];
+}
+
+function read(text: string): Prefix[] {
+  const address = tryParseAddress(text);
+  const prefix = address === null ? tryParsePrefix(text) : prefixOf(address, addressBits(address.family));
+  return prefix === null ? [] : [prefix];
+}
+
+/** Returns the addresses and subnets among the words of a setting. */
+export const prefixesIn = (words: readonly string[]): Prefix[] => words.flatMap(read);
+
+/** LANs have public IPv6 addresses. A public IPv4 subnet usually belongs to a hoster, and has its other customers. */
+const isLan = (subnet: Prefix): boolean =>
+  subnet.length >= LAN_LENGTH_MIN[subnet.family] && (subnet.family === 6 || addressRange(subnet) !== "unicast");
+
+/**
+ * The subnets that may visit private names. `words`: the setting `door.private`. Subnets within others are left out, so that a new
+ * temporary address or another engine's bridge doesn't reload the door.
+ */
+export function privateVisitors(words: readonly string[], { attached, own }: Surroundings): string[] {
+  const local = words.includes(LOCAL_VISITORS) ? [...PRIVATE, ...attached.flatMap(read).filter(isLan), ...own.flatMap(read)] : [];
+  const kept: Prefix[] = [];
+  for (const one of [...local, ...words.flatMap(read)].sort((a, b) => a.length - b.length))
+    if (!kept.some((outer) => containsPrefix(outer, one))) kept.push(one);
+  return kept.map(formatPrefix).sort();
+}
+
+const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
+
+/** Reports whether the setting `door.trust` has a loopback address. */
+export const trustsLoopback = (words: readonly string[]): boolean =>
+  words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
+
+const firstOf = (...routes: readonly Route[]): Json => subroute(routes);
+
+const REFUSED = "Your address {http.vars.client_ip} isn't allowed to access this site.";
+/** Anybody can send that header, so a public proxy that isn't trusted causes no warning. Only its visitors learn the remedy. */
+const NOT_ALLOWED = firstOf(
+  {
+    match: [{ header: { "X-Forwarded-For": ["*"] }, not: [{ vars: { reported: ["true"] } }] }],
+    handle: [answer(403, `${REFUSED} If that is the site's own proxy, the operator can add it to Weft's setting door.trust.`)],
+  },
+  { handle: [answer(403, REFUSED)] },
+);
+
+/** Only those who have set up a private name know it, so they get the remedy. Strangers come to names with `from=lan`. */
+const refusal = (ofPrivateName: string): Json =>
+  firstOf(
+    hiddenRefusal("proxy", 403),
+    { match: [{ vars: { internal: ["true"] } }], handle: [answer(403, ofPrivateName)] },
+    { handle: [NOT_ALLOWED] },
+  );
+
+/** A container on another network mustn't get further by naming a client. This comes after the client has passed. */
+const UNLESS_OF_CONTAINER = firstOf(hiddenRefusal("container", 403));
+
+/** For requests that have noted whether `from=` has their client. */
+export const LIST_ROUTES: readonly Route[] = [
+  { match: [{ vars: { unlisted: ["true"] } }], handle: [firstOf(hiddenRefusal("proxy", 403), { handle: [NOT_ALLOWED] })] },
+  { match: [{ vars: { listed: ["true"] } }], handle: [UNLESS_OF_CONTAINER] },
+];
+
+/** A matcher for the known clients in these subnets. */
+export const knownIn = (ranges: readonly string[]): Route => ({ client_ip: { ranges }, not: [isHidden("proxy")] });
+
+const ADD_PRIVATE = `The operator can add the address to Weft's setting door.private, whose default is ["${LOCAL_VISITORS}"].`;
+
+const NOT_PRIVATE = `This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. ${ADD_PRIVATE}`;
+
+/** For sites that have noted that they are `private`, or only those of `services`. Behind a trusted proxy, its client's address counts. */
+export function privateRoutes(ranges: readonly string[], services?: readonly string[]): Route[] {
+  const unless = (admitted: Route): Route[] => {
+    // Caddy's `vars` matches if any of its variables does, so the services are a matcher of their own.
+    const not = [...(ranges.length > 0 ? [admitted] : []), ...(services ? [{ not: [{ vars: { service: services } }] }] : [])];
+    return [{ vars: { private: ["true"] }, ...(not.length > 0 && { not }) }];
+  };
+  return [
+    { match: unless(knownIn(ranges)), handle: [refusal(NOT_PRIVATE)] },
+    { match: unless({ remote_ip: { ranges } }), handle: [UNLESS_OF_CONTAINER] },
+  ];
+}
+
+/** A network that a door is on to reach services. Even a sandbox that may only reach this network can call the door. */
+export interface Enclosure {
+  readonly subnets: readonly string[];
+  /** Addresses in them that may visit all private names: the host's, and those that the setting `door.private` lists. */
+  readonly exempt: readonly string[];
+  /** Whether other networks' public names are closed to it too. */
+  readonly isInternal: boolean;
+  /** The names of the services that are on it. */
+  readonly services: readonly string[];
+}
+
+const ENCLOSED = "Your network is internal, so it only reaches the domains of its own services.";
+
+const OF_OTHER_NETWORK =
+  "This private name belongs to a service on another network, and your address {http.request.remote.host} isn't allowed to access it. " +
+  ADD_PRIVATE;
+
+/** Returns the entries of `door.private` that single out these subnets or parts of them. Wider ones, such as 10.0.0.0/8, mean a LAN. */
+export const listedWithin = (subnets: readonly string[], words: readonly string[]): string[] =>
+  words
+    .flatMap(read)
+    .filter((one) => subnets.some((subnet) => containsPrefix(parsePrefix(subnet), one)))
+    .map(formatPrefix);
+
+/** The sign for an address that the door has on its own network, to which the hosts' ports lead. */
+export const entranceSign = (address: string): string => `entrance-${address}`;
+
+/**
+ * A door is on the networks of all services with domains, but mustn't be a way out of an internal one, nor a neighbour's way to another
+ * network's private names. A request through the host's ports is that of any other container.
+ */
+function enclosureRoute({ subnets, exempt, isInternal, services }: Enclosure): Route {
+  const [from, own] = [{ remote_ip: { ranges: subnets } }, { vars: { service: services } }];
+  if (isInternal) return { match: [{ ...from, not: [own] }], handle: [answer(403, ENCLOSED)] };
+  const not = [
+    own,
+    ...(exempt.length === 0 ? [] : [{ remote_ip: { ranges: exempt } }]),
+    hasSign(entranceSign("{http.request.local.host}")),
+  ];
+  return { match: [{ ...from, vars: { private: ["true"] }, not }], handle: [UNLESS_OF_CONTAINER, refusal(OF_OTHER_NETWORK)] };
+}
+
+/** Nested, so that other visitors pay for one comparison. */
+export const enclosureRoutes = (all: readonly Enclosure[]): Route[] =>
+  all.length === 0
+    ? []
+    : [{ match: [{ remote_ip: { ranges: all.flatMap(({ subnets }) => subnets) } }], handle: [subroute(all.map(enclosureRoute))] }];
+
+/** Lists the addresses of containers with an allowlist, and as ADDRESS=NAME the private sites that each may visit. */
+export const LIMITED_SIGN = "limited";
+
+export const limitedText = (callers: readonly LimitedCaller[]): string =>
+  ` ${callers.flatMap(({ address, names }) => [address, ...names.map((name) => `${address}=${name}`)]).join(" ")} `;
+
+const NOT_LISTED = "This site is only for local clients, and your allowlist doesn't have its name. The operator can add it to weft.egress.";
+
+const LACKS_NAME = '!{http.vars.limited}.contains({http.vars.caller} + "=" + {http.vars.name} + " ")';
+
+/**
+ * One name in an allowlist opens the door's ports, which all sites share. That mustn't open the other sites of the LAN. A stand-in address
+ * always has an allowlist, even if the door hasn't heard of it.
+ */
+export const LIMITED_ROUTE: Route = {
+  match: [{ vars: { private: ["true"] } }],
+  handle: [
+    { handler: "vars", limited: signText(LIMITED_SIGN), caller: " {http.request.remote.host}" },
+    subroute([
+      {
+        match: [
+          { expression: `{http.vars.limited}.contains({http.vars.caller} + " ") && ${LACKS_NAME}` },
+          { ...FROM_STAND_IN, expression: LACKS_NAME },
+        ],
+        handle: [UNLESS_OF_CONTAINER, answer(403, NOT_LISTED)],
+      },
+    ]),
+  ],
+};
