@@ -60,7 +60,7 @@ export const KNOWN_CLIENTS = "known-clients";
 export const EXPIRY = "expiry";
 /** Services with data have an owner (src/projects/data). Only managers need this. */
 export const OWNERS = "owners";
-/** Hosts tell the front doors about their allowlists and ACME orders (src/doors/cluster/host-reports.ts). Only managers and doors need this. */
+/** Hosts report their allowlists and ACME orders (src/doors/cluster/host-reports.ts). Only managers and front doors need this. */
 export const DOOR_REPORTS = "door-reports";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";

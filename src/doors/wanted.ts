@@ -18,7 +18,7 @@ import { type DoorCertificate, placeholderOf } from "./routes/handshakes.ts";
 import type { DoorSettings } from "./routes/settings.ts";
 import { sitesOf, tunnelNetworks } from "./routes/sites.ts";
 import { standInRanges } from "./routes/stand-ins.ts";
-import { privateVisitors, type Surroundings, trustsLoopback } from "./routes/visitors.ts";
+import { type LocalSubnets, privateVisitors, trustsLoopback } from "./routes/visitors.ts";
 
 interface Options {
   readonly controller: Pick<CnmController, "doors">;
@@ -56,15 +56,15 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   const networks = [...sites.networks, network];
   const hasClusters = kinds.has(true) && kinds.hasKeys;
   const ownNetworks = networks.filter(({ cluster }) => !cluster);
-  const around = surroundings(options, networks, hasClusters);
+  const around = localSubnets(options, networks, hasClusters);
   const narrowed =
     hasClusters && !isShared && kinds.own.length > 0
       ? {
           services: kinds.own.map(({ name }) => name),
-          insiders: privateVisitors(config.door.private, surroundings(options, ownNetworks, false)),
+          privateClients: privateVisitors(config.door.private, localSubnets(options, ownNetworks, false)),
         }
       : null;
-  const enclosures = trustsHost ? tunnelNetworks(kinds.servedBy(isShared), controller.doors.allNetworks(), config.door.private) : [];
+  const serviceNetworks = trustsHost ? tunnelNetworks(kinds.servedBy(isShared), controller.doors.allNetworks(), config.door.private) : [];
   const isMoved = hostPort(HTTP_PORT) !== HTTP_PORT || hostPort(HTTPS_PORT) !== HTTPS_PORT;
   const services = kinds.servedBy(isShared).servicesWithDomains();
   const hasStandIns = isShared && services.some(({ domains = [] }) => domains.some((one) => isForLan(domains, one)));
@@ -74,10 +74,10 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
     ...sites,
     ...certificatesOf(options, situation),
     challenges: situation.challenges,
-    trust: [...trust, ...enclosures.flatMap(({ subnets }) => subnets)],
-    proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), enclosures, server: isMoved ? ofHost : [] },
+    trust: [...trust, ...serviceNetworks.flatMap(({ subnets }) => subnets)],
+    proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), serviceNetworks, server: isMoved ? ofHost : [] },
     near: privateVisitors([LOCAL_VISITORS, ...config.door.private], around),
-    insiders: privateVisitors(config.door.private, around),
+    privateClients: privateVisitors(config.door.private, around),
     ...(narrowed && { narrowed }),
     ...(hasStandIns && { standIns: standInRanges(options.cluster.nodes().map(({ node }) => node)) }),
     hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
@@ -109,8 +109,8 @@ function certificatesOf(
   return { certificates, ready: new Set(certificates.flatMap(({ shownFor }) => shownFor)) };
 }
 
-/** What counts as local. `isOfCluster`: visitors may come through any host, so the surroundings of all count. */
-function surroundings({ controller, cluster }: Options, networks: readonly NetworkRecord[], isOfCluster: boolean): Surroundings {
+/** What counts as local. `isOfCluster`: visitors may come through any host, so the subnets of all count. */
+function localSubnets({ controller, cluster }: Options, networks: readonly NetworkRecord[], isOfCluster: boolean): LocalSubnets {
   const here = controller.doors.attached(isOfCluster);
   const nodes = isOfCluster ? cluster.nodes().map(({ node }) => node) : [];
   const door = isOfCluster ? controller.doors.service(true) : null;

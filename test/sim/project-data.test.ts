@@ -10,7 +10,8 @@
 //   7  no restart is refused or needs a manager
 //   8  hosts that are in touch agree, every spare has a message, and each message's commands end it
 //
-// These hosts have no front door. test/unit/doors/cluster/brought.test.ts and test/nightly/domains-joined.test.ts check that a site keeps its CA.
+// These hosts have no front door. test/unit/doors/cluster/brought.test.ts and test/nightly/domains-joined.test.ts check that a site
+// keeps its CA.
 import { it } from "vitest";
 import { sample } from "../support/sample.ts";
 import { seeds, simulate } from "../support/sim/data/simulation.ts";

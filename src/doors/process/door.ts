@@ -30,14 +30,14 @@ import { policyOf } from "../../records/roles.ts";
 import type { HostRows } from "../host-rows.ts";
 import { AccessLogFile } from "../routes/access-log.ts";
 import { doorConfig } from "../routes/config.ts";
-import { keptSign } from "../routes/kept.ts";
+import { keptFile } from "../routes/kept.ts";
 import { admitsFewer } from "../routes/reloads.ts";
 import type { DoorSettings } from "../routes/settings.ts";
 import type { Sites } from "../routes/sites.ts";
-import { replaceSign, type Signs, writeSigns } from "../routes/state-files.ts";
-import { CONTAINERS_SIGN, containersText } from "../routes/unnamed.ts";
+import { replaceStateFile, type StateFiles, writeStateFiles } from "../routes/state-files.ts";
+import { CONTAINERS_FILE, containersText } from "../routes/unnamed.ts";
 import { type UpstreamState, Upstreams } from "../routes/upstreams.ts";
-import { entranceSign, LIMITED_SIGN, limitedText } from "../routes/visitors.ts";
+import { entranceFile, LIMITED_FILE, limitedText } from "../routes/visitors.ts";
 import { type Caddy, CaddyAdmin, CaddyRefusal, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, TUNING, type User } from "./caddy.ts";
 import { Starts } from "./starts.ts";
 
@@ -93,7 +93,7 @@ export interface WantedDoor extends Pick<Sites, "sites" | "networks" | "egress">
   readonly settings: DoorSettings;
 }
 
-type SignedDoor = WantedDoor & Pick<UpstreamState, "signs" | "direct">;
+type DoorWithState = WantedDoor & Pick<UpstreamState, "files" | "direct">;
 
 /** What a Caddy was given, and when. */
 interface Loaded extends Pick<WantedDoor, "services" | "settings"> {
@@ -111,8 +111,8 @@ export class Door {
   #sites: Sites["sites"] = [];
   readonly #retiring = new Set<Id>();
   readonly #starts = new Starts();
-  /** The signs in each door's folder. */
-  readonly #signed = new Map<Id, Signs>();
+  /** The state files in each door's folder. */
+  readonly #written = new Map<Id, StateFiles>();
   #cancelLook = (): void => {};
   #dueMs = 0;
 
@@ -148,60 +148,60 @@ export class Door {
   async keep(asked: WantedDoor | null): Promise<void> {
     const accessLogPath = await this.accessLog.usable(asked?.settings.accessLogPath ?? null);
     const wanted = asked && { ...asked, settings: { ...asked.settings, accessLogPath } };
-    const { signs, direct, againMs } = this.upstreams.look(wanted?.sites ?? [], wanted?.caddy?.version ?? "", systemClock.monotonicMs());
+    const { files, direct, againMs } = this.upstreams.look(wanted?.sites ?? [], wanted?.caddy?.version ?? "", systemClock.monotonicMs());
     this.#cancelLook();
     this.#dueMs = systemClock.monotonicMs() + againMs - LOOK_MS_MAX;
     if (againMs < LOOK_MS_MAX) this.#cancelLook = systemTimers.after(againMs, this.#options.changed);
     this.#doubted.clear();
     this.#sites = wanted?.sites ?? [];
-    await this.#keep(wanted && { ...wanted, signs, direct, egress: [...wanted.egress, ...[...direct.values()].flat()].sort() });
+    await this.#keep(wanted && { ...wanted, files, direct, egress: [...wanted.egress, ...[...direct.values()].flat()].sort() });
   }
 
   /** Call this when a member of the service has changed. Its requests go to the VIP until the next round, which may wait for a reload. */
   doubt(service: string): void {
     this.#doubted.add(service);
-    if (this.#sites.some((site) => site.service === service)) this.#signAgain();
+    if (this.#sites.some((site) => site.service === service)) this.#rewriteState();
   }
 
   /** Throws if what the door knows of containers has changed, and can't be written. */
   followAllowlists(): void {
     const { controller, isShared } = this.#options;
     if (controller.doors.service(isShared) === null) return;
-    const signs = [...this.#callerSigns()];
+    const files = [...this.#callerFiles()];
     for (const sandbox of this.sandboxes) {
-      const signed = this.#signed.get(sandbox.id);
+      const written = this.#written.get(sandbox.id);
       // The last daemon's door serves before this one's first round, which reports failures.
-      if (signed === undefined) for (const [name, text] of signs) orNull(() => replaceSign(this.#folderOf(sandbox), name, text));
-      else if (signs.some(([name, text]) => signed.get(name) !== text)) this.#sign(sandbox, signed);
+      if (written === undefined) for (const [name, text] of files) orNull(() => replaceStateFile(this.#folderOf(sandbox), name, text));
+      else if (files.some(([name, text]) => written.get(name) !== text)) this.#writeState(sandbox, written);
     }
   }
 
   /** What the door knows of the containers that may call it. */
-  #callerSigns(): Signs {
+  #callerFiles(): StateFiles {
     const { controller, listed, standIns, hasProxies } = this.#options;
     return new Map([
-      [LIMITED_SIGN, limitedText([...controller.doors.limitedCallers(listed), ...standIns()])],
-      [CONTAINERS_SIGN, containersText(hasProxies ? controller.doors.portCallers() : [])],
+      [LIMITED_FILE, limitedText([...controller.doors.limitedCallers(listed), ...standIns()])],
+      [CONTAINERS_FILE, containersText(hasProxies ? controller.doors.portCallers() : [])],
     ]);
   }
 
-  /** Brings the signs up to date that can't wait for a round. Throws if they can't be written. */
-  #signAgain(): void {
-    for (const sandbox of this.sandboxes) if (this.#signed.has(sandbox.id)) this.#sign(sandbox, this.#signed.get(sandbox.id)!);
+  /** Brings the state files up to date that can't wait for a round. Throws if they can't be written. */
+  #rewriteState(): void {
+    for (const sandbox of this.sandboxes) if (this.#written.has(sandbox.id)) this.#writeState(sandbox, this.#written.get(sandbox.id)!);
   }
 
-  #sign(sandbox: SandboxRecord, given: Signs): void {
+  #writeState(sandbox: SandboxRecord, given: StateFiles): void {
     const { controller, stateDir } = this.#options;
-    const signs = new Map([...given, ...this.#callerSigns()]);
-    for (const { service, dial } of this.#sites) if (dial !== null && this.#doubted.has(service)) signs.set(keptSign(dial), "");
+    const files = new Map([...given, ...this.#callerFiles()]);
+    for (const { service, dial } of this.#sites) if (dial !== null && this.#doubted.has(service)) files.set(keptFile(dial), "");
     for (const { network, endpoint } of controller.sandboxes.inspect(sandbox.id).endpoints)
       for (const address of isDoor(network) ? [endpoint.ipv4, endpoint.ipv6] : [])
-        if (address) signs.set(entranceSign(bareAddress(address)), "");
-    withReserve(stateDir, () => writeSigns(this.#folderOf(sandbox), signs, this.#signed.get(sandbox.id)));
-    this.#signed.set(sandbox.id, signs);
+        if (address) files.set(entranceFile(bareAddress(address)), "");
+    withReserve(stateDir, () => writeStateFiles(this.#folderOf(sandbox), files, this.#written.get(sandbox.id)));
+    this.#written.set(sandbox.id, files);
   }
 
-  async #keep(wanted: SignedDoor | null): Promise<void> {
+  async #keep(wanted: DoorWithState | null): Promise<void> {
     const { controller, isShared } = this.#options;
     const serviceId = controller.doors.service(isShared)?.id;
     const members: SandboxRecord[] = [];
@@ -259,7 +259,7 @@ export class Door {
   }
 
   /** A network that can't be joined doesn't keep the other sites from opening. */
-  async #serve(sandbox: SandboxRecord, wanted: SignedDoor, mayStart: boolean): Promise<void> {
+  async #serve(sandbox: SandboxRecord, wanted: DoorWithState, mayStart: boolean): Promise<void> {
     const { caddy, networks, egress } = wanted;
     const { sandboxes } = this.#options.controller;
     const isUnwanted = ({ id }: NetworkRecord): boolean => !networks.some((one) => one.id === id);
@@ -288,7 +288,7 @@ export class Door {
   }
 
   /** The addresses of the services that get a new restriction. The engine ends the door's connections there, and so its WebSockets. */
-  #narrowed({ id }: SandboxRecord, { services, sites, direct }: SignedDoor): string[] {
+  #narrowed({ id }: SandboxRecord, { services, sites, direct }: DoorWithState): string[] {
     const before = new Map(this.#loaded.get(id)?.services.map((one) => [one.id, one]));
     const names = services.flatMap((one) => (admitsFewer(before.get(one.id) ?? one, one) ? one.name : []));
     return sites.flatMap(({ service, dial }) =>
@@ -334,7 +334,7 @@ export class Door {
     }
   }
 
-  async #start(sandbox: SandboxRecord, caddy: Caddy, wanted: SignedDoor): Promise<void> {
+  async #start(sandbox: SandboxRecord, caddy: Caddy, wanted: DoorWithState): Promise<void> {
     const { controller, log } = this.#options;
     const { id, name } = sandbox;
     const admin = new CaddyAdmin(this.#folderOf(sandbox));
@@ -349,7 +349,7 @@ export class Door {
       return admin.config().then(Boolean, () => false);
     };
     await waitUntil({ clock: systemClock, timers: systemTimers }, isReady, START_MS, ended);
-    for (const known of [this.#loaded, this.#signed]) known.delete(id);
+    for (const known of [this.#loaded, this.#written]) known.delete(id);
     // The health check begins with the program's record, and then succeeds at once.
     await this.#load(sandbox, wanted).finally(() =>
       controller.sandboxes.programStarted(id, { process: process!, supervisor: processOf(started.shimPid) }),
@@ -358,17 +358,17 @@ export class Door {
   }
 
   /** Caddy does nothing if it has this configuration. So loading it again is the audit. */
-  async #load(sandbox: SandboxRecord, { settings, services, signs, caddy }: SignedDoor): Promise<void> {
+  async #load(sandbox: SandboxRecord, { settings, services, files, caddy }: DoorWithState): Promise<void> {
     const { native, own, user, log } = this.#options;
     const { id, name, namespacePath } = sandbox;
     const before = this.#loaded.get(id);
     // One that is being replaced may be older or newer than the installed one.
     const version = caddy !== null && own.get(STARTED + id) === caddy.stamp ? caddy.version : (before?.version ?? "");
     const isSame = before?.version === version && isDeepStrictEqual(before.settings, settings);
-    if (!this.#signed.has(id)) await native.writeSysctls(namespacePath, REUSE_PORTS);
-    // The old configuration may still read the signs of sites that go.
-    const left = (before?.settings.sites ?? []).flatMap(({ dial }) => (isSame || dial === null ? [] : [[keptSign(dial), ""] as const]));
-    this.#sign(sandbox, new Map([...left, ...signs]));
+    if (!this.#written.has(id)) await native.writeSysctls(namespacePath, REUSE_PORTS);
+    // The old configuration may still read the state files of sites that go.
+    const left = (before?.settings.sites ?? []).flatMap(({ dial }) => (isSame || dial === null ? [] : [[keptFile(dial), ""] as const]));
+    this.#writeState(sandbox, new Map([...left, ...files]));
     const atMs = systemClock.monotonicMs();
     if (isSame && atMs - before.atMs < auditMs(settings.sites.length)) return;
     if (before !== undefined) this.#loaded.set(id, { ...before, atMs: Number.NEGATIVE_INFINITY });
@@ -438,7 +438,7 @@ export class Door {
     const { controller, own, stateDir } = this.#options;
     const ids = controller.doors.sandboxes().map(({ id }) => id);
     const gone = [...own.list(STARTED).keys()].filter((key) => !ids.includes(key.slice(STARTED.length)));
-    for (const known of [this.#loaded, this.#signed]) for (const id of known.keys()) if (!ids.includes(id)) known.delete(id);
+    for (const known of [this.#loaded, this.#written]) for (const id of known.keys()) if (!ids.includes(id)) known.delete(id);
     if (gone.length === 0) return;
     const folder = join(stateDir, "doors");
     for (const name of existsSync(folder) ? readdirSync(folder) : [])

@@ -13,12 +13,12 @@ import { containsPrefix, formatPrefix, type Prefix } from "../../net/prefix.ts";
 import type { Json } from "../../store/store.ts";
 import type { Route } from "./pieces.ts";
 import { UNNAMED } from "./unnamed.ts";
-import { type Enclosure, prefixesIn } from "./visitors.ts";
+import { prefixesIn, type ServiceNetwork } from "./visitors.ts";
 
 /** The trusted proxies by kind, as prefixes. */
 export interface Proxies {
   /** Weft's networks, whose containers reach the door with their own address. They only vouch for visitors of their own network. */
-  readonly enclosures: readonly Enclosure[];
+  readonly serviceNetworks: readonly ServiceNetwork[];
   /** At local addresses. */
   readonly local: readonly string[];
   /** Single public addresses. */
@@ -36,7 +36,7 @@ export function proxiesOf(
   trust: readonly string[],
   local: readonly string[],
   own: readonly string[],
-): Omit<Proxies, "enclosures" | "server"> {
+): Omit<Proxies, "serviceNetworks" | "server"> {
   const within = (words: readonly string[]): ((one: Prefix) => boolean) => {
     const outer = prefixesIn(words);
     return (one) => outer.some((each) => containsPrefix(each, one));
@@ -90,9 +90,9 @@ const believe = (ranges: readonly string[], note: Route = {}): Route => ({
 });
 
 /** They come before all routes that use the client's address. */
-export function clientRoutes({ enclosures, local, balancers, cdns }: Proxies): Route[] {
+export function clientRoutes({ serviceNetworks, local, balancers, cdns }: Proxies): Route[] {
   const tiers = [...Array.from({ length: LOCAL_HOPS_MAX }, () => local), balancers, cdns];
-  const containers = enclosures.flatMap(({ subnets }) => subnets);
+  const containers = serviceNetworks.flatMap(({ subnets }) => subnets);
   return [
     { handle: START },
     ...(containers.length === 0 ? [] : [believe(containers, { by_container: true })]),
@@ -118,10 +118,10 @@ const FORWARDING = [
  * Notes whether the client is hidden, once the request's service is known. `near`: the addresses that count as local, or may visit private
  * names. Any other proxy is a client like all strangers, so `from=` can list a CDN or an office's proxy.
  */
-export function hiddenRoutes({ enclosures, local, balancers, cdns, dedicated, server }: Proxies, near: readonly string[]): Route[] {
+export function hiddenRoutes({ serviceNetworks, local, balancers, cdns, dedicated, server }: Proxies, near: readonly string[]): Route[] {
   const isReported = { vars: { reported: ["true"] } };
   const hasHeader = FORWARDING.map((name) => ({ header: { [name]: ["*"] } }));
-  const nearby = [...local, ...enclosures.flatMap(({ subnets }) => subnets)];
+  const nearby = [...local, ...serviceNetworks.flatMap(({ subnets }) => subnets)];
   const endsAtProxy = [
     { ...at(nearby), remote_ip: { ranges: server }, not: [isReported] },
     { ...at(near), not: [{ vars: { unread: [""] } }] },
@@ -129,13 +129,13 @@ export function hiddenRoutes({ enclosures, local, balancers, cdns, dedicated, se
     { ...at(cdns), not: [isReported, at(near)] },
     at(dedicated),
   ];
-  const ofOtherNetworks = enclosures.map(({ subnets, exempt, services }) => ({
+  const ofOtherNetworks = serviceNetworks.map(({ subnets, exempt, services }) => ({
     remote_ip: { ranges: subnets },
     vars: { by_container: ["true"] },
     not: [{ vars: { service: services } }, { remote_ip: { ranges: [...exempt, ...local] } }],
   }));
   return [
-    ...(enclosures.length === 0 ? [] : [{ match: ofOtherNetworks, handle: [{ handler: "vars", hidden: "container" }] }]),
+    ...(serviceNetworks.length === 0 ? [] : [{ match: ofOtherNetworks, handle: [{ handler: "vars", hidden: "container" }] }]),
     ...(nearby.length === 0 ? [] : [{ match: [{ ...at(nearby), not: [isReported, at(dedicated)] }], handle: UNNAMED }]),
     { match: endsAtProxy, handle: [{ handler: "vars", hidden: "proxy", hider: "{http.vars.client_ip}" }] },
     { match: [at([...nearby, ...balancers, ...cdns])], handle: [{ handler: "vars", trusted: true }] },

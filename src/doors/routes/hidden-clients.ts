@@ -69,21 +69,21 @@ export class HiddenClients {
   readonly #last = new Map<string, Refused>();
 
   /** About the last hour. `folders`: those of the doors. `trustsHost`: whether `door.trust` has a loopback address. */
-  warnings(folders: readonly string[], trustsHost: boolean, insiders: readonly string[], nowMs: number): Diagnostic[] {
+  warnings(folders: readonly string[], trustsHost: boolean, privateClients: readonly string[], nowMs: number): Diagnostic[] {
     for (const one of this.#tail.read(folders)) {
       this.#last.delete(one.proxy);
       this.#last.set(one.proxy, one);
       if (this.#last.size > PROXIES_MAX) this.#last.delete(this.#last.keys().next().value!);
     }
     const sinceMs = Math.max(this.#startedMs, nowMs - SHOWN_MS);
-    return [...this.#last.values()].filter(({ ts }) => ts * 1000 >= sinceMs).map((one) => warning(one, trustsHost, insiders));
+    return [...this.#last.values()].filter(({ ts }) => ts * 1000 >= sinceMs).map((one) => warning(one, trustsHost, privateClients));
   }
 }
 
 const FOR_NGINX = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for";
 
-/** `insiders`: the setting `door.private`. A value without its default would lock the LAN out. */
-function warning({ site, cause, proxy, trusted, unnamed }: Refused, trustsHost: boolean, insiders: readonly string[]): Diagnostic {
+/** `privateClients`: the setting `door.private`. A value without its default would lock the LAN out. */
+function warning({ site, cause, proxy, trusted, unnamed }: Refused, trustsHost: boolean, privateClients: readonly string[]): Diagnostic {
   const warn = diagnostic("door-client-hidden", "", { object: proxy });
   if (cause === "server")
     return warn`${site} has admitted a request from this host in the last hour. If the web server at port 80 or 443 has forwarded it, all its visitors count as local: ${remedy`add "127.0.0.1" to the setting door.trust, restart the daemon, and make that server send X-Forwarded-For`}`;
@@ -91,7 +91,7 @@ function warning({ site, cause, proxy, trusted, unnamed }: Refused, trustsHost: 
     return warn`${site} has refused a request from ${proxy} in the last hour, because door.trust includes that address, and the request named no client: ${remedy`if that is a proxy, make it append its client to X-Forwarded-For, in nginx with \`${FOR_NGINX}\`. Otherwise, make it send "X-Forwarded-For: ${proxy}", or list only your proxies' own addresses in door.trust`}`;
   const what = `${site} has refused a request that ${proxy} forwarded in the last hour`;
   if (cause === "container")
-    return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, set door.private to ${JSON.stringify([...insiders, proxy])}, and restart the daemon. The next \`up\` may change that address, unless its network has a subnet under ipam.config, and the container an ipv4_address or ipv6_address in it`}`;
+    return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, set door.private to ${JSON.stringify([...privateClients, proxy])}, and restart the daemon. The next \`up\` may change that address, unless its network has a subnet under ipam.config, and the container an ipv4_address or ipv6_address in it`}`;
   if (trusted === true)
     return warn`${what}, because that trusted proxy has named no client, or two different ones: ${remedy`make it append its client to X-Forwarded-For, in nginx with \`${FOR_NGINX}\`. If its machine also visits the site, list its subnet in door.trust`}`;
   const onHost = trustsHost ? "" : `. For a container, or a proxy that connects to loopback, add "127.0.0.1" instead`;

@@ -1,6 +1,6 @@
 // Kept connections to members. Only GET, HEAD and OPTIONS use them, because only these may be repeated if a member closes one.
 //
-// A kept connection stays with its member, so the engine can neither balance nor drain it. Caddy therefore reads a sign for each request:
+// A kept connection stays with its member, so the engine can neither balance nor drain it. So Caddy reads a state file for each request:
 //
 //   (empty)           no member is ready, or the daemon isn't sure       a new connection to the VIP (proxies.ts)
 //   10.0.0.9:80       the VIP of a service with one member, or the       a kept connection to that address
@@ -8,12 +8,12 @@
 //   " A B A B ... -"  16 slots, shared out by weight                     the same to a random slot's address
 //   affinity                                                             the same to the address in the visitor's bucket
 //
-// Caddy keeps its connections by address, so those to a member that leaves the sign become idle and end. If a request gets no answer, it
+// Caddy keeps its connections by address, so those to a member that leaves the file become idle and end. If a request gets no answer, it
 // goes to the VIP, where the engine finds another member.
 import { bracketed } from "../../net/text.ts";
 import type { Json } from "../../store/store.ts";
 import { type Route, subroute } from "./pieces.ts";
-import { signText } from "./state-files.ts";
+import { stateText } from "./state-files.ts";
 
 /** One for each hexadecimal digit. */
 const SLOTS = 16;
@@ -24,7 +24,7 @@ const UUID_LENGTH = 36;
 /** Draining waits for idle connections, too. Gunicorn closes its own after two seconds, and Node after five. */
 export const KEEP_ALIVE: Json = { idle_timeout: "1s", max_idle_conns_per_host: 256 };
 
-export const keptSign = (dial: string): string => `kept-${dial}`;
+export const keptFile = (dial: string): string => `kept-${dial}`;
 
 export interface Backend {
   readonly address: string;
@@ -45,7 +45,7 @@ export interface KeptMembers {
 
 const divisor = (a: number, b: number): number => (b === 0 ? a : divisor(b, a % b));
 
-/** Returns the text of the sign. Each member's share of the slots is exact, so some may stay empty. */
+/** Returns the text of the state file. Each member's share of the slots is exact, so some may stay empty. */
 export function keptTarget({ dial, port, ready, isAlone, byClient }: KeptMembers): string {
   const place = ({ address }: Backend): string => `${bracketed(address)}:${port}`;
   if (ready.length <= 1) return ready.length === 0 ? "" : isAlone ? dial : place(ready[0]!);
@@ -66,7 +66,7 @@ export const REPEATABLE: Route = {
   not: [{ header_regexp: { Authorization: { pattern: "^(?i:ntlm|negotiate)" } } }],
 };
 
-export const readingSign = (dial: string): Route => ({ handler: "vars", kept: signText(keptSign(dial)) });
+export const readingKeptFile = (dial: string): Route => ({ handler: "vars", kept: stateText(keptFile(dial)) });
 
 /** Chooses a slot by one digit of the request's random id. */
 const draw = (digit: number): Json[] => [
@@ -85,7 +85,7 @@ const draw = (digit: number): Json[] => [
 /** After an error, the request continues with the routes that follow. */
 const attempt = (proxy: Route): Route => ({ ...subroute([{ handle: [proxy] }]), errors: { routes: [{ handle: [{ handler: "vars" }] }] } });
 
-/** The routes after `readingSign`. `proxy` dials the variable `kept`. */
+/** The routes after `readingKeptFile`. `proxy` dials the variable `kept`. */
 export const keptRoutes = (proxy: Route): Route[] => [
   {
     match: [{ vars_regexp: { kept: { pattern: "^ " } } }],

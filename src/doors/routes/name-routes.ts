@@ -14,9 +14,9 @@ import { proxyRoutes } from "./proxies.ts";
 import { isBeside, loosely } from "./rules.ts";
 import type { DoorSettings } from "./settings.ts";
 import type { Guard, Site } from "./sites.ts";
-import { hasSign } from "./state-files.ts";
-import { upSign } from "./upstreams.ts";
-import { enclosureRoutes, LIMITED_ROUTE, LIST_ROUTES, privateRoutes } from "./visitors.ts";
+import { hasStateFile } from "./state-files.ts";
+import { upFile } from "./upstreams.ts";
+import { LIMITED_ROUTE, LIST_ROUTES, privateRoutes, serviceNetworkRoutes } from "./visitors.ts";
 import { notedRoute } from "./visits.ts";
 
 /** Caddy's matcher `host` compares a list of more than 100 names with regard to case, up to version 2.11.0. */
@@ -82,7 +82,7 @@ const portRoutes = ([http, https]: NonNullable<DoorSettings["ports"]>): Route[] 
 const MONITORED = { path_regexp: { pattern: "/\\.well-known/weft-health$" }, not: [{ vars: { wakes: [""] } }] };
 
 const MONITORS: readonly Route[] = [
-  { match: [{ ...MONITORED, ...hasSign(upSign("{http.vars.dial}")) }], handle: [answer(200, "The service is serving or asleep.")] },
+  { match: [{ ...MONITORED, ...hasStateFile(upFile("{http.vars.dial}")) }], handle: [answer(200, "The service is serving or asleep.")] },
   { match: [MONITORED], handle: [answer(503, "The service has no reachable member.")] },
 ];
 
@@ -112,11 +112,11 @@ function slashRoutes(site: Site): Route[] {
 const stripRoutes = (site: Site): Route[] => (site.strip === undefined ? [] : [{ match: isAmong([site]), handle: stripping(site.strip) }]);
 
 /** Refuses the clients that `from=` or a private name doesn't admit. */
-const clientChecks = ({ insiders, narrowed, enclosures, proxies }: DoorSettings): Route[] => [
+const clientChecks = ({ privateClients, narrowed, serviceNetworks, proxies }: DoorSettings): Route[] => [
   ...LIST_ROUTES,
-  ...privateRoutes(insiders),
-  ...(narrowed === undefined ? [] : privateRoutes(narrowed.insiders, narrowed.services)),
-  ...enclosureRoutes(enclosures.filter(({ isInternal }) => !isInternal)),
+  ...privateRoutes(privateClients),
+  ...(narrowed === undefined ? [] : privateRoutes(narrowed.privateClients, narrowed.services)),
+  ...serviceNetworkRoutes(serviceNetworks.filter(({ isInternal }) => !isInternal)),
   LIMITED_ROUTE,
   ...(proxies.server.length > 0 ? [admittedFromServer(proxies.server)] : []),
 ];
@@ -127,7 +127,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
   const sharing = (isNeeded: boolean, name: string, create: () => readonly Route[]): Route[] =>
     isNeeded ? [{ handle: [shared.invoke(name, create)] }] : [];
   const hasPrivate = sites.some(({ name }) => isPrivateName(name)) || guards.some(({ rules }) => rules.some(({ from }) => from));
-  const internal = settings.enclosures.filter(({ isInternal }) => isInternal);
+  const internal = settings.serviceNetworks.filter(({ isInternal }) => isInternal);
   const sleepy = sites.flatMap(({ service, wakeTimeoutMs }) => (wakeTimeoutMs === undefined ? [] : service));
   const closed = sites.filter(({ redirect, dial, isClosed }) => redirect === null && (dial === null || isClosed));
   const open = sites.filter((site) => site.redirect === null && !closed.includes(site));
@@ -140,7 +140,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
     ...sharing(hasPrivate || guards.some(({ wakers }) => wakers), "hidden", () => hiddenRoutes(proxies, near)),
     ...addressRoutes(guards),
     ...sharing(hasPrivate, "clients", () => clientChecks(settings)),
-    ...sharing(internal.length > 0, "internal", () => enclosureRoutes(internal)),
+    ...sharing(internal.length > 0, "internal", () => serviceNetworkRoutes(internal)),
     ...(ports === undefined ? [] : portRoutes(ports)),
     ...sites.filter(({ redirect }) => redirect !== null).map(redirectRoute),
     { match: [PLAIN], handle: [shared.invoke("to HTTPS", () => TO_HTTPS)] },

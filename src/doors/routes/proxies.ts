@@ -5,11 +5,11 @@
 // member.
 import { isWildcard } from "../../net/domain.ts";
 import { FORWARDED } from "./headers.ts";
-import { KEEP_ALIVE, keptBucketRoute, keptRoutes, REPEATABLE, readingSign } from "./kept.ts";
+import { KEEP_ALIVE, keptBucketRoute, keptRoutes, REPEATABLE, readingKeptFile } from "./kept.ts";
 import { matches, type Route, type SharedRoutes, subroute } from "./pieces.ts";
 import type { Site } from "./sites.ts";
-import { hashedSignText, hasSign } from "./state-files.ts";
-import { bucketSigns, HOLD_MS, heldSign, OLD_CADDY_SIGN, splitDial } from "./upstreams.ts";
+import { hashedStateText, hasStateFile } from "./state-files.ts";
+import { bucketFiles, HOLD_MS, heldFile, OLD_CADDY_FILE, splitDial } from "./upstreams.ts";
 
 const DIAL_MS = 3000;
 /** The engine refuses a client of a sleeping service up to a quarter of a second before its time is up. It mustn't wait a second time. */
@@ -27,7 +27,7 @@ const PROTOCOLS: Readonly<Record<Site["protocol"], { readonly transport?: Route;
   },
 };
 
-const IS_HELD: Route = hasSign(heldSign("{http.vars.dial}"));
+const IS_HELD: Route = hasStateFile(heldFile("{http.vars.dial}"));
 
 /**
  * After a failed dial, an old Caddy closes the request's body, so that the next attempt fails (caddyserver/caddy#7546). This placeholder
@@ -36,7 +36,7 @@ const IS_HELD: Route = hasSign(heldSign("{http.vars.dial}"));
  */
 export const KEPT_BODIES: Route = {
   match: [{ header_regexp: { "Content-Length": { pattern: "^[1-9]\\d{0,4}$" } } }],
-  handle: [subroute([{ match: [hasSign(OLD_CADDY_SIGN)], handle: [{ handler: "vars", body: "{http.request.body}" }] }])],
+  handle: [subroute([{ match: [hasStateFile(OLD_CADDY_FILE)], handle: [{ handler: "vars", body: "{http.request.body}" }] }])],
 };
 
 type Kind = Pick<Site, "protocol" | "wakeTimeoutMs">;
@@ -79,7 +79,7 @@ const vipRoutes = (kind: Kind): Route[] => [
 /** Caddy hashes the visitor's address with each upstream's text. So that has no port, and a visitor gets one member at all ports. */
 const bucketProxy = (site: Site, isKept: boolean): Route => ({
   ...proxy(site, isKept),
-  upstreams: bucketSigns(site.service).map((name) => ({ dial: `${hashedSignText(name)}:{http.vars.member_port}` })),
+  upstreams: bucketFiles(site.service).map((name) => ({ dial: `${hashedStateText(name)}:{http.vars.member_port}` })),
   load_balancing: { ...(!isKept && retries(site)), selection_policy: { policy: site.hasAffinity ? "client_ip_hash" : "random" } },
 });
 
@@ -96,19 +96,19 @@ const UNLESS_CLOSED: Route = {
 export function proxyRoutes(site: Site, shared: SharedRoutes, keeps: boolean): Route[] {
   const { name, service, protocol, wakeTimeoutMs, hasAffinity } = site;
   const dial = site.dial!;
-  // A TLS connection belongs to the name in its handshake. A server that `to` names has no sign, and can't be drained anyway.
+  // A TLS connection belongs to the name in its handshake. A server that `to` names has no state file, and can't be drained anyway.
   const pool = protocol === "https" ? `${protocol} ${name}` : protocol;
   const isKept = keeps && !(protocol === "https" && isWildcard(name));
   const hasBuckets = hasAffinity || (protocol === "h2c" && site.to === undefined);
   const buckets = (): Route[] => [
-    { match: [{ ...IS_HELD, not: [{ not: [hasSign(bucketSigns(service).at(-1)!)] }] }], handle: [bucketProxy(site, false)] },
+    { match: [{ ...IS_HELD, not: [{ not: [hasStateFile(bucketFiles(service).at(-1)!)] }] }], handle: [bucketProxy(site, false)] },
   ];
   const anew: Route[] = [
     ...(hasBuckets ? [{ handle: [shared.invoke(`buckets ${service} ${protocol}`, buckets)] }] : []),
     { handle: [shared.invoke(`vip ${protocol} ${wakeTimeoutMs}`, () => vipRoutes(site))] },
   ];
   const kept = (): Route[] => [
-    site.to === undefined ? readingSign(dial) : { handler: "vars", kept: dial },
+    site.to === undefined ? readingKeptFile(dial) : { handler: "vars", kept: dial },
     ...(hasAffinity ? [shared.invoke(`kept buckets ${service} ${pool}`, () => [keptBucketRoute(bucketProxy(site, true))])] : []),
     shared.invoke(`kept ${pool}`, () => keptRoutes(proxy(site, true))),
     { ...subroute(anew), errors: { routes: [{ handle: [shared.invoke("unless closed", () => [UNLESS_CLOSED])] }] } },

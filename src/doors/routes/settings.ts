@@ -5,7 +5,7 @@ import type { Handshakes } from "./handshakes.ts";
 import type { Sites } from "./sites.ts";
 import type { StandInRange } from "./stand-ins.ts";
 
-export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosures">, Handshakes {
+export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "serviceNetworks">, Handshakes {
   /** Names that have a certificate now. Others get 503 by HTTP and a TLS alert by HTTPS. */
   readonly ready: ReadonlySet<string>;
   /** For each issuer, its account's thumbprint, and the names that it asks for: these answer challenges. */
@@ -20,9 +20,9 @@ export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "enclosur
   /** The addresses that count as local, or may visit private names: prefixes. */
   readonly near: readonly string[];
   /** Who may visit private names: prefixes. */
-  readonly insiders: readonly string[];
+  readonly privateClients: readonly string[];
   /** Services whose private names are open to fewer than those. */
-  readonly narrowed?: { readonly services: readonly string[]; readonly insiders: readonly string[] };
+  readonly narrowed?: { readonly services: readonly string[]; readonly privateClients: readonly string[] };
   /** The settings `door.keepConnections` and `door.compression`. */
   readonly keepsConnections: boolean;
   readonly compresses: boolean;

@@ -9,7 +9,7 @@ import { isDoor } from "../../records/doors.ts";
 import type { ForwardAuth, Id, NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import { type Login, type LoginOf, type Rules, rulesOf } from "./rules.ts";
-import { type Enclosure, listedWithin } from "./visitors.ts";
+import { listedWithin, type ServiceNetwork } from "./visitors.ts";
 
 /** One domain, and where it leads. */
 export interface Site extends Omit<Domain, "port"> {
@@ -40,7 +40,7 @@ export interface Sites {
   readonly guards: readonly Guard[];
   /** The networks that a door has to be on. */
   readonly networks: readonly NetworkRecord[];
-  readonly enclosures: readonly Enclosure[];
+  readonly serviceNetworks: readonly ServiceNetwork[];
   /** All that a door may reach, in the words of `--egress`. */
   readonly egress: readonly string[];
 }
@@ -97,8 +97,8 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: rea
   } of services.closedPlaces())
     sites.push({ name, path, protocol: "http", redirect: null, dial: null, service: "", isClosed: true });
   const guards = guardsOf(services, new Set(sites.map(({ name }) => name)), loginOf);
-  const enclosures = [...networks.values()].filter(isEnclosed).map((network) => enclosureOf(services, network, listed));
-  return { sites, guards, enclosures, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };
+  const serviceNetworks = [...networks.values()].filter(hasOnlyContainers).map((network) => serviceNetworkOf(services, network, listed));
+  return { sites, guards, serviceNetworks, networks: [...networks.values()], egress: dials.size === 0 ? ["none"] : [...dials].sort() };
 }
 
 /** A request for a name only concerns the domains of that name and of its wildcard, so the work grows with the number of names. */
@@ -123,15 +123,15 @@ function guardsOf(services: Services, names: ReadonlySet<string>, loginOf: Login
 }
 
 /** Visitors of the host's ports may have addresses of other kinds of networks: a macvlan network's subnet is the LAN's. */
-const isEnclosed = ({ driver, internal }: NetworkRecord): boolean => internal || driver === "bridge" || driver === "overlay";
+const hasOnlyContainers = ({ driver, internal }: NetworkRecord): boolean => internal || driver === "bridge" || driver === "overlay";
 
 /** Those of the host's networks that may have a tunnel. Visitors from outside may arrive with addresses of the doors' or the mesh. */
-export const tunnelNetworks = (services: Services, all: readonly NetworkRecord[], listed: readonly string[]): Enclosure[] =>
+export const tunnelNetworks = (services: Services, all: readonly NetworkRecord[], listed: readonly string[]): ServiceNetwork[] =>
   all
-    .filter((network) => isEnclosed(network) && !network.internal && !isDoor(network) && !isMesh(network) && network.ipam.length > 0)
-    .map((network) => enclosureOf(services, network, listed));
+    .filter((network) => hasOnlyContainers(network) && !network.internal && !isDoor(network) && !isMesh(network) && network.ipam.length > 0)
+    .map((network) => serviceNetworkOf(services, network, listed));
 
-function enclosureOf(services: Services, { id, ipam, internal }: NetworkRecord, listed: readonly string[]): Enclosure {
+function serviceNetworkOf(services: Services, { id, ipam, internal }: NetworkRecord, listed: readonly string[]): ServiceNetwork {
   const isOnIt = (service: ServiceRecord): boolean => services.addressesOfService(service.id).some(({ network }) => network.id === id);
   const inside = services.servicesWithDomains().filter(isOnIt);
   const subnets = ipam.map(({ subnet }) => subnet);

@@ -1,5 +1,5 @@
-// Signs: small files in a door's folder, which Caddy reads for each request. They carry what changes with the members of a service. In the
-// configuration, each such change would need a reload, which takes a second and closes idle connections. Signs outlast the daemon.
+// State files: small files in a door's folder, which Caddy reads for each request. They carry what changes with the members of a service.
+// In the configuration, each such change would need a reload, which takes a second and closes idle connections. They outlast the daemon.
 import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unavailable } from "../../base/errors.ts";
@@ -7,36 +7,38 @@ import { remedy, say } from "../../base/phrase.ts";
 import { FOLDER } from "../process/caddy.ts";
 import type { Route } from "./pieces.ts";
 
-const SIGNS = "signs";
+/** Running doors read it by this name, and hash it for affinity. */
+const STATE_FOLDER = "signs";
 const NEW = ".new";
 
 /** The contents, by name. */
-export type Signs = ReadonlyMap<string, string>;
+export type StateFiles = ReadonlyMap<string, string>;
 
-/** A matcher for requests whose sign exists. The name may have placeholders. */
-export const hasSign = (name: string): Route => ({ file: { root: `${FOLDER}/${SIGNS}`, try_files: [name] } });
+/** A matcher for requests whose state file exists. The name may have placeholders. */
+export const hasStateFile = (name: string): Route => ({ file: { root: `${FOLDER}/${STATE_FOLDER}`, try_files: [name] } });
 
-/** The placeholder for a sign's content. Caddy logs an error if there is no such sign. */
-export const signText = (name: string): string => `{file.${SIGNS}/${name}}`;
+/** The placeholder for a state file's content. Caddy logs an error if there is no such state file. */
+export const stateText = (name: string): string => `{file.${STATE_FOLDER}/${name}}`;
 
 /** The same with the whole path, which is slower. Doors hash this text for affinity, so it must stay as in version 0.4.0. */
-export const hashedSignText = (name: string): string => `{file.${FOLDER}/${SIGNS}/${name}}`;
+export const hashedStateText = (name: string): string => `{file.${FOLDER}/${STATE_FOLDER}/${name}}`;
 
-/** Gives the door's folder exactly these signs. `written`: those of the last call, which needn't be written again. */
-export function writeSigns(folder: string, signs: Signs, written: Signs = new Map()): void {
-  mkdirSync(join(folder, SIGNS), { recursive: true });
-  inSigns(folder, (at) => {
+/** Gives the door's folder exactly these state files. `written`: those of the last call, which needn't be written again. */
+export function writeStateFiles(folder: string, files: StateFiles, written: StateFiles = new Map()): void {
+  mkdirSync(join(folder, STATE_FOLDER), { recursive: true });
+  inStateFolder(folder, (at) => {
     const present = new Set(readdirSync(at("")));
-    for (const name of present) if (!signs.has(name)) rmSync(at(name));
-    for (const [name, text] of signs) if (!present.has(name) || written.get(name) !== text) replace(at(name), at(NEW), text);
+    for (const name of present) if (!files.has(name)) rmSync(at(name));
+    for (const [name, text] of files) if (!present.has(name) || written.get(name) !== text) replace(at(name), at(NEW), text);
   });
 }
 
-/** Writes one sign of a door that has some. */
-export const replaceSign = (folder: string, name: string, text: string): void => inSigns(folder, (at) => replace(at(name), at(NEW), text));
+/** Writes one state file of a door that has some. */
+export const replaceStateFile = (folder: string, name: string, text: string): void =>
+  inStateFolder(folder, (at) => replace(at(name), at(NEW), text));
 
-function inSigns(folder: string, work: (at: (name: string) => string) => void): void {
-  const path = join(folder, SIGNS);
+function inStateFolder(folder: string, work: (at: (name: string) => string) => void): void {
+  const path = join(folder, STATE_FOLDER);
   // The door's user owns the folder above, and could make the path lead elsewhere.
   const descriptor = openSync(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
   try {

@@ -10,10 +10,10 @@
 import type { PortCaller } from "../../controller/plan/site-callers.ts";
 import type { Json } from "../../store/store.ts";
 import { type Route, subroute } from "./pieces.ts";
-import { signText } from "./state-files.ts";
+import { stateText } from "./state-files.ts";
 
 /** Lists this host's containers as ADDRESS=published or ADDRESS=unpublished. */
-export const CONTAINERS_SIGN = "containers";
+export const CONTAINERS_FILE = "containers";
 
 export const containersText = (callers: readonly PortCaller[]): string =>
   ` ${callers.map(({ address, isPublished }) => `${address}=${isPublished ? "published" : "unpublished"}`).join(" ")} `;
@@ -25,7 +25,7 @@ const WITHOUT_ALPN: Route = { protocol: "https", vars: { "{http.request.tls.prot
 
 /** The handlers for such a request. They note whether its client is hidden (clients.ts). */
 export const UNNAMED: readonly Json[] = [
-  { handler: "vars", containers: signText(CONTAINERS_SIGN), caller: " {http.request.remote.host}" },
+  { handler: "vars", containers: stateText(CONTAINERS_FILE), caller: " {http.request.remote.host}" },
   subroute([
     {
       // nginx before 1.29.7 forwards by HTTP/1.0. Hardly any client still uses that version.

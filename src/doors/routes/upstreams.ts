@@ -1,4 +1,4 @@
-// What a door must know about the members behind its sites, as signs (signs.ts):
+// What a door must know about the members behind its sites, as state files (state-files.ts):
 //
 //   up-DIAL     a member answers at this VIP and port, or sleeps
 //   held-DIAL   one did until a moment ago, so it is probably being replaced, and requests wait for the next
@@ -7,7 +7,7 @@
 //   HASH-N      where the requests in a service's bucket N go
 //
 // A door dials the VIP, and the engine chooses the member. But the engine only sees the door's address, so it can't keep a visitor with one
-// member. With affinity, Caddy hashes the visitor's address to a bucket, and dials the address in that bucket's sign. The buckets are
+// member. With affinity, Caddy hashes the visitor's address to a bucket, and dials the address in that bucket's state file. The buckets are
 // shared out by rendezvous hashing, so all doors agree, and a member that comes or goes moves only its own share. Unless several members
 // answer, all buckets have the VIP, where the engine wakes a service that sleeps.
 //
@@ -20,9 +20,9 @@ import { bracketed } from "../../net/text.ts";
 import { domainPorts } from "../../records/domains.ts";
 import type { ServiceRecord } from "../../records/records.ts";
 import { isAtLeast } from "../process/caddy.ts";
-import { type Backend, keptSign, keptTarget } from "./kept.ts";
+import { type Backend, keptFile, keptTarget } from "./kept.ts";
 import type { Site } from "./sites.ts";
-import type { Signs } from "./state-files.ts";
+import type { StateFiles } from "./state-files.ts";
 
 /** How long a request waits for a member, and for how long after the last answer new requests do. */
 export const HOLD_MS = 30_000;
@@ -34,14 +34,14 @@ const AGAIN_MS_MIN = 250;
 /** Reports whether this version of Caddy may ignore `keep_alive` for h2c, and close a request's body after a failed dial. */
 const isOld = (version: string): boolean => !isAtLeast(version, "2.11.4");
 
-export const OLD_CADDY_SIGN = "old-caddy";
-export const upSign = (dial: string): string => `up-${dial}`;
-export const heldSign = (dial: string): string => `held-${dial}`;
+export const OLD_CADDY_FILE = "old-caddy";
+export const upFile = (dial: string): string => `up-${dial}`;
+export const heldFile = (dial: string): string => `held-${dial}`;
 
 const digest = (text: string): Buffer => createHash("sha256").update(text).digest();
 
 /** A service's name may be too long for a file. */
-export function bucketSigns(service: string): string[] {
+export function bucketFiles(service: string): string[] {
   const hash = digest(service).toString("hex", 0, 8);
   return Array.from({ length: BUCKETS }, (_, bucket) => `${hash}-${bucket}`);
 }
@@ -71,7 +71,7 @@ export interface UpstreamSource {
 }
 
 export interface UpstreamState {
-  readonly signs: Signs;
+  readonly files: StateFiles;
   /** By dial: the members that the door dials itself, or may still be connected to, in the words of `--egress`. */
   readonly direct: ReadonlyMap<string, readonly string[]>;
   /** When to look again. */
@@ -85,7 +85,7 @@ export class Upstreams {
   #silentSinceMs = new Map<string, number | null>();
   /** Since when sites and members haven't answered, by dial or address. */
   #awaitedSinceMs = new Map<string, number>();
-  /** The addresses of members that the signs may name. */
+  /** The addresses of members that the state files may name. */
   #chosen = new Set<string>();
   /** Those to which the door may have connections. Null: this daemon hasn't looked yet, so it may have some to any. */
   #dialled: Set<string> | null = null;
@@ -103,10 +103,10 @@ export class Upstreams {
     const { doors, services } = this.#source;
     const needsBuckets = ({ hasAffinity, protocol }: Site): boolean => hasAffinity || (protocol === "h2c" && isOld(caddyVersion));
     const withBuckets = new Set(sites.filter(needsBuckets).map(({ dial }) => dial));
-    const [signs, direct] = [new Map<string, string>(), new Map<string, string[]>()];
+    const [files, direct] = [new Map<string, string>(), new Map<string, string[]>()];
     const [silentSinceMs, awaited] = [new Map<string, number | null>(), new Set<string>()];
     const endsMs: number[] = [];
-    if (isOld(caddyVersion)) signs.set(OLD_CADDY_SIGN, "");
+    if (isOld(caddyVersion)) files.set(OLD_CADDY_FILE, "");
     const dialledBefore = this.#dialled;
     [this.#chosen, this.#dialled] = [new Set(), new Set()];
     for (const [dial, site] of new Map(
@@ -118,10 +118,10 @@ export class Upstreams {
       const isUp = doors.whyUnanswered(service, port) === null;
       if (isUp || this.#silentSinceMs.has(dial)) silentSinceMs.set(dial, isUp ? null : (this.#silentSinceMs.get(dial) ?? nowMs));
       const leftMs = isUp ? Number.POSITIVE_INFINITY : (silentSinceMs.get(dial) ?? -HOLD_MS) + HOLD_MS - nowMs;
-      if (isUp) signs.set(upSign(dial), "");
+      if (isUp) files.set(upFile(dial), "");
       else awaited.add(dial);
       if (silentSinceMs.has(dial) && leftMs > 0) {
-        signs.set(heldSign(dial), "");
+        files.set(heldFile(dial), "");
         endsMs.push(leftMs);
       }
       // Affinity needs the same members on all hosts.
@@ -132,13 +132,13 @@ export class Upstreams {
       // `weft forward --serve` only takes new connections. Its laptop is a member, unless the service publishes UDP.
       const mayBeServed = members.some(({ laptop }) => laptop !== undefined) || service.ports.some(({ protocol }) => protocol !== "tcp");
       const isKept = isUp && !mayBeServed;
-      signs.set(
-        keptSign(dial),
+      files.set(
+        keptFile(dial),
         isKept ? keptTarget({ dial, port, ready, isAlone: backends.length === 1, byClient: service.affinity }) : "",
       );
       if (withBuckets.has(dial)) {
         const buckets = ready.length > 1 ? shareBuckets(ready) : [];
-        for (const [at, name] of bucketSigns(service.name).entries()) signs.set(name, bracketed(buckets[at] ?? vip));
+        for (const [at, name] of bucketFiles(service.name).entries()) files.set(name, bracketed(buckets[at] ?? vip));
       }
       // The VIP leads to an only member. The door may still have connections to it from the time when there were others.
       const dialled = backends.filter(({ address }) => backends.length > 1 || (dialledBefore?.has(address) ?? true));
@@ -153,7 +153,7 @@ export class Upstreams {
     this.#silentSinceMs = silentSinceMs;
     this.#awaitedSinceMs = new Map(Array.from(awaited, (key) => [key, this.#awaitedSinceMs.get(key) ?? nowMs]));
     const pausesMs = Array.from(this.#awaitedSinceMs.values(), (sinceMs) => Math.max(AGAIN_MS_MIN, (nowMs - sinceMs) / 4));
-    return { signs, direct, againMs: Math.min(...endsMs, ...pausesMs) };
+    return { files, direct, againMs: Math.min(...endsMs, ...pausesMs) };
   }
 
   /** The addresses of members that serve, but answer at none of the domains' ports. The engine would pass them over. */

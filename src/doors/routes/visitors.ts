@@ -7,7 +7,7 @@ import type { Json } from "../../store/store.ts";
 import { hiddenRefusal, isHidden } from "./hidden-clients.ts";
 import { answer, type Route, subroute } from "./pieces.ts";
 import { FROM_STAND_IN } from "./stand-ins.ts";
-import { hasSign, signText } from "./state-files.ts";
+import { hasStateFile, stateText } from "./state-files.ts";
 
 /** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
 const PRIVATE = [
@@ -17,7 +17,7 @@ const PRIVATE = [
 /** No LAN is larger, whatever a host reports. */
 const LAN_LENGTH_MIN = { 4: 8, 6: 48 };
 
-export interface Surroundings {
+export interface LocalSubnets {
   /** The subnets that the hosts are attached to. */
   readonly attached: readonly string[];
   /** Addresses and subnets that count in any case: those of the hosts, and of the door's networks. */
@@ -41,7 +41,7 @@ const isLan = (subnet: Prefix): boolean =>
  * The subnets that may visit private names. `words`: the setting `door.private`. Subnets within others are left out, so that a new
  * temporary address or another engine's bridge doesn't reload the door.
  */
-export function privateVisitors(words: readonly string[], { attached, own }: Surroundings): string[] {
+export function privateVisitors(words: readonly string[], { attached, own }: LocalSubnets): string[] {
   const local = words.includes(LOCAL_VISITORS) ? [...PRIVATE, ...attached.flatMap(read).filter(isLan), ...own.flatMap(read)] : [];
   const kept: Prefix[] = [];
   for (const one of [...local, ...words.flatMap(read)].sort((a, b) => a.length - b.length))
@@ -105,7 +105,7 @@ export function privateRoutes(ranges: readonly string[], services?: readonly str
 }
 
 /** A network that a door is on to reach services. Even a sandbox that may only reach this network can call the door. */
-export interface Enclosure {
+export interface ServiceNetwork {
   readonly subnets: readonly string[];
   /** Addresses in them that may visit all private names: the host's, and those that the setting `door.private` lists. */
   readonly exempt: readonly string[];
@@ -115,7 +115,7 @@ export interface Enclosure {
   readonly services: readonly string[];
 }
 
-const ENCLOSED = "Your network is internal, so it only reaches the domains of its own services.";
+const OF_INTERNAL_NETWORK = "Your network is internal, so it only reaches the domains of its own services.";
 
 const OF_OTHER_NETWORK =
   "This private name belongs to a service on another network, and your address {http.request.remote.host} isn't allowed to access it. " +
@@ -128,32 +128,32 @@ export const listedWithin = (subnets: readonly string[], words: readonly string[
     .filter((one) => subnets.some((subnet) => containsPrefix(parsePrefix(subnet), one)))
     .map(formatPrefix);
 
-/** The sign for an address that the door has on its own network, to which the hosts' ports lead. */
-export const entranceSign = (address: string): string => `entrance-${address}`;
+/** The state file for an address that the door has on its own network, to which the hosts' ports lead. */
+export const entranceFile = (address: string): string => `entrance-${address}`;
 
 /**
  * A door is on the networks of all services with domains, but mustn't be a way out of an internal one, nor a neighbour's way to another
  * network's private names. A request through the host's ports is that of any other container.
  */
-function enclosureRoute({ subnets, exempt, isInternal, services }: Enclosure): Route {
+function serviceNetworkRoute({ subnets, exempt, isInternal, services }: ServiceNetwork): Route {
   const [from, own] = [{ remote_ip: { ranges: subnets } }, { vars: { service: services } }];
-  if (isInternal) return { match: [{ ...from, not: [own] }], handle: [answer(403, ENCLOSED)] };
+  if (isInternal) return { match: [{ ...from, not: [own] }], handle: [answer(403, OF_INTERNAL_NETWORK)] };
   const not = [
     own,
     ...(exempt.length === 0 ? [] : [{ remote_ip: { ranges: exempt } }]),
-    hasSign(entranceSign("{http.request.local.host}")),
+    hasStateFile(entranceFile("{http.request.local.host}")),
   ];
   return { match: [{ ...from, vars: { private: ["true"] }, not }], handle: [UNLESS_OF_CONTAINER, refusal(OF_OTHER_NETWORK)] };
 }
 
 /** Nested, so that other visitors pay for one comparison. */
-export const enclosureRoutes = (all: readonly Enclosure[]): Route[] =>
+export const serviceNetworkRoutes = (all: readonly ServiceNetwork[]): Route[] =>
   all.length === 0
     ? []
-    : [{ match: [{ remote_ip: { ranges: all.flatMap(({ subnets }) => subnets) } }], handle: [subroute(all.map(enclosureRoute))] }];
+    : [{ match: [{ remote_ip: { ranges: all.flatMap(({ subnets }) => subnets) } }], handle: [subroute(all.map(serviceNetworkRoute))] }];
 
 /** Lists the addresses of containers with an allowlist, and as ADDRESS=NAME the private sites that each may visit. */
-export const LIMITED_SIGN = "limited";
+export const LIMITED_FILE = "limited";
 
 export const limitedText = (callers: readonly LimitedCaller[]): string =>
   ` ${callers.flatMap(({ address, names }) => [address, ...names.map((name) => `${address}=${name}`)]).join(" ")} `;
@@ -169,7 +169,7 @@ const LACKS_NAME = '!{http.vars.limited}.contains({http.vars.caller} + "=" + {ht
 export const LIMITED_ROUTE: Route = {
   match: [{ vars: { private: ["true"] } }],
   handle: [
-    { handler: "vars", limited: signText(LIMITED_SIGN), caller: " {http.request.remote.host}" },
+    { handler: "vars", limited: stateText(LIMITED_FILE), caller: " {http.request.remote.host}" },
     subroute([
       {
         match: [

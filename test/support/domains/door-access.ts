@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { GUESSES_MAX } from "../../../src/doors/routes/guesses.ts";
-import { heldSign } from "../../../src/doors/routes/upstreams.ts";
+import { heldFile } from "../../../src/doors/routes/upstreams.ts";
 import { isIpv6 } from "../../../src/net/text.ts";
 import { Daemon, eventually } from "../daemon.ts";
 import { type Host, Lab, must } from "../hosts.ts";
@@ -248,7 +248,7 @@ export function testAccess(caddy: () => Promise<string>): void {
     await expect.poll(() => status(FROM.stranger, "next/"), { timeout: 20_000 }).toBe(200);
     // The door only holds requests for a member that the daemon has seen listening, which can be a moment after its first answer.
     const vip = (await daemon.json("service", "inspect", "next"))[0].Endpoint.VirtualIPs[0].Addr.split("/")[0];
-    await expect.poll(() => readdirSync(join(doorFolder(), "signs")), { timeout: 20_000 }).toContain(heldSign(`${vip}:5000`));
+    await expect.poll(() => readdirSync(join(doorFolder(), "signs")), { timeout: 20_000 }).toContain(heldFile(`${vip}:5000`));
     await daemon.must("sandbox", "rm", "-f", "next-1");
     const held = status(FROM.stranger, "next/");
     // A later request that gives up shows that the door holds them.

@@ -70,9 +70,9 @@ export function testProxies(caddy: () => Promise<string>): void {
       daemon.cli(["sandbox", "exec", name, "--", ...CURL, ...more, ...to(target), ...flags]);
   const warnings = async (): Promise<Shown[]> => fromStatus(await daemon.must("status", "--format", "json"));
 
-  async function restart(trust: readonly string[], insiders: readonly string[] = ["local"], httpsPort = 443): Promise<void> {
+  async function restart(trust: readonly string[], privateClients: readonly string[] = ["local"], httpsPort = 443): Promise<void> {
     await daemon.sigterm();
-    const [proxies, visitors] = [trust, insiders].map((words) => JSON.stringify(words));
+    const [proxies, visitors] = [trust, privateClients].map((words) => JSON.stringify(words));
     await daemon.start(["--set", `door.trust=${proxies}`, "--set", `door.private=${visitors}`, "--set", `door.httpsPort=${httpsPort}`]);
     // A change of a domain returns when the door has the whole configuration.
     await daemon.must("service", "update", "--domain-add", "open.example.org,port=5000", "shop");

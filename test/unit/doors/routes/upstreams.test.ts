@@ -4,10 +4,10 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { Backend } from "../../../../src/doors/routes/kept.ts";
-import { keptSign, keptTarget } from "../../../../src/doors/routes/kept.ts";
+import { keptFile, keptTarget } from "../../../../src/doors/routes/kept.ts";
 import type { Site } from "../../../../src/doors/routes/sites.ts";
-import { writeSigns } from "../../../../src/doors/routes/state-files.ts";
-import { bucketSigns, HOLD_MS, shareBuckets, type UpstreamSource, Upstreams } from "../../../../src/doors/routes/upstreams.ts";
+import { writeStateFiles } from "../../../../src/doors/routes/state-files.ts";
+import { bucketFiles, HOLD_MS, shareBuckets, type UpstreamSource, Upstreams } from "../../../../src/doors/routes/upstreams.ts";
 
 const DIAL = "10.0.0.9:80";
 const SITE = { name: "shop.internal", path: "", protocol: "http", redirect: null, service: "web", dial: DIAL } as Site;
@@ -44,27 +44,27 @@ describe("holding", () => {
   it("begins with the first answer, and ends a fixed time after the last", () => {
     const world: World = { failure: "no members", backends: [], mute: [] };
     const upstreams = upstreamsOf(world);
-    const signsAt = (nowMs: number, failure: string | null): string[] => {
+    const filesAt = (nowMs: number, failure: string | null): string[] => {
       world.failure = failure;
-      return [...upstreams.look([SITE], "2.11.4", nowMs).signs.keys()].filter((name) => name !== keptSign(DIAL));
+      return [...upstreams.look([SITE], "2.11.4", nowMs).files.keys()].filter((name) => name !== keptFile(DIAL));
     };
     const [up, held] = [`up-${DIAL}`, `held-${DIAL}`];
-    expect(signsAt(0, "no members")).toEqual([]);
-    expect(signsAt(1000, null)).toEqual([up, held]);
-    expect(signsAt(100_000, "no members")).toEqual([held]);
-    expect(signsAt(100_000 + HOLD_MS - 1, "it is starting")).toEqual([held]);
+    expect(filesAt(0, "no members")).toEqual([]);
+    expect(filesAt(1000, null)).toEqual([up, held]);
+    expect(filesAt(100_000, "no members")).toEqual([held]);
+    expect(filesAt(100_000 + HOLD_MS - 1, "it is starting")).toEqual([held]);
     expect(upstreams.look([SITE], "2.11.4", 100_000 + HOLD_MS - 1).againMs).toBe(1);
-    expect(signsAt(100_000 + HOLD_MS, "it is starting")).toEqual([]);
-    expect(signsAt(200_000, "no members")).toEqual([]);
-    expect(signsAt(201_000, null)).toEqual([up, held]);
+    expect(filesAt(100_000 + HOLD_MS, "it is starting")).toEqual([]);
+    expect(filesAt(200_000, "no members")).toEqual([]);
+    expect(filesAt(201_000, null)).toEqual([up, held]);
   });
 });
 
 describe("kept connections", () => {
-  const signOf = (world: Partial<World>): string | undefined =>
+  const keptTextOf = (world: Partial<World>): string | undefined =>
     upstreamsOf({ failure: null, backends: [A], mute: [], ...world })
       .look([SITE], "2.11.4", 0)
-      .signs.get(keptSign(DIAL));
+      .files.get(keptFile(DIAL));
 
   it.each<[string, Partial<World>, string]>([
     ["to the VIP of an only member", {}, DIAL],
@@ -75,7 +75,7 @@ describe("kept connections", () => {
     ["nowhere while no member answers", { failure: "it is starting" }, ""],
     ["nowhere if a laptop may serve unseen", { ports: [{ protocol: "udp" }] }, ""],
   ])("go %s", (_, world, expected) => {
-    expect(signOf(world)).toBe(expected);
+    expect(keptTextOf(world)).toBe(expected);
   });
 
   it("give each member exactly its share of the slots, or leave the choice to the engine", () => {
@@ -116,8 +116,8 @@ describe("buckets", () => {
     ["the VIP if one is left", [A, B], [A.address], ["10.0.0.9"]],
     ["the VIP without members", [], [], ["10.0.0.9"]],
   ])("have %s", (_, backends, mute, expected) => {
-    const { signs, direct } = upstreamsOf({ failure: null, backends, mute }).look([{ ...SITE, hasAffinity: true }], "2.11.4", 0);
-    expect([...new Set(bucketSigns("web").map((name) => signs.get(name)))].sort()).toEqual(expected);
+    const { files, direct } = upstreamsOf({ failure: null, backends, mute }).look([{ ...SITE, hasAffinity: true }], "2.11.4", 0);
+    expect([...new Set(bucketFiles("web").map((name) => files.get(name)))].sort()).toEqual(expected);
     // The connections of a member that drains mustn't be cut.
     expect(direct.get(DIAL)).toEqual(backends.map(({ address }) => `${address}:80/tcp`));
   });
@@ -128,12 +128,12 @@ describe("buckets", () => {
     ["h2c", "2.12.0", false],
     ["http", "2.8.0", false],
   ] as const)("exist without affinity for %s with Caddy %s: %s", (protocol, version, exist) => {
-    const { signs } = upstreamsOf({ failure: null, backends: [A, B], mute: [] }).look([{ ...SITE, protocol }], version, 0);
-    expect(signs.has(bucketSigns("web")[0]!)).toBe(exist);
+    const { files } = upstreamsOf({ failure: null, backends: [A, B], mute: [] }).look([{ ...SITE, protocol }], version, 0);
+    expect(files.has(bucketFiles("web")[0]!)).toBe(exist);
   });
 });
 
-describe("signs", () => {
+describe("state files", () => {
   function newFolder(): string {
     const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-signs-`));
     onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -145,11 +145,11 @@ describe("signs", () => {
     const path = join(folder, "signs");
     const found = (): string[] => readdirSync(path).map((name) => `${name}=${readFileSync(join(path, name), "utf8")}`);
     const [first, second] = [new Map(Object.entries({ a: "1", b: "2" })), new Map(Object.entries({ a: "3", c: "" }))];
-    writeSigns(folder, first);
-    writeSigns(folder, second, first);
+    writeStateFiles(folder, first);
+    writeStateFiles(folder, second, first);
     expect(found()).toEqual(["a=3", "c="]);
     rmSync(path, { recursive: true });
-    writeSigns(folder, second, second);
+    writeStateFiles(folder, second, second);
     expect([found(), statSync(path).mode & 0o777, statSync(join(path, "a")).mode & 0o777]).toEqual([["a=3", "c="], 0o755, 0o644]);
   });
 
@@ -158,7 +158,7 @@ describe("signs", () => {
     mkdirSync(join(folder, "other"));
     writeFileSync(join(folder, "other/kept"), "");
     symlinkSync("other", join(folder, "signs"));
-    expect(() => writeSigns(folder, new Map())).toThrow(/ELOOP|ENOTDIR/);
+    expect(() => writeStateFiles(folder, new Map())).toThrow(/ELOOP|ENOTDIR/);
     expect(existsSync(join(folder, "other/kept"))).toBe(true);
   });
 });

@@ -13,8 +13,8 @@ it.each([
   ["a hoster's subnet only with the host's address", { attached: ["64.227.0.0/20"], own: ["64.227.0.9"] }, ["64.227.0.9/32"]],
   ["nothing for another engine's bridge", { attached: ["172.17.0.0/16", "fd00:1::/64"], own: ["172.17.0.1"] }, []],
   ["nothing for a host that claims the internet", { attached: ["0.0.0.0/0", "2000::/3", "nonsense"], own: [] }, []],
-])("counts as local %s", (_, surroundings, more) => {
-  expect(privateVisitors(["local"], surroundings).filter((one) => !PRIVATE.includes(one))).toEqual(more);
+])("counts as local %s", (_, localSubnets, more) => {
+  expect(privateVisitors(["local"], localSubnets).filter((one) => !PRIVATE.includes(one))).toEqual(more);
 });
 
 it.each([
@@ -46,8 +46,8 @@ it.each([
   ["2.8.0", undefined],
   ["2.11.9-weft", "1h"],
 ])("sets the limits that Caddy %s has", (version, pause) => {
-  const empty = { sites: [], guards: [], enclosures: [], certificates: [], trust: [], insiders: [], near: [], challenges: [] };
-  const proxies = { enclosures: [], local: [], balancers: [], cdns: [], dedicated: [], server: [] };
+  const empty = { sites: [], guards: [], serviceNetworks: [], certificates: [], trust: [], privateClients: [], near: [], challenges: [] };
+  const proxies = { serviceNetworks: [], local: [], balancers: [], cdns: [], dedicated: [], server: [] };
   const options = { hasHttp3: false, keepsConnections: true, compresses: false, accessLogPath: null };
   const config = doorConfig({ ...empty, ...options, proxies, ready: new Set() }, version);
   const { door } = (config as { apps: { http: { servers: { door: Record<string, unknown> } } } }).apps.http.servers;
