@@ -3,33 +3,40 @@ import type { Domain } from "../net/domain.ts";
 import type { Domain__Output } from "./generated/weft/v1/Domain.ts";
 
 /** The controller checks it. */
-export const domainOf = ({
-  name,
-  path,
-  port,
-  protocol,
-  redirect,
-  strip,
-  to,
-  from,
-  passwords,
-  auth,
-  public: isPublic,
-}: Domain__Output): Domain => ({
-  ...{ name, path, port: port || null, redirect: redirect || null },
-  protocol: (protocol || "http") as Domain["protocol"],
-  ...{ ...(strip && { strip }), ...(to && { to }), ...(auth && { auth }), ...(isPublic && { isPublic }) },
-  ...{ ...(from.length > 0 && { from }), ...(Object.keys(passwords).length > 0 && { passwords }) },
+export const domainOf = (message: Domain__Output): Domain => ({
+  name: message.name,
+  path: message.path,
+  port: message.port || null,
+  protocol: (message.protocol || "http") as Domain["protocol"],
+  redirect: message.redirect || null,
+  ...(message.strip && { strip: message.strip }),
+  ...(message.to && { to: message.to }),
+  ...(message.plain && { isPlain: true }),
+  ...(message.from.length > 0 && { from: message.from }),
+  ...(Object.keys(message.passwords).length > 0 && { passwords: message.passwords }),
+  ...(message.auth && { auth: message.auth }),
+  ...(message.public && { isPublic: true }),
+  ...(message.token && { passesToken: true }),
+  ...(message.preflight && { passesPreflights: true }),
 });
 
 /** For a request. */
-export function domainRequest(domain: Domain): Domain__Output {
-  const { name, path, port, protocol, redirect, strip = "", to = "", from = [], passwords, auth = "", isPublic = false } = domain;
-  return {
-    ...{ name, path, protocol, port: port ?? 0, redirect: redirect ?? "" },
-    ...{ strip, to, from: [...from], passwords: { ...passwords }, auth, public: isPublic },
-  };
-}
+export const domainRequest = (domain: Domain): Domain__Output => ({
+  name: domain.name,
+  path: domain.path,
+  port: domain.port ?? 0,
+  protocol: domain.protocol,
+  redirect: domain.redirect ?? "",
+  strip: domain.strip ?? "",
+  to: domain.to ?? "",
+  plain: domain.isPlain ?? false,
+  from: [...(domain.from ?? [])],
+  passwords: { ...domain.passwords },
+  auth: domain.auth ?? "",
+  public: domain.isPublic ?? false,
+  token: domain.passesToken ?? false,
+  preflight: domain.passesPreflights ?? false,
+});
 
 /** For an answer, without the hashes of passwords. */
 export const domainMessage = (domain: Domain): Domain__Output => ({

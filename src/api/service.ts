@@ -207,8 +207,9 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
       return { service: withIdleLabels(await changed(await controller.services.create(wanted), request.domains.length > 0), labels) };
     },
     async List({ filters, brief }) {
-      if (brief) return { services: selected(controller.services.summarize(), filters).map(briefMessage), knowsDomainOptions: true };
-      return { services: selected(await controller.services.list(), filters).map(message), knowsDomainOptions: true };
+      const known = { knowsDomainOptions: true, knowsRequestOptions: true };
+      if (brief) return { services: selected(controller.services.summarize(), filters).map(briefMessage), ...known };
+      return { services: selected(await controller.services.list(), filters).map(message), ...known };
     },
     async Inspect({ service, memberFilters }) {
       const view = await controller.services.inspect(service);

@@ -11,16 +11,18 @@ import {
   FIRST_PRIVATE_ENDINGS,
   hasEnding,
   hasLaterOptions,
+  hasRequestOptions,
   isPrivateName,
   parseDomains,
   parseStoredDomains,
+  upgradedPlaces,
 } from "../net/domain.ts";
 import { UsageError } from "./errors.ts";
 import { readSecretFile } from "./secret-file.ts";
 import type { CliSession } from "./session.ts";
 
 export const DOMAIN_FORM =
-  "NAME[/PATH][,OPTION...], with port=PORT, h2c, https, redirect=NAME, strip, to=ADDRESS:PORT, from=CLIENTS, password=USER:HASH, auth=URL or public";
+  "NAME[/PATH][,OPTION...], with port=PORT, h2c, https, redirect=NAME, strip, to=ADDRESS:PORT, from=CLIENTS, password=USER:HASH, auth=URL, public, token, preflight or plain";
 
 /** A door checks each password once, which takes it a twentieth of a second. */
 const BCRYPT_COST = 10;
@@ -40,8 +42,14 @@ function domains(texts: readonly string[], parse: typeof parseDomains): Domain[]
 /** Throws if the daemon would ignore an option. */
 export async function addedDomains(session: CliSession, texts: readonly string[] = []): Promise<Domain[]> {
   const added = domains(texts, parseDomains);
-  const later = texts.flatMap(parseDomains).find(hasLaterOptions);
-  if (later !== undefined && !(await session.client.call("service", "List", { brief: true })).knowsDomainOptions)
+  const parsed = texts.flatMap(parseDomains);
+  const upgraded = upgradedPlaces(texts.join(" "), parsed);
+  if (upgraded.length > 0 && !session.quiet)
+    session.report(`http:// has no effect, so ${someOf(upgraded)} will redirect to HTTPS: to serve plain HTTP, add the option plain`);
+  if (!parsed.some((domain) => hasLaterOptions(domain) || hasRequestOptions(domain))) return added;
+  const { knowsDomainOptions, knowsRequestOptions } = await session.client.call("service", "List", { brief: true });
+  const later = parsed.find((one) => (hasLaterOptions(one) && !knowsDomainOptions) || (hasRequestOptions(one) && !knowsRequestOptions));
+  if (later !== undefined)
     throw forbidden(`the daemon's version of Weft would ignore the options of ${domainText(later)}: upgrade and restart the daemon`);
   return added;
 }
@@ -88,6 +96,8 @@ export const lostRestrictions = (before: Service__Output["domains"], after: Serv
 
 export function announceDomains(session: CliSession, added: readonly Domain[]): void {
   if (added.length === 0 || session.quiet) return;
+  const plain = added.flatMap(({ name = "", path = "", plain }) => (plain ? `http://${domainText({ name, path })}` : []));
+  if (plain.length > 0) session.report(`${someOf(plain)} will be available without encryption`);
   const places = added.map(({ name = "", path = "" }) => `https://${domainText({ name, path })}`);
   const certificates = places.length === 1 ? "its certificate is" : "their certificates are";
   session.report(`${someOf(places)} will be available once ${certificates} issued: see \`weft domain ls\``);
@@ -104,13 +114,21 @@ export function announceDomains(session: CliSession, added: readonly Domain[]): 
 
 /** For `service inspect`. */
 export const domainFields = ({ domains: all, passwordUsers, auth }: Service__Output) => ({
-  Domains: all.map(({ name, path, port, protocol, redirect, strip, to, from, passwords, auth, public: isPublic }) => ({
-    Name: name,
-    Path: path,
-    Port: port,
-    Protocol: protocol,
-    Redirect: redirect,
-    ...{ Strip: strip, To: to, From: from, PasswordUsers: Object.keys(passwords).sort(), Auth: auth, Public: isPublic },
+  Domains: all.map((domain) => ({
+    Name: domain.name,
+    Path: domain.path,
+    Port: domain.port,
+    Protocol: domain.protocol,
+    Redirect: domain.redirect,
+    Strip: domain.strip,
+    To: domain.to,
+    From: domain.from,
+    PasswordUsers: Object.keys(domain.passwords).sort(),
+    Auth: domain.auth,
+    Public: domain.public,
+    Token: domain.token,
+    Preflight: domain.preflight,
+    Plain: domain.plain,
   })),
   PasswordUsers: passwordUsers,
   Auth: auth,

@@ -8,7 +8,7 @@
 // a host lacks the feature (manager/needs.ts).
 import { forbidden, type WeftError } from "../base/errors.ts";
 import { listWords } from "../base/text.ts";
-import { type Domain, hasLaterOptions } from "../net/domain.ts";
+import { type Domain, hasLaterOptions, hasRequestOptions } from "../net/domain.ts";
 import { parseComposeReference } from "../records/compose-references.ts";
 import type { NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
@@ -54,6 +54,8 @@ export const DEPLOY = "deploy";
 export const KEPT_ADDRESSES = "kept-addresses";
 /** Domains have restrictions or `strip`, which earlier versions ignore. All hosts need this, because any may become a door or a manager. */
 export const DOMAIN_OPTIONS = "domain-options";
+/** Domains have `token`, `preflight` or `plain`. All hosts need this, for the same reason. */
+export const REQUEST_OPTIONS = "request-options";
 /** A front door never takes the visitors of an unknown proxy for local (src/doors/routes/clients.ts). Without it, `weft status` warns. */
 export const KNOWN_CLIENTS = "known-clients";
 /** Managers remove short-lived hosts that are gone (manager/expiry.ts). Only the managers that serve need this. */
@@ -190,6 +192,11 @@ export const FEATURES: readonly Feature[] = [
       const { service } = ((key.startsWith("service/") && value) || {}) as { readonly service?: { domains?: Domain[]; name?: unknown } };
       return service?.domains?.some(hasLaterOptions) ? `service ${service.name}` : null;
     },
+  },
+  {
+    name: REQUEST_OPTIONS,
+    what: "domains with token, preflight or plain",
+    userIn: serviceIf(({ domains }) => domains?.some(hasRequestOptions)),
   },
   {
     // Earlier versions can't create a network with an option that they don't know.

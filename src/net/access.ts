@@ -17,6 +17,10 @@ export interface Access {
   readonly auth?: string;
   /** Set if it doesn't inherit the restrictions of the path above it. */
   readonly isPublic?: true;
+  /** The option `token`: members get the token with which the login service answers. */
+  readonly passesToken?: true;
+  /** The option `preflight`: CORS preflights need no password or login. */
+  readonly passesPreflights?: true;
 }
 
 export const RESTRICTIONS = ["from", "passwords", "auth"] as const;
@@ -55,17 +59,23 @@ export const isRestricted = (access: Access): boolean => RESTRICTIONS.some((kind
 export const hasAccess = (access: Access): boolean => isRestricted(access) || access.isPublic === true;
 
 /** Only these fields of a domain. */
-export const accessOf = ({ from, passwords, auth, isPublic }: Access): Access => ({
-  ...{ ...(from && { from }), ...(passwords && { passwords }) },
-  ...{ ...(auth !== undefined && { auth }), ...(isPublic && { isPublic }) },
+export const accessOf = ({ from, passwords, auth, isPublic, passesToken, passesPreflights }: Access): Access => ({
+  ...(from && { from }),
+  ...(passwords && { passwords }),
+  ...(auth !== undefined && { auth }),
+  ...(isPublic && { isPublic }),
+  ...(passesToken && { passesToken }),
+  ...(passesPreflights && { passesPreflights }),
 });
 
 /** As options: ["from=lan", "password=anna:$2y$..."] */
-export const accessWords = ({ from = [], passwords = {}, auth, isPublic }: Access): string[] => [
+export const accessWords = ({ from = [], passwords = {}, auth, isPublic, passesToken, passesPreflights }: Access): string[] => [
   ...(isPublic ? ["public"] : []),
   ...from.map((one) => `from=${one}`),
   ...Object.entries(passwords).map(([user, hash]) => `password=${user}:${hash}`),
   ...(auth === undefined ? [] : [`auth=${auth}`]),
+  ...(passesToken ? ["token"] : []),
+  ...(passesPreflights ? ["preflight"] : []),
 ];
 
 type Refuse = (why: string) => never;
@@ -92,13 +102,15 @@ function checkHash(user: string, given: string, refuse: Refuse): string {
 }
 
 /** Returns it as it is stored. */
-export function checkAccess({ from = [], passwords = {}, auth, isPublic }: Access, refuse: Refuse): Access {
+export function checkAccess(access: Access, refuse: Refuse): Access {
+  const { from = [], passwords = {}, auth, ...switches } = access;
   const hashes = Object.entries(passwords).map(([user, hash]) => [user, checkHash(user, hash, refuse)] as const);
   if (auth !== undefined && tryParseAuth(auth) === null)
     refuse(`invalid auth=${withoutSecrets(auth)}: ${AUTH_FORM}. For a password, write password=USER:HASH`);
   return {
     ...(from.length > 0 && { from: [...new Set(from.map((one) => checkClient(one, refuse)))] }),
     ...(hashes.length > 0 && { passwords: Object.fromEntries(hashes) }),
-    ...{ ...(auth !== undefined && { auth }), ...(isPublic && { isPublic }) },
+    ...(auth !== undefined && { auth }),
+    ...accessOf(switches),
   };
 }

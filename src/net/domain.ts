@@ -9,13 +9,16 @@
 //   shop.example.com/dav,redirect=/files/  or to another path, which replaces the domain's
 //   shop.example.com/api,strip             the members get the path without /api
 //   nas.example.com,to=192.168.1.5:5000    to a port of the LAN or of the host, instead of members
+//   tv.home.arpa,plain                     visitors may use plain HTTP too
 //   shop.example.com/admin,from=lan        who may visit: see access.ts
+
 import { domainToASCII, domainToUnicode } from "node:url";
+import { isDeepStrictEqual } from "node:util";
 import { invalidArgument } from "../base/errors.ts";
 import { groupBy } from "../base/group-by.ts";
 import { memo } from "../base/memo.ts";
 import { nearest } from "../base/nearest.ts";
-import { type Access, accessWords, checkAccess, hasAccess, isRestricted, type Restriction } from "./access.ts";
+import { type Access, accessWords, checkAccess, hasAccess, isRestricted, OPTION_OF, RESTRICTIONS, type Restriction } from "./access.ts";
 import { addressRange, formatAddress, tryParseAddress, unmapped } from "./address.ts";
 import { isEncodable } from "./dns-name.ts";
 import { PORT_MAX } from "./port-spec.ts";
@@ -38,6 +41,8 @@ export interface Domain extends Access {
   readonly strip?: string;
   /** The address that gets the requests at `port`, or `HOST`. Absent: the service's members get them. */
   readonly to?: string;
+  /** Set if visitors who come by plain HTTP are served, instead of being redirected to HTTPS. */
+  readonly isPlain?: true;
 }
 
 /** In `to`: the host of the front door. */
@@ -64,6 +69,9 @@ const OPTIONS = [
   "password=USER:HASH",
   "auth=URL",
   "public",
+  "token",
+  "preflight",
+  "plain",
 ];
 const FORM = `write NAME[/PATH][,OPTION...], with the options ${OPTIONS.join(", ")}`;
 
@@ -91,17 +99,19 @@ export const targetText = ({ to, port }: Pick<Domain, "to" | "port">): string =>
 
 /** With its options, as `parseDomains` reads it: "shop.example.com/api,port=8080". It has the hashes of passwords, so don't show it. */
 export function domainSpec(domain: Domain): string {
-  const { path, port, protocol, redirect, strip, to } = domain;
+  const { path, port, protocol, redirect, strip, to, isPlain } = domain;
   const options = [
     to === undefined ? port !== null && `port=${port}` : `to=${targetText(domain)}`,
     ...[protocol !== "http" && protocol, redirect !== null && `redirect=${redirect}`],
     strip !== undefined && (strip === path ? "strip" : `strip=${strip}`),
+    isPlain && "plain",
   ];
   return [domainText(domain), ...options.filter(Boolean), ...accessWords(domain)].join(",");
 }
 
 /** For `--domain-add`, which keeps the restrictions of a domain if it names none. */
-export const routeSpec = ({ from: _, passwords: __, auth: ___, isPublic: ____, ...route }: Domain): string => domainSpec(route);
+export const routeSpec = ({ name, path, port, protocol, redirect, strip, to, isPlain }: Domain): string =>
+  domainSpec({ name, path, port, protocol, redirect, ...(strip && { strip }), ...(to && { to }), ...(isPlain && { isPlain }) });
 
 /** For advice about a label. Whoever pastes it can't lose a password by that. */
 export const shownSpec = (domain: Domain): string => domainSpec(domain).replace(/(,password=[^:]+:)[^,]+/g, "$1HASH");
@@ -116,6 +126,9 @@ export const leadsToMembers = ({ redirect, to }: Pick<Domain, "redirect" | "to">
 
 /** Reports whether it has an option that Weft 0.3.0 would ignore, although it matters. */
 export const hasLaterOptions = (domain: Domain): boolean => isRestricted(domain) || domain.strip !== undefined || domain.to !== undefined;
+
+/** Reports whether it has `token`, `preflight` or `plain`, which Weft 0.5.0 ignores. */
+export const hasRequestOptions = (domain: Domain): boolean => Boolean(domain.passesToken || domain.passesPreflights || domain.isPlain);
 
 /** Hosts with hundreds of domains look each up several times. Lists of domains never change. */
 const byName = memo((domains: readonly Pick<Domain, "name">[]) => groupBy(domains, ({ name }) => name));
@@ -153,11 +166,16 @@ export function restrictedBy<T extends NameAndPath & Access>(
   return found?.[kind] === undefined ? undefined : found;
 }
 
-/** A path that only says who may visit leads where the path above it does. */
+/** Reports whether the place is served by plain HTTP. A path inherits that, unless it has a password or login of its own. */
+export const isPlainAt = (domains: readonly Domain[], place: NameAndPath): boolean =>
+  domainsAround(domains, place).find(({ isPlain, passwords, auth }) => isPlain || passwords || auth)?.isPlain === true;
+
+/** A path that only says who may visit, or how, leads where the path above it does. */
 export function withOuterRoute<T extends Domain>(domain: T, domains: readonly Domain[]): T {
-  const hasRoute = (one: Domain): boolean => routeSpec(one) !== domainText(one);
-  if (!hasAccess(domain) || hasRoute(domain)) return domain;
-  const outer = domainsAround(domains, domain).find((one) => one.path !== domain.path && (hasRoute(one) || !hasAccess(one)));
+  const hasRoute = ({ isPlain: _, ...one }: Domain): boolean => routeSpec(one) !== domainText(one);
+  const inherits = (one: Domain): boolean => (hasAccess(one) || hasRequestOptions(one)) && !hasRoute(one);
+  if (!inherits(domain)) return domain;
+  const outer = domainsAround(domains, domain).find((one) => one.path !== domain.path && !inherits(one));
   if (outer === undefined || outer.redirect !== null) return domain;
   const { port, protocol, strip, to } = outer;
   return { ...domain, port, protocol, ...(strip && { strip }), ...(to && { to }) };
@@ -199,14 +217,15 @@ export function checkDomain(domain: Domain): Domain {
   const redirect = target === null ? null : checkRedirect(target, { name, path }, refuse);
   if (redirect !== null && (port !== null || protocol !== "http"))
     refuse(`a redirect doesn't reach members, so leave out port and ${protocol === "https" ? protocol : "h2c"}`);
-  if (redirect !== null && (hasLaterOptions(domain) || domain.isPublic))
+  if (redirect !== null && (hasLaterOptions(domain) || hasRequestOptions(domain) || domain.isPublic))
     refuse(`a redirect has no other options: give them to ${redirect}`);
   const strip = domain.strip?.replace(/\/$/, "");
   if (strip !== undefined && (strip === "" || !isWithin(path, strip)))
     refuse(`strip removes the domain's path or its start: write ${given}${strip || "/PATH"},strip`);
   const to = domain.to === undefined ? undefined : checkTarget(domain.to, refuse);
   if (to !== undefined && port === null) refuse(`to= needs a port: write to=${bracketed(to)}:PORT`);
-  return { name, path, port, protocol, redirect, ...(strip && { strip }), ...(to && { to }), ...checkAccess(domain, refuse) };
+  const route = { name, path, port, protocol, redirect, ...(strip && { strip }), ...(to && { to }) };
+  return { ...route, ...(domain.isPlain && { isPlain: true }), ...checkAccess(domain, refuse) };
 }
 
 /** "example.com/blog/" is the name example.com with the path /blog/. Without a slash, the path is empty. */
@@ -263,6 +282,10 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
   }
   if (/^\d+$/.test(word)) throw wrong(`${word} isn't an option: write port=${word}`);
   if (word === "public") return { ...last, isPublic: true };
+  if (word === "token") return { ...last, passesToken: true };
+  if (word === "preflight") return { ...last, passesPreflights: true };
+  if (word === "plain") return { ...last, isPlain: true };
+  if (word === "http") throw wrong("http isn't an option: to serve visitors by plain HTTP, write plain. Containers get HTTP by default");
   if (key === "strip") return { ...last, strip: value ?? last.path };
   // Earlier versions read "example.com/" as the name alone.
   if (key === "redirect") return { ...last, redirect: withoutScheme(value ?? "").replace(/^([^/]+)\/$/, "$1") };
@@ -343,7 +366,27 @@ function readDomains(text: string, isStored: boolean): Domain[] {
   }
   if (domains.length === 0) throw wrong(FORM);
   const checked = domains.map(checkDomain);
+  const twice = isStored ? null : whyListedTwice(checked);
+  if (twice !== null) throw wrong(twice);
   return checked.map((domain) => withOuterRoute(domain, checked));
+}
+
+/** Of two entries for one place, only the last counts. That mustn't drop a restriction. Null: it doesn't. */
+function whyListedTwice(domains: readonly Domain[]): string | null {
+  for (const domain of domains) {
+    const last = named(domains, domain.name).findLast((one) => one.path === domain.path)!;
+    const lost = RESTRICTIONS.find((kind) => domain[kind] !== undefined && !isDeepStrictEqual(domain[kind], last[kind]));
+    if (lost !== undefined)
+      return `${domainText(domain)} is listed twice, with different ${OPTION_OF[lost]}: list it once, and visitors have to pass all its options. For two ways in, use two names`;
+  }
+  return null;
+}
+
+/** The places that the text writes with http://, although they aren't served by plain HTTP. `domains`: what the text means. */
+export function upgradedPlaces(text: string, domains: readonly Domain[]): string[] {
+  const places = Array.from(text.matchAll(/(?:^|[\s,]|redirect=)http:\/\/([^\s,]+)/gi), ([, place]) => placesIn(place!)).flat();
+  const isUpgraded = (place: Domain): boolean => domainsAround(domains, place)[0]?.redirect === null && !isPlainAt(domains, place);
+  return [...new Set(places.filter(isUpgraded).map(domainText))];
 }
 
 /** The names and paths in a text that `parseDomains` refuses, as far as they can be read. */

@@ -259,6 +259,9 @@ export const domainFields = {
   ...{ protocol: z.enum(DOMAIN_PROTOCOLS), redirect: z.string().nullable() },
   ...{ strip: z.string().exactOptional(), to: z.string().exactOptional(), isPublic: z.literal(true).exactOptional() },
   ...{ from: z.array(z.string()).readonly().exactOptional(), passwords: texts.exactOptional(), auth: z.string().exactOptional() },
+  passesToken: z.literal(true).exactOptional(),
+  passesPreflights: z.literal(true).exactOptional(),
+  isPlain: z.literal(true).exactOptional(),
 };
 const service = row({
   id,

@@ -1,8 +1,11 @@
 // The door with the oldest Caddy that Weft accepts. Debian doesn't have it, so it is built once, which needs Go.
 // @needs oldest-caddy
+import { describe } from "vitest";
 import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
 import { testGuards } from "../support/domains/door-guards.ts";
+import { testOptions } from "../support/domains/door-options.ts";
 
 const caddy = await oldestCaddy();
 
-testGuards(async () => caddy);
+describe("guards", () => testGuards(async () => caddy));
+describe("options", () => testOptions(async () => caddy));

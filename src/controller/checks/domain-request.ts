@@ -2,12 +2,22 @@
 import { isDeepStrictEqual } from "node:util";
 import { ambiguous, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
-import { DOMAIN_OPTIONS } from "../../cluster/features.ts";
-import { AUTH_FORM, accessOf, BCRYPT, hasAccess, RESTRICTIONS, tryParseAuth, USER } from "../../net/access.ts";
-import { checkDomain, type Domain, domainText, hasLaterOptions, isSamePlace, restrictedBy, withOuterRoute } from "../../net/domain.ts";
-import { DOMAIN_LABEL, labelledDomains } from "../../projects/labels.ts";
+import { DOMAIN_OPTIONS, REQUEST_OPTIONS } from "../../cluster/features.ts";
+import { AUTH_FORM, type AuthUrl, accessOf, BCRYPT, hasAccess, RESTRICTIONS, tryParseAuth, USER } from "../../net/access.ts";
+import {
+  checkDomain,
+  type Domain,
+  domainText,
+  hasLaterOptions,
+  hasRequestOptions,
+  isSamePlace,
+  restrictedBy,
+  withOuterRoute,
+} from "../../net/domain.ts";
+import { DOMAIN_LABEL, labelledDomains, serviceNameOf } from "../../projects/labels.ts";
 import { passwordsOf, storedPasswords } from "../../records/domains.ts";
 import { DOOR } from "../../records/doors.ts";
+import { composeNamesOf } from "../../records/projects.ts";
 import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { DomainChanges } from "../types.ts";
@@ -26,12 +36,21 @@ export function withDomains(context: Records, service: ServiceRecord, changes: D
   if (domains.length === 0 && (Object.keys(changes.passwordAdd ?? {}).length > 0 || changes.auth)) {
     throw invalidArgument(`service ${service.name} has no domain, and --password and --auth only protect domains: add one`);
   }
+  if (auth === undefined) refuseIdleToken(domains, changes);
   return {
     ...rest,
     ...(domains.length > 0 && { domains }),
     ...(Object.keys(passwords).length > 0 && { passwords }),
     ...(auth && { auth }),
   };
+}
+
+function refuseIdleToken(domains: readonly Domain[], { domainAdd = [] }: DomainChanges): void {
+  const idle = domainAdd.map(checkDomain).find((domain) => domain.passesToken && restrictedBy(domains, domain, "auth") === undefined);
+  if (idle !== undefined)
+    throw invalidArgument(
+      `the option token passes on a login's token, but ${domainText(idle)} has no login: add auth=URL, or remove token`,
+    );
 }
 
 function checkForCluster({ cluster }: Records, domains: readonly Domain[], { domainAdd = [] }: DomainChanges): void {
@@ -42,22 +61,32 @@ function checkForCluster({ cluster }: Records, domains: readonly Domain[], { dom
       `${domainText(outward)} has to=, so only this host can serve it, but its service belongs to the cluster: use a bridge network, which a Compose file chooses with \`weft.driver: bridge\` in driver_opts`,
     );
   // A leader of an earlier version doesn't know that this is a feature.
-  const later = domainAdd.find(hasLaterOptions);
-  const lacking = later && cluster?.otherNodes().filter(({ features }) => !features?.includes(DOMAIN_OPTIONS));
-  if (later !== undefined && lacking?.length)
-    throw forbidden(
-      `the version of Weft on ${someOf(lacking.map(({ id }) => cluster!.node(id)?.name ?? id))} would ignore the options of ${domainText(later)}: upgrade Weft there, or use a bridge network`,
-    );
+  const ignored = whyIgnored({ cluster }, domainAdd);
+  if (ignored !== null) throw forbidden(`${ignored}: upgrade Weft there, or use a bridge network`);
+}
+
+const NEEDED_FEATURES = { [DOMAIN_OPTIONS]: hasLaterOptions, [REQUEST_OPTIONS]: hasRequestOptions };
+
+/** Says which hosts of the cluster don't know an option of these domains. Null: all do. */
+export function whyIgnored({ cluster }: Pick<Records, "cluster">, domains: readonly Domain[]): string | null {
+  for (const [feature, needs] of Object.entries(NEEDED_FEATURES)) {
+    const domain = domains.find(needs);
+    if (domain === undefined) continue;
+    const lacking = cluster?.otherNodes().filter(({ features }) => !features?.includes(feature)) ?? [];
+    const names = lacking.map(({ id }) => cluster!.node(id)?.name ?? id);
+    if (names.length > 0) return `the version of Weft on ${someOf(names)} would ignore the options of ${domainText(domain)}`;
+  }
+  return null;
 }
 
 /** A command that doesn't say who may visit leaves that as it is. It can't overrule a label, which returns with the next `up`. */
 function withKeptAccess(service: ServiceRecord, domain: Domain): Domain {
   const before = service.domains?.find((one) => isSamePlace(one, domain));
   if (before === undefined) return domain;
-  if (!hasAccess(domain)) return checkDomain({ ...domain, ...accessOf(before) });
-  if (labelledDomains(service).includes(before) && !isDeepStrictEqual(accessOf(domain), accessOf(before)))
+  const after = hasAccess(domain) ? domain : checkDomain({ ...accessOf(before), ...domain });
+  if (labelledDomains(service).includes(before) && !isDeepStrictEqual(accessOf(after), accessOf(before)))
     throw forbidden(`${domainText(domain)} comes from the label ${DOMAIN_LABEL}: write who may visit it there`);
-  return domain;
+  return after;
 }
 
 /** A domain that the service already has gets the new options. */
@@ -160,10 +189,23 @@ function loginAt(
   if (judge === undefined) {
     const others = composeServices({ state }, name).map((one) => one.name);
     const byLabel = service.project === undefined ? AUTH_FORM : `start its container, with a label such as weft.health=tcp:${port ?? 80}`;
-    const remedy = others.length > 0 ? `for another project's, write ${others.join(" or ")}` : byLabel;
+    const remedy = others.length > 0 ? `for another project's, write ${others.join(" or ")}` : (ofContainer(state, url) ?? byLabel);
     throw wrong(`there is no service ${name}${network === undefined ? "" : ` on network ${network}`}: ${remedy}`);
   }
   if (judge.mode === "dnsrr") throw wrong(`service ${name} has no address in endpoint mode dnsrr: use one in mode vip`);
   if (service.cluster && !judge.cluster) throw wrong(`service ${name} exists only on this host: use a service of the cluster`);
   return { service: judge.name, port, path };
+}
+
+/** The remedy for a URL that names a container, as Traefik's may. Null: it names none. */
+function ofContainer(state: Records["state"], { name, port, path }: AuthUrl): string | null {
+  const container = [...state.sandboxes.values()].find((one) => one.name === name && one.engine !== undefined);
+  if (container === undefined) return null;
+  const service = state.services.get(container.service?.id ?? "");
+  const compose = composeNamesOf(container);
+  const host = compose === null ? (service?.name ?? serviceNameOf(container)) : `${compose.composeName}.${compose.project}`;
+  const naming = host === name ? [] : [`name its service, as in http://${host}${port === null ? "" : `:${port}`}${path}`];
+  const labelling = service === undefined ? [`give it a label such as weft.health=tcp:${port ?? 80}`] : [];
+  const steps = [...labelling, ...naming];
+  return steps.length === 0 ? null : `that is a container, so ${steps.join(", and ")}`;
 }

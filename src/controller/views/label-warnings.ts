@@ -3,9 +3,11 @@
 import type { Said } from "../../base/phrase.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { hasRequestOptions, upgradedPlaces } from "../../net/domain.ts";
 import { AUDIT_LABEL, asEnforced } from "../../policy/audit.ts";
 import { coversPort } from "../../policy/listed.ts";
 import { readIngress } from "../../policy/words.ts";
+import { labelledOrMistake } from "../../projects/access.ts";
 import {
   COPIES_LABEL,
   copiesAskedBy,
@@ -27,6 +29,7 @@ import { labelKeys } from "../../records/policies.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
+import { whyIgnored } from "../checks/domain-request.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
 import { LIMIT_OPTIONS } from "./engine-options.ts";
@@ -46,6 +49,7 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnos
         ...ofIngressPorts(asEnforced(sandbox)),
         ...ofUnknown(context, sandbox),
         ...ofOtherProxies(context, sandbox),
+        ...ofDomains(context, sandbox),
         ...ofOptions(context, sandbox),
         ...ofService(context, sandbox),
         ...enginesOf(context).plugins.flatMap((one) => one.containerWarnings?.(sandbox) ?? []),
@@ -99,7 +103,7 @@ const ofMisspelt = (sandbox: SandboxRecord): Diagnostic[] =>
 
 /** In YAML's `{ }`, a comma ends an unquoted value, and the rest becomes a label like these. */
 const CUT_OFF = [
-  [DOMAIN_LABEL, /^(port=\d{1,5}|h2c|https|strip|public|(redirect|strip|to|from|password|auth)=.+)$/],
+  [DOMAIN_LABEL, /^(port=\d{1,5}|h2c|https|strip|public|token|preflight|plain|(redirect|strip|to|from|password|auth)=.+)$/],
   ["weft.egress", /^(?=.*[a-z.])[\w*./-]+:\d{1,5}(-\d+)?(\/\w+)?$/i],
   ["weft.ingress", /^(?=.*[a-z.])[\w./-]+:\d{1,5}(-\d+)?(\/\w+)?$/i],
   [SLEEP, /^pause$/],
@@ -140,6 +144,31 @@ function ofOtherProxies({ state }: Records, { name, labels, service }: SandboxRe
   return [
     warn`Weft ignores the label ${key} of container ${name}, so it doesn't protect its domain: ${remedy`add from=, password= or auth= to ${label(DOMAIN_LABEL)}, or remove that label`}`,
   ];
+}
+
+function ofDomains({ state, cluster }: Records, sandbox: SandboxRecord): Diagnostic[] {
+  const { name, labels } = sandbox;
+  const service = state.services.get(sandbox.service?.id ?? "");
+  const domains = service && labelledOrMistake(labels[DOMAIN_LABEL]);
+  if (service === undefined || !Array.isArray(domains)) return [];
+  const found: Diagnostic[] = [];
+  const upgraded = upgradedPlaces(labels[DOMAIN_LABEL] ?? "", domains);
+  if (upgraded.length > 0) {
+    const note = diagnostic("domain-http-ignored", name);
+    const advice = remedy`to serve plain HTTP, add the option plain to the domain, and else remove http://`;
+    found.push(
+      note`http:// in the label ${DOMAIN_LABEL} of container ${name} has no effect, so ${someOf(upgraded)} redirects to HTTPS: ${advice}`,
+    );
+  }
+  // A manager of an earlier version applies the domain without these options.
+  const ignored = service.cluster ? whyIgnored({ cluster }, domains.filter(hasRequestOptions)) : null;
+  if (ignored !== null) {
+    const warn = diagnostic("label-idle", name);
+    found.push(
+      warn`a part of the label ${DOMAIN_LABEL} of container ${name} has no effect, because ${ignored}: ${remedy`upgrade Weft there`}`,
+    );
+  }
+  return found;
 }
 
 function ofOptions({ state, warnings, cluster }: Records, sandbox: SandboxRecord): Diagnostic[] {

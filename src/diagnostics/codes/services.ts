@@ -48,6 +48,7 @@ export const SERVICES = {
   "domain-auth-missing": ["warning", "service", "The service that checks the logins for a domain doesn't exist."],
   "domain-target-down": ["warning", "domain", "A domain with `to=` is closed, for example because nothing answers at that port."],
   "domain-path-unprotected": ["warning", "service", "A path or name lacks a restriction of the domain around it."],
+  "domain-http-ignored": ["note", "sandbox", "A domain is written with `http://`, but redirects to HTTPS."],
   "domain-past-allowlist": ["warning", "service", "An allowlist has addresses, but the front door admits all visitors."],
   "domain-bypassed": ["warning", "service", "A published port leads past the restrictions of a domain."],
   "domain-not-private": ["warning", "service", "Without root, private names are open to everyone who reaches the host."],

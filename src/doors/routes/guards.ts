@@ -3,10 +3,11 @@
 import { LAN } from "../../net/access.ts";
 import type { Json } from "../../store/store.ts";
 import { BASIC, UNLESS_BLOCKED } from "./guesses.ts";
-import { FORWARDED, IDENTITY, USER, userHeaders } from "./headers.ts";
+import { userHeaders } from "./headers.ts";
 import { hiddenRefusal } from "./hidden-clients.ts";
-import { answer, type Route, subroute, UNAVAILABLE } from "./pieces.ts";
-import type { Login, Rule } from "./rules.ts";
+import { loginHandlers } from "./logins.ts";
+import { answer, type Route, subroute } from "./pieces.ts";
+import type { Rule } from "./rules.ts";
 import type { Guard } from "./sites.ts";
 import { knownIn } from "./visitors.ts";
 
@@ -43,7 +44,7 @@ export function guardRoute({ service, rules, wakers, hasUsers }: Guard, anonymou
   const passwords = rules.flatMap(({ match, passwords }) =>
     passwords === undefined ? [] : { match, handle: passwordHandlers(passwords) },
   );
-  const logins = rules.flatMap(({ match, login }) => (login === undefined ? [] : { match, handle: authHandlers(login) }));
+  const logins = rules.flatMap(({ match, login }) => (login === undefined ? [] : { match, handle: loginHandlers(login) }));
   const routes = [...passwords, ...(passwords.length === 0 ? [] : [CHECKED]), ...logins];
   return {
     match: [{ vars: { service: [service] } }],
@@ -98,32 +99,5 @@ function passwordHandlers({ realm, hashes }: NonNullable<Rule["passwords"]>): Js
     { handler: "authentication", providers: { http_basic: { realm, accounts, hash: { algorithm: "bcrypt" }, hash_cache: {} } } },
     UNLESS_BLOCKED,
     { handler: "vars", checked: true },
-  ];
-}
-
-/** A status of 2xx lets the request pass. Any other answer goes to the visitor, such as a redirect to a login page. */
-function authHandlers({ dial, path, wakeTimeoutMs }: Login): Json[] {
-  if (dial === null) return [answer(503, UNAVAILABLE)];
-  const copy = (name: string): Route => {
-    const value = `{http.reverse_proxy.header.${name}}`;
-    const set = name === USER ? userHeaders(value) : { [name]: [value] };
-    return { match: [{ not: [{ vars: { [value]: [""] } }] }], handle: [{ handler: "headers", request: { set } }] };
-  };
-  const original = { "X-Forwarded-Method": ["{http.request.method}"], "X-Forwarded-Uri": ["{http.request.uri}"] };
-  return [
-    {
-      handler: "reverse_proxy",
-      upstreams: [{ dial }],
-      transport: {
-        protocol: "http",
-        // Up to 2.11.4, Caddy may dial a spare connection to the member instead, and then ask that (caddyserver/caddy#7859).
-        keep_alive: { enabled: false },
-        ...(wakeTimeoutMs !== undefined && { dial_timeout: `${wakeTimeoutMs}ms` }),
-      },
-      // The visitor's query would otherwise be taken for options of the check.
-      rewrite: { method: "GET", uri: path.includes("?") ? path : `${path}?` },
-      headers: { request: { set: { ...FORWARDED, ...original } } },
-      handle_response: [{ match: { status_code: [2] }, routes: [{ handle: [{ handler: "vars" }] }, ...IDENTITY.map(copy)] }],
-    },
   ];
 }

@@ -4,7 +4,7 @@ import type { Json } from "../../store/store.ts";
 import { answer, type Route } from "./pieces.ts";
 
 /** CGI and its heirs make the same variable of X-Real-Ip, X_Real_Ip and X.Real.Ip. */
-function spellings(name: string): string[] {
+export function spellings(name: string): string[] {
   const at = name.indexOf("-");
   if (at < 0) return [name];
   return spellings(name.slice(at + 1)).flatMap((rest) => ["-", "_", "."].map((mark) => name.slice(0, at) + mark + rest));
@@ -47,7 +47,7 @@ export const FORWARDED: Route = {
   "X-Forwarded-For": ["{http.vars.client_ip}"],
   "X-Real-Ip": ["{http.vars.client_ip}"],
   "X-Forwarded-Host": ["{http.request.hostport}"],
-  "X-Forwarded-Proto": ["https"],
+  "X-Forwarded-Proto": ["{http.vars.scheme}"],
 };
 
 export const USER = "Remote-User";

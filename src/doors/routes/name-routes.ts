@@ -1,8 +1,8 @@
 // The routes of a door for one name. A request passes them in order: the site that it belongs to, who may visit that, redirects, the checks
 // of its path, the service's guard, and a proxy. Each name only has the routes that it needs, because Caddy tries one after the other.
 import { groupBy } from "../../base/group-by.ts";
-import { covering, domainText, isPrivateName, isWildcard, redirectPlace } from "../../net/domain.ts";
-import { byPrecedence, HTTPS_PORT } from "../../records/domains.ts";
+import { covering, domainsOver, domainText, isPrivateName, isWildcard, redirectPlace } from "../../net/domain.ts";
+import { byPrecedence, HTTP_PORT, HTTPS_PORT } from "../../records/domains.ts";
 import type { Json } from "../../store/store.ts";
 import { depthOf, dividedRoutes, judgedRoutes, literal, pathRoutes, stripping } from "./ambiguous.ts";
 import { hiddenRoutes } from "./clients.ts";
@@ -10,7 +10,7 @@ import { addressRoutes, guardRoute } from "./guards.ts";
 import { ANONYMOUS, UNFORGED } from "./headers.ts";
 import { admittedFromServer } from "./hidden-clients.ts";
 import { answer, type Route, redirectTo, type SharedRoutes, subroute, UNAVAILABLE } from "./pieces.ts";
-import { proxyRoutes } from "./proxies.ts";
+import { preflightRoute, proxyRoutes } from "./proxies.ts";
 import { isBeside, loosely } from "./rules.ts";
 import type { DoorSettings } from "./settings.ts";
 import type { Guard, Site } from "./sites.ts";
@@ -32,6 +32,7 @@ function siteRoute(site: Site, isReady: boolean): Route {
     site: domainText(site),
     name,
     service,
+    scheme: "https",
     ...(isPrivateName(name) && { private: true, internal: true }),
     ...(path !== "" && { depth: depthOf(site) }),
     ...(redirect === null && { ready: isReady }),
@@ -50,7 +51,7 @@ const isAmong = (sites: readonly Site[]): Route[] => [{ vars: { site: sites.map(
 /** A path in `redirect` replaces that of the domain. Caddy's `map` expands $1, so a literal $ is doubled. */
 function redirectRoute(site: Site): Route {
   const { name, path } = redirectPlace(site.redirect!);
-  const start = `https://${name}{http.vars.port}`;
+  const start = `{http.vars.scheme}://${name}{http.vars.port}`;
   if (path === "") return { match: isAmong([site]), handle: [redirectTo(`${start}{http.request.uri}`)] };
   const [prefix, target] = [`^(?:/[^/?]+){${depthOf(site)}}`, encodeURI(path).replaceAll("$", "$$$$")];
   const mappings = [
@@ -77,6 +78,24 @@ const portRoutes = ([http, https]: NonNullable<DoorSettings["ports"]>): Route[] 
   https === HTTPS_PORT
     ? []
     : [{ match: [{ vars: { "{http.request.port}": [String(http), String(https)] } }], handle: [{ handler: "vars", port: `:${https}` }] }];
+
+/** Reports whether plain HTTP stays plain at the site. For a redirect, its target decides. */
+function staysPlain(site: Site, all: readonly Site[]): boolean {
+  if (site.redirect === null) return site.isPlain === true;
+  const { name, path } = redirectPlace(site.redirect);
+  const [target] = domainsOver(all, { name, path: path || site.path }).sort(byPrecedence);
+  return target?.isPlain === true;
+}
+
+/** Notes that the request stays plain HTTP, and the port for a redirect. */
+function plainRoutes(sites: readonly Site[], { sites: all, ports }: DoorSettings): Route[] {
+  const plain = sites.filter((site) => staysPlain(site, all));
+  if (plain.length === 0) return [];
+  const http = ports?.[0] ?? HTTP_PORT;
+  const atOtherPort = { match: [{ vars: { "{http.request.port}": [String(http)] } }], handle: [{ handler: "vars", port: `:${http}` }] };
+  const noting = [{ handler: "vars", scheme: "http", port: "" }, ...(http === HTTP_PORT ? [] : [subroute([atOtherPort])])];
+  return [{ match: [{ ...PLAIN, vars: { site: plain.map(domainText) } }], handle: noting }];
+}
 
 /** A monitor's requests would keep a service awake for ever, so the door answers them at this path, below that of the domain. */
 const MONITORED = { path_regexp: { pattern: "/\\.well-known/weft-health$" }, not: [{ vars: { wakes: [""] } }] };
@@ -131,6 +150,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
   const sleepy = sites.flatMap(({ service, wakeTimeoutMs }) => (wakeTimeoutMs === undefined ? [] : service));
   const closed = sites.filter(({ redirect, dial, isClosed }) => redirect === null && (dial === null || isClosed));
   const open = sites.filter((site) => site.redirect === null && !closed.includes(site));
+  const preflightSites = guards.flatMap((guard) => guard.preflightSites);
   const proxying = (site: Site): Route[] => {
     const routes = proxyRoutes(site, shared, keepsConnections);
     return sites.length === 1 && site.path === "" ? routes : [{ match: isAmong([site]), handle: [subroute(routes)] }];
@@ -142,8 +162,9 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
     ...sharing(hasPrivate, "clients", () => clientChecks(settings)),
     ...sharing(internal.length > 0, "internal", () => serviceNetworkRoutes(internal)),
     ...(ports === undefined ? [] : portRoutes(ports)),
+    ...plainRoutes(sites, settings),
     ...sites.filter(({ redirect }) => redirect !== null).map(redirectRoute),
-    { match: [PLAIN], handle: [shared.invoke("to HTTPS", () => TO_HTTPS)] },
+    { match: [{ ...PLAIN, vars: { scheme: ["https"] } }], handle: [shared.invoke("to HTTPS", () => TO_HTTPS)] },
     ...(closed.length > 0 ? [{ match: isAmong(closed), handle: [answer(503, UNAVAILABLE)] }] : []),
     ...closedRoutes(sites),
     ...pathRoutes(sites),
@@ -157,6 +178,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
     ...(sleepy.length > 0 ? [notedRoute(sleepy)] : []),
     ...sites.flatMap(slashRoutes),
     ...sites.flatMap(stripRoutes),
+    ...open.filter((site) => preflightSites.includes(domainText(site))).map(preflightRoute),
     ...open.flatMap(proxying),
   ];
 }

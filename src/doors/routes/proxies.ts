@@ -3,10 +3,11 @@
 // A request that may be repeated first tries a kept connection (kept.ts). Any other gets a new connection, so the engine balances it, and
 // it can't fail because the member has just closed an idle one. Only a failed dial is retried then, and only while upstreams.ts expects a
 // member.
-import { isWildcard } from "../../net/domain.ts";
+import { domainText, isWildcard } from "../../net/domain.ts";
 import { FORWARDED } from "./headers.ts";
 import { KEEP_ALIVE, keptBucketRoute, keptRoutes, REPEATABLE, readingKeptFile } from "./kept.ts";
 import { matches, type Route, type SharedRoutes, subroute } from "./pieces.ts";
+import { BARE_REQUEST, BARE_RESPONSE, preflightsAt } from "./preflights.ts";
 import type { Site } from "./sites.ts";
 import { hashedStateText, hasStateFile } from "./state-files.ts";
 import { bucketFiles, HOLD_MS, heldFile, OLD_CADDY_FILE, splitDial } from "./upstreams.ts";
@@ -71,10 +72,17 @@ const retries = ({ wakeTimeoutMs }: Kind): Route => ({
   retry_match: [{ method: [] }],
 });
 
-const vipRoutes = (kind: Kind): Route[] => [
-  { match: [IS_HELD], handle: [{ ...proxy(kind, false), load_balancing: retries(kind) }] },
-  { handle: [proxy(kind, false)] },
+/** `more`: further fields of the proxy. */
+const vipRoutes = (kind: Kind, more: Route = {}): Route[] => [
+  { match: [IS_HELD], handle: [{ ...proxy(kind, false), ...more, load_balancing: retries(kind) }] },
+  { handle: [{ ...proxy(kind, false), ...more }] },
 ];
+
+/** For a site at which preflights have passed a password or login. It must come before the site's other proxies. */
+export const preflightRoute = (site: Site): Route => ({
+  match: [preflightsAt([domainText(site)])],
+  handle: [...BARE_REQUEST, subroute(vipRoutes(site, BARE_RESPONSE))],
+});
 
 /** Caddy hashes the visitor's address with each upstream's text. So that has no port, and a visitor gets one member at all ports. */
 const bucketProxy = (site: Site, isKept: boolean): Route => ({

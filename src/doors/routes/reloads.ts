@@ -34,7 +34,7 @@ export const LEAVING: Route = {
 /** An error route. A reload ends the wait for a member. No member has got such a request, so its client can send it again. */
 export const INTERRUPTED: Route = {
   match: [{ vars: IS_LINGERING, expression: `{http.error.status_code} == 502 && {http.error.message}.startsWith("dial ")` }],
-  handle: [redirectTo("https://{http.request.hostport}{http.request.uri}", 307)],
+  handle: [redirectTo("{http.vars.scheme}://{http.request.hostport}{http.request.uri}", 307)],
 };
 
 /** Reports whether the service may now refuse a visitor that it admitted. The door's open connections to it must end then. */

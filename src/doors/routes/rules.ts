@@ -3,17 +3,20 @@
 // A restricted path usually leads to the same server as the rest of its name, and servers read paths more loosely than the door does. So
 // the restriction also applies to the requests of other sites, of any service, that a server may take for that path (ambiguous.ts).
 import { RESTRICTIONS, type Restriction } from "../../net/access.ts";
-import { covers, type Domain, domainText, isWithin, restrictedBy } from "../../net/domain.ts";
+import { covers, type Domain, domainsAround, domainText, isWithin, restrictedBy } from "../../net/domain.ts";
 import { hasPasswords, passwordsOf } from "../../records/domains.ts";
 import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
 import { anySpellingOf } from "./ambiguous.ts";
 import type { Route } from "./pieces.ts";
+import { preflightsAt } from "./preflights.ts";
 
 /** The service that is asked about each request. Without a `dial`, no request passes. */
 export interface Login {
   readonly dial: string | null;
   readonly path: string;
   readonly wakeTimeoutMs?: number;
+  /** The sites whose members get its token, by `domainText`. Absent: none. */
+  readonly tokenSites?: readonly string[];
 }
 
 /** One restriction. It has one of the optional fields. */
@@ -30,6 +33,8 @@ export interface Rules {
   readonly rules: readonly Rule[];
   /** The sites at which a restriction depends on how a path is read, by `domainText`. */
   readonly divided: readonly string[];
+  /** The sites at which preflights pass a password or login. */
+  readonly preflightSites: readonly string[];
 }
 
 /** It says nothing about the service. */
@@ -60,11 +65,30 @@ function domainCheck(service: ServiceRecord, domain: ServiceDomain, kind: Restri
   return { login: domain.login === undefined ? { dial: null, path: "/" } : loginOf(service, domain.login) };
 }
 
+type Switch = "passesToken" | "passesPreflights";
+
+/** `token` and `preflight` count for a restriction if they are on its domain, or on a path between that and the site. */
+const hasSwitch = (domains: readonly Domain[], site: Domain, option: Switch, source?: Domain): boolean =>
+  source?.[option] === true || domainsAround(domains, site).some((one) => one[option] && isWithin(one.path, source?.path ?? ""));
+
 /** `all`: the services at the same door. Each has only those of its domains that can get the requests for one name. */
 export function rulesOf(service: ServiceRecord, all: readonly ServiceRecord[], loginOf: LoginOf): Rules {
   const { name, domains = [] } = service;
-  const rules: Rule[] = serviceChecks(service, loginOf).map((check) => ({ match: [{ vars: { service: [name] } }], ...check }));
   const divided = new Set<string>();
+  const preflightSites = new Set<string>();
+  /** `source`: the domain that has the restriction. Absent: the service has it. */
+  const ownRule = (check: Check, match: Route, sites: readonly Domain[], source?: Domain): Rule => {
+    const having = (option: Switch): string[] => sites.filter((site) => hasSwitch(domains, site, option, source)).map(domainText);
+    const exempt = check.from === undefined ? having("passesPreflights") : [];
+    const tokenSites = having("passesToken");
+    for (const site of exempt) preflightSites.add(site);
+    return {
+      match: [exempt.length === 0 ? match : { ...match, not: [preflightsAt(exempt)] }],
+      ...check,
+      ...(check.login && tokenSites.length > 0 && { login: { ...check.login, tokenSites } }),
+    };
+  };
+  const rules = serviceChecks(service, loginOf).map((check) => ownRule(check, { vars: { service: [name] } }, domains));
   const spellings = (beside: readonly Domain[], domain: Domain): Route[] => {
     for (const site of beside) divided.add(domainText(site));
     return beside.length === 0 ? [] : [loosely(beside, domain)];
@@ -76,8 +100,8 @@ export function rulesOf(service: ServiceRecord, all: readonly ServiceRecord[], l
       const inherits = ({ name, path }: Domain): boolean =>
         !isWithin(path, domain.path) && restrictedBy(domains, { name, path: domain.path }, kind) === domain;
       const beside = domains.filter((one) => isBeside(one, domain) || inherits(one));
-      const match = [{ vars: { site: sites.map(domainText) } }, ...spellings(beside, domain)];
-      rules.push({ match, ...domainCheck(service, domain, kind, loginOf) });
+      const rule = ownRule(domainCheck(service, domain, kind, loginOf), { vars: { site: sites.map(domainText) } }, sites, domain);
+      rules.push({ ...rule, match: [...rule.match, ...spellings(beside, domain)] });
     }
   }
   for (const other of all.filter(({ id }) => id !== service.id)) {
@@ -91,5 +115,5 @@ export function rulesOf(service: ServiceRecord, all: readonly ServiceRecord[], l
       for (const check of [...serviceChecks(other, loginOf), ...ofDomain]) rules.push({ match: spellings(beside, domain), ...check });
     }
   }
-  return { rules, divided: [...divided] };
+  return { rules, divided: [...divided], preflightSites: [...preflightSites] };
 }

@@ -2,7 +2,7 @@
 import { groupBy } from "../../base/group-by.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { ServiceAddress } from "../../controller/types.ts";
-import { covering, type Domain, leadsToMembers } from "../../net/domain.ts";
+import { covering, type Domain, isPlainAt, leadsToMembers } from "../../net/domain.ts";
 import { bracketed } from "../../net/text.ts";
 import { httpPort, portOf } from "../../records/domains.ts";
 import { isDoor } from "../../records/doors.ts";
@@ -81,7 +81,12 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: rea
   for (const service of services.servicesWithDomains()) {
     const { name, domains = [] } = service;
     for (const domain of domains) {
-      const site = { ...domain, service: name, ...(services.whyClosed(service, domain) !== null && { isClosed: true as const }) };
+      const site = {
+        ...domain,
+        service: name,
+        ...(domain.redirect === null && isPlainAt(domains, domain) && { isPlain: true as const }),
+        ...(services.whyClosed(service, domain) !== null && { isClosed: true as const }),
+      };
       if (!leadsToMembers(domain)) sites.push({ ...site, dial: target(domain) });
       else
         sites.push({

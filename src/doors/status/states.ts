@@ -3,7 +3,7 @@ import { render } from "../../base/phrase.ts";
 import { someOf } from "../../base/text.ts";
 import { type Code, command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import type { Restriction } from "../../net/access.ts";
-import { type Domain, domainText, isPrivateName, isWildcard, leadsToMembers } from "../../net/domain.ts";
+import { type Domain, domainText, isPlainAt, isPrivateName, isWildcard, leadsToMembers } from "../../net/domain.ts";
 import { portOf, restrictionsOf } from "../../records/domains.ts";
 import type { ServiceRecord } from "../../records/records.ts";
 import { type DnsZone, zoneOf } from "../certificates/dns-zones.ts";
@@ -21,7 +21,7 @@ export interface DomainView {
   /** Those that apply, including the service's and those that it inherits. */
   readonly restrictions: readonly Restriction[];
   readonly certificate: Held | null;
-  /** Whether visitors get an answer from the service by HTTPS. */
+  /** Whether visitors get an answer from the service by HTTPS, or with `plain` at least by HTTP. */
   readonly isOpen: boolean;
   /** Whether it only counts as open because a member's host hasn't reported otherwise. `problem` says so. */
   readonly isUnchecked: boolean;
@@ -58,7 +58,9 @@ export function viewDomains(situation: Situation): DomainView[] {
       const uncertified = certificateProblem(domain.name, certificate, situation);
       const lack = uncertified && render(uncertified);
       const idle = whyClosed(service, domain) ?? (leadsToMembers(domain) ? whyUnanswered(service, portOf(service, domain)) : null);
-      const closed = whyNoDoor ?? (isCertified ? idle : (lack ?? "its certificate hasn't been issued yet"));
+      const whyNoHttps = isCertified ? null : (lack ?? "its certificate hasn't been issued yet");
+      const isPlain = domain.redirect === null && isPlainAt(service.domains!, domain);
+      const closed = whyNoDoor ?? (isPlain ? idle : (whyNoHttps ?? idle));
       const doubt = closed === null && leadsToMembers(domain) ? whyUnchecked(service, portOf(service, domain)) : null;
       const needsAttention = whyNoDoor === null && uncertified !== null && (closed === null || closed === lack);
       // Members have warnings of their own.
@@ -70,7 +72,7 @@ export function viewDomains(situation: Situation): DomainView[] {
           restrictions: restrictionsOf(service, domain),
           isOpen: closed === null,
           isUnchecked: doubt !== null,
-          problem: closed ?? lack ?? doubt,
+          problem: closed ?? (whyNoHttps === null ? (lack ?? doubt) : `only by plain HTTP: ${whyNoHttps}`),
           warning: needsAttention ? domainWarning("domain-certificate", domain, uncertified) : ofTarget,
         },
       };

@@ -3,6 +3,8 @@
 //   /bytes/N   N bytes, in pieces with pauses if the query has `ms`
 //   /verify    as a service for --auth: 200 with the cookie in=1, otherwise a redirect
 //   /refuse    the same: 401, with the JSON below
+//   /renew     the same: 200 with two cookies, and with tokens if the request has the cookie in=1
+//   /cors      the JSON below, with a cookie, CORS headers and a header that strangers mustn't see
 //   /page      HTML with a websocket, for browsers
 //   others     JSON with what the member has seen of the request
 import { createHash } from "node:crypto";
@@ -32,8 +34,20 @@ async function serve(request, response) {
     else response.writeHead(302, { Location: back });
     return void response.end();
   }
+  if (pathname === "/renew") {
+    const tokens = request.headers.cookie === "in=1" ? { Authorization: "Bearer id", "X-Auth-Request-Access-Token": "access" } : {};
+    return void response.writeHead(200, { "Set-Cookie": ["a=1; Expires=Wed, 21 Oct 2099 07:28:00 GMT", "b=2"], ...tokens }).end();
+  }
   if (!pathname.startsWith("/bytes/")) {
     const { method, url, headers, httpVersion } = request;
+    if (pathname.endsWith("/cors")) {
+      response
+        .setHeader("Set-Cookie", "app=3")
+        .setHeader("X-Secret", "1")
+        .setHeader("Access-Control-Allow-Origin", headers.origin ?? "*");
+      // The answer to a preflight has no body, so this header tells what the member has seen.
+      response.setHeader("Access-Control-Allow-Headers", [url, bytes, ...Object.keys(headers)].join(" "));
+    }
     if (pathname === "/refuse") response.statusCode = 401;
     response.setHeader("Content-Type", "application/json");
     return void response.end(JSON.stringify({ member, method, url, headers, httpVersion, bytes }));

@@ -65,6 +65,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "domain-conflict": "See [a worker's own front door](domains.md#a-workers-own-front-door).",
   "domain-not-private": "Add a [password](access.md#passwords).",
   "domain-past-allowlist": "Give the domain [`from=`](access.md#client-addresses), or `public`.",
+  "domain-http-ignored": "Add the option [`plain`](domains.md#plain-http), or remove `http://`.",
   "domain-path-unprotected": "Restrict [the path](access.md#paths) too, or mark it `public`.",
   "domain-protocol": "Add or remove the domain's option `https`.",
   "domain-target-down": "Start the program at [that target](domains.md#the-host-and-the-lan).",

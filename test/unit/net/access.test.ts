@@ -1,6 +1,6 @@
 // The options of a domain that say who may visit it, `strip` and `to=`.
 import { expect, it } from "vitest";
-import { domainSpec, parseDomains, parseStoredDomains, placesIn, routeSpec, shownSpec } from "../../../src/net/domain.ts";
+import { domainSpec, parseDomains, parseStoredDomains, placesIn, routeSpec, shownSpec, upgradedPlaces } from "../../../src/net/domain.ts";
 
 const HASH = `$2y$05$${"a".repeat(53)}`;
 const read = (text: string): string => parseDomains(text).map(domainSpec).join(" ");
@@ -16,12 +16,19 @@ it.each([
   ["a.test,to=host:81 b.test,https,to=[FD00::5]:8006", "a.test,to=host:81 b.test,to=[fd00::5]:8006,https"],
   ["a.test/a,port=81,strip a.test/a/b,from=lan a.test/a/c", "a.test/a,port=81,strip a.test/a/b,port=81,strip=/a,from=lan a.test/a/c"],
   ["a.test,to=host:81,from=lan a.test/a,public", "a.test,to=host:81,from=lan a.test/a,to=host:81,public"],
+  ["a.test,preflight,plain,token,auth=login", "a.test,plain,auth=login,token,preflight"],
+  ["a.test,port=81 a.test/a,preflight a.test/b,plain", "a.test,port=81 a.test/a,port=81,preflight a.test/b,port=81,plain"],
+  ["a.test a.test,from=lan", "a.test a.test,from=lan"],
 ])("reads %s, and its own result", (text, spec) => {
   expect([read(text), read(spec)]).toEqual([spec, spec]);
 });
 
 it.each([
   ["a.test,form=lan", "write from=CLIENTS"],
+  ["a.test,http", "to serve visitors by plain HTTP, write plain"],
+  ["a.test,preflights", "write preflight"],
+  ["a.test,redirect=b.test,plain", "give them to b.test"],
+  [`a.test,from=lan a.test,password=ann:${HASH}`, "a.test is listed twice, with different from="],
   ["a.test,from", "write from=CLIENTS"],
   ["a.test,from=", "isn't a client"],
   ["a.test,from=192.168.1.5/24", "without host bits"],
@@ -88,4 +95,13 @@ it("leaves hashes out of advice", () => {
 
 it("finds the names in a label that can't be read", () => {
   expect(placesIn("a.test,form=lan b.test/a,public").map(domainSpec)).toEqual(["a.test", "b.test/a"]);
+});
+
+it.each([
+  ["http://a.test HTTP://b.test/x https://c.test d.test", ["a.test", "b.test/x"]],
+  ["http://a.test,plain http://a.test/x a.test/y,auth=http://login.auth/", []],
+  ["a.test b.test,redirect=http://a.test", ["a.test"]],
+  ["a.test,plain http://b.test,redirect=http://a.test", []],
+])("finds where http:// has no effect in %s", (text, places) => {
+  expect(upgradedPlaces(text, parseDomains(text))).toEqual(places);
 });

@@ -419,3 +419,44 @@ it("refuses the domain that is one too many for the host", async () => {
   await expect(update(names(1000))).rejects.toThrow("that would make 1001 domains, but a host or cluster can have at most 1000");
   expect((await record()).domains).toHaveLength(1);
 });
+
+describe("the options token, preflight and plain", () => {
+  it("follow the label", async () => {
+    await compose.up("auth", { login: { "weft.health": "tcp:4180" } });
+    for (const options of ["plain", "auth=login.auth,token,preflight", "auth=login.auth", "plain,auth=login.auth,preflight"]) {
+      await up(`${SHOP},${options}`);
+      expect(await site()).toMatchObject({ domains: `${SHOP},${options}`, closed: null });
+    }
+  });
+
+  it("never cost a domain its restrictions when a command adds one", async () => {
+    await up("other.example.com");
+    await update(`${SHOP},${ANN}`);
+    await update(`${SHOP},preflight`);
+    await update(`${SHOP},plain`);
+    expect((await record()).domains!.map(domainSpec)).toContain(`${SHOP},plain,${ANN},preflight`);
+  });
+
+  it("include no token without a login", async () => {
+    await up(SHOP);
+    await expect(update("a.example.com,token")).rejects.toThrow("a.example.com has no login: add auth=URL");
+  });
+
+  it.each([`http://${SHOP},plain`, SHOP])("end the note about http:// with %s", async (label) => {
+    await up(`http://${SHOP}`);
+    const warnings = async () => bench.controller.warnings();
+    await expectRemedy("domain-http-ignored", warnings, () => up(label));
+  });
+});
+
+it.each([
+  [{ "weft.health": "tcp:4180" }, "that is a container, so name its service, as in http://login.auth:4180/check"],
+  [{}, "so give it a label such as weft.health=tcp:4180, and name its service, as in http://login.auth:4180/check"],
+])("names the service if auth= has the name of a container with the labels %j", async (labels, advice) => {
+  await compose.up("auth", { login: labels });
+  await up(`${SHOP},auth=http://auth-login-1:4180/check`);
+  expect(sentences(bench.controller.warnings()).join()).toContain(advice);
+  await compose.up("auth", { login: { "weft.health": "tcp:4180" } });
+  await up(`${SHOP},auth=http://login.auth:4180/check`);
+  expect(await site()).toMatchObject({ members: 1, closed: null });
+});
