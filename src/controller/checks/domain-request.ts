@@ -1,19 +1,8 @@
 // Checks the domains of a service, and what protects them.
 import { isDeepStrictEqual } from "node:util";
 import { ambiguous, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
-import { someOf } from "../../base/text.ts";
-import { DOMAIN_OPTIONS, REQUEST_OPTIONS } from "../../cluster/features.ts";
 import { AUTH_FORM, type AuthUrl, accessOf, BCRYPT, hasAccess, RESTRICTIONS, tryParseAuth, USER } from "../../net/access.ts";
-import {
-  checkDomain,
-  type Domain,
-  domainText,
-  hasLaterOptions,
-  hasRequestOptions,
-  isSamePlace,
-  restrictedBy,
-  withOuterRoute,
-} from "../../net/domain.ts";
+import { checkDomain, type Domain, domainText, isSamePlace, restrictedBy, withOuterRoute } from "../../net/domain.ts";
 import { DOMAIN_LABEL, labelledDomains, serviceNameOf } from "../../projects/labels.ts";
 import { passwordsOf, storedPasswords } from "../../records/domains.ts";
 import { DOOR } from "../../records/doors.ts";
@@ -23,6 +12,7 @@ import type { ViewContext } from "../state/context.ts";
 import type { DomainChanges } from "../types.ts";
 import { composeServices } from "../views/compose-names.ts";
 import { declaredNames } from "../views/declared-names.ts";
+import { whyIgnored } from "../views/ignored-options.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
 
@@ -61,22 +51,8 @@ function checkForCluster({ cluster }: Records, domains: readonly Domain[], { dom
       `${domainText(outward)} has to=, so only this host can serve it, but its service belongs to the cluster: use a bridge network, which a Compose file chooses with \`weft.driver: bridge\` in driver_opts`,
     );
   // A leader of an earlier version doesn't know that this is a feature.
-  const ignored = whyIgnored({ cluster }, domainAdd);
+  const ignored = whyIgnored(cluster, domainAdd);
   if (ignored !== null) throw forbidden(`${ignored}: upgrade Weft there, or use a bridge network`);
-}
-
-const NEEDED_FEATURES = { [DOMAIN_OPTIONS]: hasLaterOptions, [REQUEST_OPTIONS]: hasRequestOptions };
-
-/** Says which hosts of the cluster don't know an option of these domains. Null: all do. */
-export function whyIgnored({ cluster }: Pick<Records, "cluster">, domains: readonly Domain[]): string | null {
-  for (const [feature, needs] of Object.entries(NEEDED_FEATURES)) {
-    const domain = domains.find(needs);
-    if (domain === undefined) continue;
-    const lacking = cluster?.otherNodes().filter(({ features }) => !features?.includes(feature)) ?? [];
-    const names = lacking.map(({ id }) => cluster!.node(id)?.name ?? id);
-    if (names.length > 0) return `the version of Weft on ${someOf(names)} would ignore the options of ${domainText(domain)}`;
-  }
-  return null;
 }
 
 /** A command that doesn't say who may visit leaves that as it is. It can't overrule a label, which returns with the next `up`. */

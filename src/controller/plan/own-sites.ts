@@ -3,8 +3,8 @@
 //   the name resolves to the host    so the router needs no hairpin NAT, and a private name needs no DNS server
 //   an allowlist needs only the name it opens the door's ports, and those that the site's service publishes
 //
-// All sites share the door's ports, so it keeps a sandbox with an allowlist from the other private sites (src/doors/routes/visitors.ts). The
-// cluster's door recognises it by a stand-in address (stand-ins.ts).
+// All sites share the door's ports, so it keeps a sandbox with an allowlist from the other private sites (src/doors/routes/visitors.ts).
+// The cluster's door recognises it by a stand-in address (stand-ins.ts).
 
 import { IS_ROOTLESS } from "../../base/platform.ts";
 import { covering, type Domain, isPrivateName, restrictedBy } from "../../net/domain.ts";

@@ -29,10 +29,10 @@ import { labelKeys } from "../../records/policies.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
-import { whyIgnored } from "../checks/domain-request.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
 import { LIMIT_OPTIONS } from "./engine-options.ts";
+import { whyIgnored } from "./ignored-options.ts";
 import { optionFlags, optionsWithoutSleep, unmetOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "features" | "warnings" | "cluster">;
@@ -161,7 +161,7 @@ function ofDomains({ state, cluster }: Records, sandbox: SandboxRecord): Diagnos
     );
   }
   // A manager of an earlier version applies the domain without these options.
-  const ignored = service.cluster ? whyIgnored({ cluster }, domains.filter(hasRequestOptions)) : null;
+  const ignored = service.cluster ? whyIgnored(cluster, domains.filter(hasRequestOptions)) : null;
   if (ignored !== null) {
     const warn = diagnostic("label-idle", name);
     found.push(
