@@ -32,12 +32,12 @@ import { type Held, namesIn, type Pair } from "./certificates/rows.ts";
 import { whyApart } from "./cluster/apart.ts";
 import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, outdatedDoors, serviceManagerOf } from "./cluster/hosts.ts";
 import { isBeingLeft, untilLeft } from "./cluster/leaving.ts";
+import { unvisitedBy } from "./cluster/unvisited.ts";
 import { INITIAL_CONFIG, isUsable, objection, userWith } from "./process/caddy.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 import { lenientHosts } from "./routes/stand-ins.ts";
 import { trustsLoopback } from "./routes/visitors.ts";
 import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./status/states.ts";
-import { unvisitedBy } from "./status/unvisited.ts";
 
 /** It exists while the service of Caddy's package is running. */
 const PACKAGE_SERVICE = "/sys/fs/cgroup/system.slice/caddy.service";

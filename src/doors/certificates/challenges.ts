@@ -7,8 +7,8 @@
 //
 // The issuer's checks before an order (reach.ts) are always answered, in both ways.
 import type { Json } from "../../store/store.ts";
+import { type Route, subroute } from "../caddy-json.ts";
 import { FOLDER } from "../process/caddy.ts";
-import { type Route, subroute } from "../routes/pieces.ts";
 import type { Order } from "./rows.ts";
 
 export interface Challenges {

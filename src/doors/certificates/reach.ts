@@ -11,7 +11,7 @@ import { canonicalAddress, isGlobalAddress, isPrivateAddress } from "../../net/a
 import { domainText } from "../../net/domain.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { HTTPS_PORT } from "../../records/domains.ts";
-import { NOTHING_HERE } from "../routes/config.ts";
+import { NOTHING_HERE } from "../caddy-json.ts";
 import { CHECK } from "./challenges.ts";
 
 const ANSWER_MS = 3000;

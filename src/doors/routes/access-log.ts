@@ -10,9 +10,9 @@ import { orNull } from "../../base/errors.ts";
 import { makeFolders } from "../../base/paths.ts";
 import { command, type Phrase, remedy, say } from "../../base/phrase.ts";
 import { type Diagnostic, diagnostic } from "../../diagnostics/diagnostic.ts";
+import type { Route } from "../caddy-json.ts";
 import type { HostRows } from "../host-rows.ts";
 import type { CaddyRefusal, User } from "../process/caddy.ts";
-import type { Route } from "./pieces.ts";
 
 const FILE_MIB = 20;
 const OLDER_FILES = 4;

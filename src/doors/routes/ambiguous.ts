@@ -4,7 +4,7 @@
 // Sites without a path, a restricted path below them and a login get every request, because nothing depends on how it is read.
 import type { Domain } from "../../net/domain.ts";
 import type { Json } from "../../store/store.ts";
-import { answer, matches, type Route } from "./pieces.ts";
+import { answer, matches, type Route } from "../caddy-json.ts";
 
 const [DOT, SLASH] = [String.raw`(?:\.|%2e)`, String.raw`(?:[/\\]|%2f|%5c)`];
 /** In the decoded path. Windows also splits at a backslash, Java ignores what follows a semicolon, and some proxies decode again. */

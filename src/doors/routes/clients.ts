@@ -11,7 +11,7 @@
 import { addressBits } from "../../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix } from "../../net/prefix.ts";
 import type { Json } from "../../store/store.ts";
-import type { Route } from "./pieces.ts";
+import type { Route } from "../caddy-json.ts";
 import { UNNAMED } from "./unnamed.ts";
 import { prefixesIn, type ServiceNetwork } from "./visitors.ts";
 

@@ -4,6 +4,7 @@
 // One server has both ports. A request passes its routes in order: challenges, its client, and those of its name (name-routes.ts).
 import { isPrivateName } from "../../net/domain.ts";
 import type { Json } from "../../store/store.ts";
+import { answer, NOTHING_HERE, type Route, SharedRoutes, UNAVAILABLE } from "../caddy-json.ts";
 import { CHALLENGE_AUTOMATION, challengeRoutes } from "../certificates/challenges.ts";
 import { dropsHeaders, INITIAL_CONFIG, isAtLeast } from "../process/caddy.ts";
 import { accessLog } from "./access-log.ts";
@@ -14,14 +15,12 @@ import { LOST_SIGNED_HEADER } from "./headers.ts";
 import { HIDDEN_LOG } from "./hidden-clients.ts";
 import { logging, UNLOGGED } from "./logs.ts";
 import { nameRoutes } from "./name-routes.ts";
-import { answer, type Route, SharedRoutes, UNAVAILABLE } from "./pieces.ts";
 import { KEPT_BODIES } from "./proxies.ts";
 import { INTERRUPTED, LEAVING, LINGER, markerOf } from "./reloads.ts";
 import type { DoorSettings } from "./settings.ts";
 import { standInRoutes } from "./stand-ins.ts";
 import { VISIT_LOG } from "./visits.ts";
 
-export const NOTHING_HERE = "No site is configured for this name.";
 const NOTHING: Route = { handle: [answer(404, NOTHING_HERE)] };
 
 /** Caddy's defaults change between its versions, so each limit is set. docs/domains.md lists them. */

@@ -2,11 +2,11 @@
 // visitors can't set themselves.
 import { LAN } from "../../net/access.ts";
 import type { Json } from "../../store/store.ts";
+import { answer, type Route, subroute } from "../caddy-json.ts";
 import { BASIC, UNLESS_BLOCKED } from "./guesses.ts";
 import { userHeaders } from "./headers.ts";
 import { hiddenRefusal } from "./hidden-clients.ts";
 import { loginHandlers } from "./logins.ts";
-import { answer, type Route, subroute } from "./pieces.ts";
 import type { Rule } from "./rules.ts";
 import type { Guard } from "./sites.ts";
 import { knownIn } from "./visitors.ts";

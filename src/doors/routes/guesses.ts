@@ -10,9 +10,9 @@ import { z } from "zod";
 import { systemTimers } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Json } from "../../store/store.ts";
+import { answer, type Route } from "../caddy-json.ts";
 import { FOLDER } from "../process/caddy.ts";
 import { fileLog, LogTail, loggedAddress, loggedAs, loggedSite, logValue } from "./logs.ts";
-import { answer, type Route } from "./pieces.ts";
 
 const NAME = "guesses";
 const BLOCKED = "blocked";

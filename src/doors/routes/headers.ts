@@ -1,7 +1,7 @@
 // The headers in which a door tells members and login services about a request. Visitors can neither set nor remove them.
 import { PACKAGED_CADDY_PATH } from "../../base/paths.ts";
 import type { Json } from "../../store/store.ts";
-import { answer, type Route } from "./pieces.ts";
+import { answer, type Route } from "../caddy-json.ts";
 
 /** CGI and its heirs make the same variable of X-Real-Ip, X_Real_Ip and X.Real.Ip. */
 export function spellings(name: string): string[] {

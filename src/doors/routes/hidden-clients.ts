@@ -2,8 +2,8 @@
 // the proxy for `weft status`, because only a request shows that there is one.
 import { z } from "zod";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import { answer, type Route } from "../caddy-json.ts";
 import { fileLog, LogTail, loggedAddress, loggedAs, loggedSite, logValue } from "./logs.ts";
-import { answer, type Route } from "./pieces.ts";
 
 const NAME = "hidden-clients";
 const SHOWN_MS = 3_600_000;

@@ -12,7 +12,7 @@
 // goes to the VIP, where the engine finds another member.
 import { bracketed } from "../../net/text.ts";
 import type { Json } from "../../store/store.ts";
-import { type Route, subroute } from "./pieces.ts";
+import { type Route, subroute } from "../caddy-json.ts";
 import { stateText } from "./state-files.ts";
 
 /** One for each hexadecimal digit. */

@@ -1,8 +1,8 @@
 // Forward auth: the handlers that ask a login service about a request. A status of 2xx lets the request pass, with the visitor's identity.
 // Any other answer goes to the visitor, such as a redirect to a login page.
 import type { Json } from "../../store/store.ts";
+import { answer, type Route, subroute, UNAVAILABLE } from "../caddy-json.ts";
 import { FORWARDED, IDENTITY, USER, userHeaders } from "./headers.ts";
-import { answer, type Route, subroute, UNAVAILABLE } from "./pieces.ts";
 import type { Login } from "./rules.ts";
 
 /** What the option `token` passes to members. oauth2-proxy puts the ID token into the first. */

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { z } from "zod";
 import { tryParseAddress } from "../../net/address.ts";
 import type { Json } from "../../store/store.ts";
+import type { Route } from "../caddy-json.ts";
 import { FOLDER, INITIAL_CONFIG } from "../process/caddy.ts";
-import type { Route } from "./pieces.ts";
 
 const FILE_MIB = 1;
 const ACCESS = "http.log.access";

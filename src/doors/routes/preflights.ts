@@ -2,8 +2,9 @@
 //
 // Anyone can send such a request, and many apps answer OPTIONS as they answer GET. So the member gets nothing that it could act on but the
 // path, and the visitor only gets the status and the CORS headers.
+
+import type { Route } from "../caddy-json.ts";
 import { spellings } from "./headers.ts";
-import type { Route } from "./pieces.ts";
 
 const ALLOWED = ["Origin", "Methods", "Headers", "Credentials", "Private-Network"].map((name) => `Access-Control-Allow-${name}`);
 const CORS_HEADERS = [...ALLOWED, "Access-Control-Max-Age", "Vary"];

@@ -4,9 +4,9 @@
 // it can't fail because the member has just closed an idle one. Only a failed dial is retried then, and only while upstreams.ts expects a
 // member.
 import { domainText, isWildcard } from "../../net/domain.ts";
+import { matches, type Route, type SharedRoutes, subroute } from "../caddy-json.ts";
 import { FORWARDED } from "./headers.ts";
 import { KEEP_ALIVE, keptBucketRoute, keptRoutes, REPEATABLE, readingKeptFile } from "./kept.ts";
-import { matches, type Route, type SharedRoutes, subroute } from "./pieces.ts";
 import { BARE_REQUEST, BARE_RESPONSE, preflightsAt } from "./preflights.ts";
 import type { Site } from "./sites.ts";
 import { hashedStateText, hasStateFile } from "./state-files.ts";

@@ -12,7 +12,7 @@ import { isNarrower } from "../../projects/access.ts";
 import { passwordsOf } from "../../records/domains.ts";
 import type { ServiceRecord } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
-import { type Route, redirectTo } from "./pieces.ts";
+import { type Route, redirectTo } from "../caddy-json.ts";
 
 /** Long enough for a TLS handshake from the other side of the earth. A reload returns after this time. */
 export const LINGER = "1s";

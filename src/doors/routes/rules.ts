@@ -6,8 +6,8 @@ import { RESTRICTIONS, type Restriction } from "../../net/access.ts";
 import { covers, type Domain, domainsAround, domainText, isWithin, restrictedBy } from "../../net/domain.ts";
 import { hasPasswords, passwordsOf } from "../../records/domains.ts";
 import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
+import type { Route } from "../caddy-json.ts";
 import { anySpellingOf } from "./ambiguous.ts";
-import type { Route } from "./pieces.ts";
 import { preflightsAt } from "./preflights.ts";
 
 /** The service that is asked about each request. Without a `dial`, no request passes. */

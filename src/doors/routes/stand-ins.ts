@@ -7,7 +7,7 @@ import { ignoresStandIns } from "../../controller/plan/stand-ins.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import { STAND_IN_BLOCKS, standInsOfHost } from "../../net/stand-ins.ts";
 import { isIpv6 } from "../../net/text.ts";
-import { type Route, subroute } from "./pieces.ts";
+import { type Route, subroute } from "../caddy-json.ts";
 
 export interface StandInRange {
   readonly range: string;

@@ -4,8 +4,8 @@ import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, readd
 import { join } from "node:path";
 import { unavailable } from "../../base/errors.ts";
 import { remedy, say } from "../../base/phrase.ts";
+import type { Route } from "../caddy-json.ts";
 import { FOLDER } from "../process/caddy.ts";
-import type { Route } from "./pieces.ts";
 
 /** Running doors read it by this name, and hash it for affinity. */
 const STATE_FOLDER = "signs";

@@ -9,7 +9,7 @@
 // The last is a guess: a proxy in TCP mode, or one that speaks HTTP/2 to the door, passes. SECURITY.md says so.
 import type { PortCaller } from "../../controller/plan/site-callers.ts";
 import type { Json } from "../../store/store.ts";
-import { type Route, subroute } from "./pieces.ts";
+import { type Route, subroute } from "../caddy-json.ts";
 import { stateText } from "./state-files.ts";
 
 /** Lists this host's containers as ADDRESS=published or ADDRESS=unpublished. */

@@ -4,8 +4,8 @@ import { addressBits, addressRange, tryParseAddress } from "../../net/address.ts
 import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../../net/prefix.ts";
 import { LOCAL_VISITORS } from "../../records/doors.ts";
 import type { Json } from "../../store/store.ts";
+import { answer, type Route, subroute } from "../caddy-json.ts";
 import { hiddenRefusal, isHidden } from "./hidden-clients.ts";
-import { answer, type Route, subroute } from "./pieces.ts";
 import { FROM_STAND_IN } from "./stand-ins.ts";
 import { hasStateFile, stateText } from "./state-files.ts";
 

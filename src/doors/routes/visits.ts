@@ -3,8 +3,8 @@
 //
 // A request is noted when it ends. The one that has begun first after the service fell asleep has woken it.
 import { z } from "zod";
+import type { Route } from "../caddy-json.ts";
 import { fileLog, LogTail, loggedAddress, loggedAs, logValue } from "./logs.ts";
-import type { Route } from "./pieces.ts";
 
 const NAME = "visits";
 

@@ -5,9 +5,9 @@ import { createLogger } from "../../../../src/base/log.ts";
 import type { Outcome } from "../../../../src/doors/certificates/acme.ts";
 import { challengeFiles } from "../../../../src/doors/certificates/challenges.ts";
 import { Issuer, type IssuerOptions } from "../../../../src/doors/certificates/issuer.ts";
-import { portRemedy } from "../../../../src/doors/certificates/orders.ts";
 import { Certificates, type Challenge, NO_ORDER } from "../../../../src/doors/certificates/rows.ts";
 import { HostRows } from "../../../../src/doors/host-rows.ts";
+import { portRemedy } from "../../../../src/doors/orders.ts";
 import { createSiteAuthority, issueForSite } from "../../../../src/trust/site-authority.ts";
 import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 

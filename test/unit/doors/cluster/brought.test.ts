@@ -1,8 +1,8 @@
 // When a worker keeps its own door for the sites that it brought, and whose ACME challenges the doors then answer.
 import { beforeEach, describe, expect, it } from "vitest";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
-import { answersOf, guestAccounts, isClustersTurn } from "../../../../src/doors/certificates/accounts.ts";
 import { Certificates } from "../../../../src/doors/certificates/rows.ts";
+import { answersOf, guestAccounts, isClustersTurn } from "../../../../src/doors/cluster/accounts.ts";
 import { Brought, MOVED_MS } from "../../../../src/doors/cluster/brought.ts";
 import { DomainKinds } from "../../../../src/doors/cluster/kinds.ts";
 import { HostRows } from "../../../../src/doors/host-rows.ts";

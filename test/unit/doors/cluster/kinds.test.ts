@@ -2,8 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { putZone, zonesIn } from "../../../../src/doors/certificates/dns-zones.ts";
 import { Certificates, type Held } from "../../../../src/doors/certificates/rows.ts";
-import { shareCertificates } from "../../../../src/doors/certificates/sharing.ts";
 import { DomainKinds } from "../../../../src/doors/cluster/kinds.ts";
+import { shareCertificates } from "../../../../src/doors/cluster/sharing.ts";
 import { HostRows } from "../../../../src/doors/host-rows.ts";
 import { sitesOf } from "../../../../src/doors/routes/sites.ts";
 import { parseDomains } from "../../../../src/net/domain.ts";

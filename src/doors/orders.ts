@@ -2,21 +2,21 @@
 // with each kind of challenge, and the remedy if it fails.
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { someOf } from "../../base/text.ts";
-import type { DoorRows } from "../../cluster/door-rows.ts";
-import type { Config } from "../../config/load.ts";
-import { isPrivateAddress } from "../../net/address.ts";
-import { HTTP_PORT, HTTPS_PORT } from "../../records/domains.ts";
-import type { DoorHostView } from "../cluster/hosts.ts";
-import { type Caddy, type User, userWith } from "../process/caddy.ts";
-import { type Outcome, order, thumbprintOf } from "./acme.ts";
-import { checkAuthorization } from "./challenges.ts";
-import { accessTo, type DnsZone, zoneOf, zonesIn } from "./dns-zones.ts";
-import { type Authority, orderMsFor } from "./issuer.ts";
-import { findLego, type LegoOrder, orderWithLego, whyNoHook, whyNoLego } from "./lego.ts";
-import type { Probe, Surroundings } from "./reach.ts";
-import { isUnvalidated, OF_PROVIDER, USE_DNS } from "./refusals.ts";
-import { Certificates } from "./rows.ts";
+import { someOf } from "../base/text.ts";
+import type { DoorRows } from "../cluster/door-rows.ts";
+import type { Config } from "../config/load.ts";
+import { isPrivateAddress } from "../net/address.ts";
+import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
+import { type Outcome, order, thumbprintOf } from "./certificates/acme.ts";
+import { checkAuthorization } from "./certificates/challenges.ts";
+import { accessTo, type DnsZone, zoneOf, zonesIn } from "./certificates/dns-zones.ts";
+import { type Authority, orderMsFor } from "./certificates/issuer.ts";
+import { findLego, type LegoOrder, orderWithLego, whyNoHook, whyNoLego } from "./certificates/lego.ts";
+import type { Probe, Surroundings } from "./certificates/reach.ts";
+import { isUnvalidated, OF_PROVIDER, USE_DNS } from "./certificates/refusals.ts";
+import { Certificates } from "./certificates/rows.ts";
+import type { DoorHostView } from "./cluster/hosts.ts";
+import { type Caddy, type User, userWith } from "./process/caddy.ts";
 
 /** How long other hosts' doors get to learn of an order, if the issuer can't ask them. */
 const SPREAD_MS = 2000;
@@ -43,7 +43,7 @@ export interface OrdersOptions {
 }
 
 /** Node's modules for DNS and HTTPS would delay each start. */
-const reach = (): Promise<typeof import("./reach.ts")> => import("./reach.ts");
+const reach = (): Promise<typeof import("./certificates/reach.ts")> => import("./certificates/reach.ts");
 
 export function authorityFor(options: OrdersOptions): Authority {
   const { config, rows, zoneRows, hosts, nameServers, signal } = options;
@@ -85,7 +85,7 @@ export function authorityFor(options: OrdersOptions): Authority {
     zones: () => zoneRows().flatMap(zonesIn),
     whyNoTlsAlpn,
     follow: options.follow,
-    askWindow: async (certificate) => await (await import("./renewal-info.ts")).askWindow(certificate, { ...acme, signal }),
+    askWindow: async (certificate) => await (await import("./certificates/renewal-info.ts")).askWindow(certificate, { ...acme, signal }),
 
     async whyUnreachable(name, thumbprint, challenge) {
       if (challenge === "dns-01") {
@@ -119,7 +119,9 @@ export function authorityFor(options: OrdersOptions): Authority {
       if (zone !== null && dns === null) return `${OF_PROVIDER}zone ${zone.zone} has just been removed`;
       const present: LegoOrder["present"] = async (keyAuthorization, over) => {
         if (dns !== null)
-          return void (await (await import("./propagation.ts")).untilPropagated({ name, keyAuthorization }, dns, nameServers(), over));
+          return void (await (
+            await import("./certificates/propagation.ts")
+          ).untilPropagated({ name, keyAuthorization }, dns, nameServers(), over));
         const certificates = new Certificates(rows);
         await certificates.commit(certificates.putOrder(name, { keyAuthorization }));
         await untilDoorsAnswer([name], { keyAuthorization });

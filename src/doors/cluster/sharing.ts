@@ -3,9 +3,9 @@
 //
 // The cluster only gets the certificates of its own domains, so other hosts learn nothing about a domain on a host-only network.
 import type { DoorRows } from "../../cluster/door-rows.ts";
-import type { DomainKinds } from "../cluster/kinds.ts";
-import { moveZones } from "./dns-zones.ts";
-import { Certificates } from "./rows.ts";
+import { moveZones } from "../certificates/dns-zones.ts";
+import { Certificates } from "../certificates/rows.ts";
+import type { DomainKinds } from "./kinds.ts";
 
 /** Only for a host that may change the cluster's rows. */
 export async function shareCertificates(own: DoorRows, cluster: DoorRows, kinds: DomainKinds): Promise<void> {

@@ -1,7 +1,7 @@
 // Finds out whether visitors come to this host at all. Every host of a cluster accepts them on the front door's ports, but the DNS records
 // often name only one. On the others, a firewall may close these ports.
 import { isPrivateName } from "../../net/domain.ts";
-import type { DoorHostView } from "../cluster/hosts.ts";
+import type { DoorHostView } from "./hosts.ts";
 
 const ANSWER_KEPT_MS = 60_000;
 

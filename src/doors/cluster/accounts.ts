@@ -11,11 +11,11 @@ import type { NodeRow } from "../../cluster/rows.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { ServiceMemberView } from "../../controller/types.ts";
 import { leadsToMembers } from "../../net/domain.ts";
-import { type ReportedAccount, reportOf } from "../cluster/host-reports.ts";
-import type { DomainKinds } from "../cluster/kinds.ts";
-import { type Challenges, challengeFiles, guestFile } from "./challenges.ts";
-import { needsChallenge } from "./issuer.ts";
-import type { Certificates } from "./rows.ts";
+import { type Challenges, challengeFiles, guestFile } from "../certificates/challenges.ts";
+import { needsChallenge } from "../certificates/issuer.ts";
+import type { Certificates } from "../certificates/rows.ts";
+import { type ReportedAccount, reportOf } from "./host-reports.ts";
+import type { DomainKinds } from "./kinds.ts";
 
 type Controller = Pick<CnmController, "doors" | "services">;
 

@@ -1,5 +1,5 @@
 // Pieces of Caddy's JSON, from which the routes of a door are made.
-import type { Json } from "../../store/store.ts";
+import type { Json } from "../store/store.ts";
 
 export type Route = { readonly [key: string]: Json };
 
@@ -11,6 +11,8 @@ export const redirectTo = (place: string, status = 308): Json => ({
   status_code: status,
   headers: { Location: [place] },
 });
+
+export const NOTHING_HERE = "No site is configured for this name.";
 
 /** Strangers read it, so it has neither the cause nor names of services. */
 export const UNAVAILABLE = "This site isn't available at the moment. Please try again later.";
