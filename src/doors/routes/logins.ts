@@ -62,7 +62,8 @@ export function loginHandlers({ dial, path, wakeTimeoutMs, tokenSites }: Login):
       },
       // The visitor's query would otherwise be taken for options of the check.
       rewrite: { method: "GET", uri: path.includes("?") ? path : `${path}?` },
-      headers: { request: { set: { ...FORWARDED, ...ORIGINAL_REQUEST } } },
+      // A login service that supports WebSockets would otherwise open the visitor's itself.
+      headers: { request: { set: { ...FORWARDED, ...ORIGINAL_REQUEST }, delete: ["Connection", "Upgrade"] } },
       handle_response: [{ match: { status_code: [2] }, routes: admitted }],
     },
   ];
