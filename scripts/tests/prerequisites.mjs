@@ -14,6 +14,7 @@ import { pythonGrpcFolder, testcontainersFolder } from "./api-clients.mjs";
 import { acmeProgram, cniTool, oldestCaddy, policyOracle } from "./go-programs.mjs";
 import { importSupport } from "./import-support.mjs";
 import { oauth2Proxy } from "./oauth2-proxy.mjs";
+import { oidcProvider } from "./oidc-provider.mjs";
 import { LATEST_RELEASE, RELEASES, UNRELEASED } from "./releases.mjs";
 import { socketIoFolder } from "./socket-io.mjs";
 import { sshServer } from "./ssh-server.mjs";
@@ -47,6 +48,7 @@ const FIXED = {
   etcd: { name: "etcd", seconds: 5, make: etcdServer },
   sshd: { name: "OpenSSH's server", seconds: 10, make: sshServer },
   "oauth2-proxy": { name: "oauth2-proxy", seconds: 20, make: oauth2Proxy },
+  "oidc-provider": { name: "an OpenID Connect provider", seconds: 10, make: oidcProvider },
   "socket.io": { name: "socket.io", seconds: 10, make: socketIoFolder },
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },

@@ -1,0 +1,15 @@
+// oidc-provider, a certified OpenID Connect provider, for the tests of logins. It is installed under build/partners.
+import { join } from "node:path";
+import { makeOnce } from "../make-once.mjs";
+import { ROOT, run } from "../steps.mjs";
+
+/** The last one for Node 20. */
+const VERSION = "8.8.1";
+
+/** Returns the path of its main module. */
+export async function oidcProvider() {
+  const folder = await makeOnce(join(ROOT, "build/partners", `oidc-provider-${VERSION}`), (made) =>
+    run(["npm", "install", "--prefix", made, "--ignore-scripts", "--no-audit", "--no-fund", `oidc-provider@${VERSION}`]),
+  );
+  return join(folder, "node_modules/oidc-provider/lib/index.js");
+}
