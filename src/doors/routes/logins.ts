@@ -11,10 +11,16 @@ const TOKENS = ["Authorization", "X-Auth-Request-Access-Token"];
 const ORIGINAL_REQUEST: Route = {
   "X-Forwarded-Method": ["{http.request.method}"],
   "X-Forwarded-Uri": ["{http.request.uri}"],
-  // Login services may read the site's name from Host, so that stays. But then oauth2-proxy takes the site for its own, and without this
-  // header only remembers the path to which it returns the visitor.
-  "X-Auth-Request-Redirect": ["{http.vars.scheme}://{http.request.hostport}{http.request.uri}"],
 };
+
+/**
+ * Login services may read the site's name from Host, so that stays. But then oauth2-proxy takes the site for its own, and without this
+ * header only remembers the path to which it returns the visitor.
+ */
+const RETURN_URL: Route = { "X-Auth-Request-Redirect": ["{http.vars.scheme}://{http.request.hostport}{http.request.uri}"] };
+
+/** Authelia doesn't need that, and by default refuses more than 4 kB of headers. A second copy of a long URL could exceed them. */
+const AUTHELIA_PATHS = ["/api/authz/", "/api/verify"];
 
 const answered = (name: string): string => `{http.reverse_proxy.header.${name}}`;
 const ifAnswered = (name: string): Route[] => [{ not: [{ vars: { [answered(name)]: [""] } }] }];
@@ -43,6 +49,8 @@ const tokenRoute = (sites: readonly string[]): Route => ({
 /** Returns the handlers for the requests that need this login. */
 export function loginHandlers({ dial, path, wakeTimeoutMs, tokenSites }: Login): Json[] {
   if (dial === null) return [answer(503, UNAVAILABLE)];
+  const isAuthelia = AUTHELIA_PATHS.some((start) => path.startsWith(start));
+  const set = { ...FORWARDED, ...ORIGINAL_REQUEST, ...(!isAuthelia && RETURN_URL) };
   const admitted = [
     // Without a handler that always runs, Caddy would pass the answer on to the visitor.
     { handle: [{ handler: "vars" }] },
@@ -63,7 +71,7 @@ export function loginHandlers({ dial, path, wakeTimeoutMs, tokenSites }: Login):
       // The visitor's query would otherwise be taken for options of the check.
       rewrite: { method: "GET", uri: path.includes("?") ? path : `${path}?` },
       // A login service that supports WebSockets would otherwise open the visitor's itself.
-      headers: { request: { set: { ...FORWARDED, ...ORIGINAL_REQUEST }, delete: ["Connection", "Upgrade"] } },
+      headers: { request: { set, delete: ["Connection", "Upgrade"] } },
       handle_response: [{ match: { status_code: [2] }, routes: admitted }],
     },
   ];

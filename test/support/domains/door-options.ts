@@ -11,6 +11,7 @@ const DOMAINS = [
   "renewed.example.org,port=5000,auth=login:5000/renew",
   "token.example.org,port=5000,auth=login:5000/renew,token token.example.org/admin,from=lan",
   "refused.example.org,port=5000,auth=login:5000/refuse",
+  "authelia.example.org,port=5000,auth=login:5000/api/authz/refuse",
   `api.example.org,port=5000,${PASSWORD},auth=login:5000/verify,preflight api.example.org/admin,${PASSWORD}`,
   `part.example.org,port=5000,${PASSWORD} part.example.org/api,preflight`,
   `far.example.org,port=5000,from=203.0.113.1,${PASSWORD},preflight,plain`,
@@ -47,6 +48,11 @@ export function testOptions(caddy: () => Promise<string>): void {
       const url = "https://refused.example.org/a%2Fb?c={http.vars.dial}&d";
       const { headers } = await seen(url, "-g", "-H", "X-Auth-Request-Redirect: https://other.example.org/");
       expect(headers).toMatchObject({ "x-auth-request-redirect": url, host: "refused.example.org" });
+    });
+
+    it("gets the URL only once at Authelia's path", async () => {
+      const { headers } = await seen("https://authelia.example.org/long");
+      expect(Object.keys(headers).filter((name) => headers[name]!.includes("/long"))).toEqual(["x-forwarded-uri"]);
     });
 
     it("renews its cookies beside the member's, and keeps them out of shared caches", async () => {

@@ -48,7 +48,7 @@ async function serve(request, response) {
       // The answer to a preflight has no body, so this header tells what the member has seen.
       response.setHeader("Access-Control-Allow-Headers", [url, bytes, ...Object.keys(headers)].join(" "));
     }
-    if (pathname === "/refuse") response.statusCode = 401;
+    if (pathname.endsWith("/refuse")) response.statusCode = 401;
     response.setHeader("Content-Type", "application/json");
     return void response.end(JSON.stringify({ member, method, url, headers, httpVersion, bytes }));
   }
