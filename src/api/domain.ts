@@ -62,6 +62,16 @@ export function domainHandlers(doors: DoorAdmin, controller: Pick<Controller, "p
       await doors.removeDnsZone(zone);
       return {};
     },
+    async ListAddresses({ network }) {
+      const networks = (await doors.addresses(network || null)).map((one) => ({
+        network: one.network,
+        subnets: [...one.subnets],
+        addresses: [...one.addresses],
+        warnings: [...one.warnings],
+        notes: [...one.notes],
+      }));
+      return { networks };
+    },
     Authority: async () => ({ certificate: await doors.authority() }),
   };
 }

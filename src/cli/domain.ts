@@ -4,6 +4,7 @@ import { createReadStream } from "node:fs";
 import type { Command } from "commander";
 import type { DomainCertificate__Output } from "../api/generated/weft/v1/DomainCertificate.ts";
 import type { DomainState__Output } from "../api/generated/weft/v1/DomainState.ts";
+import { unavailable } from "../base/errors.ts";
 import { whyUnreadable } from "../base/file-errors.ts";
 import { consumeUpTo, MIB } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
@@ -19,7 +20,8 @@ import type { CliRun, CliSession } from "./session.ts";
 
 export function register(program: Command, host: CliRun): void {
   const domain = addGroup(program, "domain", "Show the domains of services, and manage their certificates");
-  for (const add of [registerList, registerCertificate, registerRenew, registerDns, registerAuthority, registerPassword]) add(domain, host);
+  const commands = [registerList, registerCertificate, registerRenew, registerDns, registerAuthority, registerPassword, registerAddresses];
+  for (const add of commands) add(domain, host);
 }
 
 const day = (iso: string): string => iso.slice(0, "2026-01-01".length);
@@ -150,6 +152,34 @@ function registerAuthority(parent: Command, host: CliRun): void {
     async run(session) {
       const { certificate } = await session.client.call("domain", "Authority", {});
       session.printObject({ Certificate: certificate }, () => certificate);
+    },
+  });
+}
+
+function registerAddresses(parent: Command, host: CliRun): void {
+  addCommand(parent, host, {
+    usage: "addresses [network]",
+    summary: "Print the front door's fixed addresses, which apps can trust as their proxy",
+    examples: ["weft domain addresses", "weft domain addresses -q shop_default", "weft domain addresses --format json"],
+    async run(session, [network]) {
+      if (network === "") throw new UsageError("the network's name is empty: give one from `weft network ls`, or leave it out");
+      const { networks } = await session.client.call("domain", "ListAddresses", { network: network ?? "" });
+      // A script mustn't take an empty list for an answer.
+      if (network !== undefined && networks[0]!.addresses.length === 0) throw unavailable(networks[0]!.warnings.join("; "));
+      const rows = networks.map((one) => ({
+        Network: one.network,
+        Subnets: one.subnets,
+        Addresses: one.addresses,
+        Warnings: one.warnings,
+      }));
+      session.printList(session.quiet ? rows.filter(({ Addresses }) => Addresses.length > 0) : rows, {
+        header: ["NETWORK", "SUBNET", "ADDRESSES"],
+        cells: (row) => [row.Network, row.Subnets.join(","), row.Addresses.join(",") || "none"],
+        id: (row) => row.Addresses.join(","),
+        whole: [1, 2],
+      });
+      session.reportWarnings(networks.flatMap(({ warnings }) => warnings));
+      for (const note of new Set(networks.flatMap(({ notes }) => notes))) session.report(note);
     },
   });
 }

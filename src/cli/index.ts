@@ -67,7 +67,10 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       load: () => import("./policy.ts"),
     },
     drops: { summary: "Show why packets were dropped", load: diagnostics },
-    domain: { summary: "Manage domains and certificates: ls, password, cert, renew, dns, ca", load: () => import("./domain.ts") },
+    domain: {
+      summary: "Manage domains and certificates: ls, password, cert, renew, dns, ca, addresses",
+      load: () => import("./domain.ts"),
+    },
     service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
     project: { summary: "Manage Compose projects: convert, ls, move, share, separate, stop, rm", load: () => import("./project.ts") },
   },

@@ -64,6 +64,8 @@ export const EXPIRY = "expiry";
 export const OWNERS = "owners";
 /** Hosts report their allowlists and ACME orders (src/doors/cluster/host-reports.ts). Only managers and front doors need this. */
 export const DOOR_REPORTS = "door-reports";
+/** A host gives no container an address of a front door. Apps can only trust these addresses if all hosts have this. */
+export const DOOR_ADDRESSES = "door-addresses";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -137,6 +139,7 @@ export const FEATURES: readonly Feature[] = [
   { name: EXPIRY, what: "removal of short-lived hosts", userIn: () => null },
   { name: OWNERS, what: "owners of projects' data", userIn: () => null },
   { name: DOOR_REPORTS, what: "private names in allowlists", userIn: () => null },
+  { name: DOOR_ADDRESSES, what: "fixed addresses of front doors", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },
   {
     ...{ name: DEPLOY, what: "permissions to deploy" },

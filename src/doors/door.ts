@@ -16,6 +16,7 @@ import { shortId } from "../base/text.ts";
 import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { LimitedCaller } from "../controller/plan/site-callers.ts";
+import { ADDRESSES_PER_DOOR } from "../controller/state/door-addresses.ts";
 import { bareAddress } from "../net/text.ts";
 import { isWorking, processOf, SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import type { ProgramHost } from "../netns/programs.ts";
@@ -216,13 +217,28 @@ export class Door {
     const newest = members.at(-1);
     const isOutdated = (sandbox: SandboxRecord): boolean =>
       this.#isRunning(sandbox) && this.#options.own.get(STARTED + sandbox.id) !== caddy?.stamp;
-    if (caddy !== null && (newest === undefined || isOutdated(newest))) members.push(await this.#create(wanted));
+    if (caddy !== null && (newest === undefined || isOutdated(newest))) {
+      await this.#makeRoom(members);
+      members.push(await this.#create(wanted));
+    }
     // If the new one fails, the old one has to go on with the same sites.
     const outcomes = await Promise.allSettled(members.map((one) => this.#serve(one, wanted, one === members.at(-1))));
     const last = outcomes.at(-1);
     if (last?.status === "rejected") throw last.reason;
     if (members.length > 1 && (await this.#isChecked(members.at(-1)!)))
       for (const one of members.slice(0, -1)) await this.#retire(one, true);
+  }
+
+  /**
+   * Apps only trust two addresses for each door, so a third sandbox ends an earlier one: one that drains, or else the one of two members
+   * that hasn't got the visitors. It is removed from `members` too.
+   */
+  async #makeRoom(members: SandboxRecord[]): Promise<void> {
+    while (this.sandboxes.length >= ADDRESSES_PER_DOOR) {
+      const draining = this.sandboxes.find(({ id }) => !members.some((one) => one.id === id));
+      const ended = draining ?? ((await this.#isChecked(members.at(-1)!)) ? members.shift() : members.pop());
+      await this.#retire(ended!, false);
+    }
   }
 
   #isRunning(sandbox: SandboxRecord): boolean {

@@ -16,6 +16,7 @@ import { someOf } from "../base/text.ts";
 import { mayDeploy } from "../cluster/deploy.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { Dialled, DomainPorts, DoorHost } from "../controller/types.ts";
+import type { DoorAddresses } from "../controller/views/door-addresses.ts";
 import { command, type Diagnostic, diagnostic, remedy, say } from "../diagnostics/diagnostic.ts";
 import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domain.ts";
 import { isNamesake } from "../records/domains.ts";
@@ -337,6 +338,12 @@ export class Doors implements DoorHost {
     });
   }
 
+  /** The addresses that apps can trust. `network` null: on all networks. */
+  addresses(network: string | null): Promise<DoorAddresses[]> {
+    // A round in which a door joins a network also reserves its addresses.
+    return this.reconciler.between(() => this.#options.controller.doors.listAddresses(network));
+  }
+
   /** The root for private names, as PEM. Two, if this host has private names of its own under another root than the cluster's. */
   async authority(): Promise<string> {
     const kinds = this.reconciler.kinds();
@@ -490,6 +497,7 @@ export type DoorAdmin = Pick<
   | "setDnsZone"
   | "removeDnsZone"
   | "authority"
+  | "addresses"
   | "warnings"
   | "warningsAboutHost"
   | "aroundJoin"

@@ -83,7 +83,7 @@ export interface ReconcilerOptions {
   readonly log: Logger;
 }
 
-type Part = "caddy" | "sharing" | "service" | "door" | "challenges" | "keys" | "issuer" | "report";
+type Part = "caddy" | "sharing" | "service" | "door" | "addresses" | "challenges" | "keys" | "issuer" | "report";
 
 /** What the cluster's domains have, and this host's own. */
 interface Side {
@@ -109,6 +109,7 @@ const ERRORS: Readonly<Record<Part, string>> = {
   sharing: "this host's certificates can't be given to the cluster",
   service: "the front door can't be set up",
   door: "this host's front door has a problem",
+  addresses: "the front door's addresses can't be reserved",
   challenges: "this host's front door can't answer ACME challenges",
   keys: "this host's front door lacks certificates",
   issuer: "certificates can't be stored",
@@ -406,7 +407,10 @@ export class Reconciler {
       settled.wanted.set(side, wanted);
       await side.door.keep(wanted);
     };
+    // A door of an earlier version may be replaced in this round, and a new one may join networks.
+    await this.#keepAddresses();
     for (const side of this.#sides) await this.#attempt("door", () => keep(side), side.isShared);
+    await this.#keepAddresses();
     settled.pairs = pairs;
     // An order that has failed is due again after a time.
     if (this.#sides.every(({ isShared }) => this.certificates(isShared).orderedNames.length === 0))
@@ -430,6 +434,10 @@ export class Reconciler {
     }
     // The daemon may not have its copy of the rows yet. The cluster's door then goes on with the stand-ins that it knows.
     for (const { door, isShared } of this.#sides) if (!isShared || hostReports.isRead) door.followAllowlists();
+  }
+
+  #keepAddresses(): Promise<void> {
+    return this.#attempt("addresses", async () => this.hostReports.followAddresses(await this.#options.controller.doors.keepAddresses()));
   }
 
   #readReports(): void {

@@ -57,6 +57,8 @@ export interface AddressRequest {
   readonly mac?: string | null;
   /** Whether they are for a service. */
   readonly forService?: boolean;
+  /** Whether they are for a front door, which may have the addresses that are reserved for doors. */
+  readonly forDoor?: boolean;
   /** Whether a drained or paused host gets them too. */
   readonly despiteDrain?: boolean;
   /** Present if another IPAM assigns the lowest addresses of the same range: the highest are chosen then, except for these. */

@@ -136,6 +136,7 @@ const refusedMethods = (api: Api): (() => Promise<unknown>)[] => [
   () => api.domain.removeCertificate({ name: "example.org" }),
   () => api.domain.renew({ all: true }),
   () => api.domain.authority(),
+  () => api.domain.listAddresses(),
   () => api.domain.listDnsZones(),
   () => api.domain.setDnsZone({ zone: "example.org", hook: "/bin/true" }),
   () => api.domain.removeDnsZone({ zone: "example.org" }),

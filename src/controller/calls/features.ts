@@ -3,6 +3,7 @@
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { settleFaults } from "../apply/settle.ts";
+import { keepDoorAddresses } from "../changes/endpoints/door-addresses.ts";
 import { whileHeld } from "../changes/sandboxes/transient.ts";
 import { checkDoorService, closeDoorService, openDoorService } from "../changes/services/door.ts";
 import { refuseLeftPorts } from "../changes/services/door-wait.ts";
@@ -31,6 +32,7 @@ import { probeWith } from "../upkeep/lan-conflicts.ts";
 import { followSecondaries } from "../upkeep/secondary-addresses.ts";
 import { doorGateways, targetAddress, whyClosed } from "../views/closed-domains.ts";
 import { discoveringNetworks } from "../views/discovery.ts";
+import { listDoorAddresses } from "../views/door-addresses.ts";
 import {
   addressesOfService,
   attachedHere,
@@ -85,6 +87,8 @@ export const DOORS = {
   portCallers,
   visitingWakers,
   whileHeld,
+  keepAddresses: keepDoorAddresses,
+  listAddresses: listDoorAddresses,
   checkService: checkDoorService,
   refuseLeftPorts,
   openService: openDoorService,

@@ -1,10 +1,12 @@
 // Keeps the address pools consistent with the stored endpoints: opens them on start, and later looks for leaked addresses.
+
 import type { Ipam, LeasedAddresses } from "../../ipam/ipam.ts";
 import { LEASE_PREFIX } from "../../ipam/leases.ts";
 import type { EndpointRecord, Id, NetworkRecord } from "../../records/records.ts";
 import { endpointKey, networkKey, ULA_KEY } from "../../store/keys.ts";
 import { commit } from "../state/commit.ts";
 import type { Context, ControllerOptions } from "../state/context.ts";
+import { DOOR_ADDRESS_PREFIX } from "../state/door-addresses.ts";
 import { keptAddresses, keptKey } from "../state/leases.ts";
 import { exclusive, NETWORKS_LOCK, networkLock } from "../state/locks.ts";
 import { reservationKey, reservationsOn } from "../state/reservations.ts";
@@ -131,7 +133,8 @@ async function deleteOrphanedKeys(context: Pick<Context, "state" | "ipam" | "dri
   );
   for (const one of context.leases.asked) known.add(keptKey(one));
   for (const id of state.networks.keys()) for (const one of reservationsOn(context, id)) known.add(reservationKey(one));
-  const orphans = [...state.ipam.keys()].filter((key) => key !== ULA_KEY && !key.startsWith(LEASE_PREFIX) && !known.has(key));
+  const outlivesNetwork = (key: string): boolean => key === ULA_KEY || key.startsWith(LEASE_PREFIX) || key.startsWith(DOOR_ADDRESS_PREFIX);
+  const orphans = [...state.ipam.keys()].filter((key) => !outlivesNetwork(key) && !known.has(key));
   if (orphans.length > 0) await commit(context, [], orphans);
   return orphans;
 }

@@ -3,8 +3,10 @@
 //   lists        the sets of private names that its containers' allowlists have. Doors derive the stand-in addresses from them
 //   hasOwnDoor   whether its ports lead to its own door, which must learn of an order before the authority calls
 //   account      the ACME account of a worker's own door, whose challenges they answer (accounts.ts)
+//   addresses    those that are reserved for front doors, by subnet. The controller reads them (src/controller/state/door-addresses.ts)
 //
 // A list grants nothing that the host lacks, because its own address counts as local.
+
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { systemClock, systemTimers, waitUntil } from "../../base/clock.ts";
@@ -14,6 +16,7 @@ import { DOOR_REPORTS } from "../../cluster/features.ts";
 import { DOOR_REPORT_MAX, type NodeRow } from "../../cluster/rows.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { LimitedCaller } from "../../controller/plan/site-callers.ts";
+import { type ReportedAddresses, reportedAddresses } from "../../controller/state/door-addresses.ts";
 import { standInAddress } from "../../net/stand-ins.ts";
 
 /** How long a container's lookup waits until the doors of other hosts know its list. */
@@ -26,6 +29,7 @@ const report = z.object({
   lists: z.array(names),
   hasOwnDoor: z.boolean().optional(),
   account: z.object({ thumbprint: z.string().regex(/^[\w-]{43}$/), names, ordering: names }).optional(),
+  addresses: reportedAddresses.optional(),
 });
 export type HostReport = z.infer<typeof report>;
 export type ReportedAccount = NonNullable<HostReport["account"]>;
@@ -110,6 +114,11 @@ export class HostReports {
   followOwnDoor(hasOwnDoor: boolean, account: ReportedAccount | undefined): void {
     const isSame = hasOwnDoor === (this.#own.hasOwnDoor ?? false) && isDeepStrictEqual(account, this.#own.account);
     if (this.#self !== undefined && !isSame) this.#publish({ ...this.#own, hasOwnDoor, account });
+  }
+
+  /** `addresses`: those that this host knows on the cluster's networks. */
+  followAddresses(addresses: ReportedAddresses): void {
+    if (this.#self !== undefined && !isDeepStrictEqual(addresses, this.#own.addresses ?? {})) this.#publish({ ...this.#own, addresses });
   }
 
   /** Resolves when a manager has this host's report, or won't get it soon. */

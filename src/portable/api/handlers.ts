@@ -53,6 +53,7 @@ export const NO_DOORS: Served["doors"] = {
   setDnsZone: refuseDomains,
   removeDnsZone: refuseDomains,
   authority: refuseDomains,
+  addresses: refuseDomains,
   warnings: () => [],
   warningsAboutHost: () => [],
   aroundJoin: async (join) => [...(await join())],

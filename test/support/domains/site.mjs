@@ -6,6 +6,7 @@
 //   /renew     the same: 200 with two cookies, and with tokens if the request has the cookie in=1
 //   /cors      the JSON below, with a cookie, CORS headers and a header that strangers mustn't see
 //   /page      HTML with a websocket, for browsers
+//   /peer      the address from which the request came
 //   others     JSON with what the member has seen of the request
 import { createHash } from "node:crypto";
 import { createServer } from "node:http";
@@ -26,6 +27,7 @@ async function serve(request, response) {
   const { pathname, searchParams } = new URL(request.url ?? "/", "http://site");
   let bytes = 0;
   for await (const part of request) bytes += part.length;
+  if (pathname === "/peer") return void response.end(request.socket.remoteAddress?.replace("::ffff:", ""));
   if (pathname === "/untyped") return void response.end(PAGE.repeat(50));
   if (pathname === "/page") return void response.setHeader("Content-Type", "text/html").end(PAGE);
   if (pathname === "/verify") {

@@ -87,6 +87,8 @@ export class SimHost {
   isFull: () => boolean = () => false;
   /** The features of the Weft version that the next process runs. */
   features: readonly Feature[] = FEATURES;
+  /** What it tells the front doors of other hosts. */
+  doorReport = "";
   relayMbit: number | null = null;
   /** The addresses in the settings of the next process. Empty: it chooses one. */
   setAddresses: readonly string[] = [];
@@ -232,6 +234,7 @@ export class SimHost {
       wire: network.wireOf(this.address, process, () => this.addresses),
       chooseUnderlay: (advertised, towards) => underlay.choose(NO_DATAPATH, advertised, towards),
       ...{ features: this.features, relayMbit: this.relayMbit },
+      doorReport: () => this.doorReport,
       openSharedStore: async ({ prefix }) => this.world.etcd.open(prefix, process),
       ...{ vxlanPort: 4789, clusterPort: 7946, version: "0.1.0", underlayAddresses: underlay.addresses },
       get nodeName() {

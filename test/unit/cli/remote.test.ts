@@ -17,7 +17,7 @@ const ONLY_API = {
   "cluster token": "ls manager rm worker",
   dns: "flush",
   observe: "off on",
-  domain: "ca cert ls renew",
+  domain: "addresses ca cert ls renew",
   "domain dns": "ls rm set",
   fault: "add ls partition rm",
   network: "connect create disconnect expose hide inspect ls prune rm",

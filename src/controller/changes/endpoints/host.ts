@@ -31,6 +31,7 @@ import { featureState } from "../../state/features.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
 import { localNetworks } from "../../views/namesakes.ts";
 import { heldNetwork, withAllEndpoints } from "../../views/networks.ts";
+import { requestBesideDoors } from "./beside-doors.ts";
 import { reservedForHost } from "./reserved.ts";
 
 /** How many calls are about to put sandboxes on a network, which keep this host on it. */
@@ -230,13 +231,13 @@ export async function claimAddresses(context: Context, network: NetworkRecord): 
   const hasContainers = ofEngines.some((some) => some !== undefined);
   for (const wanted of hostAddresses(network, taken, expectedAt(context, network.id), hasContainers)) {
     try {
-      return await context.ipam.requestAddresses(network.id, wanted);
+      return await requestBesideDoors(context, network.id, wanted);
     } catch (error) {
-      // Another host has just claimed it.
+      // Another host has just claimed it, or it is a front door's.
       if (!(error instanceof WeftError) || error.code !== "ADDRESS_IN_USE") throw error;
     }
   }
-  return await context.ipam.requestAddresses(network.id, { ipv4: null, ipv6: null });
+  return await requestBesideDoors(context, network.id, { ipv4: null, ipv6: null });
 }
 
 /** Reports whether this host needs its endpoint on the network. */

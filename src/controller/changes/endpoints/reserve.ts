@@ -8,6 +8,7 @@ import { shortId } from "../../../base/text.ts";
 import { withDhcpRoutes } from "../../../drivers/dhcp-routes.ts";
 import { randomMac } from "../../../net/mac.ts";
 import { bareAddress } from "../../../net/text.ts";
+import { isDoor } from "../../../records/doors.ts";
 import { hasAdvertisedIpv6 } from "../../../records/ipv6.ts";
 import {
   type EndpointRecord,
@@ -35,6 +36,7 @@ import type { AttachRequest } from "../../types.ts";
 import { heldNetwork } from "../../views/networks.ts";
 import { requestAddresses, takeLeased } from "./addresses.ts";
 import { DHCP, DHCP_PATIENCE_MS, leaseAddresses, releaseLease, stationOf, storedLease, usesDhcp } from "./dhcp.ts";
+import { requestForDoor } from "./door-addresses.ts";
 import { ownerOfSandbox, takeKept } from "./kept.ts";
 import { lastingMac } from "./lasting-mac.ts";
 
@@ -217,7 +219,11 @@ async function takeAddresses(
   const isOnHostLink = mac !== null && driver.linkOf !== undefined;
   const hostMacs = new Set(isOnHostLink ? (await context.namespaces.hostLinks()).map((link) => link.mac) : []);
   const wanted = { ipv4: request.ipv4 || null, ipv6: request.ipv6 || null, mac };
-  const take = isServedByEngine(sandbox) ? takeLeased : requestAddresses;
+  const take = isServedByEngine(sandbox)
+    ? takeLeased
+    : isDoor(sandbox) && !original.ipv4 && !original.ipv6
+      ? requestForDoor
+      : requestAddresses;
   const station = isByDhcp ? stationOf(context, network, mac!, sandbox.name) : null;
   const preferred = { ipv4: request.ipv4 === DHCP ? undefined : request.ipv4, ipv6: wanted.ipv6 };
   const byDhcp = station && (await leaseAddresses(context, network, station, preferred, untilMs));

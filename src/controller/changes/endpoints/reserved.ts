@@ -1,4 +1,5 @@
 // What reservations (state/reservations.ts) mean for all other users of addresses: sandboxes, services and the host itself.
+
 import { addressInUse, WeftError } from "../../../base/errors.ts";
 import type { AddressLease, AddressRequest } from "../../../ipam/ipam.ts";
 import { bareAddress } from "../../../net/text.ts";
@@ -13,6 +14,7 @@ import {
   releaseReservations,
   reservationsOn,
 } from "../../state/reservations.ts";
+import { requestBesideDoors } from "./beside-doors.ts";
 
 /** Reports whether whoever asks for exactly this address gets it. */
 export const yields = ({ use, isChosen, goneMs }: Reservation): boolean => use !== "kept" || isChosen === true || goneMs !== undefined;
@@ -25,7 +27,7 @@ export const keptForAnother = ({ address, owner }: Reservation, network: string)
 /** Requests addresses from the pools, after this host has released the reservations that are in the way. */
 export async function requestBesideReserved(context: ReservationContext, id: Id, request: AddressRequest): Promise<AddressLease> {
   const network = context.state.networks.get(id);
-  const claim = (): Promise<AddressLease> => context.ipam.requestAddresses(id, request);
+  const claim = (): Promise<AddressLease> => requestBesideDoors(context, id, request);
   if (network === undefined || !isClaimed(context, network) || !context.cluster?.isConnected) return await claim();
   const isWanted = (one: Reservation): boolean => hasAddress(one, request.ipv4) || hasAddress(one, request.ipv6);
   if (reservationsOn(context, id).some(isWanted)) {

@@ -5,6 +5,7 @@
 //
 // Managers of earlier versions don't remove a network while any host has an address on it. With such a manager, everything is released as
 // soon as the host has no container on the network, unless it is drained, and couldn't claim the addresses again.
+
 import { WeftError } from "../../../base/errors.ts";
 import { SerialQueue } from "../../../base/serial-queue.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
@@ -22,6 +23,7 @@ import {
   reservationsOn,
 } from "../../state/reservations.ts";
 import { announce, hasEarlierManager } from "../networks/kept-claims.ts";
+import { requestBesideDoors } from "./beside-doors.ts";
 import { claimUnchosen, hostReservations, refusalsOf, storeClaimed } from "./kept.ts";
 
 export const REVIEW_RESERVATIONS_MS = 5000;
@@ -119,7 +121,7 @@ async function review(context: Context, id: Id): Promise<void> {
   const mayClaim = nowMs(context) - (reviewsOf(context).failedMs.get(id) ?? Number.NEGATIVE_INFINITY) >= MINUTE_MS;
   try {
     while (mayClaim && isShort()) {
-      const claim = () => context.ipam.requestAddresses(id, { ipv4: null, ipv6: null, despiteDrain: true });
+      const claim = () => requestBesideDoors(context, id, { ipv4: null, ipv6: null, despiteDrain: true });
       await storeClaimed(context, id, await claimUnchosen(context, id, claim), () => "spare");
     }
   } finally {
