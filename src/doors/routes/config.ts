@@ -33,6 +33,8 @@ const LIMITS = {
 };
 /** For an upload or a download that makes no progress. Earlier versions have no such limits, and refuse these fields. */
 const PAUSES = { since: "2.11.5", limits: { read_idle_timeout: "1h", write_idle_timeout: "1h" } };
+/** Caddy's address matchers answer HTTP/3's early data with status 425, which not all clients retry. Earlier versions refuse this field. */
+const NO_EARLY_DATA = { since: "2.11.1", fields: { allow_0rtt: false } };
 
 /** Caddy adds the encoding to an ETag, and only removes it from If-None-Match. A conditional PUT would fail. */
 const MEMBERS_ETAG = [{ search_regexp: '-(?:gzip|zstd)"', replace: '"' }];
@@ -63,6 +65,7 @@ export function doorConfig(settings: DoorSettings, version: string): Json {
     protocols: ["h1", "h2", ...(hasHttp3 ? ["h3"] : [])],
     ...LIMITS,
     ...(isAtLeast(version, PAUSES.since) && PAUSES.limits),
+    ...(isAtLeast(version, NO_EARLY_DATA.since) && NO_EARLY_DATA.fields),
     automatic_https: { disable: true },
     tls_connection_policies: connectionPolicies(settings),
     ...(hasLogs && { logs: {} }),

@@ -43,13 +43,16 @@ it("recognises a user's credentials in base64, and no other user's", () => {
 });
 
 it.each([
-  ["2.8.0", undefined],
-  ["2.11.9-weft", "1h"],
-])("sets the limits that Caddy %s has", (version, pause) => {
+  ["2.8.0", undefined, undefined],
+  ["2.11.0-beta.2", undefined, undefined],
+  ["2.11.1", undefined, false],
+  ["2.11.9-weft", "1h", false],
+])("sets the limits that Caddy %s has", (version, pause, allowsEarlyData) => {
   const empty = { sites: [], guards: [], serviceNetworks: [], certificates: [], trust: [], privateClients: [], near: [], challenges: [] };
   const proxies = { serviceNetworks: [], local: [], balancers: [], cdns: [], dedicated: [], server: [] };
   const options = { hasHttp3: false, keepsConnections: true, compresses: false, accessLogPath: null };
   const config = doorConfig({ ...empty, ...options, proxies, ready: new Set() }, version);
   const { door } = (config as { apps: { http: { servers: { door: Record<string, unknown> } } } }).apps.http.servers;
   expect([door.read_header_timeout, door.read_idle_timeout, door.write_idle_timeout]).toEqual(["1m", pause, pause]);
+  expect(door.allow_0rtt).toBe(allowsEarlyData);
 });
