@@ -87,6 +87,14 @@ describe.each([
   });
 
   if (title === "the packaged Caddy")
+    it("logs no header that it doesn't know", async () => {
+      expect(await door.status(`${SITE}/with-pass`, ...ANNA, "-H", "X-Shop-Pass: secret")).toBe(200);
+      await expect.poll(() => readFileSync(path(), "utf8")).toContain("/with-pass");
+      const { request } = JSON.parse(readFileSync(path(), "utf8").trim().split("\n").at(-1)!);
+      expect(Object.keys(request.headers).sort()).toEqual(["Accept", "User-Agent"]);
+    });
+
+  if (title === "the packaged Caddy")
     it("doesn't guess that an answer without a type is HTML", async () => {
       const flags = ["--compressed", "-o", "/dev/null", "-w", "%{http_code} [%{content_type}]"];
       expect(await door.visit(`${SITE}/untyped`, ...ANNA, ...flags)).toBe("200 []");

@@ -36,7 +36,7 @@ export function isUsable(version = ""): boolean {
 
 export const isAtLeast = (version: string, oldest: string): boolean => version.localeCompare(oldest, "en", { numeric: true }) >= 0;
 
-/** Reports whether it removes request headers with _ or . in their names. Weft's own build doesn't (scripts/release/caddy.mjs). */
+/** Reports whether it removes request headers with _ or . in their names. Weft's own build doesn't (packaging/caddy). */
 export const dropsHeaders = (version: string): boolean => isAtLeast(version, "2.11.4") && !version.endsWith("-weft");
 
 /** Caddy's folder, as Caddy sees it. */

@@ -1,5 +1,14 @@
 // State files: small files in a door's folder, which Caddy reads for each request. They carry what changes with the members of a service.
 // In the configuration, each such change would need a reload, which takes a second and closes idle connections. They outlast the daemon.
+//
+// weft-caddy caches some of them for 20 ms (packaging/caddy/06-cache-state-files.patch). The spelling of the path decides which:
+//
+//   stateText("kept-...")   cached        where requests go
+//   hashedStateText(any)    cached        the same, with affinity
+//   stateText(any other)    always read   who gets in
+//   hasStateFile(any)       always read
+//
+// A file that decides who gets in must apply to the very next request. So never name one "kept-...", or read it with `hashedStateText`.
 import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unavailable } from "../../base/errors.ts";

@@ -7,11 +7,18 @@ import { addToHash } from "../../../scripts/build.mjs";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { debianArchitecture } from "../../../scripts/package.mjs";
 import { makeCaddyDeb } from "../../../scripts/package-caddy.mjs";
-import { ACME_SOURCE, caddyFor } from "../../../scripts/release/caddy.mjs";
+import { ACME_SOURCE, caddyFor, PATCHES } from "../../../scripts/release/caddy.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { unpackPartner } from "./partners.ts";
 
-const INPUTS = ["package.json", "scripts/package-caddy.mjs", "scripts/bill-of-materials.mjs", "scripts/release/caddy.mjs", ACME_SOURCE];
+const INPUTS = [
+  "package.json",
+  "scripts/package-caddy.mjs",
+  "scripts/bill-of-materials.mjs",
+  "scripts/release/caddy.mjs",
+  ACME_SOURCE,
+  PATCHES,
+];
 
 /** Fills a folder as `caddyFor` does. */
 async function withDebiansCaddy(folder: string): Promise<void> {

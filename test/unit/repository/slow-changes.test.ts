@@ -1,9 +1,10 @@
 // Which changes outdate the results of slow tests, and which tests `npm run slow -- --changed` chooses for them.
 // @needs git
 import { execFileSync } from "node:child_process";
-import { appendFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { appendFileSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import { dirname, extname, join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { ACME_SOURCE, PATCHES } from "../../../scripts/release/caddy.mjs";
 import { shortName } from "../../../scripts/tests/areas.mjs";
 import { touchedBy } from "../../../scripts/tests/changed.mjs";
 import { Checkout, usedBy } from "../../../scripts/tests/checkout.mjs";
@@ -61,6 +62,7 @@ describe("a result", () => {
     [GRAFANA, "// more\n", false],
     ["test/support/hosts.ts", "more;\n", true],
     ["test/support/helper.py", "more\n", true],
+    ["packaging/caddy/01-new.patch", "+// more\n", true],
     ["test/nightly/other.test.ts", "more;\n", false],
     ["docs/metrics.md", "more\n", true],
     ["docs/dns.md", "more\n", false],
@@ -117,6 +119,15 @@ describe("--changed", () => {
     ["packaging/debian/postinst", ["packages"]],
   ])("chooses for %s the areas %j", (path, areas) => {
     expect(touchedBy([path], [])[0]!.areas).toEqual(areas);
+  });
+
+  it("chooses the tests of the shipped Caddy for each file of its recipe and of src/doors", () => {
+    const filesIn = (folder: string): string[] =>
+      readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).flatMap((name) => (extname(name) ? join(folder, name) : []));
+    const paths = ["scripts/release/caddy.mjs", ...[PATCHES, ACME_SOURCE, "src/doors"].flatMap(filesIn)];
+    const tests = ["door-packaged-caddy", "door-transparent", "door-access-log"].map((name) => `test/nightly/${name}.test.ts`);
+    expect(SLOW).toEqual(expect.arrayContaining(tests));
+    expect(touchedBy(paths, tests).filter((one) => one.tests.length < tests.length)).toEqual([]);
   });
 
   it.each([
