@@ -1,13 +1,14 @@
 // Finds out whether an authority's challenge for a name would reach a door. Authorities allow few failures, and don't say what is wrong. So
 // the issuer first asks each address of the name for a made-up challenge: by HTTP, or in a TLS handshake.
 import { createHash, randomBytes } from "node:crypto";
+import type { RecordWithTtl } from "node:dns";
 import { Resolver } from "node:dns/promises";
 import { get as getPlain, type IncomingMessage } from "node:http";
 import { get as getSecure } from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "node:tls";
 import { someOf } from "../../base/text.ts";
-import { canonicalAddress, isGlobalAddress, isPrivateAddress } from "../../net/address.ts";
+import { addressRange, formatAddress, isGlobalAddress, isPrivateAddress, parseAddress } from "../../net/address.ts";
 import { domainText } from "../../net/domain.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { HTTPS_PORT } from "../../records/domains.ts";
@@ -18,6 +19,7 @@ const ANSWER_MS = 3000;
 const BODY_MAX = 1024;
 const SPREAD_MAX_MS = 10_000;
 const AGAIN_MS = 100;
+const RESOLVED_STUB = "127.0.0.53";
 
 /** What a door should answer: to HTTP-01, or to TLS-ALPN-01. `isOrdered`: for a token like the authority's, and not that of a check. */
 export type Probe = HttpProbe | { readonly keyAuthorization: string };
@@ -116,16 +118,31 @@ export function whyUnreachableIn(
   return null;
 }
 
-/** Asks DNS servers, and not /etc/hosts, which the authority doesn't see. */
-export async function addressesOf(name: string, servers: readonly string[]): Promise<string[]> {
+async function recordsOf(name: string, servers: readonly string[]): Promise<RecordWithTtl[]> {
   const resolver = new Resolver({ timeout: ANSWER_MS / 2, tries: 2 });
   if (servers.length > 0) resolver.setServers(servers);
-  const none = (error: NodeJS.ErrnoException): string[] => {
+  const none = (error: NodeJS.ErrnoException): RecordWithTtl[] => {
     if (error.code === "ENOTFOUND" || error.code === "ENODATA") return [];
     throw error;
   };
-  const found = await Promise.all([resolver.resolve4(name).catch(none), resolver.resolve6(name).catch(none)]);
-  return found.flat().map((address) => canonicalAddress(address));
+  const queries = [resolver.resolve4(name, { ttl: true }), resolver.resolve6(name, { ttl: true })];
+  return (await Promise.all(queries.map((query) => query.catch(none)))).flat();
+}
+
+const isResolvedStub = (server: string): boolean => server.split(":")[0] === RESOLVED_STUB;
+
+/**
+ * Returns the addresses that an authority would try. It sees neither /etc/hosts nor the host's own name, but systemd-resolved answers for
+ * both, with a TTL of 0. Only then are the servers behind it asked, because it alone knows which of them has a VPN's names.
+ */
+export async function addressesOf(name: string, servers: readonly string[]): Promise<string[]> {
+  const answer = await recordsOf(name, servers);
+  const behind = servers.filter((server) => !isResolvedStub(server));
+  const isLocal = servers.some(isResolvedStub) && answer.some(({ ttl }) => ttl === 0);
+  // They may only be reachable with DNS over TLS.
+  const records = isLocal && behind.length > 0 ? await recordsOf(name, behind).catch(() => answer) : answer;
+  const addresses = records.map(({ address }) => parseAddress(address));
+  return addresses.filter((address) => addressRange(address) !== "linkLocal").map(formatAddress);
 }
 
 const ask = (name: string, address: string, probe: Probe): Promise<Reply> =>
