@@ -118,11 +118,12 @@ export function authorityFor(options: OrdersOptions): Authority {
       const dns = zone && accessFor(zone);
       if (zone !== null && dns === null) return `${OF_PROVIDER}zone ${zone.zone} has just been removed`;
       const present: LegoOrder["present"] = async (keyAuthorization, over) => {
-        if (dns !== null)
-          return void (await (
-            await import("./certificates/propagation.ts")
-          ).untilPropagated({ name, keyAuthorization }, dns, nameServers(), over));
         const certificates = new Certificates(rows);
+        if (dns !== null) {
+          const { untilPropagated } = await import("./certificates/propagation.ts");
+          const wasMissed = certificates.orderOf(name).unvalidated === "dns-01";
+          return await untilPropagated({ name, keyAuthorization, wasMissed }, dns, nameServers(), over);
+        }
         await certificates.commit(certificates.putOrder(name, { keyAuthorization }));
         await untilDoorsAnswer([name], { keyAuthorization });
       };

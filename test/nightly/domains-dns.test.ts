@@ -1,5 +1,6 @@
 // DNS-01, with BIND as the name server and pebble as the CA, which reaches no port of the hosts. Everybody sees the same example.com. For
-// example.org and example.net, the hosts get an internal view that never has the challenges. Host a starts alone, and b joins as a worker.
+// example.org and example.net, the hosts get an internal view that never has the challenges. For example.info, it has them before the CA's.
+// Host a starts alone, and b joins as a worker.
 // @needs weft-acme release:16d71a77 partner:names:debian12
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -33,14 +34,14 @@ async function startBind(): Promise<void> {
     const records = `@ SOA ns.example.com. root 1 60 60 60 60\n@ NS ns.example.com.\nns ${isIpv6(NAMES) ? "AAAA" : "A"} ${NAMES}\n`;
     // As with dynamic DNS. It also matches _acme-challenge.
     writeFileSync(join(folder, `${name}.${view}`), `$TTL 60\n${records}* CNAME ns.example.com.\n`);
-    return `zone "${name}" { type primary; file "${name}.${view}"; ${view === "outside" ? "allow-update { key weft; };" : ""} };`;
+    return `zone "${name}" { type primary; file "${name}.${view}"; allow-update { ${view === "outside" ? "key weft" : "any"}; }; };`;
   };
   const config = `
     options { directory "${folder}"; pid-file none; session-keyfile none; recursion no; notify no; dnssec-validation no; };
     controls { };
     key weft { algorithm hmac-sha256; secret "${SECRET}"; };
-    view outside { match-clients { key weft; ${visitorAddress()}; }; ${["com", "org", "net"].map((top) => zone(`example.${top}`, "outside")).join(" ")} };
-    view inside { zone "example.com" { in-view outside; }; ${zone("home.example.org", "inside")} ${zone("example.net", "inside")} };`;
+    view outside { match-clients { key weft; ${visitorAddress()}; }; ${["com", "org", "net", "info"].map((top) => zone(`example.${top}`, "outside")).join(" ")} };
+    view inside { zone "example.com" { in-view outside; }; ${zone("home.example.org", "inside")} ${zone("example.net", "inside")} ${zone("example.info", "inside")} };`;
   writeFileSync(join(folder, "named.conf"), config);
   const host = await hostOnLink(lab, doors.cluster.link, 52, "names", [onLink(52)]);
   lab.background(host, [...bind, "/usr/sbin/named", "-g", "-n", "1", "-c", join(folder, "named.conf")]);
@@ -140,6 +141,29 @@ it("runs a hook as a user of its own, with the credentials as its environment", 
   await isOpen("*.example.net");
   await doors.opened(A, "https://any.example.net/");
 }, 120_000);
+
+it("waits for a provider whose record reaches the CA later than this host, and longer after a refusal", async () => {
+  const hook = join(doors.folder, "slow-hook");
+  // Without the key, an update goes to the view that this host sees.
+  const script = `#!/bin/sh -e
+    [ "$1" = present ] || exit 0
+    update() { printf '%s\\nserver ${NAMES}\\nzone example.info\\nupdate add %s 60 TXT "%s"\\nsend\\n' "$@" | ${join(doors.folder, "nsupdate")}; }
+    update "; no key" "$2" "$3"
+    (sleep "$LAG"; update "key hmac-sha256:weft $KEY" "$2" "$3") </dev/null >/dev/null 2>&1 &\n`;
+  writeFileSync(hook, script, { mode: 0o755 });
+  await set(a, `KEY=${SECRET}\nLAG=4`, "--hook", hook, "--wait", "1h", "example.info");
+  await a.must("service", "update", "--domain-add", "quick.example.info", "web");
+  await isOpen("quick.example.info");
+  expect(a.log).not.toMatch(/quick\.example\.info.*cannot get a certificate|cannot get a certificate.*quick\.example\.info/);
+
+  await set(a, `KEY=${SECRET}\nLAG=20`, "--hook", hook, "--wait", "25s", "example.info");
+  await a.must("service", "update", "--domain-add", "slow.example.info", "web");
+  await expect.poll(() => problemOf("slow.example.info"), SLOW).toContain("with a longer --wait");
+  await a.must("domain", "renew", "slow.example.info");
+  await isOpen("slow.example.info");
+  await a.must("service", "update", "--domain-rm", "quick.example.info", "--domain-rm", "slow.example.info", "web");
+  await a.must("domain", "dns", "rm", "example.info");
+}, 180_000);
 
 it("removes its record when the daemon is killed during an order", async () => {
   await set(a, `KEY=${SECRET}`, "--hook", join(doors.folder, "hook"), "--wait", "1h", "example.net");

@@ -3,6 +3,9 @@
 //
 // With split-horizon DNS, this host finds other name servers than the authority does, or none, and never sees the record. So the check can
 // only shorten the wait: when the time is over, the order goes on.
+//
+// The authority also asks from other continents, where a provider's anycast servers may get the record later. This host can't see those.
+// So it waits a little longer, and for the whole time if the authority has missed the name's last record.
 import { createHash } from "node:crypto";
 import { Resolver } from "node:dns/promises";
 import { setTimeout as delay } from "node:timers/promises";
@@ -10,6 +13,7 @@ import type { DnsZone } from "./dns-zones.ts";
 
 const ANSWER_MS = 2000;
 const AGAIN_MS = 1000;
+const MARGIN_MS = 10_000;
 
 function resolverAt(servers: readonly string[]): Resolver {
   const resolver = new Resolver({ timeout: ANSWER_MS, tries: 1 });
@@ -34,20 +38,28 @@ async function allHave(servers: readonly string[][], record: string, value: stri
   return answers.length > 0 && answers.every((ofServer) => ofServer.includes(true));
 }
 
-/** Reports whether the record was seen (RFC 8555, 8.4). `resolvers`: this host's. */
+export interface DnsChallenge {
+  readonly name: string;
+  readonly keyAuthorization: string;
+  /** Whether the authority has looked for this name's last record in vain. */
+  readonly wasMissed: boolean;
+}
+
+/** Resolves when the authority should find the record (RFC 8555, 8.4), after the zone's `waitMs` at most. `resolvers`: this host's. */
 export async function untilPropagated(
-  { name, keyAuthorization }: { readonly name: string; readonly keyAuthorization: string },
+  { name, keyAuthorization, wasMissed }: DnsChallenge,
   { zone, waitMs }: DnsZone,
   resolvers: readonly string[],
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<void> {
+  if (wasMissed) return await delay(waitMs, undefined, { signal });
   const record = `_acme-challenge.${name.replace(/^\*\./, "")}`;
   const value = createHash("sha256").update(keyAuthorization).digest("base64url");
   const endMs = performance.now() + waitMs;
   const servers = await nameServersOf(zone, resolvers);
   while (!(await allHave(servers, record, value))) {
-    if (performance.now() >= endMs) return false;
+    if (performance.now() >= endMs) return;
     await delay(AGAIN_MS, undefined, { signal });
   }
-  return true;
+  await delay(Math.max(0, Math.min(MARGIN_MS, endMs - performance.now())), undefined, { signal });
 }
