@@ -266,7 +266,7 @@ export const schema = z.strictObject({
         .startsWith("/", { error: 'must be a whole path, such as "/opt/caddy/caddy"' })
         .nullable()
         .default(null)
-        .describe("path to Caddy; null: `caddy` in PATH if it is recent enough, otherwise the one from the package weft-caddy"),
+        .describe("path to Caddy; null: that of the package weft-caddy, unless it is missing or the host already uses `caddy` in PATH"),
       uid: z
         .int()
         .min(1)

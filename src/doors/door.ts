@@ -51,7 +51,7 @@ const LOOK_MS_MAX = 5000;
 /** How long downloads may go on at a door that was replaced. */
 const LAST_REQUESTS_S = 3600;
 /** Rows with the stamp of the Caddy that runs in each sandbox. */
-const STARTED = "started/";
+export const STARTED = "started/";
 /** From Linux 5.14 on, this moves the connections that wait at a closing listener to the next one, instead of resetting them. */
 const MIGRATE = "net.ipv4.tcp_migrate_req";
 /**

@@ -392,6 +392,7 @@ export class Doors implements DoorHost {
     return [
       ...reconciler.errors,
       lack,
+      reconciler.caddyWarning,
       isBesidePackage ? diagnostic("caddy-package-running")`${STOP_PACKAGE}` : null,
       this.#whyApart(),
       isRelayed ? diagnostic("door-trust-ignored")`${RELAYED}` : null,

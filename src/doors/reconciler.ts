@@ -81,6 +81,8 @@ export interface ReconcilerOptions {
   readonly own: HostRows;
   readonly nameServers: () => readonly string[];
   readonly log: Logger;
+  /** Replaces PACKAGED_CADDY_PATH. */
+  readonly packagedCaddy?: string;
 }
 
 type Part = "caddy" | "sharing" | "service" | "door" | "addresses" | "challenges" | "keys" | "issuer" | "report";
@@ -158,7 +160,7 @@ export class Reconciler {
     const { stateDir, socket, acme } = config;
     this.#options = options;
     this.user = userWith(config.door.uid);
-    this.#finder = new CaddyFinder(config.door.caddy);
+    this.#finder = new CaddyFinder(config.door.caddy, own, options.packagedCaddy);
     this.tlsMembers = new TlsMembers(options.native);
     this.targets = new Targets(options.native);
     this.#guesses = new Guesses(log);
@@ -257,6 +259,11 @@ export class Reconciler {
     const used = this.#errors.has("caddy") ? [true, false].filter((isShared) => this.kinds().has(isShared)) : [];
     const lacks = used.map((isShared) => lackOfCaddy(this.hosts(isShared)));
     return [...this.#errors.values()].filter((error) => !lacks.includes(error));
+  }
+
+  /** Why this host doesn't use weft-caddy, although it has it. */
+  get caddyWarning(): Diagnostic | null {
+    return this.#finder.warning;
   }
 
   /** About the proxies whose visitors this host's doors have refused. */

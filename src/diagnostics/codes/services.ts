@@ -25,6 +25,11 @@ export const SERVICES = {
   "wake-unanswered": ["error", "service", "The host of a sleeping member didn't answer the request to wake it."],
 
   "caddy-missing": ["error", "host", "Domains need a recent Caddy on a manager, and on a host that may run a front door."],
+  "caddy-from-path": [
+    "warning",
+    "host",
+    "The front door keeps the Caddy in PATH that it has used so far, although weft-caddy is installed.",
+  ],
   "caddy-package-running": ["error", "host", "The server of Caddy's own package has the ports of the front door."],
   "door-failed": ["error", "host", "Weft can't start or configure the front door, or store its certificates."],
   "door-log-failed": ["warning", "host", "The front door can't write its access log, and serves without it."],

@@ -1,39 +1,96 @@
-// Chooses this host's Caddy: the one of the setting `door.caddy`, or else the one in PATH if it is new enough, or else that of the package
-// weft-caddy. The one in PATH comes first, because its owner may have chosen it for its version or modules.
+// Chooses this host's Caddy: the one of the setting `door.caddy`, or else that of the package weft-caddy, or else the one in PATH.
+//
+// A host whose last door ran the one in PATH keeps it, because its owner may have chosen it. A row remembers that while the host has no
+// door. Versions up to 0.5.0 preferred PATH and wrote no such row, but the rows of their doors name the program.
 import { execFile } from "node:child_process";
 import { realpathSync, statSync } from "node:fs";
 import { promisify } from "node:util";
 import { unavailable } from "../../base/errors.ts";
 import { PACKAGED_CADDY_PATH } from "../../base/paths.ts";
-import { remedy, say } from "../../base/phrase.ts";
+import { command, remedy, say } from "../../base/phrase.ts";
 import { findProgram, isProgram } from "../../base/programs.ts";
+import { type Diagnostic, diagnostic } from "../../diagnostics/diagnostic.ts";
+import type { HostRows } from "../host-rows.ts";
 import { type Caddy, isUsable, NEEDED } from "./caddy.ts";
+import { STARTED } from "./door.ts";
 
 const VERSION_MS = 10_000;
 const UNKNOWN = "unknown";
+/** The row that says whether the last door ran the Caddy in PATH. */
+const USES_PATH = "caddy-from-path";
+
+interface InPath {
+  readonly place: string;
+  /** The same without links. */
+  readonly path: string;
+}
+
+interface Examined {
+  readonly caddy: Caddy;
+  /** Whether it was too slow to tell its version. */
+  readonly isLate: boolean;
+}
+
+/** A program that was too slow may well be new enough. The next search asks it again. */
+const mayDo = ({ caddy, isLate }: Examined): boolean => isLate || isUsable(caddy.version);
 
 export class CaddyFinder {
+  /** Set if the last search has kept the one in PATH, although the package's would do. */
+  warning: Diagnostic | null = null;
   readonly #chosen: string | null;
+  readonly #rows: HostRows;
   readonly #packaged: string;
   readonly #timeoutMs: number;
   /** The last result for each place, which spares running the program again. */
   readonly #known = new Map<string, Caddy>();
 
   /** `chosen`: the setting. */
-  constructor(chosen: string | null, packaged: string = PACKAGED_CADDY_PATH, timeoutMs: number = VERSION_MS) {
+  constructor(chosen: string | null, rows: HostRows, packaged: string = PACKAGED_CADDY_PATH, timeoutMs: number = VERSION_MS) {
     this.#chosen = chosen;
+    this.#rows = rows;
     this.#packaged = packaged;
     this.#timeoutMs = timeoutMs;
   }
 
   /** Returns null if the host has none, and one that is too old if it has no other. Throws if the setting names none that will do. */
   async find(): Promise<Caddy | null> {
-    if (this.#chosen !== null) return await this.#checked(this.#chosen);
+    const inPath = this.#otherInPath();
+    const caddy = this.#chosen === null ? await this.#choose(inPath) : await this.#checked(this.#chosen);
+    if (caddy !== null && this.#hasDoorWith(caddy.path)) await this.#remember(caddy.path === inPath?.path);
+    return caddy;
+  }
+
+  /** Null: PATH has none, or only a link to the package's. */
+  #otherInPath(): InPath | null {
     const place = findProgram("caddy");
-    const own = place === null ? null : await this.#examine(place);
-    // A program that was too slow to tell its version may well be new enough. The next search asks it again.
-    if (own !== null && (own.isLate || isUsable(own.caddy.version))) return own.caddy;
-    return (isProgram(this.#packaged) ? await this.#examine(this.#packaged) : own)?.caddy ?? null;
+    if (place === null) return null;
+    const path = realpathSync(place);
+    return isProgram(this.#packaged) && realpathSync(this.#packaged) === path ? null : { place, path };
+  }
+
+  async #choose(inPath: InPath | null): Promise<Caddy | null> {
+    const packaged = isProgram(this.#packaged) ? await this.#examine(this.#packaged) : null;
+    const hasPackage = packaged !== null && mayDo(packaged);
+    const isWanted = inPath !== null && (!hasPackage || (this.#rows.get(USES_PATH) ?? this.#hasDoorWith(inPath.path)) === true);
+    const other = isWanted ? await this.#examine(inPath.place) : null;
+    const takesOther = other !== null && mayDo(other);
+    this.warning = isWanted && takesOther && hasPackage ? this.#warningAbout(inPath.place) : null;
+    return (takesOther ? other : (packaged ?? other))?.caddy ?? null;
+  }
+
+  #warningAbout(place: string): Diagnostic {
+    const advice = remedy`set door.caddy to ${this.#packaged} to switch, or to ${place} to keep it, and run ${command("systemctl restart weft")}`;
+    return diagnostic("caddy-from-path")`the front door still runs ${place}, which lacks the patches and updates of weft-caddy: ${advice}`;
+  }
+
+  #hasDoorWith(path: string): boolean {
+    return [...this.#rows.list(STARTED).values()].some((stamp) => String(stamp).startsWith(`${path} `));
+  }
+
+  async #remember(usesPath: boolean): Promise<void> {
+    const before = this.#rows.get(USES_PATH);
+    // A full disk mustn't take the door's Caddy away. The next search tries again.
+    if (before !== usesPath) await this.#rows.change([{ key: USES_PATH, before, after: usesPath }]).catch(() => {});
   }
 
   async #checked(place: string): Promise<Caddy> {
@@ -45,7 +102,7 @@ export class CaddyFinder {
     );
   }
 
-  async #examine(place: string): Promise<{ readonly caddy: Caddy; readonly isLate: boolean }> {
+  async #examine(place: string): Promise<Examined> {
     const path = realpathSync(place);
     const { size, mtimeMs } = statSync(path);
     const stamp = `${path} ${size} ${mtimeMs}`;

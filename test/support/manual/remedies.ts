@@ -20,6 +20,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "allowlist-audited": "Remove the label [to enforce them](policies.md#try-a-list).",
   "bridge-outdated": "Disconnect them, and restart the daemon.",
   "ca-rotation-waiting": "Start those hosts. See [replacing the key](high-availability.md#replacing-the-clusters-key).",
+  "caddy-from-path": "[Choose one](install.md#another-caddy) with `door.caddy`.",
   "caddy-missing": "[Install Caddy](domains.md#what-you-need).",
   "caddy-package-running": "Disable that service, unless it serves other sites.",
   "certificate-files-failed": "Free some space, and [mount the whole folder](certificates.md#certificates-for-containers).",

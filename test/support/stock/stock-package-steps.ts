@@ -11,7 +11,7 @@ import { blocksOf, expectShown, run } from "../manual/pages.ts";
 import { caddyPackage } from "../packages/caddy-package.ts";
 import { debianPackage } from "../packages/debian-package.ts";
 import { earlierPackage, earlierWeft } from "../packages/earlier.ts";
-import { type Edition, unpackPartner } from "../packages/partners.ts";
+import { unpackPartner } from "../packages/partners.ts";
 import { VERSION } from "../packages/release.ts";
 import { SystemdHost } from "./systemd-host.ts";
 
@@ -137,17 +137,16 @@ export function packageSteps(system: () => Promise<string>): void {
       expect(linked.filter((one) => !/^\S/.test(licensed.split(`${one}: a Go module\n\n`)[1] ?? ""))).toEqual([]);
     });
 
-    it("passes over Debian 12's Caddy in PATH, and uses a newer one there", async () => {
-      const install = async (edition: Edition): Promise<string> =>
-        host.must("install", host.give(join(await unpackPartner("door", edition), "bin/caddy")), "/usr/bin/caddy");
-      await install("debian12");
-      expect(await host.must("env", "HOME=/root", "caddy", "version")).toBe("2.6.2");
+    it("lets no Caddy in PATH take over, and keeps one that it has used", async () => {
+      await host.must("install", host.give(join(await unpackPartner("door", "newest"), "bin/caddy")), "/usr/bin/caddy");
       await configure({});
       await host.must("weft", "service", "update", "--domain-add", "more.internal", "site");
       expect([await visit(), await running()]).toEqual(["hello", PACKAGED]);
-      await install("newest");
+      await configure({ door: { caddy: "/usr/bin/caddy" } });
       await expect.poll(running, WAITING).toBe("/usr/bin/caddy");
-      expect(await visit()).toBe("hello");
+      await configure({});
+      await expect.poll(async () => (await host.run("weft", "status")).output, WAITING).toContain("still runs /usr/bin/caddy");
+      expect([await visit(), await running()]).toEqual(["hello", "/usr/bin/caddy"]);
     });
 
     it("uses the Caddy of door.caddy, and the doctor says if that is none", async () => {

@@ -40,11 +40,11 @@ const ofService = (name: string) => async () => (await manager.controller.servic
 const site = ({ controller }: ControlledHost, name: string, network: string, domain: string, more: object = {}): Promise<unknown> =>
   done(controller.services.create({ name, networks: [{ network }], domains: parseDomains(domain), ...more }));
 
-async function doorsOf({ controller, host }: ControlledHost, door: Partial<Config["door"]> = {}): Promise<Doors> {
+async function doorsOf({ controller, host }: ControlledHost, door: Partial<Config["door"]> = {}, own?: HostRows): Promise<Doors> {
   const config = loadConfig(undefined, { stateDir: folder });
   const doors = new Doors({
     ...{ controller, cluster: host.cluster!, config: { ...config, door: { ...config.door, ...door } }, programs: { async kill() {} } },
-    ...{ own: await HostRows.open(new MemoryStore()), nameServers: () => nameServers, whyUnavailable: null },
+    ...{ own: own ?? (await HostRows.open(new MemoryStore())), nameServers: () => nameServers, whyUnavailable: null },
     native: {
       connectTcp: () => Promise.reject(new Error("no namespaces")),
       writeSysctls: async () => {},
@@ -52,6 +52,7 @@ async function doorsOf({ controller, host }: ControlledHost, door: Partial<Confi
     },
     log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
     packageService: join(folder, "caddy.service"),
+    packagedCaddy: join(folder, "weft-caddy"),
   });
   opened.push(doors);
   return doors;
@@ -206,6 +207,24 @@ describe("the front door", () => {
         await doors.reconciler.lookForCaddy();
       },
     );
+  });
+
+  it.each([
+    ["switch", "weft-caddy"],
+    ["keep it", "caddy"],
+  ])("keeps the Caddy in PATH until the user sets door.caddy to %s", async (aim, program) => {
+    await site(manager, "web", "own", "shop.example.com");
+    for (const name of ["caddy", "weft-caddy"]) writeFileSync(join(folder, name), "#!/bin/sh\necho v2.11.9\n", { mode: 0o755 });
+    const own = await HostRows.open(new MemoryStore());
+    await own.change([{ key: "started/door", before: null, after: `${join(folder, "caddy")} 1 1` }]);
+    let doors = await doorsOf(manager, {}, own);
+    await doors.reconciler.lookForCaddy();
+    const restart = async ({ remedy }: Shown): Promise<void> => {
+      doors = await doorsOf(manager, { caddy: new RegExp(`(\\S+) to ${aim}`).exec(remedy)![1]! }, own);
+      await doors.reconciler.lookForCaddy();
+    };
+    await expectRemedy("caddy-from-path", () => doors.warnings(), restart);
+    expect(doors.reconciler.caddy?.path).toBe(join(folder, program));
   });
 
   it("is set up when its name is free", async () => {
