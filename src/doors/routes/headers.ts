@@ -35,7 +35,7 @@ const OTHER_SPELLINGS = [...OF_PROXIES, ...OF_OTHER_PROXIES].flatMap((name) => s
 /** This includes requests from proxies in `door.trust`, which pass on what they don't know. clients.ts has read X-Forwarded-For by now. */
 export const UNFORGED: readonly Route[] = [
   { handle: [{ handler: "headers", request: { delete: OF_PROXIES.map((name) => name.toLowerCase()) } }] },
-  // Only Weft's build of Caddy sets this variable, if no name has _ or . (scripts/release/caddy.mjs).
+  // Only Weft's build of Caddy sets this variable, if no name has _ or . (packaging/caddy).
   {
     match: [{ vars: { plain_names: ["", "false"] } }],
     handle: [{ handler: "headers", request: { delete: OTHER_SPELLINGS } }],
