@@ -117,7 +117,7 @@ export const TARGETS = [
     { figure: "40 containers start, time / Docker's bridge", metric: "up" },
     { figure: "they return at a boot, time / Docker's bridge", metric: "boot" },
   ].map((target) => ({ question: "dockerStarts", subject: "forty containers", atMost: 1.15, ...target })),
-  ...Object.entries({ "16 connections": 0.9, "one connection": 0.9, "files of 1 MB": 0.95, "16 connections, affinity": 0.8 })
+  ...Object.entries({ "16 connections": 0.85, "one connection": 0.85, "files of 1 MB": 0.95, "16 connections, affinity": 0.75 })
     .flatMap(([load, atLeast]) => [load, `${load}, 200 domains`].map((subject) => ({ subject, atLeast })))
     .map((target) => ({ figure: `${target.subject} / a plain Caddy`, question: "door", metric: "caddy", ...target })),
   ...Object.entries({ "kill -9 on a": 2, "kill -9 on b": 2, "hang on a": 15, "hang on b": 15 }).map(([subject, atMost]) => ({

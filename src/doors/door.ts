@@ -30,7 +30,7 @@ import type { Id, NetworkRecord, SandboxRecord, ServiceRecord } from "../records
 import { policyOf } from "../records/roles.ts";
 import type { HostRows } from "./host-rows.ts";
 import { type Caddy, CaddyAdmin, CaddyRefusal, ENVIRONMENT, furnish, INITIAL_CONFIG, RUN, TUNING, type User } from "./process/caddy.ts";
-import { Starts } from "./process/starts.ts";
+import { STARTED, Starts } from "./process/starts.ts";
 import { AccessLogFile } from "./routes/access-log.ts";
 import { doorConfig } from "./routes/config.ts";
 import { keptFile } from "./routes/kept.ts";
@@ -50,8 +50,6 @@ const auditMs = (sites: number): number => Math.max(60_000, 6000 * sites);
 const LOOK_MS_MAX = 5000;
 /** How long downloads may go on at a door that was replaced. */
 const LAST_REQUESTS_S = 3600;
-/** Rows with the stamp of the Caddy that runs in each sandbox. */
-export const STARTED = "started/";
 /** From Linux 5.14 on, this moves the connections that wait at a closing listener to the next one, instead of resetting them. */
 const MIGRATE = "net.ipv4.tcp_migrate_req";
 /**

@@ -12,7 +12,7 @@ import { findProgram, isProgram } from "../../base/programs.ts";
 import { type Diagnostic, diagnostic } from "../../diagnostics/diagnostic.ts";
 import type { HostRows } from "../host-rows.ts";
 import { type Caddy, isUsable, NEEDED } from "./caddy.ts";
-import { STARTED } from "./door.ts";
+import { STARTED } from "./starts.ts";
 
 const VERSION_MS = 10_000;
 const UNKNOWN = "unknown";

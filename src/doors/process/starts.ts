@@ -5,6 +5,8 @@ import { command, remedy, say } from "../../base/phrase.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import type { Caddy } from "./caddy.ts";
 
+/** Rows with the stamp of the Caddy that runs in each sandbox. */
+export const STARTED = "started/";
 /** The first start after an end is immediate. */
 const RETRY_FIRST_MS = 1000;
 const RETRY_LAST_MS = 60_000;
