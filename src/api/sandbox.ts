@@ -18,13 +18,14 @@ import { messagesOf, warningFields } from "./warnings.ts";
 
 const STATES: readonly string[] = ["created", "running", "asleep", "exited"];
 
-function statusOf({ sandboxes }: Controller, sandbox: SandboxRecord): string {
+/** `withJobs`: the ids of the sandboxes in which something other than their program is running. */
+function statusOf({ sandboxes }: Controller, sandbox: SandboxRecord, withJobs: ReadonlySet<string>): string {
   if (sandboxes.asleepSince(sandbox) !== null) return "asleep";
   // An engine's container exists as long as it is running.
-  return sandbox.engine === undefined ? sandboxes.programState(sandbox).state : "running";
+  return sandbox.engine === undefined && !withJobs.has(sandbox.id) ? sandboxes.programState(sandbox).state : "running";
 }
 
-const matchers = (controller: Controller): Matchers<SandboxView> => ({
+const matchers = (controller: Controller, withJobs: ReadonlySet<string>): Matchers<SandboxView> => ({
   name: (value) => {
     const [isNamed, service] = [matching(value, ({ name }: SandboxRecord) => name), parseComposeReference(value)];
     return ({ sandbox }) => isNamed(sandbox) || isSameService(service, composeNamesOf(sandbox));
@@ -42,7 +43,7 @@ const matchers = (controller: Controller): Matchers<SandboxView> => ({
       hasLabel(sandbox.labels, value),
   status: (value) => {
     if (!STATES.includes(value)) throw invalidArgument(`invalid filter 'status=${value}': use one of ${STATES.join(", ")}`);
-    return ({ sandbox }) => statusOf(controller, sandbox) === value;
+    return ({ sandbox }) => statusOf(controller, sandbox, withJobs) === value;
   },
 });
 
@@ -96,33 +97,38 @@ export function sandboxHandlers(
   stateDir: string,
 ): AllHandlers["sandbox"] {
   // Object.assign, because a list may have thousands of records, and a spread would copy each one.
-  const withProgram = (record: SandboxRecord, view?: SandboxView) => {
+  const withProgram = (record: SandboxRecord, withJobs: ReadonlySet<string>, view?: SandboxView) => {
     const { warnings, diagnostics } = warningFields(controller.sandboxes.warnings(record), controller.names);
     return Object.assign(sandboxMessage(record, stateDir, view), filePaths(controller.sandboxes.stackOwner(record), stateDir), {
       warnings: [...warnings, ...(view?.discarded ?? [])],
       diagnostics,
+      state: statusOf(controller, record, withJobs),
       program: programMessage(record, controller.sandboxes.programState(record)),
       diagnosis: controller.sandboxes.missedPorts(record)[0] ?? view?.unhealthy ?? null,
       asleepSince: controller.sandboxes.asleepSince(record) ?? "",
     });
   };
-  const message = (view: SandboxView) =>
-    Object.assign(withProgram(view.sandbox, view), view.service === null ? {} : membershipMessage(view.service, view.sandbox), {
+  const message = (view: SandboxView, withJobs: ReadonlySet<string>) =>
+    Object.assign(withProgram(view.sandbox, withJobs, view), view.service === null ? {} : membershipMessage(view.service, view.sandbox), {
       linkEnvironment: { ...view.linkEnvironment },
       links: view.linked.map(({ alias, sandbox: { name } }) => `/${name}:/${view.sandbox.name}/${alias}`),
     });
+  const jobsIn = (record: SandboxRecord): Promise<ReadonlySet<string>> => controller.sandboxes.withJobs([record]);
   return {
     async Create(request) {
       const view = await controller.sandboxes.create(createRequest(request));
-      return { sandbox: message({ ...view, discarded: [...(view.discarded ?? []), ...idleLabels("sandbox", request.labels)] }) };
+      const discarded = [...(view.discarded ?? []), ...idleLabels("sandbox", request.labels)];
+      return { sandbox: message({ ...view, discarded }, new Set()) };
     },
     async List(request) {
-      const views = filtered(controller.sandboxes.list(), withComposeFilters(controller, request.filters), matchers(controller));
-      return { sandboxes: inNaturalOrder(views, ({ sandbox }) => sandbox.name).map(message) };
+      const all = controller.sandboxes.list();
+      const withJobs = await controller.sandboxes.withJobs(all.map(({ sandbox }) => sandbox));
+      const views = filtered(all, withComposeFilters(controller, request.filters), matchers(controller, withJobs));
+      return { sandboxes: inNaturalOrder(views, ({ sandbox }) => sandbox.name).map((view) => message(view, withJobs)) };
     },
     async Inspect(request) {
       const view = controller.sandboxes.inspect(request.sandbox);
-      const sandbox = message(view);
+      const sandbox = message(view, await jobsIn(view.sandbox));
       const mayHaveOne = view.sandbox.stack.kind === "given" && datapath.info().fastPath.by === "kernel";
       const reason = mayHaveOne ? await controller.sandboxes.whyNoFastPath(view.sandbox) : null;
       return { sandbox: reason === null ? sandbox : { ...sandbox, fastPathObstacle: reason } };
@@ -137,7 +143,8 @@ export function sandboxHandlers(
         ...changedList("egress", request.egress, request.noEgress),
         ...changedList("ingress", request.ingress, request.noIngress),
       };
-      return { sandbox: message(await controller.sandboxes.update(sandbox, changes)) };
+      const view = await controller.sandboxes.update(sandbox, changes);
+      return { sandbox: message(view, await jobsIn(view.sandbox)) };
     },
     async Remove(request) {
       const removed = await controller.sandboxes.remove(request.sandbox, request.force);
@@ -145,10 +152,12 @@ export function sandboxHandlers(
     },
     async Stop({ sandbox, signal, timeoutSeconds }) {
       const timeout = timeoutSeconds === undefined ? {} : { timeoutS: timeoutSeconds };
-      return { sandbox: withProgram(await controller.sandboxes.stop(sandbox, { ...present({ signal }), ...timeout })) };
+      const stopped = await controller.sandboxes.stop(sandbox, { ...present({ signal }), ...timeout });
+      return { sandbox: withProgram(stopped, await jobsIn(stopped)) };
     },
     async Rename(request) {
-      return { sandbox: withProgram(await controller.sandboxes.rename(request.sandbox, request.name)) };
+      const renamed = await controller.sandboxes.rename(request.sandbox, request.name);
+      return { sandbox: withProgram(renamed, await jobsIn(renamed)) };
     },
     async Started(request) {
       if (request.process === null) throw invalidArgument("the process is missing: specify its pid and start time");

@@ -193,9 +193,10 @@ function defaultNetworkSettings(sandbox: Sandbox__Output) {
   };
 }
 
-function statusText({ program, engine, asleepSince }: Sandbox__Output, nowMs: number): string {
+function statusText({ program, engine, asleepSince, state }: Sandbox__Output, nowMs: number): string {
   if (asleepSince !== "") return `Asleep ${roughly((nowMs - Date.parse(asleepSince)) / 1000)}`;
   if (engine !== "") return `In ${engine}`;
+  if (state === "running" && program?.state !== "running") return "Up (jobs only)";
   if (program === null || program.state === "created") return "Created";
   if (program.state === "running") return `Up ${roughly((nowMs - Date.parse(program.startedAt)) / 1000)}`;
   return program.exitKnown ? `Exited (${program.exitCode}) ${ago(program.endedAt, nowMs)}` : "Exited (unknown)";
@@ -204,8 +205,9 @@ function statusText({ program, engine, asleepSince }: Sandbox__Output, nowMs: nu
 /** Go's zero time, which Docker prints where there is none. */
 const NO_TIME = "0001-01-01T00:00:00Z";
 
-/** An engine's container exists as long as it is running. */
-const processState = ({ program, engine }: Sandbox__Output): string => (engine === "" ? (program?.state ?? "created") : "running");
+/** An engine's container exists as long as it is running. A daemon of an earlier version reports no `state`. */
+const processState = ({ program, engine, state }: Sandbox__Output): string =>
+  engine === "" && state !== "running" ? (program?.state ?? "created") : "running";
 
 const stateOf = (sandbox: Sandbox__Output): string => (sandbox.asleepSince === "" ? processState(sandbox) : "asleep");
 

@@ -15,6 +15,8 @@ export async function removeAbandoned(controller: CnmController, log: Logger): P
   for (const sandbox of unregistered) {
     if (!empty.has(sandbox.namespacePath)) continue;
     try {
+      // A job may have moved to a network namespace of its own.
+      if ((await controller.sandboxes.withJobs([sandbox])).size > 0) continue;
       await controller.sandboxes.remove(sandbox.id, true);
       log.info({ sandbox: sandbox.name }, "removed a sandbox without processes");
     } catch (error) {

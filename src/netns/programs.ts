@@ -1,14 +1,13 @@
-// The processes of sandboxes, found in /proc. A process belongs to a sandbox if it was started with the sandbox's id in its environment.
-// `weft run` and `weft sandbox exec` set it, and child processes inherit it. Processes that entered the namespace in any other way aren't
-// ended.
+// The processes of sandboxes: what `weft run` and `weft sandbox exec` have started, and all its descendants, in whichever namespace they
+// are by now (native/src/process/find.rs). Processes that entered a sandbox's namespace in any other way aren't ended.
 import { readFileSync, rmSync, statSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../base/clock.ts";
+import { shortId } from "../base/text.ts";
 import { sandboxExitPath, sandboxLogPath } from "../config/defaults.ts";
 import type { Native } from "../ports/native.ts";
 import type { ProcessId } from "../records/records.ts";
-import { SANDBOX_ID_VARIABLE } from "./process.ts";
 
 export interface ProgramExit {
   /** 128 + n if signal n ended the program. */
@@ -23,6 +22,8 @@ export interface ProgramHost {
   watch(process: ProcessId, onEnd: () => void): boolean;
   /** Returns the processes that `weft run` and `weft sandbox exec` started in this sandbox, and their descendants. */
   find(sandboxId: string): Promise<readonly ProcessId[]>;
+  /** Returns those of the sandboxes in which a process is running. Shims don't count. */
+  inUse(sandboxIds: readonly string[]): Promise<ReadonlySet<string>>;
   /** Kills the sandbox's processes and the `known` ones. Waits until these and `waitFor` have ended. */
   kill(sandboxId: string, known: readonly ProcessId[], waitFor: ProcessId | null): Promise<void>;
   /**
@@ -30,6 +31,8 @@ export interface ProgramHost {
    * code, and kills the sandbox's remaining processes.
    */
   stop(sandboxId: string, program: ProcessId, supervisor: ProcessId | null, signal: number, timeoutMs: number): Promise<void>;
+  /** For a sandbox whose program isn't running: sends `signal` to all its processes, and kills what is left after `timeoutMs`. */
+  stopJobs(sandboxId: string, signal: number, timeoutMs: number): Promise<void>;
   /** How the sandbox's program ended. Null if it hasn't, or if its supervisor couldn't store it. */
   exit(sandboxId: string): ProgramExit | null;
   /** Deletes the exit code and the output of the sandbox's program. Call this when the sandbox is removed. */
@@ -59,15 +62,27 @@ export class Programs implements ProgramHost {
   }
 
   async find(sandboxId: string): Promise<readonly ProcessId[]> {
-    const found = await this.#native.findProcesses(`${SANDBOX_ID_VARIABLE}=${sandboxId}`);
-    return found.filter(({ pid }) => pid !== process.pid).sort((a, b) => a.start - b.start || a.pid - b.pid);
+    const found = await this.#processesOf(sandboxId);
+    return found.map(({ pid, start }) => ({ pid, start })).sort((a, b) => a.start - b.start || a.pid - b.pid);
+  }
+
+  async #processesOf(sandboxId: string): ReturnType<Native["findProcesses"]> {
+    return (await this.#native.findProcesses()).filter(({ sandbox }) => sandbox === shortId(sandboxId));
+  }
+
+  async inUse(sandboxIds: readonly string[]): Promise<ReadonlySet<string>> {
+    if (sandboxIds.length === 0) return new Set();
+    const used = new Set((await this.#native.findProcesses()).flatMap(({ sandbox, isShim }) => (isShim ? [] : sandbox)));
+    return new Set(sandboxIds.filter((id) => used.has(shortId(id))));
   }
 
   async kill(sandboxId: string, known: readonly ProcessId[], waitFor: ProcessId | null): Promise<void> {
+    let left = [...known, ...(await this.find(sandboxId))];
     const deadline = systemClock.monotonicMs() + KILL_WAIT_MS;
     // Repeated until no process is left, because a process may have started a child in the meantime.
-    for (let left = [...known, ...(await this.find(sandboxId))]; left.length > 0 && systemClock.monotonicMs() < deadline; ) {
+    while (left.length > 0) {
       for (const one of left) if (this.alive(one)) signalQuietly(one.pid, constants.signals.SIGKILL);
+      if (systemClock.monotonicMs() >= deadline) return;
       while (left.some((one) => this.alive(one)) && systemClock.monotonicMs() < deadline) await pause(CHECK_MS);
       left = [...(await this.find(sandboxId))];
     }
@@ -75,12 +90,27 @@ export class Programs implements ProgramHost {
   }
 
   async stop(sandboxId: string, program: ProcessId, supervisor: ProcessId | null, signal: number, timeoutMs: number): Promise<void> {
+    // Some can only be recognised while their parent runs.
+    const before = await this.find(sandboxId);
     if (this.alive(program)) signalQuietly(program.pid, signal);
     await this.#ended(program, timeoutMs);
     if (this.alive(program)) signalQuietly(program.pid, constants.signals.SIGKILL);
     await this.#ended(program, KILL_WAIT_MS);
     if (supervisor !== null) await this.#ended(supervisor, KILL_WAIT_MS);
-    await this.kill(sandboxId, [], supervisor);
+    await this.kill(sandboxId, before, supervisor);
+  }
+
+  async stopJobs(sandboxId: string, signal: number, timeoutMs: number): Promise<void> {
+    const found = await this.#processesOf(sandboxId);
+    // A shim would pass the signal on, and its job would get it twice.
+    const jobs = found.filter(({ isShim }) => !isShim);
+    for (const job of jobs) if (this.alive(job)) signalQuietly(job.pid, signal);
+    const deadline = systemClock.monotonicMs() + timeoutMs;
+    for (const job of jobs) {
+      const leftMs = deadline - systemClock.monotonicMs();
+      if (leftMs > 0) await this.#ended(job, leftMs);
+    }
+    await this.kill(sandboxId, found, null);
   }
 
   /** Resolves when the process has ended, or after `timeoutMs`. */

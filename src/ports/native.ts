@@ -635,8 +635,8 @@ export interface Native extends Observing {
   resizeTerminal(fd: number, rows: number, columns: number): void;
   /** When a process started, in clock ticks since boot. Together with the pid, this identifies a process. Null if it doesn't exist. */
   processStart(pid: number): number | null;
-  /** The processes that were started with `variable`, as "NAME=value", in their environment. */
-  findProcesses(variable: string): Promise<{ pid: number; start: number }[]>;
+  /** The processes of all sandboxes. `sandbox`: its short id. `isShim`: the process only waits for a program. */
+  findProcesses(): Promise<{ pid: number; start: number; sandbox: string; isShim: boolean }[]>;
   /** Calls `onEnd` once when the process has ended, without keeping this one alive. Returns false if the process doesn't exist. */
   watchProcess(pid: number, start: number, onEnd: () => void): boolean;
   /**

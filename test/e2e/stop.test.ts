@@ -1,5 +1,7 @@
-// weft sandbox stop: the signal, the timeout, the kill, and what is known afterwards.
+// weft sandbox stop and rm: the signal, the timeout, which processes end, and what is known afterwards.
+import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { readText } from "../../src/base/read-text.ts";
 import { processOf } from "../../src/netns/process.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { execute, Lab } from "../support/hosts.ts";
@@ -56,14 +58,92 @@ test("of --rm it is gone afterwards; mistakes are told, and the others are stopp
   await daemon.must("sandbox", "rm", "good");
 });
 
-test("rm -f ends what was left in the background, where the program has ended and where there was none", async () => {
+/** Runs a command that leaves a process behind, and returns its pid. That has lost its parent, its session and its environment. */
+async function left(argv: readonly string[], through = ""): Promise<number> {
+  const script = `env -i setsid ${through} sh -c 'echo $$; exec sleep 600 >/dev/null 2>&1' &`;
+  return Number(await daemon.must(...argv, "--", "sh", "-c", `echo $(${script})`));
+}
+const runs = (pid: number): boolean => processOf(pid) !== null;
+
+test("rm ends what was left in the background, where the program has ended and where there was none; so does --rm", async () => {
   await daemon.must("sandbox", "create", "bare");
-  const left = async (...argv: readonly string[]): Promise<number> =>
-    Number(await daemon.must(...argv, "sh", "-c", "sleep 600 >/dev/null 2>&1 & echo $!"));
-  const pids = [await left("sandbox", "exec", "bare", "--"), await left("run", "--name", "ended", "--")];
-  const kept = await left("run", "--rm", "--");
-  expect([...pids, kept].map((pid) => processOf(pid) !== null)).toEqual([true, true, true]);
-  await daemon.must("sandbox", "rm", "-f", "bare", "ended");
-  expect([...pids, kept].map((pid) => processOf(pid) !== null)).toEqual([false, false, true]);
-  process.kill(kept, "SIGKILL");
+  expect(await state("bare")).toMatchObject({ Status: "created" });
+  const pids = [await left(["exec", "bare"], "unshare --net --mount --uts"), await left(["run", "--name", "ended"])];
+  const fleeting = await left(["run", "--rm"]);
+  expect([...pids, fleeting].map(runs)).toEqual([true, true, false]);
+  expect(await daemon.must("ps", "--filter", "status=running", "--format", "{{.Name}} {{.State}} {{.Status}}")).toBe(
+    "bare running Up (jobs only)\nended running Up (jobs only)",
+  );
+  await daemon.must("rm", "bare");
+  expect(pids.map(runs)).toEqual([false, true]);
+  await daemon.must("rm", "-f", "ended");
+  expect(pids.map(runs)).toEqual([false, false]);
+});
+
+test("without a program, jobs get the signal and the time; visitors and sandboxes that share the stack stay", async () => {
+  await daemon.must("sandbox", "create", "jobs");
+  await daemon.must("sandbox", "create", "--network", "container:jobs", "side");
+  const file = join(daemon.stateDir, "heard");
+  await daemon.must(
+    "exec",
+    "-d",
+    "jobs",
+    "sh",
+    "-c",
+    `trap 'sleep 0.2; echo late >> ${file}; exit' TERM; echo $$ > ${file}; sleep 600 & wait`,
+  );
+  const polite = await eventually("the job is ready", () => Number(readText(file)));
+  const deaf = await left(["exec", "jobs"], `sh -c 'trap "" TERM; exec "$@"' sh`);
+  const beside = await left(["exec", "side"]);
+  const visitor = lab.background(daemon.host, [
+    "nsenter",
+    `--target=${polite}`,
+    "--net",
+    "--mount",
+    "--uts",
+    "sh",
+    "-c",
+    "echo in; exec sleep 600",
+  ]);
+  await eventually("the visitor is inside", () => visitor.stdout !== "");
+  await daemon.must("stop", "-t", "2", "jobs");
+  expect([polite, deaf, beside, visitor.pid].map(runs)).toEqual([false, false, true, true]);
+  expect(readText(file)).toBe(`${polite}\nlate\n`);
+  expect(await state("jobs")).toMatchObject({ Status: "created", Running: false });
+  await daemon.must("rm", "-f", "jobs");
+  expect([beside, visitor.pid].map(runs)).toEqual([true, true]);
+  await daemon.must("rm", "side");
+  expect([beside, visitor.pid].map(runs)).toEqual([false, true]);
+});
+
+test("a job as version 0.5.0 started it, with only the variable, ends with a child that lacks even that", async () => {
+  await daemon.must("sandbox", "create", "old");
+  const script = `env -i sh -c 'trap "" TERM; echo $$; exec sleep 600' & wait`;
+  const job = lab.background(await daemon.enter("old"), ["setsid", "--wait", "sh", "-c", script], {
+    WEFT_SANDBOX_ID: (await daemon.sandbox("old")).id,
+  });
+  const child = Number((await job.until(/\d+/))[0]);
+  await daemon.must("stop", "-t", "1", "old");
+  expect(runs(child)).toBe(false);
+  await daemon.must("rm", "old");
+});
+
+test("of an attached namespace, only the jobs end", async () => {
+  const resident = lab.background(daemon.host, ["unshare", "--net", "sh", "-c", "echo up; exec sleep 600"]);
+  await eventually("it has its namespace", () => resident.stdout !== "");
+  await daemon.must("sandbox", "create", "--netns", `/proc/${resident.pid}/ns/net`, "given");
+  expect(await state("given")).toMatchObject({ Status: "created" });
+  const job = await left(["exec", "given"]);
+  await daemon.must("rm", "-f", "given");
+  expect([job, resident.pid].map(runs)).toEqual([false, true]);
+});
+
+test("remove_on_exit without a program: its jobs survive a restart of the daemon, and end with the sandbox", async () => {
+  await daemon.api.call("sandbox", "Create", { name: "brief", removeOnExit: true });
+  const job = await left(["exec", "brief"], "unshare --net");
+  await daemon.sigterm();
+  await daemon.start();
+  expect(runs(job)).toBe(true);
+  await daemon.must("rm", "-f", "brief");
+  expect(runs(job)).toBe(false);
 });

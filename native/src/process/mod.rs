@@ -4,12 +4,13 @@
 //   isolation  their hostname and mounts                view      their /etc/hosts, hostname and resolv.conf
 //   terminal   pseudo-terminals                         sysfs     their /sys
 //   privileges their user, and what they may do
-//                                                       find      which there are
+//   mark       which sandbox they belong to             find      which there are
 //
-// weft-shim (shim/) uses isolation, privileges, sysfs, terminal and view too. So these know nothing of JavaScript, and refer to each other by `super`.
+// weft-shim (shim/) uses isolation, mark, privileges, sysfs, terminal and view too. So these know nothing of JavaScript, and refer to each other by `super`.
 
 mod find;
 mod isolation;
+mod mark;
 mod privileges;
 mod run;
 mod sysfs;

@@ -22,6 +22,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 
 use super::isolation::{network, own_files, own_hostname};
+use super::mark::{Mark, VARIABLE, set_limit};
 use super::privileges::{Privileges, hide_sockets};
 use super::terminal;
 use super::view::{FilePair, View};
@@ -76,7 +77,12 @@ pub fn run_in_namespace<'env>(
     on_spawn: Function<'_, u32, ()>,
 ) -> napi::Result<Object<'env>> {
     let spawned = on_spawn.build_threadsafe_function::<u32>().build()?;
-    alone_in_namespace(env, Some(namespace), move |place| {
+    alone_in_namespace(env, Some(namespace.clone()), move |place| {
+        // A removal deletes the namespace's file, and then kills what is marked. So it either finds this process, or has deleted the file.
+        let marked = Marked::for_program(&options);
+        if marked.is_some() && !Path::new(&namespace).exists() {
+            return Err(SystemError::new("open", namespace, Errno::ENOENT));
+        }
         let (program, arguments) = argv
             .split_first()
             .ok_or_else(|| SystemError::new("execve", place.object("an empty command"), Errno::EINVAL))?;
@@ -110,6 +116,7 @@ pub fn run_in_namespace<'env>(
         }
         Privileges { user: options.uid.zip(options.gid), confined }.give(&mut command);
         let mut child = command.spawn().map_err(|error| SystemError::io("execve", place.object(program), &error))?;
+        drop(marked);
         // It holds copies of the program's descriptors, whose other ends must see the program close them.
         drop(command);
         if let (Some(view), Some(guard)) = (view, &options.guard) {
@@ -153,6 +160,25 @@ fn copy_of(raw: i32, object: &str) -> SystemResult<OwnedFd> {
     // SAFETY: only borrowed for this call; if the descriptor isn't open, copying fails.
     let borrowed = unsafe { BorrowedFd::borrow_raw(raw) };
     borrowed.try_clone_to_owned().map_err(|error| SystemError::io("dup", object, &error))
+}
+
+/// Gives this process a sandbox's mark while it starts the program. Setting it in `pre_exec` would replace posix_spawn with execvp, which
+/// hands files of an unknown format to a shell.
+struct Marked {
+    limit_before: u64,
+}
+
+impl Marked {
+    fn for_program(options: &RunOptions) -> Option<Self> {
+        let mark = Mark::of_id(options.env.as_ref()?.get(VARIABLE)?)?;
+        Some(Self { limit_before: mark.take()? })
+    }
+}
+
+impl Drop for Marked {
+    fn drop(&mut self) {
+        set_limit(self.limit_before);
+    }
 }
 
 const CHANNEL_FD: i32 = 3;

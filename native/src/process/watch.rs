@@ -53,14 +53,19 @@ pub fn watch_input(env: &Env, fd: i32, on_end: Function<'_, (), ()>) -> napi::Re
     watch_writers(fd, ended).map_err(|error| error.into_js(env))
 }
 
-pub(super) fn start_of(pid: u32) -> Option<u64> {
-    start_in(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+fn start_of(pid: u32) -> Option<u64> {
+    start_in(&read_stat(&format!("/proc/{pid}/stat")).ok()?)
+}
+
+/// The kernel cuts a process's name after 15 bytes, even within a character.
+fn read_stat(path: &str) -> std::io::Result<String> {
+    fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Reports whether the process still runs. Fails if there is no free descriptor to find that out.
 fn is_running(pid: u32, start: u64) -> SystemResult<bool> {
     let path = format!("/proc/{pid}/stat");
-    match fs::read_to_string(&path) {
+    match read_stat(&path) {
         Ok(stat) => Ok(start_in(&stat) == Some(start)),
         Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) => {
             Err(SystemError::io("open", &path, &error))
@@ -69,7 +74,7 @@ fn is_running(pid: u32, start: u64) -> SystemResult<bool> {
     }
 }
 
-fn start_in(stat: &str) -> Option<u64> {
+pub(super) fn start_in(stat: &str) -> Option<u64> {
     // The name, in parentheses, may contain spaces and parentheses. The first field after it is number 3, the state.
     let fields: Vec<&str> = stat.get(stat.rfind(')')? + 1..)?.split_ascii_whitespace().collect();
     if matches!(*fields.first()?, "Z" | "X") {

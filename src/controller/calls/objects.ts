@@ -24,7 +24,7 @@ import { createService, removeUserService, updateService } from "../changes/serv
 import { followReturnPaths } from "../changes/services/return-paths.ts";
 import { stopForGood, stopSleeper } from "../changes/sleep/members.ts";
 import { listPeers } from "../plan/peers.ts";
-import { asleepSince, programState } from "../plan/programs.ts";
+import { asleepSince, programState, withJobs } from "../plan/programs.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { Context } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
@@ -124,6 +124,7 @@ export const SANDBOXES = {
   stackOwner,
   programStarted,
   programState,
+  withJobs,
   asleepSince,
 };
 

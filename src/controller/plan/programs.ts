@@ -2,7 +2,7 @@
 //
 // The daemon doesn't run these programs, and they survive it. It records two processes for each: the program, and its supervisor, which
 // started it and waits for it to end (the command line, or the shim of `run -d`).
-import type { ProgramRecord, SandboxRecord } from "../../records/records.ts";
+import type { Id, ProgramRecord, SandboxRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { ProgramState } from "../types.ts";
 
@@ -19,6 +19,18 @@ export function programState({ programs }: Pick<ViewContext, "programs">, sandbo
 /** Reports whether the sandbox's program is running. */
 export const isRunning = (context: Pick<ViewContext, "programs">, sandbox: SandboxRecord): boolean =>
   programState(context, sandbox).state === "running";
+
+/**
+ * Returns the ids of those sandboxes that have no program, or one that has ended, and still have processes: jobs of `exec`, or what the
+ * program has left behind.
+ */
+export async function withJobs(context: Pick<ViewContext, "programs">, sandboxes: readonly SandboxRecord[]): Promise<ReadonlySet<Id>> {
+  const mayHaveJobs = (sandbox: SandboxRecord): boolean =>
+    sandbox.engine === undefined &&
+    sandbox.machine === undefined &&
+    (sandbox.program === null || programState(context, sandbox).state === "exited");
+  return (await context.programs?.inUse(sandboxes.filter(mayHaveJobs).map(({ id }) => id))) ?? new Set();
+}
 
 /** Null: it is awake. A member that a client has called counts as asleep until its program runs. */
 export function asleepSince(context: Pick<ViewContext, "programs">, sandbox: SandboxRecord): string | null {

@@ -183,7 +183,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly host: Pick<DriverHost, "cipher">;
   readonly clock: Pick<Clock, "nowIso">;
   readonly namespaces: Pick<NetworkNamespaces, "inode" | "addresses" | "hostLinks" | "hostRouting" | "tcpConnections">;
-  readonly programs?: Pick<ProgramHost, "alive" | "exit" | "find">;
+  readonly programs?: Pick<ProgramHost, "alive" | "exit" | "find" | "inUse">;
   readonly running: ReadonlyMap<Id, ProgramRecord> & { readonly generation: number };
   readonly datapath: Pick<DatapathService, "dumpBackends">;
   readonly nat?: Pick<HostNat, "blocked" | "isUnconfined" | "skipsClusterPorts" | "warnings">;

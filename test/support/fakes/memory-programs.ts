@@ -31,6 +31,8 @@ export class MemoryPrograms implements ProgramHost {
   }
 
   find = async () => this.executed.filter((one) => this.alive(one));
+  inUse = async (ids: readonly string[]) => new Set(this.executed.some((one) => this.alive(one)) ? ids : []);
+  stopJobs = async () => {};
   kill = async () => {};
   stop = async () => {};
   exit = () => this.exited;

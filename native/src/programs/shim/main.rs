@@ -28,6 +28,9 @@
 mod fault;
 #[path = "../../process/isolation.rs"]
 mod isolation;
+#[path = "../../process/mark.rs"]
+#[allow(dead_code)]
+mod mark;
 #[path = "../../sockets/passing.rs"]
 mod passing;
 #[path = "../../process/privileges.rs"]
@@ -104,6 +107,9 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     close_inherited(REPORT_FD + 1);
+    if let Some(mark) = std::env::var(mark::VARIABLE).ok().and_then(|id| mark::Mark::of_id(&id)) {
+        mark.take();
+    }
     if order.privileges.confined {
         forgo_oom_protection();
     }

@@ -23,9 +23,9 @@ import { findSandbox, heldSandbox, stackInode } from "../../views/sandboxes.ts";
 import { kindOf } from "../../views/sleep.ts";
 import { leaveUnused } from "../endpoints/host.ts";
 import { releaseAddresses } from "../endpoints/reserve.ts";
-import { endLatecomers, endProgram } from "./programs.ts";
+import { endProgram } from "./programs.ts";
 
-/** With `force`, ends the sandbox's program, and removes the sandbox even if part of it can't be withdrawn. */
+/** Kills the sandbox's processes. With `force`, even a running program, and removes the sandbox even if part of it can't be withdrawn. */
 export async function removeSandbox(context: Context, reference: string, force: boolean): Promise<SandboxRecord> {
   const found = findSandbox(context, reference);
   const { id } = found;
@@ -59,7 +59,8 @@ export async function removeSandbox(context: Context, reference: string, force: 
           if (!force && hasStack) throw error;
           context.log("warn", "sandbox removed by force", { name: sandbox.name, error: (error as Error).message });
         }
-        if (sandbox.stack.kind === "own") await endLatecomers(context, sandbox, force);
+        // A process may have started during the removal. Without the namespace, no further one can.
+        if (sandbox.stack.kind === "own") await context.programs?.kill(id, [], null);
       },
       commit: () => commit(context, [], [sandboxKey(id), ...ids.map(endpointKey)]),
       restore: () => attempt(context, `restoring sandbox ${sandbox.name}`, () => applySandbox(context, sandbox, endpoints)),

@@ -3,6 +3,7 @@ import type { Id, ProcessId, SandboxRecord } from "../../../records/records.ts";
 import { sandboxKey } from "../../../store/keys.ts";
 import { followMember } from "../../apply/services.ts";
 import { settleRest } from "../../apply/settle.ts";
+import { withJobs } from "../../plan/programs.ts";
 import { attempt, commit, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
@@ -55,7 +56,7 @@ export async function removeWhenEnded(context: Context, sandbox: SandboxRecord):
 async function removeEnded(context: Context, id: Id): Promise<void> {
   const sandbox = context.state.sandboxes.get(id);
   if (sandbox === undefined || sandbox.program === null || isInUse(context, sandbox)) return;
-  if (sandbox.program.process === null) {
+  if (sandbox.program.process === null && context.programs!.exit(id) === null) {
     // The supervisor ended before it could report the program: it was killed, or no daemon was running.
     const [process] = await context.programs!.find(id);
     if (context.state.sandboxes.get(id) !== sandbox) return await removeEnded(context, id);
@@ -81,7 +82,7 @@ export async function removeUnusedTransient(context: Context): Promise<void> {
   for (const sandbox of [...context.state.sandboxes.values()]) {
     if (!sandbox.removeOnExit || context.pending.has(sandbox.id) || isInUse(context, sandbox)) continue;
     try {
-      await removeSandbox(context, sandbox.id, true);
+      if ((await withJobs(context, [sandbox])).size === 0) await removeSandbox(context, sandbox.id, true);
     } catch (error) {
       context.log("error", "cannot remove a sandbox", { name: sandbox.name, error: (error as Error).message });
     }
