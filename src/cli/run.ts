@@ -19,7 +19,7 @@ import { isLimited, type Privileges, privilegesOf, runInSandbox } from "./proces
 import { proxyExceptions } from "./proxy.ts";
 import { createRequest, type SandboxFlags, sandboxOptions } from "./sandbox-flags.ts";
 import type { CliRun, CliSession } from "./session.ts";
-import { type User, userOf } from "./user.ts";
+import { programUser, type User } from "./user.ts";
 import { byteSize, pairs } from "./values.ts";
 
 interface RunFlags extends SandboxFlags {
@@ -108,7 +108,7 @@ async function reportRefused(session: CliSession, sandbox: Sandbox__Output): Pro
 }
 
 /** An unknown user is refused before the sandbox is created. */
-const wantedUser = ({ user }: RunFlags): User | undefined => (user === undefined ? undefined : userOf(user));
+const wantedUser = ({ user }: RunFlags): User | undefined => (user === undefined ? undefined : programUser(user));
 
 async function foreground(session: CliSession, argv: readonly string[], flags: RunFlags): Promise<void> {
   const user = wantedUser(flags);

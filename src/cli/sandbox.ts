@@ -224,13 +224,13 @@ function registerExec(parent: Command, host: CliRun): void {
       const argv = rest[0] === "--" ? rest.slice(1) : rest;
       if (argv.length === 0) throw new UsageError("name a program after --");
       const added = environment(flags, session.host.env);
-      const [{ privilegesOf, runInSandbox }, { proxyExceptions }, { userOf }, { requireDaemonsHost }] = await Promise.all([
+      const [{ privilegesOf, runInSandbox }, { proxyExceptions }, { programUser }, { requireDaemonsHost }] = await Promise.all([
         import("./process.ts"),
         import("./proxy.ts"),
         import("./user.ts"),
         import("./daemons-host.ts"),
       ]);
-      const user = flags.user === undefined ? undefined : userOf(flags.user);
+      const user = flags.user === undefined ? undefined : programUser(flags.user);
       const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference! });
       if (sandbox!.machine !== null) throw new UsageError(`${sandbox!.name} is a virtual machine: log in there, for example over ssh`);
       await requireDaemonsHost(session, "exec", sandbox!.hostsPath || sandbox!.namespacePath);

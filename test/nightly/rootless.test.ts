@@ -4,6 +4,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { processOf } from "../../src/netns/process.ts";
 import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { EDITION } from "../support/packages/partners.ts";
@@ -44,6 +45,17 @@ it("gives sandboxes their way out, and publishes ports on the host", async () =>
     await eventually(`${url} answers`, async () => (await fetched(out, url)) === "200");
   }
   expect(await fetched(ann!.host, "http://127.0.0.1:8080/")).toBe("200");
+});
+
+it("says what --user needs, and ends the jobs of a sandbox", async () => {
+  const refused = await ann!.cli(["run", "--rm", "--user", "nobody", "--", "true"]);
+  expect(refused.stderr).toMatch(/cannot run as user nobody.*install the package uidmap/);
+  expect((await ann!.cli(["doctor"])).stdout).toContain("uidmap");
+  await ann!.weft("sandbox", "create", "jobs");
+  const pid = Number(await ann!.weft("exec", "jobs", "--", "sh", "-c", "env -i setsid sleep 600 >/dev/null 2>&1 & echo $!"));
+  expect(processOf(pid)).not.toBeNull();
+  await ann!.weft("rm", "jobs");
+  expect(processOf(pid)).toBeNull();
 });
 
 it("asks the host's servers for names from the host's network, and follows its file", async () => {

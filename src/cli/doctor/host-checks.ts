@@ -11,6 +11,7 @@ import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { addressBits, type Family, formatAddress } from "../../net/address.ts";
 import { ANYWHERE, bracketed } from "../../net/text.ts";
 import { OR_PORTABLE } from "../../netns/host.ts";
+import { hasOneUser, ONE_USER_REMEDY } from "../user.ts";
 import { type Check, type Examined, type Finding, note, problem, problemOf } from "./check.ts";
 import { docker } from "./docker-check.ts";
 
@@ -44,6 +45,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { name: "DNS servers", run: dnsServers, isOfNetwork: true },
   { name: "Docker", run: docker, isOfNetwork: true },
   { name: "ping", run: ping },
+  { name: "other users", run: otherUsers },
   { name: "clock", run: clock },
   { name: "relay", run: relay },
 ];
@@ -97,6 +99,13 @@ async function ping({ host: { pingGroups } }: Examined): Promise<Finding[] | nul
   if (first === undefined || last === undefined) return null;
   const text = `unprivileged ping isn't allowed on this host (net.ipv4.ping_group_range is ${first} ${last}), so \`ping\` in sandboxes gets no replies from outside`;
   return first <= last ? [] : [note(text, 'run `sudo sysctl net.ipv4.ping_group_range="0 2147483647"`')];
+}
+
+/** Only for a daemon without root, in whose namespaces this runs. */
+async function otherUsers({ host }: Examined): Promise<Finding[] | null> {
+  if (host.pingGroups === undefined) return null;
+  if (!hasOneUser(host.read)) return [];
+  return [note("Weft runs without root and has only your user, so --user fails, and programs can't change their user", ONE_USER_REMEDY)];
 }
 
 async function kernel({ host }: Examined): Promise<Finding[]> {

@@ -138,6 +138,14 @@ it.each([
 });
 
 it.each([
+  ["deny\n", "0\t0\n", [expect.stringMatching(/^note: .*--user fails.*: install the package uidmap/)]],
+  ["allow\n", "0\t0\n", []],
+  ["deny\n", undefined, null],
+])("tells a user without root whether programs can have other users: %j, %j", async (setgroups, pingGroups, expected) => {
+  expect(await found("other users", examined({ pingGroups, files: { "/proc/self/setgroups": setgroups } }))).toEqual(expected);
+});
+
+it.each([
   ["flush ruleset\n", ["invocation:nftables.service"], [expect.stringContaining("routes for everyone")]],
   ["table inet filter; delete table inet filter\n", ["invocation:nftables.service"], []],
   ["flush ruleset\n", [], null],
