@@ -12,6 +12,7 @@ import { endpointHandlers } from "./endpoint.ts";
 import { eventHandlers } from "./event.ts";
 import { faultHandlers } from "./fault.ts";
 import { keyHandlers } from "./key.ts";
+import { leaseHandlers } from "./lease.ts";
 import { networkHandlers } from "./network.ts";
 import { type NodeFacts, nodeHandlers } from "./node.ts";
 import { policyHandlers } from "./policy.ts";
@@ -44,6 +45,7 @@ export function allHandlers(
     route: routeHandlers(controller, facts),
     policy: policyHandlers(controller, facts.observation ?? null, facts.history ?? null),
     fault: faultHandlers(faults, controller),
+    lease: leaseHandlers(controller),
     staticPeer: staticPeerHandlers(controller),
     key: keyHandlers(controller, keys, cluster),
     cluster: clusterHandlers(cluster, doors, () => controller.warnings()),

@@ -8,6 +8,7 @@ import type { CallOptions, Services } from "./generated/library.ts";
 import { type Events, withFollow } from "./library/events.ts";
 import { type Faults, withHandles } from "./library/faults.ts";
 import { checkRequest, remember } from "./library/fields.ts";
+import { type Leases, withAcquire } from "./library/leases.ts";
 import { requestTypeOf, SERVICES } from "./proto.ts";
 
 export { WeftError } from "../base/errors.ts";
@@ -25,6 +26,7 @@ export interface ConnectOptions {
 export interface Weft extends Services {
   readonly fault: Faults;
   readonly event: Events;
+  readonly lease: Leases;
   /** Ends the connection. Until then, one over ssh keeps the process alive. */
   close(): void;
 }
@@ -73,6 +75,7 @@ export async function connect(options: ConnectOptions = {}): Promise<Weft> {
     ...services,
     fault: withHandles(services.fault, client.closed),
     event: withFollow(services.event, client),
+    lease: withAcquire(services.lease, client),
     close: () => client.close(),
   };
 }

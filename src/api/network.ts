@@ -25,7 +25,7 @@ function createRequest(message: CreateNetworkRequest__Output): CreateNetworkRequ
   return {
     name: message.name,
     ...present({ driver: message.driver, ipamDriver: message.ipamDriver, scope: message.scope, configFrom: message.configFrom }),
-    ...present({ enableIpv4: message.enableIpv4, enableIpv6: message.enableIpv6 }),
+    ...present({ enableIpv4: message.enableIpv4, enableIpv6: message.enableIpv6, lease: message.lease }),
     ...(message.ipam.length > 0 ? { ipam: message.ipam.map(ipamRequest) } : {}),
     ipamOptions: message.ipamOptions,
     internal: message.internal,
@@ -61,7 +61,7 @@ export function networkHandlers(controller: Controller): AllHandlers["network"] 
   return {
     async Create(request) {
       checkDockerLabel(request.labels);
-      const network = await controller.networks.create(createRequest(request));
+      const network = await controller.leases.creating(request.lease, () => controller.networks.create(createRequest(request)));
       return {
         network: networkMessage(network),
         warnings: [

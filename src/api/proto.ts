@@ -26,6 +26,7 @@ import type { EndpointServiceDefinition } from "./generated/weft/v1/EndpointServ
 import type { EventServiceDefinition } from "./generated/weft/v1/EventService.ts";
 import type { FaultServiceDefinition } from "./generated/weft/v1/FaultService.ts";
 import type { KeyServiceDefinition } from "./generated/weft/v1/KeyService.ts";
+import type { LeaseServiceDefinition } from "./generated/weft/v1/LeaseService.ts";
 import type { NetworkServiceDefinition } from "./generated/weft/v1/NetworkService.ts";
 import type { NodeServiceDefinition } from "./generated/weft/v1/NodeService.ts";
 import type { PolicyServiceDefinition } from "./generated/weft/v1/PolicyService.ts";
@@ -124,6 +125,7 @@ export const SERVICES = {
   project: service<ProjectServiceDefinition>("ProjectService"),
   policy: service<PolicyServiceDefinition>("PolicyService"),
   fault: service<FaultServiceDefinition>("FaultService"),
+  lease: service<LeaseServiceDefinition>("LeaseService"),
   staticPeer: service<StaticPeerServiceDefinition>("StaticPeerService"),
   key: service<KeyServiceDefinition>("KeyService"),
   cluster: service<ClusterServiceDefinition>("ClusterService"),

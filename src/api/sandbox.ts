@@ -71,7 +71,7 @@ function changedList<Name extends "egress" | "ingress">(
 }
 
 const createRequest = (request: CreateSandboxRequest__Output): CreateSandboxRequest => ({
-  ...present({ name: request.name, namespacePath: request.namespacePath, hostname: request.hostname }),
+  ...present({ name: request.name, namespacePath: request.namespacePath, hostname: request.hostname, lease: request.lease }),
   ...(request.attachments.length === 0 ? {} : { networks: request.attachments.map(attachRequest) }),
   labels: request.labels,
   removeOnExit: request.removeOnExit,
@@ -116,7 +116,7 @@ export function sandboxHandlers(
   const jobsIn = (record: SandboxRecord): Promise<ReadonlySet<string>> => controller.sandboxes.withJobs([record]);
   return {
     async Create(request) {
-      const view = await controller.sandboxes.create(createRequest(request));
+      const view = await controller.leases.creating(request.lease, () => controller.sandboxes.create(createRequest(request)));
       const discarded = [...(view.discarded ?? []), ...idleLabels("sandbox", request.labels)];
       return { sandbox: message({ ...view, discarded }, new Set()) };
     },

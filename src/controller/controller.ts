@@ -31,11 +31,13 @@ import { memberChanged } from "./apply/services.ts";
 import { retry, settleRest } from "./apply/settle.ts";
 import { CONTAINERS, ENGINES, PROJECTS } from "./calls/engines.ts";
 import { DOORS, FAULTS, LAN, SLEEP } from "./calls/features.ts";
+import { removeLeased } from "./calls/leased.ts";
 import { ALLOWLISTS, NAMES, NETWORKS, PEERS, POLICIES, ROUTES, SANDBOXES, SERVICES } from "./calls/objects.ts";
 import { joinAgain } from "./changes/endpoints/host.ts";
 import { ensurePredefined } from "./changes/networks/predefined.ts";
 import { inheritSharing } from "./changes/projects/sharing.ts";
 import { removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
+import { ClientLeases } from "./client-leases.ts";
 import { brokenWarnings } from "./plan/broken-interfaces.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings } from "./plan/peers.ts";
@@ -106,6 +108,7 @@ export type Controller = Pick<
   | "policies"
   | "allowlists"
   | "sleep"
+  | "leases"
   | "events"
   | "warnings"
   | "notes"
@@ -130,6 +133,7 @@ export class CnmController {
   readonly doors: Bound<typeof DOORS>;
   readonly sleep: Bound<typeof SLEEP>;
   readonly lan: Bound<typeof LAN>;
+  readonly leases: ClientLeases;
   readonly events: Pick<EventLog, "follow" | "kept" | "report">;
   /** Keeps this host in line with its cluster. */
   readonly clusterHost: ControllerHost;
@@ -152,6 +156,7 @@ export class CnmController {
     this.doors = bind(context, DOORS);
     this.sleep = bind(context, SLEEP);
     this.lan = bind(context, LAN);
+    this.leases = new ClientLeases(context, (lease) => removeLeased(context, lease));
     this.clusterHost = new ControllerHost(context, (action, id, name) => this.#events.report("node", action, id, { name }));
     this.#events = new EventLog(context, Date.parse(context.clock.nowIso()) * 1000);
     this.events = this.#events;

@@ -31,6 +31,8 @@ import type { RouteKind } from "../routes/range-routes.ts";
 
 export interface CreateNetworkRequest {
   name: string;
+  /** The id of the client's lease with which it ends. */
+  lease?: string;
   driver?: string;
   ipam?: { subnet?: string; ipRange?: string; gateway?: string; withoutGateway?: boolean; auxAddresses?: Record<string, string> }[];
   ipamDriver?: string;
@@ -153,6 +155,8 @@ export interface CreateSandboxRequest {
   hostname?: string;
   labels?: Record<string, string>;
   removeOnExit?: boolean;
+  /** The id of the client's lease with which it ends. */
+  lease?: string;
   dns?: { servers?: string[]; search?: string[]; options?: string[] };
   publish?: PortSpec[];
   expose?: Exposed[];

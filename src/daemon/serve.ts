@@ -122,6 +122,7 @@ export async function serve(served: Served): Promise<Serving> {
     diagnostics: () => monitor.current(),
     accepted,
   });
+  await controller.leases.restore();
   const api = await startApi({
     socketPath: config.socket,
     mode: served.socketMode,
@@ -130,6 +131,8 @@ export async function serve(served: Served): Promise<Serving> {
     log,
   });
   teardown.push("API", () => api.close());
+  // They close before the API, because the end of its calls says nothing about their clients.
+  teardown.push("leases of clients", () => controller.leases.close());
 
   const listen = async (address: string): Promise<void> => {
     const sizes = () => ({ ...controller.sizes(), ...controller.reconciled });

@@ -113,6 +113,7 @@ const storedNetwork = row({
   exposed: z.array(prefix).exactOptional(),
   composeName: z.string().exactOptional(),
   project: z.string().exactOptional(),
+  lease: id.exactOptional(),
 });
 const network = storedNetwork.transform((stored) => ({
   ...stored,
@@ -171,7 +172,7 @@ function isPublishedPort(value: unknown): boolean {
 export const readPorts = (value: unknown): PublishedPort[] => readBy(publishedPorts, value);
 const exposedPorts = z.object({ protocol, ports: z.object({ first: port, last: port }) });
 
-const processId = z.object({ pid: z.number().int().min(1), start: z.number().int().min(0) });
+export const processId = z.object({ pid: z.number().int().min(1), start: z.number().int().min(0) });
 
 const storedSandbox = z.object({
   id,
@@ -183,6 +184,7 @@ const storedSandbox = z.object({
   joinedTo: id.nullable().default(null),
   labels: texts,
   removeOnExit: z.boolean(),
+  lease: id.exactOptional(),
   dns: z
     .object({ servers: z.array(address), search: z.array(z.string()), options: z.array(z.string()) })
     .default({ servers: [], search: [], options: [] }),

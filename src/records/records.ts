@@ -65,6 +65,8 @@ export interface NetworkRecord {
   readonly composeName?: string;
   /** Set with `composeName`. A network without Compose's labels is a project of its own name. */
   readonly project?: string;
+  /** The client's lease with which it ends. Only the host that created the network knows that lease. Absent: it has none. */
+  readonly lease?: Id;
 }
 
 /** The part of a network that all hosts of a cluster share. */
@@ -193,6 +195,8 @@ export interface SandboxRecord {
   readonly doubtful?: Doubtful;
   /** Whether it is removed when its program ends or the daemon stops (`run --rm`). */
   readonly removeOnExit: boolean;
+  /** The client's lease with which it ends. Absent: it has none. */
+  readonly lease?: Id;
   readonly dns: DnsSettings;
   readonly ports: readonly PublishedPort[];
   /** Ports that it exposes. Only `-P` publishes them. */

@@ -37,6 +37,7 @@ async function useObjects(api: Api): Promise<void> {
   expect(names((await api.network.prune()).networks)).toEqual(["unused"]);
   await api.endpoint.disconnect({ sandbox: "vm", network: "two" });
   await api.network.remove({ network: "two" });
+  await api.lease.release({ lease: (await first(api.lease.hold())).lease });
   await api.service.update({ service: "web", aliasAdd: ["www"] });
   expect((await api.service.inspect({ service: "web" })).service!.members).toHaveLength(1);
   expect((await api.service.list()).services).toHaveLength(1);

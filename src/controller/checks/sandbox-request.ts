@@ -64,6 +64,7 @@ export function checkSandbox(context: ViewContext, request: CreateSandboxRequest
     stack: owner !== null ? { kind: "shared", with: owner.id } : { kind: isOnHost ? "host" : givenInode === null ? "own" : "given" },
     labels: { ...request.labels },
     removeOnExit: request.removeOnExit ?? false,
+    ...(request.lease && { lease: request.lease }),
     dns: dnsSettings(request),
     ports: [],
     exposed: [...(request.expose ?? [])],

@@ -36,7 +36,10 @@ it("has each call of the API", () => {
   const differing: [Differing] extends [never] ? "none" : Differing = "none";
   const calls = (services: object): string[] =>
     Object.entries(services).flatMap(([service, methods]) => Object.keys(methods).map((name) => `${service}.${name}`.toLowerCase()));
-  expect([differing, ...calls(weft).filter((name) => name !== "event.follow")]).toEqual(["none", ...calls(SERVICES)]);
+  expect([differing, ...calls(weft).filter((name) => !["event.follow", "lease.acquire"].includes(name))]).toEqual([
+    "none",
+    ...calls(SERVICES),
+  ]);
 });
 
 it("answers with all fields, and fails with Weft's codes", async () => {

@@ -157,6 +157,7 @@ export async function createNetwork(context: Context, given: CreateNetworkReques
       ipam: subnets,
       options: { ...request.options },
       labels: { ...request.labels },
+      ...(request.lease && { lease: request.lease }),
       ...requested.names,
       ...(policies.length > 0 && { policies }),
     };
