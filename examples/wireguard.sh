@@ -4,7 +4,7 @@
 #   examples/wireguard.sh shop anna host.example.com:51820 > anna.conf
 #
 # It needs Debian's packages wireguard-go, wireguard-tools, nftables and socat. The tunnel ends in the sandbox `anna`, so policies and the
-# map apply to the device. `weft rm -f anna` revokes it, and so does a reboot.
+# map apply to the device. `weft rm -f name:anna` revokes it, and so does a reboot.
 set -eu
 if [ $# != 3 ]; then
   echo "usage: $0 NETWORK NAME HOST:PORT" >&2
@@ -17,7 +17,7 @@ own_key=$(wg genkey) device_key=$(wg genkey)
 # The apps send all DNS queries into the tunnel, and `internet` lets the resolver answer them. The rules below forward nothing there.
 weft sandbox create --network "$network" -p "$port:51820/udp" --egress "${subnets}internet" \
   --sysctl net.ipv4.ip_forward=1 --sysctl net.ipv6.conf.all.forwarding=1 "$name" >/dev/null
-trap 'weft rm -f "$name" >/dev/null' EXIT
+trap 'weft rm -f "name:$name" >/dev/null' EXIT
 inside() { weft exec --privileged "$@"; }
 
 interface=wg-$port

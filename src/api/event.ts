@@ -1,6 +1,7 @@
 // EventService.
 
 import { invalidArgument } from "../base/errors.ts";
+import { exactName, refersTo } from "../base/references.ts";
 import { linkedController } from "../base/waiting.ts";
 import type { Controller } from "../controller/controller.ts";
 import { type ControllerEvent, EVENT_ACTIONS, type EventAction, type EventBatch } from "../controller/types.ts";
@@ -15,8 +16,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Events of objects with this name, or whose id starts with it. Connections are events of their network, as in Docker. */
 const named = (type: string) => (value: string) => (event: ControllerEvent) =>
-  event.type === type &&
-  ([event.attributes.name, event.attributes.displayName].includes(value) || (value !== "" && event.id.startsWith(value)));
+  event.type === type && refersTo(value, event.id, [event.attributes.name, event.attributes.displayName]);
 
 const MATCHERS: Matchers<ControllerEvent> = {
   type(value) {
@@ -35,15 +35,13 @@ const MATCHERS: Matchers<ControllerEvent> = {
   network: (value) => (event) =>
     named("network")(value)(event) ||
     (event.type === "policy" &&
-      ([event.attributes.network, event.attributes.networkDisplayName].includes(value) ||
-        (value !== "" && event.attributes.networkId!.startsWith(value)))),
+      refersTo(value, event.attributes.networkId!, [event.attributes.network, event.attributes.networkDisplayName])),
   // Events of members are also events of their service.
   service: (value) => (event) =>
     named("service")(value)(event) ||
-    (event.type === "connection" && event.id === value) ||
+    (event.type === "connection" && event.id === (exactName(value) ?? value)) ||
     (event.type === "member" &&
-      ([event.attributes.service, event.attributes.serviceDisplayName].includes(value) ||
-        (value !== "" && event.attributes.serviceId!.startsWith(value)))),
+      refersTo(value, event.attributes.serviceId!, [event.attributes.service, event.attributes.serviceDisplayName])),
   member: named("member"),
   peer: named("peer"),
   node: named("node"),

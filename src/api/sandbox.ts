@@ -1,6 +1,7 @@
 // SandboxService.
 
 import { invalidArgument } from "../base/errors.ts";
+import { refersTo } from "../base/references.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { CreateSandboxRequest, SandboxView } from "../controller/types.ts";
 import type { DatapathService } from "../datapath/datapath-api.ts";
@@ -34,9 +35,7 @@ const matchers = (controller: Controller, withJobs: ReadonlySet<string>): Matche
   network:
     (value) =>
     ({ endpoints }) =>
-      endpoints.some(
-        ({ network }) => [network.name, network.composeName].includes(value) || (value !== "" && network.id.startsWith(value)),
-      ),
+      endpoints.some(({ network }) => refersTo(value, network.id, [network.name, network.composeName])),
   label:
     (value) =>
     ({ sandbox }) =>

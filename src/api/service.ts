@@ -1,6 +1,7 @@
 // ServiceService.
 
 import { invalidArgument } from "../base/errors.ts";
+import { refersTo } from "../base/references.ts";
 import type { Controller } from "../controller/controller.ts";
 import type {
   CreateServiceRequest,
@@ -46,7 +47,7 @@ const MATCHERS: Matchers<ServiceSummary | ServiceView> = {
   network:
     (value) =>
     ({ networks }) =>
-      networks.some(({ network }) => [network.name, network.composeName].includes(value) || (value !== "" && network.id.startsWith(value))),
+      networks.some(({ network }) => refersTo(value, network.id, [network.name, network.composeName])),
   label:
     (value) =>
     ({ service }) =>

@@ -100,7 +100,9 @@ async function ownedBy(session: CliSession, host: string): Promise<string[]> {
 
 /** For a service whose only members are on the host. It can't be inspected if only that host has it. */
 async function aloneWarning(session: CliSession, service: string, host: string, owned: readonly string[]): Promise<string> {
-  const { service: found } = await session.client.call("service", "Inspect", { service }).catch(() => ({ service: null }));
+  const answer = await session.client.call("service", "Inspect", { service }).catch(() => null);
+  // The name may also be the start of another service's id.
+  const found = answer?.service?.name === service ? answer.service : null;
   const members = (found?.members ?? [])
     .filter((one) => one.host === host && one.state === "serving")
     .map(({ sandboxName }) => sandboxName);

@@ -1,6 +1,9 @@
 // Finds the host that a user means: by its name, its id, the start of its id, or "self" for this host, as in Docker.
+// "name:NAME" only matches a name.
+
 import { invalidArgument, notFound } from "../base/errors.ts";
 import { nearest } from "../base/nearest.ts";
+import { exactName } from "../base/references.ts";
 import type { NodeView } from "./admin.ts";
 
 const SELF = "self";
@@ -10,7 +13,7 @@ export function findNode<View extends Pick<NodeView, "node" | "isSelf">>(views: 
   if (reference === "") throw invalidArgument("the host's name is empty: use a name or an id from `weft node ls`");
   const tests: ((view: View) => boolean)[] = [
     ({ node }) => node.id === reference,
-    ({ node }) => node.name === reference,
+    ({ node }) => node.name === (exactName(reference) ?? reference),
     ({ isSelf }) => isSelf && reference === SELF,
     ({ node }) => node.id.startsWith(reference),
   ];
@@ -20,6 +23,6 @@ export function findNode<View extends Pick<NodeView, "node" | "isSelf">>(views: 
     if (found.length > 1) throw invalidArgument(`${reference} matches ${found.length} hosts: use an id from \`weft node ls --no-trunc\``);
   }
   const names = views.map(({ node }) => node.name);
-  const similar = nearest(reference, names, Math.floor(reference.length / 3));
+  const similar = nearest(exactName(reference) ?? reference, names, Math.floor(reference.length / 3));
   throw notFound(`node ${reference} not found; ${similar === null ? "list all hosts with `weft node ls`" : `did you mean ${similar}?`}`);
 }

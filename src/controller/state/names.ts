@@ -6,9 +6,13 @@
 //   3. shop, for its default or only network; web, for the only Compose service of that name
 //   4. the start of an id
 //
+// "name:web" only matches a name in step 1 (base/references.ts).
+//
 // views/compose-names.ts finds the matches of steps 2 and 3. Commands that take a name for many sandboxes use policy/meant.ts.
+
 import { ambiguous, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
 import { nearest } from "../../base/nearest.ts";
+import { exactName } from "../../base/references.ts";
 import type { Id } from "../../records/records.ts";
 import { POLICIES, roleOf } from "../../records/roles.ts";
 
@@ -79,15 +83,17 @@ export interface OtherNames<T> {
 /** Throws NOT_FOUND with the most similar name, or INVALID_ARGUMENT if the reference is ambiguous. */
 export function resolve<T extends { readonly id: Id; readonly name: string }>(
   what: keyof typeof PLURALS,
-  reference: string,
+  given: string,
   objects: ReadonlyMap<Id, T>,
   findByName: (name: string) => T | undefined,
   { matches: matchesOf = () => [], shown = ({ name }) => name, elsewhere = () => null }: OtherNames<T> = {},
 ): T {
+  const isOnlyName = exactName(given) !== null;
+  const reference = exactName(given) ?? given;
   if (reference === "") throw invalidArgument(`invalid ${what} name or ID: value is empty`);
-  const exact = objects.get(reference) ?? findByName(reference);
+  const exact = isOnlyName ? findByName(reference) : (objects.get(reference) ?? findByName(reference));
   if (exact !== undefined) return exact;
-  const found = matchesOf(reference);
+  const found = isOnlyName ? [] : matchesOf(reference);
   if (found.length === 1) return found[0]!;
   if (found.length > 1) {
     const isUnique = (one: T): boolean => found.every((other) => other === one || shown(other) !== shown(one));
@@ -96,7 +102,7 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
       found.map((one) => (isUnique(one) ? shown(one) : one.name)),
     );
   }
-  if (/^[0-9a-f]{1,63}$/.test(reference)) {
+  if (!isOnlyName && /^[0-9a-f]{1,63}$/.test(reference)) {
     const matches = [...objects.values()].filter(({ id }) => id.startsWith(reference));
     if (matches.length === 1) return matches[0]!;
     if (matches.length > 1) {
@@ -105,10 +111,10 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
   }
   const other = elsewhere(reference);
   if (other !== null) throw notFound(`${what} ${reference} not found: ${other}`);
-  const names = [...objects.values()].flatMap((one) => [shown(one), one.name]);
+  const names = [...objects.values()].flatMap((one) => (isOnlyName ? [one.name] : [shown(one), one.name]));
   const similar = nearest(reference, names, Math.floor(reference.length / 3));
   throw notFound(
-    `${what} ${reference} not found; ${similar === null ? `list all ${PLURALS[what]} with \`weft ${what} ls\`` : `did you mean ${similar}?`}`,
+    `${what} ${given} not found; ${similar === null ? `list all ${PLURALS[what]} with \`weft ${what} ls\`` : `did you mean ${similar}?`}`,
     similar === null ? { missing: "object" } : {},
   );
 }

@@ -1,7 +1,9 @@
 // Removes objects whose stored records are set aside, when users remove them like any other object (`weft network rm`).
 //
 // Each `discard` function returns null if the reference doesn't name such an object, or else what is known about the removed object.
+
 import { join } from "node:path";
+import { exactName } from "../../base/references.ts";
 import { shortId } from "../../base/text.ts";
 import { DEFAULT_IPAM } from "../../ipam/ipam.ts";
 import { canonicalAddress } from "../../net/address.ts";
@@ -21,7 +23,8 @@ import { namespaceFolder } from "../views/sandboxes.ts";
 
 export function discardNetwork(context: Context, reference: string): Promise<NetworkRecord> | null {
   const { state } = context;
-  const found = state.networkByName(reference) === undefined ? state.setAside.find("network", reference) : undefined;
+  const name = exactName(reference) ?? reference;
+  const found = state.networkByName(name) === undefined ? state.setAside.find("network", reference) : undefined;
   return found === undefined ? null : deleteNetwork(context, found);
 }
 
@@ -68,7 +71,8 @@ async function deleteInterfaces({ namespaces, state }: Pick<Context, "namespaces
 
 export function discardSandbox(context: Context, reference: string): Promise<SandboxRecord> | null {
   const { state } = context;
-  const found = state.sandboxByName(reference) === undefined ? state.setAside.find("sandbox", reference) : undefined;
+  const name = exactName(reference) ?? reference;
+  const found = state.sandboxByName(name) === undefined ? state.setAside.find("sandbox", reference) : undefined;
   return found === undefined ? null : deleteSandbox(context, found);
 }
 
@@ -95,7 +99,8 @@ export const storedSandboxIds = ({ state }: Pick<Context, "state">): ReadonlySet
 
 export function discardService(context: Context, reference: string): Promise<ServiceRecord> | null {
   const { state } = context;
-  const found = state.serviceByName(reference) === undefined ? state.setAside.find("service", reference) : undefined;
+  const name = exactName(reference) ?? reference;
+  const found = state.serviceByName(name) === undefined ? state.setAside.find("service", reference) : undefined;
   return found === undefined ? null : deleteService(context, found);
 }
 
@@ -131,7 +136,7 @@ export function discardPeer(context: Context, address: string, network: string |
     const networkId = id.slice(0, id.indexOf("/"));
     if (name !== canonical) return false;
     if (!network) return networkId === "all";
-    return networkId.startsWith(network) || context.state.networkByName(network)?.id === networkId;
+    return networkId.startsWith(network) || context.state.networkByName(exactName(network) ?? network)?.id === networkId;
   });
   return found === undefined ? null : deletePeer(context, found);
 }
