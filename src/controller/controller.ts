@@ -157,7 +157,9 @@ export class CnmController {
     this.sleep = bind(context, SLEEP);
     this.lan = bind(context, LAN);
     this.leases = new ClientLeases(context, (lease) => removeLeased(context, lease));
-    this.clusterHost = new ControllerHost(context, (action, id, name) => this.#events.report("node", action, id, { name }));
+    this.clusterHost = new ControllerHost(context, (action, { id, name, labels }) =>
+      this.#events.report("node", action, id, { ...labels, name }),
+    );
     this.#events = new EventLog(context, Date.parse(context.clock.nowIso()) * 1000);
     this.events = this.#events;
   }

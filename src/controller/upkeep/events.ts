@@ -257,7 +257,7 @@ export class EventLog {
           type: "network",
           id,
           record,
-          attributes: { name, type: driver, ...composeAttributes(record.project, record.composeName) },
+          attributes: { ...record.labels, name, type: driver, ...composeAttributes(record.project, record.composeName) },
           policies,
         };
       }
@@ -272,6 +272,7 @@ export class EventLog {
         const network = record && state.networks.get(record.networkId);
         if (!network || record.sandboxId === null) return null;
         const attributes = {
+          ...network.labels,
           container: record.sandboxId,
           name: network.name,
           type: network.driver,

@@ -29,7 +29,7 @@ import type { EventAction, WakeCall } from "../../types.ts";
 import { usesOfOthers } from "../../views/traffic.ts";
 import { ClusterFollower } from "./follower.ts";
 
-type Report = (action: EventAction, id: string, name: string) => void;
+type Report = (action: EventAction, node: NodeRow) => void;
 
 export class ControllerHost implements ClusterHost {
   readonly #context: Context;
@@ -42,16 +42,15 @@ export class ControllerHost implements ClusterHost {
     this.#follower = new ClusterFollower(context);
   }
 
-  nodeEvent(action: NodeAction, { id, name }: NodeRow): void {
-    this.#report(action, id, name);
+  nodeEvent(action: NodeAction, node: NodeRow): void {
+    this.#report(action, node);
     if (action !== "create" && action !== "update") this.#follower.livenessChanged();
   }
 
   changed(changes: ReplicaChanges): void {
     this.#follower.changed(changes);
     for (const { before, after } of changes.nodes.values()) {
-      if (before !== null && before.drain?.state !== "drained" && after?.drain?.state === "drained")
-        this.#report("drained", after.id, after.name);
+      if (before !== null && before.drain?.state !== "drained" && after?.drain?.state === "drained") this.#report("drained", after);
     }
   }
 
