@@ -171,6 +171,9 @@ export const startExitCode = (errno: string): number => (errno === "ENOENT" || e
 
 /** "alpine:3", "ghcr.io/owner/name" */
 const IMAGE = /^([\w.-]+\/)*[\w-]+:[\w.-]+$|^[\w-]+(\.[\w-]+)+(:\d+)?\/[\w./-]+$/;
+/** "grafana/grafana" */
+const IMAGE_OR_PATH = /^[\w-]+\/[\w-]+$/;
+const ONLY_PROGRAMS = "Weft has no images, and only runs programs of this host";
 
 /** Explains in Docker's words why the program didn't start, and adds what to do. */
 export function startFailure(program: string, sandbox: string, errno: string): string {
@@ -182,8 +185,9 @@ function reason(program: string, errno: string): string {
     case "ENOENT":
       if (program === "") return "its name is empty";
       if (IMAGE.test(program)) return "no such program; Weft has no images: `weft run -- PROGRAM` runs a program of this host";
-      if (!program.includes("/")) return "executable file not found in $PATH";
+      if (!program.includes("/")) return `executable file not found in $PATH; ${ONLY_PROGRAMS}`;
       if (existsSync(program)) return "its interpreter doesn't exist (the one in its first line, or its loader)";
+      if (IMAGE_OR_PATH.test(program)) return `no such file or directory; ${ONLY_PROGRAMS}`;
       return "no such file or directory";
     case "ENOTDIR":
       return "no such file or directory";

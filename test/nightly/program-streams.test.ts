@@ -21,7 +21,7 @@ test("what can't be run is said in Docker's words, in the foreground and in the 
   const script = join(daemon.stateDir, "script");
   writeFileSync(script, "#!/no/such/interpreter\n", { mode: 0o755 });
   for (const [program, code, reason] of [
-    ["no-such-program", 127, "executable file not found in $PATH"],
+    ["no-such-program", 127, "executable file not found in $PATH; Weft has no images, and only runs programs of this host"],
     ["/no/such/program", 127, "no such file or directory"],
     ["/etc/passwd/x", 127, "no such file or directory"],
     [script, 127, "its interpreter doesn't exist (the one in its first line, or its loader)"],
