@@ -15,7 +15,6 @@ const ask = async (daemon: Daemon, sandbox: string, ...places: string[]): Promis
   (await daemon.must("exec", sandbox, "--", "python3", "-c", CLIENT, ...places)).split("\n");
 const create = (daemon: Daemon, name: string, ...options: string[]): Promise<string> =>
   daemon.must("sandbox", "create", "--network", "shop", ...options, name);
-const SILENCE = "timed out";
 const REFUSED = "[Errno 113] No route to host";
 
 it("closes a sandbox on one host to those of the other, by names and labels", async () => {
@@ -26,7 +25,7 @@ it("closes a sandbox on one host to those of the other, by names and labels", as
   expect(await ask(b!, "other", "db:5432")).toEqual(["yes"]);
   await a!.must("policy", "allow", "-y", "--network", "shop", "--from", "app=web", "--to", "db:5432");
   await eventually("host a knows web's label", async () => (await ask(b!, "web", "db:5432"))[0] === "yes");
-  expect(await ask(b!, "other", "db:5432")).toEqual([SILENCE]);
+  expect(await ask(b!, "other", "db:5432")).toEqual([REFUSED]);
   expect(await b!.must("policy", "ls", "-q")).toBe("app-web-to-db-5432");
   expect((await b!.cli(["policy", "explain", "other", "db:5432"])).stdout).toContain("db refuses other (policy app-web-to-db-5432)");
 });

@@ -18,7 +18,6 @@ const serve = async (daemon: Daemon, name: string, ...options: string[]): Promis
   await daemon.must("run", "-d", "--name", name, "--network", "shop", ...options, "--", "python3", "-c", SERVER, "5432");
   await eventually(`${name} serves`, async () => (await daemon.must("logs", name)).includes("serving"));
 };
-const SILENCE = "timed out";
 const REFUSED = "[Errno 113] No route to host";
 
 it("lets callers of other hosts in by their names", async () => {
@@ -30,7 +29,7 @@ it("lets callers of other hosts in by their names", async () => {
   ] as const)
     await daemon.must("sandbox", "create", "--network", "shop", name);
   expect(await ask(b!, "web", "db:5432")).toEqual(["yes"]);
-  expect(await ask(b!, "other", "db:5432")).toEqual([SILENCE]);
+  expect(await ask(b!, "other", "db:5432")).toEqual([REFUSED]);
   expect(await ask(a!, "near", "db:5432")).toEqual([REFUSED]);
   const callers = await eventually("both are listed", async () => {
     const { Wanted, Callers } = await a!.json("drops", "db");
@@ -70,7 +69,7 @@ it("closes an address that another sandbox gets", async () => {
   await b!.must("rm", "web");
   await b!.must("sandbox", "create", "--network", `shop,ip=${address}`, "heir");
   await eventually("the other host knows the heir", async () => (await a!.must("exec", "near", "--", "getent", "hosts", "heir")) !== "");
-  expect(await ask(b!, "heir", "db:5432")).toEqual([SILENCE]);
+  expect(await ask(b!, "heir", "db:5432")).toEqual([REFUSED]);
 });
 
 it("shares the options of a network", async () => {

@@ -47,6 +47,18 @@ describe("between two hosts", () => {
     expect([...(await warningsOf(a)), ...(await warningsOf(b))]).toEqual([]);
   });
 
+  it("gets an error if the server's list refuses it, in both IP versions, also with a list of its own", async () => {
+    const [a, b] = await cluster("a", "b");
+    await a.network.create({ name: "lab", driver: "overlay", enableIpv6: true, options: { encrypted: "" } });
+    const db = await b.createProgram({ name: "db", network: "lab", ingress: ["app:7"] });
+    const app = await a.createProgram({ name: "app", network: "lab", egress: ["db"], ingress: ["none"] });
+    db.listen(ECHO, echo);
+    db.listen(8, echo);
+    expect(await say(app, "db", "hello")).toBe("hello");
+    const refusals = db.addresses.map((address) => expect(say(app, address, "hello", 8)).rejects.toMatchObject({ code: "EHOSTUNREACH" }));
+    await Promise.all(refusals);
+  });
+
   it("reaches a service's member as soon as it exists", async () => {
     const [a, b, c] = await cluster("a", "b", "c");
     await a.network.create({ name: "lab", driver: "overlay", options: { encrypted: "" } });

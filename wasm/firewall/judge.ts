@@ -22,6 +22,7 @@ import { DOMAIN_FLAG_HOST_LISTENS, DOMAIN_FLAG_OWN_SOURCES, PORT_FLAG_HOST, PORT
 import {
   DROP_EGRESS_DENIED, DROP_EGRESS_FRAGMENT, DROP_INGRESS_DENIED, DROP_MEMBER_UNREACHABLE, DROP_SOURCE_FORGED,
 } from "../shared/counters";
+import { NODE_VXLAN_ENCAP } from "../shared/nodes";
 import { ETHERTYPE_IPV6, IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as icmp from "../wire/icmp";
@@ -48,6 +49,7 @@ import * as groups from "../state/group";
 import * as refusals from "../state/refusal";
 import { audit } from "./audit";
 import { isError, isIcmp, portsOf, tcpFlagsOf } from "./protocols";
+import { isErrorDue } from "./remote-callers";
 import { allow, end, isOver, mayGoOn, OF_SENDER } from "./revise";
 import { hasBorrowedSource, isFrom, isFromOutside, isTrue, mayAnswer, misleads } from "./sender";
 
@@ -310,22 +312,33 @@ function refuse(packet: Packet, protocol: u32, destination: u32, errors: u32): b
   return false;
 }
 
-/** The same for a packet to a sandbox. Only neighbours are notified (`errors` is 0 for others), so nobody outside learns what is here. */
+/** The same for a packet to a sandbox. `errors`: 0 if the sender can't get one. */
 function refuseCaller(packet: Packet, errors: u32, reason: u32 = DROP_INGRESS_DENIED): bool {
-  const sender = ports.at(packet.port);
-  const isNeighbor = (packet.flags & FROM_UNDERLAY) == 0 && sender.kind != PORT_UPLINK && (sender.flags & PORT_FLAG_HOST) == 0;
-  if (errors != 0 && isNeighbor && ports.at(limitedReceiver(packet)).silent == 0) tell(packet, errors);
+  if (errors != 0 && ports.at(limitedReceiver(packet)).silent == 0) tellCaller(packet, errors);
   if (reason == <u32>DROP_INGRESS_DENIED) refusals.noteCaller(packet, limitedReceiver(packet));
   drop(packet, reason);
   return false;
 }
 
+/** Only sandboxes are notified, here or on other hosts, so nobody outside learns what is here. */
+function tellCaller(packet: Packet, errors: u32): void {
+  const sender = ports.at(packet.port);
+  if (packet.flags & FROM_UNDERLAY) {
+    if (deservesError(packet, 0) && room(NODE_VXLAN_ENCAP) != 0 && isErrorDue(packet)) sendRefusal(packet, NODE_VXLAN_ENCAP);
+  } else if (sender.kind != PORT_UPLINK && (sender.flags & PORT_FLAG_HOST) == 0) {
+    tell(packet, errors);
+  }
+}
+
 /** Tells the sender with an ICMP error or a reset that the packet was refused, unless its port is silent. Reports whether one was due. */
 export function tell(packet: Packet, errors: u32): bool {
   if (!deservesError(packet, 0) || room(errors) == 0 || !ports.takeErrorAllowance(packet.port)) return false;
-  if (ports.at(packet.port).silent != 0) return true;
+  if (ports.at(packet.port).silent == 0) sendRefusal(packet, errors);
+  return true;
+}
+
+function sendRefusal(packet: Packet, errors: u32): void {
   const flags = tcpFlagsOf(packet);
   if ((flags & (tcp.ACK | tcp.SYN | tcp.RST)) == tcp.ACK) sendReset(errors, packet, <usize>packet.offset + packet.l4);
   else if ((flags & tcp.RST) == 0) sendProhibited(errors, packet);
-  return true;
 }

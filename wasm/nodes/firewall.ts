@@ -1,7 +1,7 @@
 // firewall: lets sandboxes with limits send only where their rules allow it (firewall/judge).
 //
 // in   all frames of domains with such a sandbox
-// out  lb, l2-forward; port-output (errors, and resets of connections that are forbidden by now)
+// out  lb, l2-forward; port-output (errors, and resets of connections that are forbidden by now); vxlan-encap (errors for other hosts)
 // not  here: members of services, since a VIP is an address like others; names, which the resolver turns into rules before it answers
 //
 import { NODE_FIREWALL, NODE_L2_FORWARD, NODE_LB, NODE_PORT_OUTPUT } from "../shared/nodes";

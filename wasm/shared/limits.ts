@@ -109,6 +109,8 @@ export const PATH_MTU_AGE_S = 600;
 export const PROOF_WAIT_S = 10;
 /** ICMP errors (packet too big) that may be sent to one port per second. */
 export const ICMP_ERRORS_PER_SECOND = 100;
+/** A refused connection from another host gets no error for this long. TCP repeats its SYN after 1 and 3 seconds. */
+export const REMOTE_REFUSAL_MS = 2500;
 
 /** Security associations, both directions; SA 0 is never used. An association's AEAD key slot has the same number. */
 export const SA_MAX = 8192;
