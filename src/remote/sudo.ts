@@ -19,14 +19,15 @@ export const programPath = (): string =>
 const sudoWords = (): string[] => ["-n", "--", programPath()];
 
 /**
- * Returns the command that lets an account run Weft without a password. Grants need SETENV. visudo checks the rule, but with -f it
- * leaves a mode that `visudo -c` rejects. sudo skips files with a dot in their name.
+ * Returns the command that lets an account run Weft without a password. Grants need SETENV. sudo skips files with a dot in their
+ * name, so the rule only applies after visudo has checked it. visudo can't write it: in sudo-rs 0.2.10, it ignores EDITOR for new files.
  */
 export function allowCommand({ username, uid }: { readonly username: string; readonly uid: number }, program = programPath()): string {
   const user = /^[a-z_][\w.-]*$/.test(username) ? username : `#${uid}`;
   const rule = `${user} ALL=(root) NOPASSWD:SETENV: ${program.replace(/[\\ ,:=#]/g, "\\$&")}`;
   const file = `/etc/sudoers.d/weft-${/^[\w-]+$/.test(user) ? user : uid}`;
-  return `echo '${rule.replaceAll("'", "'\\''")}' | sudo sh -c 'EDITOR=tee visudo -f ${file} && chmod 440 ${file}'`;
+  const install = `f=${file}; cat >$f.new && chmod 440 $f.new && visudo -c -f $f.new && mv $f.new $f`;
+  return `echo '${rule.replaceAll("'", "'\\''")}' | sudo sh -c '${install}'`;
 }
 
 /** Reports whether permissions keep this user from the socket. A socket that doesn't exist is no reason for sudo. */
