@@ -2,10 +2,12 @@
 // present errors, so a restart or a server that is down loses nothing of the last day, and no queue can grow.
 //
 // The whole URL is a secret, because ntfy's topic works as a password. Messages only name its host.
+
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
+import { DISTANT_SERVER } from "../base/distant-servers.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { type ErrorNotice, type ErrorNotices, TEXT_MAX_BYTES } from "./error-notices.ts";
 import type { History } from "./history.ts";
@@ -38,7 +40,8 @@ export interface Message {
 /** Throws an error without the URL. A user and password in the URL are sent as basic authentication. Redirects aren't followed. */
 export async function post(url: URL, { title, tag, text }: Message, signal: AbortSignal): Promise<void> {
   const headers = { "Content-Type": "text/plain; charset=utf-8", "User-Agent": "weft", Title: title, Tags: tag };
-  const request = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, { method: "POST", headers, agent: false, signal });
+  const options = { ...DISTANT_SERVER, method: "POST", headers, agent: false, signal };
+  const request = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, options);
   const timer = setTimeout(() => request.destroy(new Error(`no answer within ${ANSWER_MS / 1000} s`)), ANSWER_MS);
   try {
     request.on("error", () => {}).end(text);

@@ -1,8 +1,10 @@
 // Requests to Kubernetes' API server: lists in pages, watches, and patches. Each names its failure with a remedy; watch.ts repeats them.
+
 import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { isIP } from "node:net";
 import { checkServerIdentity } from "node:tls";
+import { DISTANT_SERVER } from "../base/distant-servers.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import type { Access } from "./access.ts";
 
@@ -157,6 +159,7 @@ export class KubernetesClient {
       const host = serverName ?? new URL(server).hostname.replace(/^\[|\]$/g, "");
       const call = request(`${server}${path}`, {
         ...{ method, agent: this.#agent, ...tls, rejectUnauthorized: isVerified, timeout: this.#answerMs },
+        ...DISTANT_SERVER,
         ...(signal && { signal }),
         // Proxies use it to choose the server. IP addresses can't be sent this way (RFC 6066).
         ...(serverName !== null && isIP(serverName) === 0 && { servername: serverName }),

@@ -1,11 +1,13 @@
 // Asks an ACME authority when it wants a certificate renewed (ARI, RFC 9773). That is how it tells of certificates that it revokes.
 //
 // Caddy can ask too, but only runs for the seconds of an order. The question needs no account.
+
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
 import { z } from "zod";
+import { DISTANT_SERVER } from "../../base/distant-servers.ts";
 import { linkedController } from "../../base/waiting.ts";
 import type { RenewalWindow } from "./advice.ts";
 
@@ -47,7 +49,7 @@ export function certificateId(certificate: string): string | null {
 
 async function getJson(url: string, ca: string | undefined, signal: AbortSignal): Promise<{ body: unknown; retryAfter: string }> {
   const over = linkedController(signal, AbortSignal.timeout(ANSWER_MS));
-  const options = { ca, agent: false, headers: { "User-Agent": "weft" }, signal: over.signal };
+  const options = { ...DISTANT_SERVER, ca, agent: false, headers: { "User-Agent": "weft" }, signal: over.signal };
   try {
     const answer = await new Promise<IncomingMessage>((resolve, reject) => get(url, options, resolve).on("error", reject));
     let text = "";

@@ -1,9 +1,12 @@
 // Notices for the setting notify.url, with a server on loopback.
+import { spawn } from "node:child_process";
+import dns from "node:dns";
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, connect } from "node:net";
 import { text as textOf } from "node:stream/consumers";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { ErrorNotices, type Trouble } from "../../../src/history/error-notices.ts";
 import { DAY_MS, History } from "../../../src/history/history.ts";
 import { Notifier, type NotifierOptions, post } from "../../../src/history/notifier.ts";
@@ -280,4 +283,30 @@ it("neither ends nor repeats an error that 0.5.0 has posted under its container'
   expect([await after(5000), await after(DAY_MS)]).toEqual([[], []]);
   troubles = [];
   expect([await after(5000), await after(MINUTE_MS)]).toEqual([[], ["ended: bad label"]]);
+});
+
+/** Accepts no connection until it gets input. Its queue holds two, and the kernel ignores the SYNs of others. */
+const BUSY_SERVER = `const server = http.createServer((_, response) => response.end());
+server.listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
+  fs.writeSync(1, String(server.address().port));
+  fs.readSync(0, Buffer.alloc(1));
+});`;
+
+it("reaches a server that takes a second to connect to, although its last address doesn't work", async () => {
+  const child = spawn(process.execPath, ["-e", BUSY_SERVER]);
+  onTestFinished(() => void child.kill());
+  const port = Number(String(await once(child.stdout, "data")));
+  for (const _ of ["first", "second"]) {
+    const queued = connect(port, "127.0.0.1").on("error", () => {});
+    onTestFinished(() => void queued.destroy());
+    await once(queued, "connect");
+  }
+  const addresses = ["127.0.0.1", "127.0.0.2"].map((address) => ({ address, family: 4 }));
+  const lookup = vi.spyOn(dns, "lookup").mockImplementation((...words: unknown[]) => {
+    process.nextTick(words.at(-1) as () => void, null, addresses);
+  });
+  onTestFinished(() => lookup.mockRestore());
+  const posted = post(new URL(`http://distant.test:${port}/`), { title: "a", tag: "b", text: "c" }, stopping.signal);
+  // The first SYN must have been ignored by then.
+  await Promise.all([posted, sleep(300).then(() => child.stdin.write("\n"))]);
 });
