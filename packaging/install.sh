@@ -36,6 +36,22 @@ source_with_key() {
   printf '%s\n' 'Types: deb' "URIs: $URL/apt" 'Suites: stable' 'Components: main' "Architectures: $architecture" "Signed-By: $1"
 }
 
+# A new VM updates its lists by itself, and `apt-get update` has no option to wait for that.
+update_lists() {
+  waited=0
+  while true; do
+    status=0
+    LC_ALL=C apt-get update "$@" 2>"$trial/errors" || status=$?
+    grep -q '^E: Could not get lock' "$trial/errors" || break
+    [ $waited != 0 ] || echo "weft: waiting for another program that updates apt's lists" >&2
+    [ $waited -lt 300 ] || fail "apt is still busy after five minutes, so Weft wasn't installed: run this script again later. $(head -n 1 "$trial/errors")"
+    sleep 2
+    waited=$((waited + 2))
+  done
+  cat "$trial/errors" >&2
+  return $status
+}
+
 # The repository is tried first, because a source that doesn't work would make every later `apt update` fail.
 umask 022
 trial=$(mktemp -d)
@@ -43,7 +59,7 @@ trap 'rm -r "$trial"' EXIT
 chmod 755 "$trial"
 echo '@KEY@' >"$trial/weft.asc"
 source_with_key "$trial/weft.asc" >"$trial/weft.sources"
-apt-get update --error-on=any --no-list-cleanup -o Dir::Etc::SourceList="$trial/weft.sources" -o Dir::Etc::SourceParts=- ||
+update_lists --error-on=any --no-list-cleanup -o Dir::Etc::SourceList="$trial/weft.sources" -o Dir::Etc::SourceParts=- ||
   fail "apt can't use $URL/apt, so nothing was changed: fix the error above, and run this script again"
 
 install -D -m 644 "$trial/weft.asc" $KEY
@@ -60,7 +76,7 @@ Pin-Priority: -1
 END
 
 # Weft needs a few of the system's libraries. Another source may be broken, and that needn't stop this installation.
-apt-get update || true
+update_lists || true
 # These options keep your settings, remove no package, restart no other service, and wait for a new VM's own upgrades.
 DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get install --yes --no-remove -o Dpkg::Options::=--force-confold \
   -o DPkg::Lock::Timeout=300 weft weft-caddy </dev/null || fail "apt can't install Weft: fix the error above, and run this script again"

@@ -1,6 +1,6 @@
 // What a tag publishes (scripts/publish-files.mjs), judged by apt and gpgv. The packages are empty, and nothing is installed:
 // test/nightly/installed-repository.test.ts does that. Each test continues where the last one ended.
-import { execFile, execFileSync, spawnSync } from "node:child_process";
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -176,6 +176,27 @@ describe("the install script", SLOW, () => {
     const parses = (count: number): boolean => spawnSync("sh", ["-n"], { input: lines.slice(0, count).join("\n") }).status === 0;
     const first = lines.findIndex((line) => !line.startsWith("#"));
     expect(lines.map((_, at) => at + 1).filter((count) => count > first && parses(count))).toEqual([lines.length]);
+  });
+
+  it("waits while another program updates apt's lists", async () => {
+    const own = mkdtempSync(join(folder, "programs-"));
+    const program = (name: string, text: string): void => writeFileSync(join(own, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+    const options = [`Dir::State::Lists=${own}`, `Dir::Cache=${own}`, "Acquire::http::Proxy::127.0.0.1=DIRECT", "APT::Sandbox::User=root"];
+    program("apt-get", `APT_CONFIG=${own}/apt.conf exec /usr/bin/apt-get -o ${options.join(" -o ")} "$@"`);
+    writeFileSync(join(own, "apt.conf"), 'Dir::Etc::Parts "/dev/null";\n');
+    program("id", "echo 0");
+    // This would be the script's first change to the machine.
+    program("install", "exit 42");
+    const hold = "import fcntl, sys; lock = open(sys.argv[1], 'w'); fcntl.lockf(lock, fcntl.LOCK_EX); print(flush=True); sys.stdin.read()";
+    const other = spawn("python3", ["-c", hold, join(own, "lock")]);
+    onTestFinished(() => void other.kill());
+    await once(other.stdout, "data");
+
+    const shell = spawn("/bin/sh", [join(served, "install.sh")], { env: { PATH: `${own}:/usr/bin:/bin` } });
+    const exit = once(shell, "exit");
+    expect(String(await once(shell.stderr, "data"))).toBe("weft: waiting for another program that updates apt's lists\n");
+    other.stdin.end();
+    expect(await exit).toEqual([42, null]);
   });
 
   it.each([
