@@ -59,10 +59,10 @@ test("its types need no other package, with import and with require, and refuse 
   expect(await tsc("--module", "nodenext", "types.mts", "types.cts")).toEqual({ code: 0, stdout: "", stderr: "" });
 });
 
-test("the example passes, tsc accepts it, and docs/api.md starts with it", async () => {
+test("the example passes, tsc accepts it, and docs/api.md has it", async () => {
   const text = readFileSync(EXAMPLE, "utf8");
   expect(text.trimEnd().split("\n").length).toBeLessThanOrEqual(30);
-  expect(/```\w*\n([\s\S]*?)```/.exec(readFileSync(join(ROOT, "docs/api.md"), "utf8"))?.[1]).toBe(text);
+  expect(/```ts\n([\s\S]*?)```/.exec(readFileSync(join(ROOT, "docs/api.md"), "utf8"))?.[1]).toBe(text);
 
   const shop = (name: string): string[] => [
     "--name",

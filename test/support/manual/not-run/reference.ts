@@ -59,6 +59,7 @@ export const REFERENCE: Omissions = {
       },
     ],
   },
+  "docs/api-reference.md": { hasNoExample: true, hasNoCommands: true },
   "docs/api.md": {
     notRun: [
       {
