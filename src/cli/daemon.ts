@@ -46,14 +46,30 @@ function refuseBesidePortable(flags: Flags): void {
   }
 }
 
-async function purge(session: CliSession, host: CliRun, flags: DaemonFlags, yes = false): Promise<void> {
+async function confirmPurge(session: CliSession, yes = false): Promise<void> {
   const what =
     "WARNING! This will stop the programs in all sandboxes, and remove all networks and sandboxes from this host, along with their namespaces, interfaces and rules, and the state directory.";
   if (!yes && !(await session.confirmed(what))) {
     session.report("purge has been cancelled");
     throw new ReportedError();
   }
+}
+
+async function purge(session: CliSession, host: CliRun, flags: DaemonFlags, yes = false): Promise<void> {
+  await confirmPurge(session, yes);
   session.host.exitCode = await host.purgeDaemon(flags, (line) => session.print(`${line}\n`));
+}
+
+/** --install and --uninstall. */
+async function changeService(session: CliSession, flags: Flags): Promise<void> {
+  const allowed = flags.install ? ["install"] : ["uninstall", "purge", "yes"];
+  if (Object.keys(flags).some((flag) => !allowed.includes(flag)))
+    throw new UsageError(
+      `--install and --uninstall take no other options, except for --uninstall --purge: put the service's settings into ${DEFAULT_CONFIG}`,
+    );
+  if (flags.purge) await confirmPurge(session, flags.yes);
+  const words = flags.install ? ["install", process.execPath] : ["uninstall", ...(flags.purge ? ["purge"] : [])];
+  session.host.exitCode = spawnSync(join(ROOT, "bin/service"), words, { stdio: "inherit" }).status ?? 1;
 }
 
 export function register(program: Command, host: CliRun): void {
@@ -75,15 +91,8 @@ export function register(program: Command, host: CliRun): void {
     remote: "refused",
     async run(session, _, flags) {
       if (flags.portable) refuseBesidePortable(flags);
-      if (flags.install || flags.uninstall) {
-        const { install, uninstall, ...others } = flags;
-        if ((install && uninstall) || Object.keys(others).length > 0)
-          throw new UsageError(`--install and --uninstall take no other options: put the service's settings into ${DEFAULT_CONFIG}`);
-        const words = install ? ["install", process.execPath] : ["uninstall"];
-        session.host.exitCode = spawnSync(join(ROOT, "bin/service"), words, { stdio: "inherit" }).status ?? 1;
-        return;
-      }
       if (flags.yes && !flags.purge) throw new UsageError("-y only works with --purge: use both, or neither");
+      if (flags.install || flags.uninstall) return changeService(session, flags);
       const {
         config = flags.portable ? undefined : hostsConfig(flags, session.host.env),
         stateDir,
@@ -137,7 +146,7 @@ export function register(program: Command, host: CliRun): void {
     .option("--portable", "run on Node's sockets, without root or Linux; for virtual machines and programs, but not containers")
     .option("--replace", "replace the running daemon, for an upgrade: stop it as soon as this one is ready to forward packets")
     .option("--install", "install or upgrade this version as a systemd service, with Docker's driver, then exit")
-    .option("--uninstall", "remove that service, but keep its state, then exit")
+    .option("--uninstall", "remove that service, then exit; its state stays, unless you add --purge")
     .option("--purge", "remove all networks, sandboxes and state from this host, then exit; stop the daemon first")
     .addOption(new Option("--removal <step>", "for the scripts of packages").choices(["check", "finish"]).hideHelp())
     .option("-y, --yes", "with --purge: don't ask for confirmation")
