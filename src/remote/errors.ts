@@ -56,9 +56,10 @@ export function startError(host: SshHost, code: number | null, text: string): Ss
   if (code === EXIT_SSH || code === null)
     return new SshError(LOGIN_REFUSED.test(text) ? "login" : "unreachable", `cannot log in to ${name}: \`ssh ${login}\` must work first`);
   if (code === EXIT_REFUSED) return new SshError("refused", message ?? `${name} has refused this login: ask its administrator`);
-  const needs = `${name} needs Weft 0.3 or newer`;
   if (message !== undefined)
-    return /^unknown (command|option) /.test(message) ? new SshError("missing", needs) : new SshError("failed", `${name}: ${message}`);
+    return /^unknown (command|option) /.test(message)
+      ? new SshError("missing", `${name} needs Weft 0.3 or newer`)
+      : new SshError("failed", `${name}: ${message}`);
   // Weft explains its own calls of sudo, so this one is in a grant's line.
   if (code === 1 && /^sudo(-rs)?: (?!unable to resolve)/m.test(text))
     return new SshError(
@@ -67,7 +68,10 @@ export function startError(host: SshHost, code: number | null, text: string): Ss
     );
   // csh ends with 1.
   if (code === EXIT_NOT_FOUND || text.includes("weft: Command not found"))
-    return new SshError("missing", `${needs}: install it, or add its folder to the PATH that \`ssh ${login} printenv PATH\` shows`);
+    return new SshError(
+      "missing",
+      `ssh finds no command weft on ${name}, and doesn't see aliases: install Weft there, or add its folder to the PATH that \`ssh ${login} printenv PATH\` shows. If Weft runs in a container there, upgrade its image, which installs the command`,
+    );
   return new SshError(
     "missing",
     `Weft didn't start on ${name}, where the login ended with ${code}: \`ssh ${login} weft version\` must work first`,

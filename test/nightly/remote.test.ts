@@ -189,7 +189,7 @@ describe("says what is wrong", () => {
     appendFileSync(join(server.home("csh"), ".cshrc"), "setenv PATH /nonexistent\n");
     for (const name of ["db-1", "csh@db-1"]) {
       const { code, stderr } = await laptop.weft(["-H", name, "ps"]);
-      const message = `weft: ${name} needs Weft 0.3 or newer: install it, or add its folder to the PATH that \`ssh ${name} printenv PATH\` shows`;
+      const message = `weft: ssh finds no command weft on ${name}, and doesn't see aliases: install Weft there, or add its folder to the PATH that \`ssh ${name} printenv PATH\` shows. If Weft runs in a container there, upgrade its image, which installs the command`;
       expect([code, stderr.split("\n").at(-2)]).toEqual([1, message]);
     }
     expect((await laptop.execute(["ssh", "db-1", "printenv", "PATH"])).stdout).toBe("/nonexistent\n");
