@@ -7,6 +7,8 @@ services:
     pull_policy: never
     container_name: weft
     restart: always
+    # When Docker shuts down, Weft waits for the containers on its networks. Otherwise it stops at once.
+    stop_grace_period: 2m
     network_mode: host
     pid: host
     uts: host

@@ -12,6 +12,7 @@ import { unavailable } from "../base/errors.ts";
 import { job } from "../base/jobs.ts";
 import { bootId } from "../base/lifetime.ts";
 import { OWN_NAMESPACE } from "../base/paths.ts";
+import { SERVES_HOST } from "../base/platform.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PodLabels } from "../cni/cni.ts";
 import { DOCKER_PLUGIN, OUTAGE_S_IN_CLUSTER, OUTAGE_S_UNLIMITED } from "../config/defaults.ts";
@@ -44,6 +45,7 @@ import { sandboxesOf } from "./fault-hosts.ts";
 import { followHost } from "./follow-host.ts";
 import { openHistory } from "./history.ts";
 import { hiddenSandboxes } from "./host-warnings.ts";
+import { followIpamNetworks } from "./image.ts";
 import type { OpenNode } from "./kubernetes.ts";
 import { startLan } from "./lan.ts";
 import { startNotices } from "./notices.ts";
@@ -62,6 +64,8 @@ const LABELS_INTERVAL_MS = 10_000;
 export interface Running {
   readonly api: ApiServer;
   readonly datapath: WeftDatapath;
+  /** Null: the daemon isn't Docker's driver. */
+  readonly docker: DockerPlugin | null;
 }
 
 /** What a daemon's process does in addition to the API. It starts before the API. */
@@ -80,6 +84,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   const { datapath, options, ahead } = await lock(startup);
   const mirror = new DockerMirror(dockerdAt(config.docker.api));
   teardown.push("mirror of Docker", () => mirror.end());
+  if (SERVES_HOST) followIpamNetworks(mirror, config, log);
   const docker = await listenForDocker(startup, mirror);
   const store = await openStore(startup, ahead);
   const host = watchHost(startup);
@@ -206,7 +211,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
 
   if (config.datapath.trapOnSignal) process.on("SIGUSR2", () => void datapath.trapEngine().catch(() => {}));
   openCni(startup, controller, kubernetes?.node);
-  return { api, datapath };
+  return { api, datapath, docker };
 }
 
 /** Only a cluster can change policies while the daemon is down, so only there does traffic end after a while. */

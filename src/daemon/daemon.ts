@@ -19,6 +19,7 @@ import { purge } from "../purge/purge.ts";
 import { checkRemoval, finishRemoval } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
 import { Handover, waitingDaemon } from "./handover.ts";
+import { installCommand, outlastContainers } from "./image.ts";
 import { watchMemory } from "./memory.ts";
 import { postFailure, postRecovery } from "./notices.ts";
 import { requireCpu } from "./old-cpu.ts";
@@ -80,6 +81,8 @@ interface Start extends Pick<Startup, "predecessor"> {
 
 async function run({ flags, manager, failures, predecessor }: Start, addition?: Addition): Promise<number> {
   const config = failures?.load() ?? loadConfig(flags.config, flags.settings, process.env);
+  // First, so that the command can say what else is wrong.
+  const whyNoCommand = SERVES_HOST ? installCommand(config) : null;
   await requireCpu();
   requireAddon();
   // `ss` and `top` show this name, which is "node" or "MainThread" otherwise. process.title would replace the whole command line.
@@ -100,6 +103,7 @@ async function run({ flags, manager, failures, predecessor }: Start, addition?: 
   const teardown = new Teardown(log);
   const handover = manager.handoverPath === null ? null : new Handover(manager.handoverPath, log, teardown);
   log.info({ version: VERSION, node: config.nodeName, stateDir: config.stateDir, pid: process.pid }, "weft daemon starts");
+  if (whyNoCommand !== null) log.warn(whyNoCommand);
   const memory = watchMemory(log);
   teardown.push("return of free memory", () => memory.end());
   try {
@@ -112,18 +116,19 @@ async function run({ flags, manager, failures, predecessor }: Start, addition?: 
     const unitWarnings = isService ? watchUnits(teardown) : null;
     const warnings = (): Diagnostic[] => [...config.warnings, ...(handover?.warnings ?? []), ...(unitWarnings?.() ?? [])];
     const startup = { config, replace, predecessor, isService, inherited, log, teardown, warnings, stopping: signal.seen };
-    const { api, datapath } = await bringUp(startup, addition);
+    const { api, datapath, docker } = await bringUp(startup, addition);
     handover?.offer(manager, signal.seen);
     if (failures !== null) noteSettings(failures, manager, log);
     manager.ready(() => datapath.stats());
     restartWhenWritable(startup);
     if (isService) void postRecovery(config, manager.handoverPath!);
     log.info({ api: api.address, underlay: config.underlayAddresses, vxlanPort: config.vxlanPort }, "ready");
+    log.info({ signal: await signal.came }, "stopping");
+    if (SERVES_HOST && docker !== null) await outlastContainers(config, (id) => docker.servesNetwork(id), log);
   } catch (error) {
     await end(teardown);
     throw error;
   }
-  log.info({ signal: await signal.came }, "stopping");
   manager.stopping();
   await end(teardown);
   log.info("stopped");

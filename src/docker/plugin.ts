@@ -133,6 +133,11 @@ export class DockerPlugin {
     return this.#parts?.context.records.endpointsIn(namespacePath).some(([, { hasDockersVeth }]) => hasDockersVeth) ?? false;
   }
 
+  /** Reports whether Docker's network with this id has Weft as its driver. */
+  servesNetwork(id: string): boolean {
+    return this.#parts?.context.records.networks.has(id) ?? false;
+  }
+
   static async listen(options: DockerPluginOptions): Promise<DockerPlugin> {
     const { path, inheritedFd = null, log, listen = JsonServer.listen } = options;
     const plugin = new DockerPlugin(options);

@@ -114,6 +114,13 @@ export function isDockerStopping(socketPath: string): boolean {
   return fd === undefined;
 }
 
+/** Returns the pid of a dockerd that is stopping, or null. It also finds one without systemd's socket, which removes the socket's file. */
+export function stoppingDockerd(socketPath: string): number | null {
+  const listener = searches.get(withoutLinks(socketPath))?.found;
+  if (!listener || orNull(() => readFileSync(`/proc/${listener.pid}/comm`, "utf8")) !== "dockerd\n") return null;
+  return descriptorOf(listener.pid, listener.link) === undefined ? listener.pid : null;
+}
+
 /** Reports whether the dockerd that had this socket has ended, and no other has it yet. If systemd holds it, a request starts Docker. */
 export function hasDockerEnded(socketPath: string): boolean {
   const hadDockerd = (): boolean => searches.get(withoutLinks(socketPath))?.hadDockerd === true;

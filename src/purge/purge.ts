@@ -12,10 +12,12 @@ import { existsSync, lstatSync, readdirSync, readFileSync, rmdirSync, rmSync, un
 import { connect } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { forbidden, orNull } from "../base/errors.ts";
+import { SERVES_HOST } from "../base/platform.ts";
 import {
   cniPaths,
   connectionsPath,
   DEFAULT_SOCKET,
+  DEFAULT_STATE_DIR,
   flowsPath,
   groupsPath,
   openNamesPath,
@@ -25,6 +27,7 @@ import {
 import { FRONT_TABLE } from "../dns/fronts.ts";
 import { endHelpers } from "../dns/helper/processes.ts";
 import { DNS_TABLE } from "../dns/listeners.ts";
+import { HostFiles } from "../docker/image/host-files.ts";
 import { hasGuard, NO_GUARD } from "../nat/bridge-guard.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { removeDockerChains } from "../nat/docker-chain.ts";
@@ -139,6 +142,9 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
     if (dockerApi !== undefined) await removeDockerNetworks(dockerSocket, dockerApi, say);
     await step(`socket ${dockerSocket}`, () => (existsSync(dockerSocket) ? unlinkSync(dockerSocket) : false));
   }
+  // A daemon with another directory may be running beside Weft's container.
+  if (whole && (SERVES_HOST || stateDir === DEFAULT_STATE_DIR))
+    await step("the files that Weft's container has put on the host", () => new HostFiles().remove());
   if (whole) await step(`state directory ${stateDir}`, () => removeFolder(stateDir));
   else say(`keeping the state directory ${stateDir}: run this again`);
   if (membership !== null) say(membership);

@@ -68,11 +68,11 @@ installationJourney(BY_COMPOSE, (machine, expectShop) => {
   it("hands the running project over to the package and back, and keeps its state when the package is purged", async () => {
     const a = machine();
     const packages = (await a.copyPackages()).join(" ");
-    await a.must("docker compose -p weft down && sudo mv /usr/local/bin/weft /root/alias");
+    await a.must("docker compose -p weft down");
     await a.must(`sudo apt install --yes -o Dpkg::Options::=--force-confold ${packages}`);
     await expectShop();
     await a.must("sudo systemctl disable --now weft weft.socket weft-docker.socket && sudo apt remove --yes weft weft-caddy");
-    await a.must("sudo mv /root/alias /usr/local/bin/weft && sudo docker compose -f /root/weft.yaml up -d && weft status --wait 90s");
+    await a.must("sudo docker compose -f /root/weft.yaml up -d && docker exec weft weft status --wait 90s && weft status");
     await a.must("docker stop weft");
     expect(await a.must("sudo apt purge --yes weft weft-caddy")).toContain("the state in /var/lib/weft stays");
     await a.must("docker start weft");

@@ -110,7 +110,7 @@ export function installationJourney(
     await compose(a, "down");
     await kind.remove(a);
     const traces =
-      "iptables-save; ip link; cat /proc/mounts; systemctl list-unit-files; ps -e; find /var/lib/weft /run/docker/plugins -mindepth 1";
+      "iptables-save; ip link; cat /proc/mounts; systemctl list-unit-files; ps -e; find /var/lib/weft /run/docker/plugins /etc/docker/plugins -mindepth 1; ls -d /usr/bin/weft /usr/local/bin/weft /usr/local/lib/weft";
     const found = `${(await a.system.run("sh", "-c", `(${traces}) 2>/dev/null`)).output}\n${await a.system.network.must(["nft", "list", "tables"])}`;
     expect(found.split("\n").filter((line) => /weft(?!-t\d|-systemd)|caddy|: wf/i.test(line))).toEqual([]);
   });

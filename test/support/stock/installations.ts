@@ -36,8 +36,6 @@ export const BY_APT: Installation = {
 export const BY_COMPOSE: Installation = {
   async install(machine) {
     await prepare(machine, await imagePackage());
-    // The page's alias, without a terminal.
-    await asRoot(machine, `printf '#!/bin/sh\\nexec docker exec weft weft "$@"' >/usr/local/bin/weft; chmod +x /usr/local/bin/weft`);
     await asRoot(machine, block("docker load"));
   },
   async upgrade(machine) {
