@@ -1,7 +1,8 @@
-// Downloads Debian's kernel for the tests' virtual machine, and a static busybox as its first program. Both are unpacked into build/guest
+// Downloads a kernel for the tests' virtual machine, and a static busybox as its first program. Both are unpacked into a folder of build/
 // and not installed, so the host's boot loader isn't changed. Of the kernel's modules, only those that the tests load are kept, numbered in
 // the order of loading.
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { ROOT, run, StepError } from "./steps.mjs";
 
@@ -53,41 +54,61 @@ export const SYSTEM_MODULES = [
 ];
 
 /** The folders in GUEST_FOLDER with these modules. @type {Readonly<Record<string, readonly string[]>>} */
-const SETS = { modules: GUEST_MODULES, "system-modules": SYSTEM_MODULES };
+const SETS = { modules: GUEST_MODULES, "system-modules": SYSTEM_MODULES, "nic-modules": ["e1000e", "vmxnet3"] };
+
+const MODULE_ENDING = /\.ko(\.xz|\.zst)?$/;
 
 /** @param {string} folder @returns {string[]} */
 function modulesBelow(folder) {
   return readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ko"))
+    .filter((name) => MODULE_ENDING.test(name))
     .map((name) => join(folder, name));
 }
 
 /** @param {string} path */
-const moduleName = (path) => basename(path, ".ko").replaceAll("-", "_");
+const moduleName = (path) => basename(path).replace(MODULE_ENDING, "").replaceAll("-", "_");
 
-/** Returns the modules in loading order, each after its dependencies. @param {string} folder @param {readonly string[]} wanted */
+/** Newer packages have compressed modules. @param {string} path @returns {Buffer} */
+function readModule(path) {
+  if (path.endsWith(".ko")) return readFileSync(path);
+  return execFileSync(path.endsWith(".xz") ? "xz" : "zstd", ["--decompress", "--stdout", path], { maxBuffer: Infinity });
+}
+
+/**
+ * Returns the modules' contents by file name in loading order, each after its dependencies.
+ * @param {string} folder @param {readonly string[]} wanted
+ */
 function inOrder(folder, wanted) {
   const paths = new Map(modulesBelow(folder).map((path) => [moduleName(path), path]));
-  /** @type {Set<string>} */
-  const order = new Set();
+  /** @type {Map<string, Buffer>} */
+  const order = new Map();
   /** @param {string} name */
   const add = (name) => {
     const path = paths.get(name);
     if (path === undefined) return; // built into the kernel
-    const needs = /\0depends=([^\0]*)\0/.exec(readFileSync(path, "latin1"))?.[1] ?? "";
+    const file = basename(path).replace(MODULE_ENDING, ".ko");
+    if (order.has(file)) return;
+    const module = readModule(path);
+    const needs = /\0depends=([^\0]*)\0/.exec(module.toString("latin1"))?.[1] ?? "";
     for (const need of needs.split(",").filter((one) => one !== "")) add(need.replaceAll("-", "_"));
-    order.add(path);
+    order.set(file, module);
   };
   for (const name of wanted) add(name.replaceAll("-", "_"));
   return [...order];
 }
 
-/** Newer Debian packages have their files below /usr, and compressed modules. */
+/** Newer packages have their files below /usr. */
 const UNPACK = `mkdir -p usr/bin usr/lib
 ln -s usr/bin usr/lib .
 for package in *.deb; do dpkg-deb -x "$package" .; done
-rm *.deb
-find lib/modules/ -name '*.ko.xz' -exec xz --decompress {} +`;
+rm *.deb`;
+
+/** Returns the package of the kernel that a metapackage stands for. @param {string} metapackage @param {readonly string[]} apt */
+async function imageOf(metapackage, apt) {
+  const name = /Depends: (linux-image-\S+)/.exec(await run(["apt-cache", ...apt, "depends", metapackage]))?.[1];
+  if (name === undefined) throw new Error(`apt-cache knows no ${metapackage}`);
+  return name;
+}
 
 /**
  * `apt`: apt options for a Debian other than this machine's.
@@ -95,10 +116,26 @@ find lib/modules/ -name '*.ko.xz' -exec xz --decompress {} +`;
  */
 export function guestKernel(folder = GUEST_FOLDER, architecture = "amd64", /** @type {readonly string[]} */ apt = []) {
   return unpackKernel(folder, async (work) => {
-    const text = await run(["apt-cache", ...apt, "depends", `linux-image-${architecture}`]);
-    const name = /Depends: (linux-image-\S+)/.exec(text)?.[1];
-    if (name === undefined) throw new Error(`apt-cache knows no linux-image-${architecture}`);
+    const name = await imageOf(`linux-image-${architecture}`, apt);
     await run(["apt-get", ...apt, "-q", "download", name, "busybox-static"], { cwd: work });
+    return name;
+  });
+}
+
+/**
+ * The same for the current kernel of a distribution. Ubuntu has the modules in a package of their own.
+ * @param {string} folder
+ * @param {string} metapackage
+ * @param {(work: string) => Promise<readonly string[]>} aptIn fetches the distribution's lists into a folder, and returns apt's options
+ * @returns {Promise<string | null>}
+ */
+export function distributionKernel(folder, metapackage, aptIn) {
+  return unpackKernel(folder, async (work) => {
+    const apt = await aptIn(join(work, "apt"));
+    const name = await imageOf(metapackage, apt);
+    const modules = (await run(["apt-cache", ...apt, "depends", name])).match(/(?<=Depends: )linux-modules-\S+/g) ?? [];
+    await run(["apt-get", ...apt, "-q", "download", name, ...modules], { cwd: work });
+    await run(["apt-get", "-q", "download", "busybox-static"], { cwd: work });
     return name;
   });
 }
@@ -118,7 +155,7 @@ export function oldestKernel() {
 
 /**
  * @param {string} folder
- * @param {(work: string) => Promise<string>} download puts both packages into a folder, and returns the kernel's name
+ * @param {(work: string) => Promise<string>} download puts the packages into a folder, and returns the kernel's name
  * @returns {Promise<string | null>}
  */
 async function unpackKernel(folder, download) {
@@ -134,8 +171,8 @@ async function unpackKernel(folder, download) {
     const made = join(work, "guest");
     for (const [set, wanted] of Object.entries(SETS)) {
       mkdirSync(join(made, set), { recursive: true });
-      for (const [i, path] of inOrder(join(work, "lib/modules"), wanted).entries())
-        copyFileSync(path, join(made, set, `${String(i).padStart(2, "0")}-${basename(path)}`));
+      for (const [i, [file, module]] of inOrder(join(work, "lib/modules"), wanted).entries())
+        writeFileSync(join(made, set, `${String(i).padStart(2, "0")}-${file}`), module);
     }
     writeFileSync(join(made, basename(list)), JSON.stringify(SETS));
     const [image] = readdirSync(join(work, "boot")).filter((one) => one.startsWith("vmlinuz-"));
@@ -146,7 +183,7 @@ async function unpackKernel(folder, download) {
     return `unpacked ${name} and busybox-static`;
   } catch (error) {
     const output = error instanceof StepError ? error.output : String(error);
-    throw new StepError("Debian's kernel could not be downloaded. Tests run it in a virtual machine. Is the network reachable?", output);
+    throw new StepError("A kernel could not be downloaded. Tests run it in a virtual machine. Is the network reachable?", output);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }

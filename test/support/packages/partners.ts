@@ -90,18 +90,10 @@ const KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const MERGED = ["bin", "sbin", "lib", "lib64"];
 const UNPACK = 'dpkg-deb --fsys-tarfile "$1" | tar -x --keep-directory-symlink -C "$2"';
 
-/**
- * Downloads packages with all dependencies into FOLDER/apt/archives, as for an empty Debian, and unpacks them into FOLDER/root. Returns
- * apt's options for this Debian.
- */
-export async function unpackPackages(folder: string, source: Source, architecture?: string): Promise<readonly string[]> {
-  const { suites, packages, mirror = MIRROR, keys = KEYS } = source;
-  const [apt, root] = [join(folder, "apt"), join(folder, "root")];
+/** Fetches a distribution's lists of packages into the folder `apt`, and returns apt's options for an empty system with them. */
+export async function aptFor(apt: string, source: Omit<Source, "packages">, architecture?: string): Promise<readonly string[]> {
+  const { suites, mirror = MIRROR, keys = KEYS } = source;
   for (const one of ["lists/partial", "archives/partial"]) mkdirSync(join(apt, one), { recursive: true });
-  for (const one of MERGED) {
-    mkdirSync(join(root, "usr", one), { recursive: true });
-    symlinkSync(`usr/${one}`, join(root, one));
-  }
   writeFileSync(join(apt, "sources"), suites.map((suite) => `deb [signed-by=${resolve(ROOT, keys)}] ${mirror} ${suite} main\n`).join(""));
   writeFileSync(join(apt, "status"), "");
   const settings = {
@@ -123,7 +115,22 @@ export async function unpackPackages(folder: string, source: Source, architectur
   if (existsSync(lists)) await run(["cp", "--archive", `${lists}/.`, join(apt, "lists")]);
   await run(["apt-get", "-q", ...options, "update"]);
   await makeOnce(lists, (made) => run(["cp", "--archive", `${apt}/lists/.`, made]));
-  await run(["apt-get", "-q", "-y", ...options, "install", "--download-only", "--no-install-recommends", ...packages]);
+  return options;
+}
+
+/**
+ * Downloads packages with all dependencies into FOLDER/apt/archives, as for an empty Debian, and unpacks them into FOLDER/root. Returns
+ * apt's options for this Debian.
+ */
+export async function unpackPackages(folder: string, source: Source, architecture?: string): Promise<readonly string[]> {
+  const apt = join(folder, "apt");
+  const root = join(folder, "root");
+  for (const one of MERGED) {
+    mkdirSync(join(root, "usr", one), { recursive: true });
+    symlinkSync(`usr/${one}`, join(root, one));
+  }
+  const options = await aptFor(apt, source, architecture);
+  await run(["apt-get", "-q", "-y", ...options, "install", "--download-only", "--no-install-recommends", ...source.packages]);
   const archives = join(apt, "archives");
   for (const file of readdirSync(archives).filter((one) => one.endsWith(".deb")))
     await run(["sh", "-ec", UNPACK, "sh", join(archives, file), root]);
