@@ -451,6 +451,71 @@ INLINE int may_be_vxlan(const struct __sk_buff *skb) {
   return protocol == IPPROTO_UDP && !copy(skb, offsetof(struct outer, vxlan), &flags, 4) && (flags & NETWORK32(0xff000000)) == HAS_VNI;
 }
 
+/**
+ * Merged segments are marked as tunnelled, and only this flag removes the mark with the headers. Sockets and veths ignore the mark. But a NIC
+ * that segments tunnels takes the frame for one, and with virtio, the hypervisor drops it. This is BPF_F_ADJ_ROOM_DECAP_L4_UDP, which older
+ * headers lack.
+ */
+#define UNMARK (1ULL << 10)
+#define LONGER_THAN_ANY_FRAME (1 << 30)
+
+/** Reports whether the kernel knows UNMARK. It checks the flags before it refuses the length. */
+INLINE int can_unmark(struct __sk_buff *skb) {
+  return make_room(skb, -LONGER_THAN_ANY_FRAME, BPF_ADJ_ROOM_MAC, UNMARK) != -EINVAL;
+}
+
+/** Reports whether a program of the host has this TCP connection. */
+INLINE int has_socket(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
+  const __u32 *source = verdict->change == FROM_MEMBER ? verdict->address : key->source;
+  struct bpf_sock_tuple ends;
+  struct bpf_sock *socket;
+  if (key->is_ipv6) {
+    __builtin_memcpy(ends.ipv6.saddr, source, 16);
+    __builtin_memcpy(ends.ipv6.daddr, key->destination, 16);
+    __builtin_memcpy(&ends.ipv6.sport, &key->ports, 4);
+    socket = find_tcp_socket(skb, &ends, sizeof(ends.ipv6), BPF_F_CURRENT_NETNS, 0);
+  } else {
+    ends.ipv4.saddr = source[0];
+    ends.ipv4.daddr = key->destination[0];
+    __builtin_memcpy(&ends.ipv4.sport, &key->ports, 4);
+    socket = find_tcp_socket(skb, &ends, sizeof(ends.ipv4), BPF_F_CURRENT_NETNS, 0);
+  }
+  if (!socket) return 0;
+  int is_connected = socket->state != BPF_TCP_LISTEN;
+  release_socket(socket);
+  return is_connected;
+}
+
+/** The MAC from which the routing mesh answers: VIP_MAC_HIGH and VIP_MAC_LOW in wasm/shared/abi.ts. */
+#define VIP_MAC {NETWORK16(0x0a57), NETWORK16(0x4546), NETWORK16(0x5400)}
+
+/**
+ * Reports whether a frame to a gateway answers a client for which the host forwards. It comes from the routing mesh, or the host
+ * masquerades the client, as for a NodePort. Then it has the gateway's own address, but no socket.
+ */
+INLINE int is_for_client(struct __sk_buff *skb, const struct key *key, const struct verdict *verdict) {
+  __u16 macs[6];
+  __builtin_memcpy(macs, verdict->macs, sizeof(macs));
+  struct neighbor_key target = {.network = verdict->network, .is_ipv6 = key->is_ipv6};
+  __builtin_memcpy(target.address, key->destination, 16);
+  const struct neighbor *owner = lookup(&neighbors, &target);
+  const __u16 of_services[3] = VIP_MAC;
+  return (is_same_mac(macs + 3, of_services) || (owner && is_same_mac(owner->mac, macs))) && !has_socket(skb, key, verdict);
+}
+
+/**
+ * Reports whether the host may forward frames of this flow to a NIC with the mark of a tunnel. The engine's copies have none. It gets all of
+ * the flow for a while, so that single segments don't overtake merged ones.
+ */
+INLINE int would_leave_marked(struct __sk_buff *skb, const struct key *key, struct flow *flow, const struct verdict *verdict) {
+  if (verdict->veth < GATEWAYS || key->protocol != IPPROTO_TCP) return 0;
+  __u64 now = now_ns();
+  if (now < flow->busy_ns) return 1;
+  if (!skb->gso_size || can_unmark(skb) || !is_for_client(skb, key, verdict)) return 0;
+  flow->busy_ns = now + BUSY_NS;
+  return 1;
+}
+
 /** Removes the headers from a known datagram. Returns 0 unless the kernel has no memory. */
 INLINE long decapsulate(struct __sk_buff *skb) {
   struct ethhdr eth;
@@ -461,7 +526,8 @@ INLINE long decapsulate(struct __sk_buff *skb) {
     if (change_protocol(skb, NETWORK16(ETH_P_IPV6), 0)) return 1;
     bytes += sizeof(struct ipv6hdr) - sizeof(struct iphdr);
   }
-  return make_room(skb, -bytes, BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO) || write(skb, 0, &eth, ETH_HLEN, BPF_F_INVALIDATE_HASH);
+  __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO | (skb->gso_size && can_unmark(skb) ? UNMARK : 0);
+  return make_room(skb, -bytes, BPF_ADJ_ROOM_MAC, flags) || write(skb, 0, &eth, ETH_HLEN, BPF_F_INVALIDATE_HASH);
 }
 
 /** Reports whether the kernel may forward a datagram from another host. */
@@ -472,7 +538,7 @@ INLINE int decide_remote(struct __sk_buff *skb, struct key *key, struct verdict 
   // On other interfaces, the host's firewall and rp_filter may refuse the other host's address.
   if (flow && has_headers(skb, verdict) && verdict->uplink == skb->ifindex &&
       !is_engines_syn(skb, sizeof(struct outer), key, verdict, flags) && is_current(flow, verdict, flags)) {
-    if (has_successor(skb, verdict)) return 0;
+    if (has_successor(skb, verdict) || (would_leave_marked(skb, key, flow, verdict) && !may_overtake(key))) return 0;
     count(flow, verdict, bytes, bytes - ETH_HLEN - headers);
     return 1;
   }

@@ -1,6 +1,7 @@
 // What all programs share: the kernel's headers and helpers, and how a map is defined.
 #pragma once
 #include <linux/bpf.h>
+#include <linux/errno.h>
 #include <linux/if_ether.h>
 #include <linux/if_packet.h>
 #include <linux/in.h>
@@ -40,6 +41,8 @@ static long (*const replace_l4)(struct __sk_buff *skb, __u32 at, __u64 from, __u
 static long (*const copy)(const struct __sk_buff *skb, __u32 at, void *to, __u32 bytes) = (void *)BPF_FUNC_skb_load_bytes;
 static struct bpf_sock *(*const find_socket)(struct __sk_buff *skb, struct bpf_sock_tuple *tuple, __u32 bytes, __u64 namespace,
                                              __u64 flags) = (void *)BPF_FUNC_sk_lookup_udp;
+static struct bpf_sock *(*const find_tcp_socket)(struct __sk_buff *skb, struct bpf_sock_tuple *tuple, __u32 bytes, __u64 namespace,
+                                                 __u64 flags) = (void *)BPF_FUNC_sk_lookup_tcp;
 static long (*const release_socket)(void *socket) = (void *)BPF_FUNC_sk_release;
 
 // The addon creates the maps from these definitions (src/fast_path/object.rs), and src/fast_path/tables.rs has the same structures.

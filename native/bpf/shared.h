@@ -54,7 +54,7 @@ struct flow {
   __u64 packets, bytes;  // payload only
   __u64 burst_ns, burst_packets;  // datagrams since then
   __u64 burst_answers;  // the receiver's packets until then
-  __u64 busy_ns;  // until then, the engine forwards the flow's datagrams
+  __u64 busy_ns;  // until then, the engine forwards the flow's packets
 };
 
 struct network {

@@ -1,5 +1,6 @@
 // The fast path on the other paths of a cluster: routed networks inside VXLAN, the routing mesh, pings, and encrypted networks. What is
 // forbidden or secret stays so.
+import { release } from "node:os";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { ethernet, ipv4, udp, vxlan } from "../support/engine/packet-builder.ts";
@@ -7,11 +8,13 @@ import { expectFastPath, forwarded, kernelForwards } from "../support/fast-path/
 import { type Host, Lab } from "../support/hosts.ts";
 import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
 import { byKernel, NumberedFlow } from "../support/traffic/arrivals.ts";
-import { servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";
+import { meanFrameBytes, STREAM, servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
 /** The engine keeps flows between hosts that reach each other by IPv6. */
 const BY_KERNEL = world().underlay !== "ipv6";
+/** On older kernels, the engine gets whole frames that would leave the host with the mark of a tunnel (native/bpf/forward.c). */
+const CAN_UNMARK = release().localeCompare("7.3", "en", { numeric: true }) >= 0;
 const SECRET_VNI = 4300;
 const LISTEN = `
 import socket, sys
@@ -205,7 +208,21 @@ describe.runIf(BY_KERNEL)("the routing mesh", () => {
     };
     await a.must("service", "update", "--publish-add", "5201:5201", "web");
     await eventually("the member's host has the port", async () => (await b.must("service", "inspect", "web")).includes("5201"));
-    await expectFastPath([a, b], download);
+    await expectFastPath(CAN_UNMARK ? [a, b] : [b], download);
+  });
+
+  test.each([0, 1])("sends no download to a NIC as a tunnel's frames (address %i)", async (family) => {
+    const BYTES = 50_000_000;
+    const port = String(5202 + family);
+    const offer = lab.background(member.host, [...STREAM, "offer", ["4", "6"][family]!, port, String(BYTES)]);
+    await offer.until(/listening/);
+    await a.must("service", "update", "--publish-add", `${port}:${port}`, "web");
+    const fetch = [...STREAM, "fetch", outsideOf(0)[family]!, port, String(BYTES)];
+    await eventually("the port leads to the member", async () => (await client.execute(fetch)).code === 0);
+    // The kernel now segments frames that are marked as tunnelled, and only those.
+    await cluster.hosts[0]!.ethtool("out0", { "tx-udp_tnl-segmentation": "off", "tx-udp_tnl-csum-segmentation": "off" });
+    expect(await meanFrameBytes(client, "to0", () => client.must(fetch))).toBeGreaterThan(3 * 1500);
+    await offer.end();
   });
 
   test.each([0, 1])("through host %i brings the member nothing after a call has forbidden it", async (entry) => {
@@ -219,7 +236,12 @@ describe.runIf(BY_KERNEL)("the routing mesh", () => {
   });
 
   test("that is encrypted has no plaintext on the link, and is still forwarded by the kernel of the member's host", async () => {
-    await a.must("service", "update", ...[TCP_PORT, TCP_PORT + 10, 5201].flatMap((port) => ["--publish-rm", String(port)]), "web");
+    await a.must(
+      "service",
+      "update",
+      ...[TCP_PORT, TCP_PORT + 10, 5201, 5202, 5203].flatMap((port) => ["--publish-rm", String(port)]),
+      "web",
+    );
     await a.must("network", "rm", "ingress");
     await a.must("network", "create", "-d", "overlay", "--ingress", "--opt", "encrypted", "ingress");
     await a.must("service", "update", "--publish-add", `${TCP_PORT}:${TCP_PORT}`, "web");

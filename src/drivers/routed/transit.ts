@@ -34,6 +34,9 @@ export function transitDomain(network: NetworkRecord, transit: Transit, self: nu
   const port = `${network.id}/${interfaceName}`;
   const mac = hostMac(self);
   const reached = others.filter(({ ranges = [] }) => ranges.length > 0);
+  // The fast path also needs this host's own addresses, to recognise answers to clients that it masquerades (native/bpf/forward.c).
+  const owners = new Map<string, string>(network.ipam.map(({ subnet }) => [firstOf(subnet), mac]));
+  for (const { number, ranges = [] } of reached) for (const range of ranges) owners.set(firstOf(range), hostMac(number));
   // All of its packets go to other hosts, so the kernel could forward none that are encrypted.
   const place = { namespacePath: null, interfaceName, isTransit: true, ...(encrypted ? {} : ({ veth: true } as const)) } as const;
   return {
@@ -49,8 +52,6 @@ export function transitDomain(network: NetworkRecord, transit: Transit, self: nu
       { domain, mac, to: { port } },
       ...reached.map(({ number, vtep }) => ({ domain, mac: hostMac(number), to: { vtep: vtep.address } })),
     ],
-    neighbors: reached.flatMap(({ number, ranges = [] }) =>
-      ranges.map((range) => ({ domain, address: firstOf(range), mac: hostMac(number) })),
-    ),
+    neighbors: [...owners].map(([address, owner]) => ({ domain, address, mac: owner })),
   };
 }

@@ -2,6 +2,8 @@
 
   stream.py serve FAMILY PORT               TCP: hashes what arrives until EOF, and returns the digest; runs until it is killed
   stream.py send ADDRESS PORT BYTES         TCP: sends BYTES, compares digests
+  stream.py offer FAMILY PORT BYTES         TCP: sends each client BYTES and their digest; runs until it is killed
+  stream.py fetch ADDRESS PORT BYTES        TCP: receives those, compares digests
   stream.py echo FAMILY PORT                UDP: sends every datagram back
   stream.py sizes ADDRESS PORT FIRST LAST   UDP: one datagram of each size, content compared
   stream.py sequence ADDRESS PORT MS        UDP: a number each MS to an echo; prints the answered ones until killed
@@ -81,6 +83,28 @@ def send(address, port, total):
     print(f"equal {int(total) * 8 / seconds / 1e9:.2f} Gbit/s", flush=True)
 
 
+def offer(family, port, total):
+    sock = listener(family, port, socket.SOCK_STREAM)
+    sock.listen(16)
+    data = os.urandom(int(total))
+    data += hashlib.blake2b(data).digest()
+    print("listening", flush=True)
+    while True:
+        with sock.accept()[0] as connection:
+            try:
+                connection.sendall(data)
+            except ConnectionError:
+                pass  # the client only wanted to see whether the port is open
+
+
+def fetch(address, port, total):
+    with socket.create_connection((address, int(port)), timeout=20) as sock, sock.makefile("rb") as stream:
+        data = stream.read(int(total))
+        if stream.read() != hashlib.blake2b(data).digest():
+            sys.exit("the sender's digest is another one")
+    print("equal", flush=True)
+
+
 def echo(family, port):
     sock = listener(family, port, socket.SOCK_DGRAM)
     print("listening", flush=True)
@@ -140,5 +164,5 @@ def sequence(address, port, milliseconds):
         time.sleep(int(milliseconds) / 1000)
 
 
-COMMANDS = {"serve": serve, "send": send, "echo": echo, "sizes": sizes, "sequence": sequence}
+COMMANDS = {"serve": serve, "send": send, "offer": offer, "fetch": fetch, "echo": echo, "sizes": sizes, "sequence": sequence}
 COMMANDS[sys.argv[1]](*sys.argv[2:])
