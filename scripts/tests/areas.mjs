@@ -5,7 +5,8 @@ import { basename } from "node:path";
 /** @type {Readonly<Record<string, RegExp>>} */
 export const AREAS = {
   cluster: /cluster|etcd|^clouds|^(address-returns|closed-ports|host-moves|keys|underlays)$/,
-  datapath: /^(flow|path|link)-|^(fast-path|connections|kernel-vxlan|narrow-host|old(est)?-kernel|overlay-gateway|whole-frames)/,
+  datapath:
+    /^(flow|path|link)-|^(fast-path|connections|kernel-vxlan|narrow-host|old(est)?-kernel|stock-kernels|overlay-gateway|whole-frames)/,
   dns: /dns|-names$/,
   docker: /docker|^projects-|^(compose|lan-containers)$/,
   domains: /domains|^door-/,

@@ -114,6 +114,9 @@ const WITH_VALUE = {
       make: () => support("stock/stock-systems.ts", "stockSystem", suite),
     },
   ],
+  kernel: (suite) => [
+    { name: `the kernel of ${suite}`, seconds: 40, make: () => support("machines/stock-kernels.ts", "stockKernel", suite) },
+  ],
   image: (name) => [{ name: `the image ${name}`, seconds: 30, make: () => support("apps/images.ts", "imageFolder", name) }],
 };
 

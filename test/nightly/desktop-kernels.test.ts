@@ -9,12 +9,13 @@ import { guardRules } from "../../src/nat/bridge-guard.ts";
 import { SAMPLE_PLAN } from "../../src/nat/sample-rules.ts";
 import { WEFT } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { type OldestHost, oldestHost } from "../support/machines/oldest-host.ts";
+import type { GuestHost } from "../support/machines/guest-host.ts";
+import { oldestHost } from "../support/machines/oldest-host.ts";
 import { SLOW_MS } from "../support/machines/system-guest.ts";
 
 const lab = new Lab();
 const [BUSYBOX, MODULES] = [join(OLDEST.folder, "busybox"), join(OLDEST.folder, "system-modules")];
-let guest: OldestHost;
+let guest: GuestHost;
 
 /** The family isn't a module of its own. So this gives its `struct nft_chain_type` an unused family, and cuts off the signature's mark. */
 function withoutBridge(module: Buffer): Buffer {

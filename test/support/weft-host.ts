@@ -5,7 +5,7 @@
 //   User              the same for a user without root         rootless.ts
 //   DockerHost        namespaces with a container engine       docker/, and containers/ for PodmanHost and ContainerdHost
 //   StockMachine      stock Debian 13 with the packages        stock/, where SystemdHost boots any system
-//   OldestHost        the oldest kernel, under QEMU            machines/, where SystemGuest boots a whole system
+//   GuestHost         another kernel, under QEMU               machines/, where SystemGuest boots a whole system
 import type { Outcome } from "./hosts.ts";
 
 /** Returns the command's output. Throws if it failed. */

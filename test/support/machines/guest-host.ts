@@ -1,28 +1,23 @@
-// A host with the oldest kernel that Weft supports, in a virtual machine at 10.97.0.2. The other end of its cable is a namespace at 10.97.0.1.
+// A host with another kernel, in a virtual machine at 10.97.0.2. The other end of its cable is a namespace at 10.97.0.1.
 //
 // The command line runs outside and reaches the daemon through that cable, because each start of Node takes many seconds under emulation.
-// @needs kernel oldest-kernel
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect } from "vitest";
-import { BARE, OLDEST } from "../../../scripts/guest-boot.mjs";
-import { oldestKernel } from "../../../scripts/guest-kernel.mjs";
+import { BARE, type Platform } from "../../../scripts/guest-boot.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { cli } from "../cli.ts";
 import { WEFT } from "../daemon.ts";
 import type { Host, Lab, Outcome } from "../hosts.ts";
 import { WeftHost } from "../weft-host.ts";
-import { KernelGuest } from "./kernel-guest.ts";
+import { KernelGuest, VIRTIO } from "./kernel-guest.ts";
 import { BOOT_MS, SLOW_MS } from "./system-guest.ts";
-
-await oldestKernel();
 
 const SOCKET = "/run/weft/api.sock";
 const API = "10.97.0.2:7000";
 const TO_SOCKET = `${ROOT}/test/support/traffic/to-socket.py`;
 
-export class OldestHost extends WeftHost {
+export class GuestHost extends WeftHost {
   /** The other end of the cable. */
   readonly host: Host;
   readonly #guest: KernelGuest;
@@ -63,20 +58,23 @@ export class OldestHost extends WeftHost {
   };
 }
 
-/** Boots the machine. */
-export async function oldestHost(lab: Lab): Promise<OldestHost> {
+/** Boots the machine. `nic`: QEMU's name of the device. */
+export async function guestHost(lab: Lab, platform: Platform, nic: string = VIRTIO): Promise<GuestHost> {
   const host = await lab.host("v");
-  const machine = { ...BARE, platform: OLDEST, modules: "system-modules", memoryMb: 1024, bootMs: BOOT_MS };
-  const guest = await KernelGuest.start(lab, host, "up0", machine);
+  const machine = { ...BARE, platform, modules: "system-modules", memoryMb: 1024, bootMs: BOOT_MS };
+  const guest = await KernelGuest.start(lab, host, "up0", machine, nic);
   guest.raisePriority();
   const run = (command: string): Promise<string> => guest.run(command, SLOW_MS);
   await host.ip("address add 10.97.0.1/24 dev up0");
-  expect(await run("ip address add 10.97.0.2/24 dev eth0; ip link set eth0 up; mkdir /run/weft; uname -r")).toContain("5.10.0-32-");
+  if (nic !== VIRTIO) await run(`${platform.folder}/busybox insmod ${platform.folder}/nic-modules/*-${nic}.ko`);
+  await run("ip address add 10.97.0.2/24 dev eth0; ip link set eth0 up; mkdir /run/weft");
+  // As on a wire: QEMU's e1000e doesn't finish the checksums inside a tunnel. QEMU turns the offload on when the NIC comes up.
+  if (nic !== VIRTIO) await host.ethtool("up0", { tx: "off" });
 
   const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-`));
   lab.defer(() => rmSync(folder, { recursive: true }));
   const socketPath = join(folder, "api.sock");
   await lab.background(host, ["python3", TO_SOCKET, socketPath, API]).until(/ready/);
   await run(`python3 -I -S ${TO_SOCKET} ${API} ${SOCKET} >/run/forwarded 2>&1 &`);
-  return new OldestHost(host, guest, socketPath);
+  return new GuestHost(host, guest, socketPath);
 }

@@ -17,6 +17,7 @@ import { withPartner } from "../packages/partners.ts";
 
 export type { Machine } from "../../../scripts/guest-boot.mjs";
 
+export const VIRTIO = "virtio-net-pci";
 const COMMAND_MS = 60_000;
 const DAEMON_NICE = "-15";
 /** Unpacked here, because a test's setup has a time limit. */
@@ -31,11 +32,11 @@ export class KernelGuest {
   }
 
   /** `host` gets an interface `interfaceName`, which is up and connected to the machine's eth0. */
-  static async start(lab: Lab, host: Host, interfaceName: string, machine = BARE): Promise<KernelGuest> {
+  static async start(lab: Lab, host: Host, interfaceName: string, machine = BARE, nic: string = VIRTIO): Promise<KernelGuest> {
     await host.ip(`tuntap add ${interfaceName} mode tap vnet_hdr\nlink set ${interfaceName} up`);
     const network = [
       ...["-netdev", `tap,id=n,ifname=${interfaceName},script=no,downscript=no,vhost=off`],
-      ...["-device", "virtio-net-pci,netdev=n,romfile="],
+      ...["-device", `${nic},netdev=n,romfile=`],
     ];
     return await KernelGuest.boot(lab, host, network, machine);
   }
