@@ -12,7 +12,7 @@ import { kernelOverlay, lab, weftPair } from "./topology.mjs";
 
 /** @typedef {import("./topology.mjs").Subject} Subject */
 
-const OTHERS = process.env.WEFT_OTHER?.split(",") ?? [];
+export const OTHERS = process.env.WEFT_OTHER?.split(",") ?? [];
 const [OWN, KERNEL] = ["this build", "kernel, unencrypted"];
 
 export const unable = OTHERS.length === 0 ? "is left out: it needs WEFT_OTHER=COMMIT, or the folder of another build" : null;
@@ -27,8 +27,8 @@ export const metrics = {
   p50Us: { title: "encrypted: request and response, p50", unit: "us", digits: 1 },
 };
 
-/** @param {string} name */
-async function checkoutOf(name) {
+/** Returns the folder of a build, which is named by that folder or by its commit. @param {string} name */
+export async function checkoutOf(name) {
   if (existsSync(join(name, "bin/weft"))) return resolve(name);
   const [earlier] = await importSupport("packages/earlier.ts");
   return /** @type {typeof import("../test/support/packages/earlier.ts")} */ (earlier).optimisedCheckout(name);

@@ -6,6 +6,7 @@ import * as fastPath from "./fast-path.mjs";
 import { BROADCASTS, QUIET, SCANS } from "./flood.mjs";
 import { FORWARD, SSH } from "./forward.mjs";
 import * as hosts from "./hosts.mjs";
+import * as links from "./links.mjs";
 import { GVPROXY, WEFT as MACHINES } from "./machines.mjs";
 import { MESH, STRAIGHT } from "./mesh.mjs";
 import { CLOSED, OPEN } from "./policies.mjs";
@@ -325,6 +326,15 @@ export const RATIOS = [
     { ...ENCRYPTED, figure: `encrypted 64-byte rate / ${other}`, metric: "overloadKpps", against: other },
     { ...ENCRYPTED, figure: `encrypted RTT p50 / ${other}`, metric: "p50Us", against: other },
   ]),
+  ...links.LINKS.flatMap((link) =>
+    links.TUNNELS.map((tunnel) => ({
+      figure: `${link}: ${tunnel} / ${links.BARE}`,
+      question: "links",
+      metric: "mbps",
+      subject: `${link}: ${tunnel}`,
+      against: `${link}: ${links.BARE}`,
+    })),
+  ),
   ...growthOf("hosts", hosts),
   ...growthOf("simulatedHosts", simulatedHosts),
 ];

@@ -32,6 +32,7 @@ import * as forward from "./forward.mjs";
 import * as hosts from "./hosts.mjs";
 import * as idle from "./idle.mjs";
 import * as ipam from "./ipam.mjs";
+import * as links from "./links.mjs";
 import * as lists from "./lists.mjs";
 import * as machines from "./machines.mjs";
 import * as managers from "./managers.mjs";
@@ -70,6 +71,7 @@ const PATH_QUESTIONS = { tcp, publish, rate, rtt, calls, idle, encrypted, servic
 const OWN_QUESTIONS = {
   builds,
   databases,
+  links,
   scale,
   fdb,
   command,

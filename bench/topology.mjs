@@ -256,9 +256,10 @@ async function weftSubjects() {
 /**
  * Creates two hosts, each with a daemon and a sandbox. Returns the daemons' pids.
  * @param {string} prefix @param {string} net @param {boolean} encrypted @param {string[]} more arguments for the daemons
+ * @param {typeof twoHosts} [createHosts]
  */
-async function weftHosts(prefix, net, encrypted, more) {
-  await twoHosts(prefix, net);
+async function weftHosts(prefix, net, encrypted, more, createHosts = twoHosts) {
+  await createHosts(prefix, net);
   const daemons = [await startDaemon(`${prefix}a`, `${net}.1`, more), await startDaemon(`${prefix}b`, `${net}.2`, more)];
   const keyFile = join(lab.folder, "pair.key");
   if (encrypted) writeFileSync(keyFile, await weft(`${prefix}a`, ["cluster", "keys", "new"]), { mode: 0o600 });
@@ -280,11 +281,12 @@ async function weftHosts(prefix, net, encrypted, more) {
 
 /**
  * Creates two hosts with a plain and an encrypted network, and default settings. Returns the path on each network.
- * @param {string} prefix @param {string} net @param {string} [checkout] of another build @returns {Promise<Subject[]>}
+ * @param {string} prefix @param {string} net @param {string} [checkout] of another build @param {typeof twoHosts} [createHosts]
+ * @returns {Promise<Subject[]>}
  */
-export async function weftPair(prefix, net, checkout) {
+export async function weftPair(prefix, net, checkout, createHosts) {
   if (checkout !== undefined) for (const side of ["a", "b"]) checkouts.set(`${prefix}${side}`, checkout);
-  const daemons = await weftHosts(prefix, net, true, []);
+  const daemons = await weftHosts(prefix, net, true, [], createHosts);
   return [1, 4].map((box, at) => {
     const [client, server] = [lab.namespacePath(`${prefix}a${box}`), lab.namespacePath(`${prefix}b${box}`)];
     return { key: `${prefix}b${box}`, title: "Weft", client, server, address: `10.213.${at}.12`, daemons };

@@ -9,6 +9,7 @@
 //!   weft-sender learn  INTERFACE MACS SIDE RATE                   sends an Ethernet frame from each address
 //!   weft-sender frames INTERFACE MACS SIDE SECONDS                sends Ethernet frames from and to random addresses
 //!   weft-sender relay  NETNS INTERFACE LOCAL REMOTE               makes a TAP there, and carries its frames by UDP until stdin ends
+//!   weft-sender line                                              emulates a slow link between two TAPs until stdin ends
 //!
 //! `sink`, `echo` and `relay` print `ready` when they listen. Except for trains and `relay`, nothing uses UDP_SEGMENT or UDP_GRO, so each
 //! datagram is like one of an ordinary application.
@@ -16,10 +17,12 @@
 mod batch;
 mod blast;
 mod frames;
+mod line;
 mod options;
 mod relay;
 mod rtt;
 mod sink;
+mod tap;
 mod until;
 
 use std::net::{IpAddr, SocketAddr};
@@ -33,7 +36,8 @@ const USAGE: &str = "usage: weft-sender ROLE ...
   rtt    ADDRESS PORT BYTES SECONDS [RATE]
   learn  INTERFACE MACS SIDE RATE
   frames INTERFACE MACS SIDE SECONDS
-  relay  NETNS INTERFACE LOCAL REMOTE";
+  relay  NETNS INTERFACE LOCAL REMOTE
+  line";
 
 /// Parses the argument at `index`. The error names it.
 fn argument<T: std::str::FromStr>(
@@ -61,6 +65,7 @@ fn run(arguments: &[String]) -> Result<String, String> {
                 frames::blast(&interface, macs, side, argument(arguments, 4, "SECONDS")?)
             }
         }
+        "line" => line::run(),
         "relay" => {
             let text = |index, name| argument::<String>(arguments, index, name);
             let (netns, interface) = (text(1, "NETNS")?, text(2, "INTERFACE")?);

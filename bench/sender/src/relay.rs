@@ -8,7 +8,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use crate::until;
+use crate::{tap, until};
 
 /// The virtio-net header of a TAP.
 const VNET: usize = 10;
@@ -39,32 +39,10 @@ fn enter(namespace: &File) -> Result<()> {
 fn open_tap(namespace: &str, interface: &str) -> Result<File> {
     let home = File::open("/proc/self/ns/net")?;
     enter(&File::open(namespace)?)?;
-    let tap = File::options()
-        .read(true)
-        .write(true)
-        .open("/dev/net/tun")?;
-    // SAFETY: ifreq is plain data for which all zeros is valid.
-    let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    for (to, from) in request
-        .ifr_name
-        .iter_mut()
-        .zip(interface.bytes().take(libc::IFNAMSIZ - 1))
-    {
-        *to = from as libc::c_char;
-    }
-    request.ifr_ifru.ifru_flags = (libc::IFF_TAP | libc::IFF_NO_PI | libc::IFF_VNET_HDR) as i16;
-    let offloads = libc::TUN_F_CSUM | libc::TUN_F_TSO4 | libc::TUN_F_TSO6;
-    let fd = tap.as_raw_fd();
-    // SAFETY: the first takes an ifreq, the second an integer, the third flags.
-    unsafe {
-        check(libc::ioctl(fd, libc::TUNSETIFF, &raw mut request))?;
-        check(libc::ioctl(
-            fd,
-            libc::TUNSETOFFLOAD,
-            libc::c_ulong::from(offloads),
-        ))?;
-        check(libc::fcntl(fd, libc::F_SETFL, libc::O_NONBLOCK))?;
-    }
+    let tap = tap::open(interface, libc::IFF_VNET_HDR)?;
+    let offloads = libc::c_ulong::from(libc::TUN_F_CSUM | libc::TUN_F_TSO4 | libc::TUN_F_TSO6);
+    // SAFETY: this request takes an integer.
+    check(unsafe { libc::ioctl(tap.as_raw_fd(), libc::TUNSETOFFLOAD, offloads) })?;
     enter(&home)?;
     Ok(tap)
 }

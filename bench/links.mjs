@@ -1,0 +1,77 @@
+// What does one TCP stream get on links as users have them, and how long does a ping take meanwhile? The links are emulated (line.mjs),
+// and TCP uses cubic. WEFT_OTHER adds the encrypted overlays of other builds.
+import { inNamespace } from "../scripts/lab.mjs";
+import { run, StepError } from "../scripts/steps.mjs";
+import { checkoutOf, OTHERS } from "./builds.mjs";
+import { distantHosts, useLink } from "./line.mjs";
+import { soon } from "./mesh.mjs";
+import { throughput } from "./tcp.mjs";
+import { at, ip, lab, weftPair } from "./topology.mjs";
+import { tunnelSubjects } from "./tunnels.mjs";
+
+/** @typedef {import("./topology.mjs").Subject} Subject */
+
+/** @type {Record<string, import("./line.mjs").Link>} */
+const ALL_LINKS = {
+  clouds: { mbit: 300, rttMs: 20, queueKb: 750 },
+  reordered: { mbit: 300, rttMs: 20, queueKb: 750, reordering: 0.01 },
+  policer: { mbit: 300, rttMs: 0.5, queueKb: 40 },
+  lossy: { mbit: 300, rttMs: 0.5, queueKb: 400, loss: 0.005 },
+  home: { mbit: 40, rttMs: 20, queueKb: 60 },
+  wifi: { mbit: 100, rttMs: 20, queueKb: 250, loss: 0.001 },
+};
+const CHOSEN = process.env.WEFT_BENCH_LINKS?.split(",") ?? Object.keys(ALL_LINKS);
+const UNKNOWN = CHOSEN.filter((name) => !(name in ALL_LINKS));
+
+export const unable =
+  UNKNOWN.length === 0 ? null : `is left out: WEFT_BENCH_LINKS has ${UNKNOWN.join(", ")}: use ${Object.keys(ALL_LINKS).join(", ")}`;
+export const LINKS = unable === null ? CHOSEN : [];
+export const BARE = "no tunnel";
+export const TUNNELS = ["encrypted", "plain", "wireguard-go", ...OTHERS];
+export const subjects = LINKS.flatMap((link) => [BARE, ...TUNNELS].map((path) => `${link}: ${path}`));
+export const isShuffled = true;
+
+export const metrics = {
+  mbps: { title: "TCP, 1 stream", unit: "Mbit/s", digits: 0 },
+  loadedMs: { title: "ping during that stream, mean", unit: "ms", digits: 1 },
+};
+
+/** Slow start takes this long, and isn't counted. */
+const OMITTED_S = 1;
+const NET = "10.238.0";
+
+/** @returns {Promise<Record<string, Subject | undefined>>} */
+async function prepare() {
+  const [plain, encrypted] = await weftPair("l", NET, undefined, distantHosts);
+  const [wireguard] = await tunnelSubjects({ lab, twoHosts: distantHosts, ip, at }, "wireguard-go");
+  if (wireguard === undefined) throw new StepError("this benchmark needs wireguard-go: install it, or Go");
+  console.log(`wireguard-go ${wireguard.version}`);
+  const hosts = { client: lab.namespacePath("la"), server: lab.namespacePath("lb") };
+  /** @type {Record<string, Subject | undefined>} */
+  const paths = { [BARE]: { key: BARE, title: BARE, ...hosts, address: `${NET}.2`, daemons: [] }, encrypted, plain };
+  paths["wireguard-go"] = wireguard;
+  for (const [index, name] of OTHERS.entries())
+    paths[name] = (await weftPair(`l${index}`, `10.239.${index}`, await checkoutOf(name), distantHosts))[1];
+  for (const path of Object.values(paths)) await soon(() => ping(/** @type {Subject} */ (path), 1));
+  return paths;
+}
+
+/** Returns the mean in milliseconds. @param {Subject} path @param {number} seconds */
+async function ping({ client, address }, seconds) {
+  const text = await run(inNamespace(client, ["ping", "-nq", "-i", "0.05", "-w", String(seconds), address]));
+  return Number(/= [\d.]+\/([\d.]+)/.exec(text)?.[1]);
+}
+
+/** @type {ReturnType<typeof prepare> | undefined} */
+let prepared;
+
+/** @param {string} subject @param {{ seconds: number }} options */
+export async function measure(subject, { seconds }) {
+  prepared ??= prepare();
+  const [link = "", name = ""] = subject.split(": ");
+  const path = /** @type {Subject} */ ((await prepared)[name]);
+  await useLink(/** @type {import("./line.mjs").Link} */ (ALL_LINKS[link]));
+  const stream = throughput(path, 1, seconds, ["--omit", String(OMITTED_S)]);
+  const [{ gbps }, loadedMs] = await Promise.all([stream, ping(path, OMITTED_S + Math.ceil(seconds))]);
+  return { mbps: gbps * 1000, loadedMs };
+}
