@@ -236,7 +236,7 @@ export class DockerDriver {
     const [family, flag] = isIpv6(address) ? (["ipv6", "ip6"] as const) : (["ipv4", "ip"] as const);
     // Neither can be moved: the door would come back at once.
     if (holder.kind === "service" || doors.sandboxes().some((one) => one.name === sandbox))
-      return say`the front door and services get their addresses from the subnet's upper half. If the container has ${option(flag)}, give it an address in the lower half of the subnet. Otherwise Docker has no lower address left: recreate the network with a larger subnet`;
+      return say`the front door and services get their addresses from the subnet's upper half. If the container has ${option(flag)}, give it an address in the lower half of the subnet. Otherwise Docker has no lower address left: recreate the network with a larger subnet, or with its ${option("ip-range")} in the lower half`;
     if (sandbox === undefined) return "remove the Docker network with `docker network rm`, and create it again";
     // A sandbox that comes back without requesting an address gets its old one.
     const free = await engines.leaseAddress(id, family, null);

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { exhausted, unavailable, WeftError } from "../../../base/errors.ts";
 import type { AddressLease, AddressRequest } from "../../../ipam/ipam.ts";
-import { isTightForDocker, sharesDockersRange, unknownRange } from "../../../records/docker-ranges.ts";
+import { isDockerInWeftsHalf, isTightForDocker, sharesDockersRange, unknownRange } from "../../../records/docker-ranges.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
 import { networkKey } from "../../../store/keys.ts";
 import { commit, put } from "../../state/commit.ts";
@@ -45,12 +45,15 @@ export async function takeDockersRanges(context: Context, id: Id, { ranges, fixe
 
 /** Calls `reserve` with a request that keeps out of Docker's way, if the network needs that. */
 export async function besideDocker(
-  context: Pick<Context, "features">,
+  context: Pick<Context, "features" | "state">,
   network: NetworkRecord,
   request: AddressRequest,
   reserve: (request: AddressRequest) => Promise<AddressLease>,
 ): Promise<AddressLease> {
-  if (!sharesDockersRange(network)) return await reserve(isTightForDocker(network) ? { ...request, fromEndExcept: [] } : request);
+  if (!sharesDockersRange(network)) {
+    const mayMeet = isTightForDocker(network) || isDockerInWeftsHalf(network, context.state.endpointsOfNetwork(network.id));
+    return await reserve(mayMeet ? { ...request, fromEndExcept: [] } : request);
+  }
   try {
     return await reserve({ ...request, fromEndExcept: fixedOf(context).get(network.id) ?? [] });
   } catch (error) {

@@ -366,6 +366,16 @@ describe("a network of Docker alone", () => {
     await expect(join("ad", "/13", { Address: "10.2.0.13/28" })).rejects.toThrow("larger subnet");
   });
 
+  it.each(["10.2.0.128/24", "10.2.0.1/24"])("leaves Docker an ip_range in the upper half, with the gateway %s", async (Gateway) => {
+    await create("a", { "weft.driver": "bridge" }, [{ Pool: "10.2.0.0/24", Gateway }]);
+    await join("ab", "/b", { Address: "10.2.0.129/24" });
+    const networks = [{ network: "docker-aaaaaaaaaaaa" }];
+    await bench.controller.services.create({ name: "web", networks });
+    const { endpoints } = await bench.controller.sandboxes.create({ name: "door-a", labels: DOOR_LABELS, networks });
+    expect(endpoints[0]!.endpoint.ipv4).toBe("10.2.0.253/24");
+    await join("ac", "/c", { Address: "10.2.0.130/24" });
+  });
+
   it("names the static address if a service has it", async () => {
     await create("a", { "weft.driver": "bridge" }, OWN);
     await bench.controller.services.create({ name: "web", networks: [{ network: "docker-aaaaaaaaaaaa" }] });
