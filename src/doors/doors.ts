@@ -174,6 +174,7 @@ export class Doors implements DoorHost {
       whyClosed: (service, domain) =>
         controller.doors.whyClosed(service, domain) ?? (domain.to === undefined ? null : reconciler.targets.whyUnanswered(domain)),
       whyUnanswered: (service, port) => reconciler.whyNotJoined(service, isShared) ?? controller.doors.whyUnanswered(service, port),
+      whyNoLogin: (service, domain) => controller.doors.whyNoLogin(service, domain),
       whyUnchecked: (service, port) => reconciler.reports.whyUnchecked(service, port),
       whyNoDoor: isServed
         ? (controller.doors.firewall() ?? (isShared ? reconciler.reports.firewallElsewhere() : null))

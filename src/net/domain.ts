@@ -389,6 +389,12 @@ export function upgradedPlaces(text: string, domains: readonly Domain[]): string
   return [...new Set(places.filter(isUpgraded).map(domainText))];
 }
 
+/** The names that the text writes after redirect=http://, other than its own domains. */
+export function upgradedTargets(text: string, domains: readonly Domain[]): string[] {
+  const places = Array.from(text.matchAll(/redirect=http:\/\/([^\s,/]+)/gi), ([, name]) => name!.toLowerCase());
+  return [...new Set(places.filter((name) => named(domains, name).length === 0))];
+}
+
 /** The names and paths in a text that `parseDomains` refuses, as far as they can be read. */
 export const placesIn = (text: string): Domain[] =>
   text.split(/[\s,]+/).flatMap((word) => {

@@ -30,7 +30,7 @@ import { followBandwidths } from "../upkeep/bandwidth.ts";
 import { renewLeases } from "../upkeep/dhcp.ts";
 import { probeWith } from "../upkeep/lan-conflicts.ts";
 import { followSecondaries } from "../upkeep/secondary-addresses.ts";
-import { doorGateways, targetAddress, whyClosed } from "../views/closed-domains.ts";
+import { doorGateways, targetAddress, whyClosed, whyNoLogin } from "../views/closed-domains.ts";
 import { discoveringNetworks } from "../views/discovery.ts";
 import { listDoorAddresses } from "../views/door-addresses.ts";
 import {
@@ -78,6 +78,7 @@ export const DOORS = {
   attached: attachedHere,
   whyUnanswered,
   whyClosed,
+  whyNoLogin,
   closedPlaces,
   targetAddress,
   gateways: doorGateways,

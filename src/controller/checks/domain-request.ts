@@ -163,7 +163,7 @@ function loginAt(
   const candidates = find(name, network);
   const judge = candidates.find((one) => network === undefined || one.project === network) ?? candidates.find(isOn);
   if (judge === undefined) {
-    const others = composeServices({ state }, name).map((one) => one.name);
+    const others = composeServices({ state }, name).map((one) => urlWith(url, `${one.composeName}.${one.project}`));
     const byLabel = service.project === undefined ? AUTH_FORM : `start its container, with a label such as weft.health=tcp:${port ?? 80}`;
     const remedy = others.length > 0 ? `for another project's, write ${others.join(" or ")}` : (ofContainer(state, url) ?? byLabel);
     throw wrong(`there is no service ${name}${network === undefined ? "" : ` on network ${network}`}: ${remedy}`);
@@ -173,14 +173,17 @@ function loginAt(
   return { service: judge.name, port, path };
 }
 
+const urlWith = ({ port, path }: AuthUrl, host: string): string => `http://${host}${port === null ? "" : `:${port}`}${path}`;
+
 /** The remedy for a URL that names a container, as Traefik's may. Null: it names none. */
-function ofContainer(state: Records["state"], { name, port, path }: AuthUrl): string | null {
+function ofContainer(state: Records["state"], url: AuthUrl): string | null {
+  const { name, port } = url;
   const container = [...state.sandboxes.values()].find((one) => one.name === name && one.engine !== undefined);
   if (container === undefined) return null;
   const service = state.services.get(container.service?.id ?? "");
   const compose = composeNamesOf(container);
   const host = compose === null ? (service?.name ?? serviceNameOf(container)) : `${compose.composeName}.${compose.project}`;
-  const naming = host === name ? [] : [`name its service, as in http://${host}${port === null ? "" : `:${port}`}${path}`];
+  const naming = host === name ? [] : [`name its service, as in ${urlWith(url, host)}`];
   const labelling = service === undefined ? [`give it a label such as weft.health=tcp:${port ?? 80}`] : [];
   const steps = [...labelling, ...naming];
   return steps.length === 0 ? null : `that is a container, so ${steps.join(", and ")}`;

@@ -3,12 +3,12 @@ import type { HostInterface } from "../../drivers/driver.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { type Domain, domainText, HOST, restrictedBy, targetText } from "../../net/domain.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
-import { passwordsOf } from "../../records/domains.ts";
-import type { ServiceDomain, ServiceRecord } from "../../records/records.ts";
+import { httpPort, passwordsOf } from "../../records/domains.ts";
+import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { projectsOf } from "../state/projects.ts";
 import { hidesVisitors } from "./door-loopback.ts";
-import { doorNetwork, doorService, serviceNamed } from "./doors.ts";
+import { doorNetwork, doorService, serviceNamed, type WithDoor, whyUnanswered } from "./doors.ts";
 
 /** The host's interfaces on the network of its own door. */
 export function doorGateways(context: ViewContext): readonly HostInterface[] {
@@ -35,6 +35,22 @@ function leadsToDoor(context: ViewContext, { to, port }: Domain): boolean {
   return isAtPort.some(({ hostAddress }) => hostAddress === null || hostAddress === to);
 }
 
+const missingLogin = ({ service }: ForwardAuth): string => `its login service ${service} doesn't exist: start it again`;
+
+/** Why the door gets no answer from a login service that the domain needs. Null: it does, or it needs none. */
+export function whyNoLogin(context: WithDoor, service: ServiceRecord, domain: ServiceDomain): string | null {
+  if (domain.redirect !== null) return null;
+  for (const login of [service.auth, restrictedBy(service.domains ?? [], domain, "auth")?.login]) {
+    if (login === undefined) continue;
+    const judge = serviceNamed(context, login.service);
+    if (judge === null) return missingLogin(login);
+    const port = login.port ?? httpPort(judge);
+    const failure = whyUnanswered(context, judge, port);
+    if (failure !== null) return `its login service ${login.service} doesn't answer on port ${port}: ${failure}`;
+  }
+  return null;
+}
+
 /** Null: they let those in that its restrictions admit. */
 export function whyClosed(context: ViewContext, service: ServiceRecord, domain: ServiceDomain): string | null {
   if (domain.redirect !== null) return null;
@@ -46,8 +62,7 @@ export function whyClosed(context: ViewContext, service: ServiceRecord, domain: 
   if (restrictedBy(domains, domain, "from") && hidesVisitors(context, doorService(context, service.cluster)))
     return "from= needs the visitors' addresses, which the front door doesn't see without root, or without IPv6 on its network: use password= instead";
   const login = restrictedBy(domains, domain, "auth")?.login;
-  if (login !== undefined && serviceNamed(context, login.service) === null)
-    return `its login service ${login.service} doesn't exist: start it again`;
+  if (login !== undefined && serviceNamed(context, login.service) === null) return missingLogin(login);
   const [own, shared] = [restrictedBy(domains, domain, "passwords")?.passwords, Object.keys(passwordsOf(service))];
   if (own === undefined || shared.length === 0 || shared.some((user) => Object.hasOwn(own, user))) return null;
   return `visitors of ${domainText(domain)} need both its password= and a password of the service, but no user has both: run \`weft service update --password-rm ${shared.join()} ${service.name}\``;

@@ -26,7 +26,7 @@ import { refusedBy } from "./explain.ts";
 import { syntaxOf } from "./syntax.ts";
 
 type Records = Pick<ViewContext, "state" | "pending">;
-type WithDoor = ViewContext & { readonly door?: Partial<Context["door"]> };
+export type WithDoor = ViewContext & { readonly door?: Partial<Context["door"]> };
 
 export const servicesWithDomains = ({ state, pending }: Records): ServiceRecord[] =>
   [...state.services.values()].filter((service) => hasDomains(service) && !pending.has(service.id)).sort(byName);

@@ -3,7 +3,7 @@
 import type { Said } from "../../base/phrase.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { hasRequestOptions, upgradedPlaces } from "../../net/domain.ts";
+import { hasRequestOptions, upgradedPlaces, upgradedTargets } from "../../net/domain.ts";
 import { AUDIT_LABEL, asEnforced } from "../../policy/audit.ts";
 import { coversPort } from "../../policy/listed.ts";
 import { readIngress } from "../../policy/words.ts";
@@ -158,6 +158,13 @@ function ofDomains({ state, cluster }: Records, sandbox: SandboxRecord): Diagnos
     const advice = remedy`to serve plain HTTP, add the option plain to the domain, and else remove http://`;
     found.push(
       note`http:// in the label ${DOMAIN_LABEL} of container ${name} has no effect, so ${someOf(upgraded)} redirects to HTTPS: ${advice}`,
+    );
+  }
+  const targets = upgradedTargets(labels[DOMAIN_LABEL] ?? "", domains);
+  if (targets.length > 0 && upgraded.length === 0) {
+    const note = diagnostic("domain-http-ignored", name);
+    found.push(
+      note`http:// after redirect= in the label ${DOMAIN_LABEL} of container ${name} has no effect. Visitors go to ${someOf(targets)} by HTTPS, unless that is a domain with the option plain: ${remedy`remove http://`}`,
     );
   }
   // A manager of an earlier version applies the domain without these options.

@@ -40,6 +40,7 @@ const KEEP_A_SITE_DOWN = [
   "container-settings-lost",
   "dns-not-redirected",
   "domain-auth-missing",
+  "domain-login-down",
   "domain-protocol",
   "domain-target-down",
   "door-blocked-by-member",

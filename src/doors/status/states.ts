@@ -37,6 +37,8 @@ export interface Situation {
   readonly whyUnanswered: (service: ServiceRecord, port: number) => string | null;
   /** Why the domain is closed, whatever members do. Null: it isn't. */
   readonly whyClosed: (service: ServiceRecord, domain: Domain) => string | null;
+  /** Why a login service that the domain needs doesn't answer. Null: it does, or none is needed. */
+  readonly whyNoLogin: (service: ServiceRecord, domain: Domain) => string | null;
   /** Why `whyUnanswered` isn't known. Null: it is. */
   readonly whyUnchecked: (service: ServiceRecord, port: number) => string | null;
   readonly certificates: Certificates;
@@ -50,14 +52,17 @@ export interface Situation {
 }
 
 export function viewDomains(situation: Situation): DomainView[] {
-  const { services, whyClosed, whyUnanswered, whyUnchecked, certificates, whyNoDoor, nowMs } = situation;
+  const { services, whyClosed, whyUnanswered, whyNoLogin, whyUnchecked, certificates, whyNoDoor, nowMs } = situation;
   const views = services.flatMap((service) =>
     (service.domains ?? []).map((domain): DomainView => {
       const certificate = certificates.forName(domain.name) ?? null;
       const isCertified = certificate !== null && Date.parse(certificate.notAfter) > nowMs;
       const uncertified = certificateProblem(domain.name, certificate, situation);
       const lack = uncertified && render(uncertified);
-      const idle = whyClosed(service, domain) ?? (leadsToMembers(domain) ? whyUnanswered(service, portOf(service, domain)) : null);
+      const unanswered = leadsToMembers(domain) ? whyUnanswered(service, portOf(service, domain)) : null;
+      // A site that is stopped itself needs no login.
+      const noLogin = unanswered === null ? whyNoLogin(service, domain) : null;
+      const idle = whyClosed(service, domain) ?? unanswered ?? noLogin;
       const whyNoHttps = isCertified ? null : (lack ?? "its certificate hasn't been issued yet");
       const isPlain = domain.redirect === null && isPlainAt(service.domains!, domain);
       const closed = whyNoDoor ?? (isPlain ? idle : (whyNoHttps ?? idle));
@@ -66,6 +71,7 @@ export function viewDomains(situation: Situation): DomainView[] {
       // Members have warnings of their own.
       const isTargetDown = idle !== null && domain.redirect === null && !leadsToMembers(domain);
       const ofTarget = isTargetDown ? domainWarning("domain-target-down", domain, say`${idle}`) : null;
+      const ofLogin = noLogin === null ? null : domainWarning("domain-login-down", domain, say`${noLogin}`);
       return {
         ...{ domain: { ...domain, port: domain.redirect === null ? portOf(service, domain) : null }, service: service.name, certificate },
         ...{
@@ -73,7 +79,7 @@ export function viewDomains(situation: Situation): DomainView[] {
           isOpen: closed === null,
           isUnchecked: doubt !== null,
           problem: closed ?? (whyNoHttps === null ? (lack ?? doubt) : `only by plain HTTP: ${whyNoHttps}`),
-          warning: needsAttention ? domainWarning("domain-certificate", domain, uncertified) : ofTarget,
+          warning: needsAttention ? domainWarning("domain-certificate", domain, uncertified) : (ofLogin ?? ofTarget),
         },
       };
     }),

@@ -69,6 +69,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "domain-http-ignored": "Add the option [`plain`](domains.md#plain-http), or remove `http://`.",
   "domain-path-unprotected": "Restrict [the path](access.md#paths) too, or mark it `public`.",
   "domain-protocol": "Add or remove the domain's option `https`.",
+  "domain-login-down": "Start [that service](logins.md), or correct the port in `auth=`.",
   "domain-target-down": "Start the program at [that target](domains.md#the-host-and-the-lan).",
   "domain-unencrypted": ENCRYPT,
   "door-blocked-by-member": ALLOW_DOOR,

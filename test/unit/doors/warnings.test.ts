@@ -306,7 +306,14 @@ describe("the front door", () => {
 describe("a wildcard", () => {
   const warningsOf = (certificates: Certificates, nowMs: number) => {
     const services = manager.controller.doors.servicesWithDomains();
-    const well = { whyClosed: () => null, whyUnanswered: () => null, whyUnchecked: () => null, whyNoDoor: null, whyNoIssuer: null };
+    const well = {
+      whyClosed: () => null,
+      whyUnanswered: () => null,
+      whyNoLogin: () => null,
+      whyUnchecked: () => null,
+      whyNoDoor: null,
+      whyNoIssuer: null,
+    };
     return domainWarnings(viewDomains({ services, certificates, nowMs, ...well }));
   };
 
@@ -326,7 +333,7 @@ describe("a wildcard", () => {
     let why: string | null = "nothing listens at port 8001";
     const certificates = new Certificates(await HostRows.open(new MemoryStore()));
     const services = manager.controller.doors.servicesWithDomains();
-    const well = { whyUnanswered: () => null, whyUnchecked: () => null, whyNoDoor: null, whyNoIssuer: null };
+    const well = { whyUnanswered: () => null, whyNoLogin: () => null, whyUnchecked: () => null, whyNoDoor: null, whyNoIssuer: null };
     const read = () => domainWarnings(viewDomains({ services, certificates, nowMs: 0, ...well, whyClosed: () => why }));
     await expectRemedy("domain-target-down", read, () => {
       why = null;

@@ -1,6 +1,9 @@
 // A site stays closed unless it is protected as its labels say. test/nightly/docker-domains-access.test.ts has a real Docker and door.
 import { beforeEach, describe, expect, it } from "vitest";
+import { Certificates } from "../../../../../src/doors/certificates/rows.ts";
+import { HostRows } from "../../../../../src/doors/host-rows.ts";
 import { admitsFewer } from "../../../../../src/doors/routes/reloads.ts";
+import { domainWarnings, viewDomains } from "../../../../../src/doors/status/states.ts";
 import { domainSpec, parseDomains, restrictedBy } from "../../../../../src/net/domain.ts";
 import { restrictedPlaces, whyKeptOut } from "../../../../../src/projects/access.ts";
 import { gapsAmong } from "../../../../../src/records/domains.ts";
@@ -9,6 +12,7 @@ import { expectRemedy, sentence, sentences } from "../../../../support/diagnosti
 import { projectNetwork, startContainer } from "../../../../support/fakes/compose-containers.ts";
 import { type Bench, startController } from "../../../../support/fakes/controller.ts";
 import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
+import { MemoryStore } from "../../../../support/fakes/memory-store.ts";
 import { SimCompose } from "../../../../support/sim/sim-compose.ts";
 
 const SHOP = "shop.example.com";
@@ -187,10 +191,24 @@ describe("auth=", () => {
     expect([await login(), await site()]).toMatchObject(["shop-login", { members: 1, closed: null }]);
   });
 
+  it("reports its sites as closed while it is stopped", async () => {
+    await compose.up("other", { login: { "weft.domain": "auth.example.com,port=4180" } });
+    await up(`${SHOP},auth=http://login.other:4180/`);
+    const { doors } = bench.controller;
+    const certificates = new Certificates(await HostRows.open(new MemoryStore()));
+    const well = { whyUnanswered: () => null, whyUnchecked: () => null, whyNoDoor: null, whyNoIssuer: null };
+    const { whyClosed, whyNoLogin } = doors;
+    const warnings = () =>
+      domainWarnings(viewDomains({ services: doors.servicesWithDomains(), certificates, nowMs, whyClosed, whyNoLogin, ...well }));
+    await compose.stop("other");
+    expect(sentences(warnings())).toEqual([expect.stringContaining("its login service other-login doesn't answer on port 4180")]);
+    await expectRemedy("domain-login-down", warnings, () => compose.start("other"));
+  });
+
   it.each(["login.other", "other-login"])("only takes another project's as %s", async (name) => {
     await compose.up("other", { login: LOGIN });
     await up(`${SHOP},auth=login`);
-    expect(sentences(bench.controller.warnings()).join()).toContain("for another project's, write other-login");
+    expect(sentences(bench.controller.warnings()).join()).toContain("for another project's, write http://login.other/");
     await up(`${SHOP},auth=${name}`);
     expect(await login()).toBe("other-login");
     await compose.down("other");
@@ -440,6 +458,12 @@ describe("the options token, preflight and plain", () => {
   it("include no token without a login", async () => {
     await up(SHOP);
     await expect(update("a.example.com,token")).rejects.toThrow("a.example.com has no login: add auth=URL");
+  });
+
+  it("note http:// before the target of a redirect", async () => {
+    await up(`${SHOP},redirect=http://printer.example.org/start`);
+    const warnings = async () => bench.controller.warnings();
+    await expectRemedy("domain-http-ignored", warnings, () => up(`${SHOP},redirect=printer.example.org/start`));
   });
 
   it.each([`http://${SHOP},plain`, SHOP])("end the note about http:// with %s", async (label) => {
