@@ -5,9 +5,10 @@
 //
 // `release` and the end of the client's process lead to "ended" at once. A lease is stored before any object names it, and deleted after
 // the last one, so a crash in between leaks nothing. An object whose lease is unknown stays: the lease is another host's, or can't be read.
+import { readlinkSync } from "node:fs";
 import { z } from "zod";
 import { systemTimers, type Timers } from "../base/clock.ts";
-import { invalidArgument, notFound, unavailable } from "../base/errors.ts";
+import { invalidArgument, notFound, orNull, unavailable } from "../base/errors.ts";
 import { type Job, job } from "../base/jobs.ts";
 import { bootId } from "../base/lifetime.ts";
 import { shortId } from "../base/text.ts";
@@ -23,10 +24,12 @@ const RECONNECT_MS = 150_000;
 /** How often networks that others still use are checked. */
 const RECHECK_MS = 2000;
 
+const pidNamespace = (): string => orNull(() => readlinkSync("/proc/self/ns/pid")) ?? "";
+
 const stored = z.object({
   graceMs: z.int().min(1).max(GRACE_MS_MAX),
-  /** Null: the client is elsewhere, or unknown. After a reboot, another process can have the same pid and start time. */
-  client: z.object({ process: processId, boot: z.string() }).nullable(),
+  /** Null: the client is elsewhere, or unknown. Its pid and start time only identify it in this boot and this PID namespace. */
+  client: z.object({ process: processId, boot: z.string(), namespace: z.string() }).nullable(),
   isEnded: z.boolean(),
 });
 
@@ -77,10 +80,11 @@ export class ClientLeases {
       const record = stored.safeParse(value).data;
       if (record === undefined) continue;
       const lease = this.#add(key.slice(CLIENT_LEASE_PREFIX.length), record);
+      const { client } = record;
       if (record.isEnded) this.#cleaning.cause();
-      else if (record.client === null) this.#expire(lease, Math.max(record.graceMs, RECONNECT_MS));
-      // A client that is gone still gets its grace period, because this daemon may see other processes than the last one.
-      else if (record.client.boot !== bootId() || !this.#watch(record.client.process)) this.#expire(lease, record.graceMs);
+      else if (client !== null && client.boot !== bootId()) this.#end(lease, "its client's host has rebooted");
+      else if (client === null || client.namespace !== pidNamespace()) this.#expire(lease, Math.max(record.graceMs, RECONNECT_MS));
+      else if (!this.#watch(client.process)) this.#end(lease, "its client's process has ended");
     }
   }
 
@@ -88,7 +92,8 @@ export class ClientLeases {
   async start(graceMs: number, process: ProcessId | null): Promise<Id> {
     if (graceMs > GRACE_MS_MAX) throw invalidArgument(`invalid grace_ms ${graceMs}: use at most ${GRACE_MS_MAX}, which is 24 hours`);
     const id = newId(this.#context);
-    const client = process !== null && this.#context.programs?.alive(process) ? { process, boot: bootId() } : null;
+    const client =
+      process !== null && this.#context.programs?.alive(process) ? { process, boot: bootId(), namespace: pidNamespace() } : null;
     const record = { graceMs: graceMs || GRACE_MS_DEFAULT, client, isEnded: false };
     await this.#store(id, record);
     this.#add(id, record);

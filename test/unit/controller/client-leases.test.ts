@@ -73,7 +73,7 @@ it("ends no lease because the daemon stops, and ends that of a client that died 
   expect(await removalsAfter(HOUR_MS)).toEqual([]);
   programs.living.clear();
   await startDaemon();
-  expect(await removalsAfter(1000)).toEqual([id]);
+  expect(await removalsAfter(0)).toEqual([id]);
 });
 
 it("finishes a release after a crash, and lets nobody resume the lease", async () => {
