@@ -153,9 +153,10 @@ export class EventLog {
       else this.#held.set(awaited, (this.#held.get(awaited) ?? new Set()).add(key));
     }
     changes.sort(byConnection);
+    // A short program has run before its sandbox was disconnected.
+    for (const { before, now } of changes) if (before !== null && now === null) this.#unseen(before.id);
     for (const { key, before, now } of changes.toReversed()) {
       if (before === null || now !== null) continue;
-      this.#unseen(before.id);
       this.#ended(before.id);
       this.#note(key, null);
       this.#addPolicies(before, null);
