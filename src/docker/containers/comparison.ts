@@ -26,6 +26,7 @@ import { ACTIONS, type Action, type Facts, type Link, type State, stateOf } from
 const PAUSE_MS = { first: 1000, last: 32_000 };
 /** Each inspection costs Docker a few milliseconds, and a host may have thousands of stopped containers. */
 const INSPECTIONS_MAX = 8;
+const STARTS_MAX = 4;
 
 export interface Compared {
   readonly container: Listed;
@@ -171,8 +172,15 @@ export class Comparison {
     }
     // The oldest first, because Compose creates a container after those that it depends on.
     const createdMs = ({ container }: Compared): number => Date.parse(docker.known(container.Id)?.Created ?? "");
-    const [next] = idle.filter(({ state }) => state === "due").sort((a, b) => createdMs(a) - createdMs(b));
-    if (next !== undefined && count("inspect", "note", "start") === 0) void this.#run("start", next);
+    if (count("inspect", "note") > 0) return;
+    // One container of a project at a time. Those without a project may also depend on each other.
+    const projectOf = ({ container }: Compared): string => container.Labels?.[PROJECT_LABEL] ?? "";
+    const starting = new Set(all.filter(({ container }) => this.#busy.get(container.Id) === "start").map(projectOf));
+    for (const one of idle.filter(({ state }) => state === "due").sort((a, b) => createdMs(a) - createdMs(b))) {
+      if (starting.has(projectOf(one)) || count("start") >= STARTS_MAX) continue;
+      starting.add(projectOf(one));
+      void this.#run("start", one);
+    }
   }
 
   async #run(action: Action, { container, owner }: Compared): Promise<void> {

@@ -82,6 +82,7 @@ function ofFailure({ host }: DockerContext, one: Compared, record: FailedStart, 
     return warn`container ${name} didn't start because Weft was down, and Docker still holds the ports of its last run: ${remedy`run ${command("systemctl restart docker")}. With live-restore, other containers keep running`}`;
   const cause = owner === undefined ? "Weft was down" : `container ${nameOf(owner)} wasn't running`;
   const failed = `container ${name} didn't start because ${lackedManager ? "no manager of the cluster answered" : cause}`;
+  if (refusal === null && isWanted) return warn`${failed}, and Weft is about to start it`;
   if (refusal === null) return warn`${failed}: ${remedy`start it with ${start}`}`;
   return warn`${failed}, and its next start failed too (${refusal}): ${remedy`fix that, and run ${start}`}`;
 }
