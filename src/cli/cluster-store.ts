@@ -8,6 +8,7 @@ import type { EtcdStore } from "../api/generated/weft/v1/EtcdStore.ts";
 import { whyUnreadable, whyUnwritable } from "../base/file-errors.ts";
 import { consumeUpTo, MIB } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
+import { callersPath, giveToCaller } from "./callers-files.ts";
 import { type AddressFlags, advertisingOf, withAddress } from "./cluster-address.ts";
 import { clusterDocument } from "./cluster-state.ts";
 import { addCommand, addGroup, argumentWords } from "./command.ts";
@@ -132,11 +133,13 @@ function registerMove(parent: Command, host: CliRun): void {
 
 /** Only its owner may read the file. It appears complete or not at all. */
 function writeSecretly(path: string, bytes: Buffer): void {
-  const temporary = `${path}.${process.pid}.new`;
+  const target = callersPath(path);
+  const temporary = `${target}.${process.pid}.new`;
   try {
     writeFileSync(temporary, bytes, { mode: 0o600, flush: true });
     chmodSync(temporary, 0o600);
-    renameSync(temporary, path);
+    giveToCaller(temporary);
+    renameSync(temporary, target);
   } catch (error) {
     rmSync(temporary, { force: true });
     throw new UsageError(`cannot write ${path}: ${render(whyUnwritable(error))}`);
@@ -176,7 +179,7 @@ function registerRestore(parent: Command, host: CliRun): void {
       const document =
         path === "-"
           ? await session.host.readInput(BACKUP_BYTES_MAX)
-          : await consumeUpTo(createReadStream(path), BACKUP_BYTES_MAX).catch((error: Error) => {
+          : await consumeUpTo(createReadStream(callersPath(path)), BACKUP_BYTES_MAX).catch((error: Error) => {
               throw new UsageError(`cannot read ${path}: ${render(whyUnreadable(error))}`);
             });
       if (document === null)

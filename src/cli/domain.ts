@@ -11,6 +11,7 @@ import { render } from "../base/phrase.ts";
 import { someOf } from "../base/text.ts";
 import { decodeText } from "../base/text-input.ts";
 import { domainText, redirectPlace, targetText } from "../net/domain.ts";
+import { callersPath } from "./callers-files.ts";
 import { addCommand, addGroup } from "./command.ts";
 import { registerDns } from "./domain-dns.ts";
 import { registerPassword } from "./domain-password.ts";
@@ -101,7 +102,7 @@ function textOf(bytes: Buffer): string {
 
 async function readPair(session: CliSession, cert: string, key: string | undefined): Promise<{ certificate: string; key: string }> {
   if (key === undefined) return { certificate: textOf(await readSecretFile(session, "--cert", cert, "key")), key: "" };
-  const certificate = await consumeUpTo(createReadStream(cert), MIB).catch((error: Error) => {
+  const certificate = await consumeUpTo(createReadStream(callersPath(cert)), MIB).catch((error: Error) => {
     throw new UsageError(`--cert: cannot read ${cert}: ${render(whyUnreadable(error))}`);
   });
   if (certificate === null) throw new UsageError(`--cert: ${cert} has more than 1 MiB, which is too large for a certificate and its chain`);

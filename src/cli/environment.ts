@@ -15,6 +15,7 @@ import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { MIB, readUpTo } from "../base/limited-input.ts";
 import { decodeText, textLines } from "../base/text-input.ts";
 import { SANDBOX_ID_VARIABLE } from "../netns/process.ts";
+import { callersPath } from "./callers-files.ts";
 import { collect } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import type { User } from "./user.ts";
@@ -52,7 +53,7 @@ const ENV_FILE_BYTES_MAX = 8 * MIB;
 function readEnvFile(path: string, caller: Caller): string[] {
   let bytes: Buffer | null;
   try {
-    bytes = readUpTo(path, ENV_FILE_BYTES_MAX);
+    bytes = readUpTo(callersPath(path), ENV_FILE_BYTES_MAX);
   } catch (error) {
     throw new UsageError(unreadable(path, error as NodeJS.ErrnoException));
   }

@@ -20,6 +20,7 @@ import { egressWord, holderOf, parseTarget, portsText, targetsOn } from "../forw
 import { readEgress } from "../policy/words.ts";
 import { programPath, rerunAsRoot } from "../remote/sudo.ts";
 import { missingNewline } from "./appended.ts";
+import { callersPath } from "./callers-files.ts";
 import { addCommand, collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import { requireWholeWeft, runElsewhere } from "./remote.ts";
@@ -40,7 +41,7 @@ async function readKey({ host }: CliSession, given: string): Promise<string> {
   if (looksLikeKey(given)) return publicKey(given, "--key");
   let bytes: Buffer | null;
   try {
-    bytes = given === "-" ? await host.readInput(KEY_BYTES_MAX) : readUpTo(given, KEY_BYTES_MAX);
+    bytes = given === "-" ? await host.readInput(KEY_BYTES_MAX) : readUpTo(callersPath(given), KEY_BYTES_MAX);
   } catch (error) {
     throw new UsageError(
       `cannot read ${given}: ${(error as NodeJS.ErrnoException).code}: --key takes a .pub file, its text, or - for standard input`,

@@ -10,6 +10,7 @@ import { render } from "../base/phrase.ts";
 import { decodeText } from "../base/text-input.ts";
 import { yamlDocuments } from "../base/yaml.ts";
 import { objectsIn, otherObject, readManifest } from "../policy/manifest.ts";
+import { callersPath } from "./callers-files.ts";
 import { UsageError } from "./errors.ts";
 import type { CliHost } from "./session.ts";
 
@@ -101,15 +102,15 @@ export async function filesAt(paths: readonly string[], host: Pick<CliHost, "rea
       for (const file of reading(path, () => namesAt(path)))
         add(
           file,
-          reading(file, () => readUpTo(file, leftBytes)),
+          reading(file, () => readUpTo(callersPath(file), leftBytes)),
         );
   }
   return files;
 }
 
 function namesAt(path: string): string[] {
-  if (!statSync(path).isDirectory()) return [path];
-  const names = readdirSync(path).filter((name) => ENDINGS.test(name) && statSync(join(path, name)).isFile());
+  if (!statSync(callersPath(path)).isDirectory()) return [path];
+  const names = readdirSync(callersPath(path)).filter((name) => ENDINGS.test(name) && statSync(callersPath(join(path, name))).isFile());
   if (names.length === 0) throw new Error("the folder has no .yaml, .yml or .json file");
   return names.sort().map((name) => join(path, name));
 }

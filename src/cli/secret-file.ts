@@ -4,6 +4,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import { whyUnreadable } from "../base/file-errors.ts";
 import { consumeUpTo } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
+import { callersPath } from "./callers-files.ts";
 import { UsageError } from "./errors.ts";
 import type { CliSession } from "./session.ts";
 
@@ -23,7 +24,7 @@ export async function readSecretFile(session: CliSession, flag: string, path: st
 async function readPrivate(session: CliSession, flag: string, path: string, what: string): Promise<Buffer | null> {
   let file: FileHandle | undefined;
   try {
-    file = await open(path, "r");
+    file = await open(callersPath(path), "r");
     const { mode } = await file.stat();
     // Windows has no such modes.
     if ((mode & OTHERS) !== 0 && process.platform !== "win32")

@@ -16,7 +16,7 @@ import { checkPrivileges } from "../netns/host.ts";
 import { native } from "../ports/native.ts";
 import { requireAddon } from "../ports/port.ts";
 import { purge } from "../purge/purge.ts";
-import { checkRemoval, finishRemoval } from "../purge/removal.ts";
+import { checkRemoval, finishRemoval, requireNoContainers } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
 import { Handover, waitingDaemon } from "./handover.ts";
 import { installCommand, outlastContainers } from "./image.ts";
@@ -43,6 +43,7 @@ export async function purgeDaemon(flags: DaemonFlags, say: (line: string) => voi
   requireAddon();
   if (flags.removal === "check") return await checkRemoval({ stateDir, docker }, say);
   if (flags.removal === "finish") return await finishRemoval({ stateDir, docker }, native(), say);
+  if (SERVES_HOST) await requireNoContainers({ stateDir, docker });
   return (await purge({ stateDir, socket, dockerSocket: docker.plugin, dockerApi: docker.api, native: native(), say })) ? 0 : 1;
 }
 

@@ -7,6 +7,8 @@
 
 import { existsSync } from "node:fs";
 import { basename } from "node:path";
+import { forbidden } from "../base/errors.ts";
+import { someOf } from "../base/text.ts";
 import { DOCKER_PLUGIN, vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import { endHelpers } from "../dns/helper/processes.ts";
@@ -30,6 +32,7 @@ type Settings = Pick<Config, "stateDir"> & { readonly docker: Pick<Config["docke
 type Say = (line: string) => void;
 
 interface ListedContainer {
+  readonly Names: readonly string[];
   readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, unknown>> | null } | null;
 }
 
@@ -66,6 +69,21 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   say("To keep a project with its data, then remove `driver: weft` from its files, and run `docker compose up -d --force-recreate`.");
   say("To remove Weft anyway, first run `systemctl stop weft.service weft.socket weft-docker.socket`.");
   return EXIT_IN_USE;
+}
+
+/** Throws FORBIDDEN while containers run on Weft's networks. Weft's own container has no package that could check before a purge. */
+export async function requireNoContainers({ docker }: Settings): Promise<void> {
+  const api = new DockerApi(docker.api);
+  if (!api.isDockerRunning) return;
+  const driver = basename(docker.plugin ?? DOCKER_PLUGIN, ".sock");
+  const networks = (await api.get<NetworkAnswer[]>("/networks")).filter(({ Driver }) => Driver === driver);
+  const names = (await api.get<ListedContainer[]>("/containers/json"))
+    .filter(({ NetworkSettings }) => networks.some(({ Name }) => NetworkSettings?.Networks?.[Name] !== undefined))
+    .map(({ Names: [name = ""] }) => name.slice(1));
+  if (names.length === 0) return;
+  throw forbidden(
+    `nothing was removed, because containers still run on Weft's networks: ${someOf(names.sort())}. Start Weft with \`docker compose -f weft.yaml up -d\`, and move them to Docker's bridge, or stop them`,
+  );
 }
 
 /** A daemon leaves the host's interfaces open for the next one, and the fast path's program on the uplinks. */

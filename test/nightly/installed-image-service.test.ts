@@ -130,6 +130,16 @@ networks: { one: ${network}, two: ${network}, three: ${network} }
     await a.must("cd shop && docker compose up -d");
   });
 
+  it("keeps the user's files on the host", async () => {
+    await a.must(
+      "ln -s /tmp linked && weft cluster store backup linked/backup.json && sudo weft cluster store backup /var/backups/weft.json",
+    );
+    expect(await a.must("stat -c '%U %a' /tmp/backup.json /var/backups/weft.json")).toBe("me 600\nroot 600");
+    await a.must("cd /tmp && weft cluster store restore backup.json");
+    expect(await a.must("weft capture -q --duration 1s -w web.pcapng shop/web && stat -c %U web.pcapng")).toBe("me");
+    expect((await a.type("cd shop && weft project convert")).output).toContain("convert the project by hand");
+  });
+
   it("restarts as quickly with the project on the cluster's networks", async () => {
     const ms = await outageMs(restart);
     console.log(`the site was down for ${ms} ms, and for ${controlMs} ms in the control`);
@@ -164,6 +174,8 @@ networks: { one: ${network}, two: ${network}, three: ${network} }
   });
 
   it("removes its files with the manual's lines", async () => {
+    await expect(BY_COMPOSE.remove(a)).rejects.toThrow("containers still run on Weft's networks: shop-db-1");
+    await a.must("sudo docker compose -f /root/weft.yaml up -d && weft status --wait 90s");
     await a.must("cd shop && docker compose down -t 0");
     await BY_COMPOSE.remove(a);
     expect(await a.must("find /usr/bin /usr/local/bin /etc/docker -name '*weft*'")).toBe("");

@@ -2,7 +2,8 @@
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { createServer, type Server } from "node:net";
-import { forbidden } from "../../base/errors.ts";
+import { forbidden, unavailable } from "../../base/errors.ts";
+import { SERVES_HOST } from "../../base/platform.ts";
 import { printable } from "../../base/text-output.ts";
 import { ReportedError } from "../errors.ts";
 import type { CliSession } from "../session.ts";
@@ -79,6 +80,11 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
 }
 
 export async function convert(session: CliSession, wish: Wish): Promise<void> {
+  if (SERVES_HOST) {
+    throw unavailable(
+      "Weft's container has no Compose, so convert the project by hand. Add `default: { driver: weft }` under `networks:`, or remove it to go back. Then run `docker compose --profile '*' stop`, `docker network rm PROJECT_default` and `docker compose up -d --force-recreate`. Don't use `down`, after which anonymous volumes start empty",
+    );
+  }
   const docker = await Docker.find(session.host.env);
   const { name } = await findProject(docker, wish.project);
   const server = await lock(name);
