@@ -39,7 +39,8 @@ describe("the command on the host", () => {
       );
       return (await a.must("cat tty")).startsWith("pts");
     };
-    expect(await inTerminal("weft status")).toMatch(SERVING);
+    // The terminal may echo the end of script's input.
+    expect(await inTerminal("weft status")).toMatch(/state +serving/);
     expect(await inTerminal("weft status | cat -v")).not.toContain("^M");
     expect(await hasTerminal("</dev/tty")).toBe(true);
     await expect.poll(async () => (await a.type("pgrep -f '[s]tart.cjs events'")).output, WAITING).toBe("");
@@ -103,12 +104,17 @@ networks: { one: ${network}, two: ${network}, three: ${network} }
   }
 
   /** Returns how long an unrelated site on Docker's own bridge was down. */
-  async function outageMs(stop: () => Promise<unknown>): Promise<number> {
+  function siteOutageMs(stop: () => Promise<unknown>): Promise<number> {
     onTestFailed(async () => console.log((await a.type("docker ps -a; docker logs -n 40 weft; sudo journalctl -u docker -n 60")).output));
-    const ms = await timed(async () => {
+    return timed(async () => {
       await stop();
       await expect.poll(async () => (await a.type("curl -sm 2 localhost:8080")).output, { ...WAITING, interval: 200 }).toBe("hello");
     });
+  }
+
+  /** The same, and waits until the whole project works again. */
+  async function outageMs(stop: () => Promise<unknown>): Promise<number> {
+    const ms = await siteOutageMs(stop);
     await expect.poll(async () => (await a.type("docker ps -q --filter name=shop- | wc -l")).output, WAITING).toBe("6");
     const fromSidecar = "docker exec shop-sidecar-1 timeout 5 wget -qO- http://db:5432";
     await expect.poll(async () => (await a.type(fromSidecar)).output, WAITING).toBe("hello");
@@ -124,7 +130,8 @@ networks: { one: ${network}, two: ${network}, three: ${network} }
   });
 
   it("control: restarts with the project on Docker's bridges", async () => {
-    controlMs = await outageMs(restart);
+    // Docker itself may try the sidecar before its owner, and leave it stopped.
+    controlMs = await siteOutageMs(restart);
     await a.must(`test ! -e ${SPEC} && cd shop && docker compose down -t 0`);
     await a.write("shop/compose.yaml", project(CLUSTER));
     await a.must("cd shop && docker compose up -d");
