@@ -64,6 +64,7 @@ export class ClientLeases {
   readonly #cleaning: Job;
   #cancelRecheck = (): void => {};
   #isClosed = false;
+  #isPaused = false;
 
   /** `removeObjects` returns the names of the networks that are still in use. */
   constructor(context: Needs, removeObjects: (lease: Id) => Promise<string[]>, timers: Timers = systemTimers) {
@@ -137,6 +138,15 @@ export class ClientLeases {
     return await this.#cleaning.between(() => this.#clean(lease));
   }
 
+  /** Keeps the objects of ended leases until the returned function is called. */
+  pauseRemovals(): () => void {
+    this.#isPaused = true;
+    return () => {
+      this.#isPaused = false;
+      this.#cleaning.cause();
+    };
+  }
+
   /** From now on, no lease ends. The next daemon continues. */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -197,6 +207,7 @@ export class ClientLeases {
   }
 
   async #cleanAll(): Promise<void> {
+    if (this.#isPaused) return;
     this.#cancelRecheck();
     const ended = [...this.#leases.values()].filter(({ record }) => record.isEnded);
     const results = await Promise.allSettled(ended.map((lease) => this.#clean(lease)));

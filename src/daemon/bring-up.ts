@@ -189,6 +189,8 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   };
   let noticeWarnings = (): Diagnostic[] => [];
   const ownWarnings = (): Diagnostic[] => [...startup.warnings(), ...noticeWarnings(), ...hiddenSandboxes(controller)];
+  // Until Docker's driver serves, it is unknown which leased networks Docker's containers need.
+  const resumeRemovals = controller.leases.pauseRemovals();
   const { api, current, monitor, accepted } = await serve({
     ...served,
     store,
@@ -208,6 +210,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   // After the plugin, because Docker may wait for that before it answers.
   const group = await followDockerGroup(config, log);
   teardown.push("access of the group docker", () => group.end());
+  resumeRemovals();
 
   if (config.datapath.trapOnSignal) process.on("SIGUSR2", () => void datapath.trapEngine().catch(() => {}));
   openCni(startup, controller, kubernetes?.node);

@@ -2,6 +2,7 @@
 import { hasCode, ifFound } from "../../base/errors.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
+import { holdOf } from "../changes/networks/removal.ts";
 import type { Context } from "../state/context.ts";
 import { withAllEndpoints } from "../views/networks.ts";
 import { NETWORKS, SANDBOXES } from "./objects.ts";
@@ -25,7 +26,10 @@ export async function removeLeased(context: Context, lease: Id): Promise<string[
 }
 
 /** The removal refuses a network in use too, but only after the front door has left it. */
-async function removeUnused(context: Context, { id, exposed }: NetworkRecord): Promise<void> {
+async function removeUnused(context: Context, network: NetworkRecord): Promise<void> {
+  const { id, exposed } = network;
+  // Docker's containers may only be stopped, or about to start after a reboot.
+  if (holdOf(context, network) !== null) return;
   if (context.state.endpointsOfNetwork(id).length > 0) return;
   const isUsedElsewhere = (): boolean => [...(context.cluster?.endpointsOf(id) ?? [])].some((row) => !isOfHost(row));
   if (await withAllEndpoints(context, id, isUsedElsewhere)) return;

@@ -1,6 +1,7 @@
 // When leases of clients end, on a clock that the test moves.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ClientLeases } from "../../../src/controller/client-leases.ts";
+import { startController } from "../../support/fakes/controller.ts";
 import { FIRST_PID, MemoryPrograms } from "../../support/fakes/memory-programs.ts";
 import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
@@ -95,6 +96,28 @@ it("removes an object whose creation ends after the lease", async () => {
     await leases.release(id);
     await removalsAfter(0);
   });
+  expect(await removalsAfter(0)).toEqual([id]);
+});
+
+it("keeps a leased network for as long as a container engine needs it", async () => {
+  vi.useRealTimers();
+  const { controller } = await startController();
+  const lease = await controller.leases.start(0, null);
+  await controller.networks.create({ name: "lab", lease });
+  // After a reboot, Docker isn't running yet, and there is no remedy.
+  let isHeld = true;
+  controller.engines.holdNetworks(() => (isHeld ? { remedy: null } : null));
+  expect(await controller.leases.release(lease)).toEqual(["lab"]);
+  isHeld = false;
+  expect(await controller.leases.release(lease)).toEqual([]);
+});
+
+it("removes nothing during a pause", async () => {
+  const id = await leases.start(0, CLIENT);
+  const resume = leases.pauseRemovals();
+  programs.end(CLIENT.pid);
+  expect(await removalsAfter(HOUR_MS)).toEqual([]);
+  resume();
   expect(await removalsAfter(0)).toEqual([id]);
 });
 

@@ -51,7 +51,8 @@ export async function removeUserNetwork(
   return removeNetwork(context, id, reference);
 }
 
-const holdOf = (context: Pick<Context, "features" | "cluster">, network: NetworkRecord): NetworkHold | null =>
+/** Null: no container engine needs the network. */
+export const holdOf = (context: Pick<Context, "features" | "cluster">, network: NetworkRecord): NetworkHold | null =>
   enginesOf(context)
     .networkHolds.map((hold) => hold(network))
     .find((one) => one !== null) ?? claimOn(context, network);
