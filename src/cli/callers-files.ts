@@ -1,6 +1,6 @@
-// Where the files are that a user names. That only needs thought if the host's command (bin/host-command) runs the CLI in Weft's container:
+// The files that a user names, and their environment. That only needs thought if the host's command (bin/host-command) runs the CLI in Weft's container:
 // the user means the host's files, and a file in the container would be lost at the next upgrade.
-import { chownSync, readlinkSync } from "node:fs";
+import { chownSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { posix } from "node:path";
 import { orNull } from "../base/errors.ts";
 import { HOST_ROOT, SERVES_HOST } from "../base/platform.ts";
@@ -8,8 +8,12 @@ import { HOST_ROOT, SERVES_HOST } from "../base/platform.ts";
 /** Linux follows as many. */
 const LINKS_MAX = 40;
 
-/** The host's command sets this to UID:GID:FOLDER. */
-const [, uid, gid, folder] = (SERVES_HOST && /^(\d+):(\d+):(\/.*)$/s.exec(process.env.WEFT_CALLER ?? "")) || [];
+/** The host's command sets this to PID:UID:GID:FOLDER. */
+const [, pid, uid, gid, folder] = (SERVES_HOST && /^(\d+):(\d+):(\d+):(\/.*)$/s.exec(process.env.WEFT_CALLER ?? "")) || [];
+/** Whether the host's command has started this process. */
+export const HAS_CALLER = pid !== undefined;
+/** Docker connects these to the user's. */
+const STREAMS = /^\/dev\/(stdin|stdout|stderr|null|tty|fd\/[012])$/;
 
 /** Resolves an absolute path as if `root` were /. The kernel would follow an absolute link out of it. */
 export function resolveBelow(root: string, path: string): string {
@@ -32,13 +36,25 @@ export function resolveBelow(root: string, path: string): string {
 
 /** Returns the path by which this process opens a file that the user has named. */
 export function callersPath(path: string): string {
-  // These are this process's own streams.
-  if (folder === undefined || /^\/(dev|proc)\//.test(path)) return path;
+  if (!HAS_CALLER || STREAMS.test(path)) return path;
+  // A shell's <(...)
+  if (path.startsWith("/dev/fd/")) return `/proc/${pid}/fd/${posix.basename(path)}`;
   return resolveBelow(HOST_ROOT, path.startsWith("/") ? path : `${folder}/${path}`);
 }
 
-/** Makes the user the owner of a file that this process has written. `path` is from `callersPath`. */
-export function giveToCaller(path: string): void {
+/** Call this before writing a file at a `callersPath`. The result gives the written file its previous owner, or else to the user. */
+export function ownerSetter(path: string): (written: string) => void {
+  if (!path.startsWith(HOST_ROOT) || !HAS_CALLER) return () => {};
+  const owner = orNull(() => statSync(path)) ?? { uid: Number(uid), gid: Number(gid) };
   // Some file systems have no owners.
-  if (path.startsWith(HOST_ROOT) && uid !== undefined) orNull(() => chownSync(path, Number(uid), Number(gid)));
+  return (written) => void orNull(() => chownSync(written, owner.uid, owner.gid));
+}
+
+type Variables = Readonly<Record<string, string | undefined>>;
+
+/** Returns the user's environment. `own`: that of this process. */
+export function callersVariables(own: Variables): Variables {
+  if (!HAS_CALLER) return own;
+  const lines = readFileSync(`/proc/${pid}/environ`, "utf8").split("\0");
+  return Object.fromEntries(lines.filter((line) => line.includes("=")).map((line) => line.split(/=(.*)/s, 2)));
 }

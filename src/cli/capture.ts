@@ -8,7 +8,7 @@ import { WeftError } from "../base/errors.ts";
 import { whyUnwritable } from "../base/file-errors.ts";
 import { render } from "../base/phrase.ts";
 import { linkedController, onAbort } from "../base/waiting.ts";
-import { callersPath, giveToCaller } from "./callers-files.ts";
+import { callersPath, ownerSetter } from "./callers-files.ts";
 import { addCommand, integer } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import type { CliRun, CliSession } from "./session.ts";
@@ -85,8 +85,9 @@ async function capture(session: CliSession, name: string, flags: Flags): Promise
       }
       if (file === undefined) {
         const path = callersPath(flags.write!);
+        const setOwner = ownerSetter(path);
         file = await writing(flags.write!, open(path, "w"));
-        giveToCaller(path);
+        setOwner(path);
         if (!session.quiet) session.host.stderr.write(`weft: capturing ${name} to ${flags.write}, press ctrl-c to stop\n`);
       }
       await writing(flags.write!, file.appendFile(data));

@@ -8,7 +8,7 @@ import type { EtcdStore } from "../api/generated/weft/v1/EtcdStore.ts";
 import { whyUnreadable, whyUnwritable } from "../base/file-errors.ts";
 import { consumeUpTo, MIB } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
-import { callersPath, giveToCaller } from "./callers-files.ts";
+import { callersPath, ownerSetter } from "./callers-files.ts";
 import { type AddressFlags, advertisingOf, withAddress } from "./cluster-address.ts";
 import { clusterDocument } from "./cluster-state.ts";
 import { addCommand, addGroup, argumentWords } from "./command.ts";
@@ -138,7 +138,7 @@ function writeSecretly(path: string, bytes: Buffer): void {
   try {
     writeFileSync(temporary, bytes, { mode: 0o600, flush: true });
     chmodSync(temporary, 0o600);
-    giveToCaller(temporary);
+    ownerSetter(target)(temporary);
     renameSync(temporary, target);
   } catch (error) {
     rmSync(temporary, { force: true });

@@ -15,7 +15,7 @@ import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { MIB, readUpTo } from "../base/limited-input.ts";
 import { decodeText, textLines } from "../base/text-input.ts";
 import { SANDBOX_ID_VARIABLE } from "../netns/process.ts";
-import { callersPath } from "./callers-files.ts";
+import { callersPath, callersVariables } from "./callers-files.ts";
 import { collect } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import type { User } from "./user.ts";
@@ -35,7 +35,8 @@ export const environmentOptions = (command: Command): Command =>
     .option("--env-file <file>", "read environment variables from a file, one per line; repeatable", collect);
 
 /** Returns the variables in the API's form. Throws UsageError, with Docker's messages. */
-export function environment(flags: EnvironmentFlags, caller: Caller): string[] {
+export function environment(flags: EnvironmentFlags, own: Caller): string[] {
+  const caller = callersVariables(own);
   return [...(flags.envFile ?? []).flatMap((path) => readEnvFile(path, caller)), ...(flags.env ?? []).map((text) => given(text, caller))];
 }
 

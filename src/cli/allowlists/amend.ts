@@ -3,6 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { SERVES_HOST } from "../../base/platform.ts";
 import { yamlValue } from "../../base/yaml.ts";
+import { callersPath, HAS_CALLER } from "../callers-files.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
@@ -18,7 +19,7 @@ const OVERRIDES = ["compose.override.yml", "compose.override.yaml", "docker-comp
 
 /** The files that Compose reads in a folder. The override needn't exist. Null: there is no main file. */
 export function defaultFiles(folder: string): [main: string, override: string] | null {
-  const first = (names: readonly string[]): string | undefined => names.find((name) => existsSync(join(folder, name)));
+  const first = (names: readonly string[]): string | undefined => names.find((name) => existsSync(callersPath(join(folder, name))));
   const main = first(MAIN_FILES);
   return main === undefined ? null : [join(folder, main), join(folder, first(OVERRIDES) ?? main.replace(".", ".override."))];
 }
@@ -33,14 +34,14 @@ export function pathsFor(
     throw new UsageError(`COMPOSE_FILE is ${chosen}, so Compose reads no other file: name the last of these with --write FILE`);
   const [main, override] = defaultFiles(given === true ? "." : dirname(given)) ?? [];
   const target = given === true ? override : join(given);
-  const paths = [...new Set([main, target])].filter((path): path is string => path !== undefined && existsSync(path));
-  if (SERVES_HOST && paths.length === 0)
+  const paths = [...new Set([main, target])].filter((path): path is string => path !== undefined && existsSync(callersPath(path)));
+  if (SERVES_HOST && !HAS_CALLER && paths.length === 0)
     throw new UsageError(
       "the daemon's container doesn't see your files: in the project's folder, replace `weft` with `docker run --rm -v /run/weft:/run/weft -v \"$PWD:/w\" -w /w weft`",
     );
-  if (target === undefined || paths.length === 0 || statSync(paths.at(-1)!).isDirectory())
+  if (target === undefined || paths.length === 0 || statSync(callersPath(paths.at(-1)!)).isDirectory())
     throw new UsageError(
-      `found no Compose file at ${target ?? process.cwd()}: run this in the project's folder, or name its file with --write FILE`,
+      `found no Compose file at ${target ?? (HAS_CALLER ? "." : process.cwd())}: run this in the project's folder, or name its file with --write FILE`,
     );
   return { target, paths };
 }

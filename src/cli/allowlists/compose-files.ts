@@ -9,7 +9,7 @@ import { givesNetAdmin, hostAccessOf } from "../../net/capabilities.ts";
 import { AUDIT_LABEL } from "../../policy/audit.ts";
 import { type Allowed, allowlistWords, readEgress, requestedWords } from "../../policy/words.ts";
 import { misspeltLists } from "../../records/label-spelling.ts";
-import { callersPath } from "../callers-files.ts";
+import { callersPath, callersVariables } from "../callers-files.ts";
 import { UsageError } from "../errors.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import type { CliHost } from "../session.ts";
@@ -101,7 +101,7 @@ export type Files = readonly (readonly [name: string, bytes: Uint8Array])[];
 
 export function variablesIn(folder: string, env: Variables): Variables {
   const dotEnv = callersPath(join(folder, ".env"));
-  return { ...(existsSync(dotEnv) ? parseEnv(decodeText(readFileSync(dotEnv))) : {}), ...env };
+  return { ...(existsSync(dotEnv) ? parseEnv(decodeText(readFileSync(dotEnv))) : {}), ...callersVariables(env) };
 }
 
 /** Throws UsageError for a mistake in a list. */

@@ -18,6 +18,7 @@ import {
 } from "yaml";
 import { cannotWrite, orNull } from "../../base/errors.ts";
 import { yamlDocuments } from "../../base/yaml.ts";
+import { callersPath, HAS_CALLER, ownerSetter } from "../callers-files.ts";
 import { UsageError } from "../errors.ts";
 import { fieldsOf } from "./compose-files.ts";
 
@@ -123,7 +124,10 @@ export function setAt(document: Document, path: readonly string[], value: unknow
 
 /** A full disk or a crash leaves the old file. */
 export function replaceFile(given: string, text: string): void {
-  const [path, old] = existsSync(given) ? [realpathSync(given), statSync(given)] : [given, undefined];
+  const found = callersPath(given);
+  const old = existsSync(found) ? statSync(found) : undefined;
+  // `callersPath` has followed the host's links, and realpath would lead into the container.
+  const path = old && !HAS_CALLER ? realpathSync(found) : found;
   const next = join(dirname(path), `.${basename(path)}.new`);
   try {
     // With sudo, a link of that name could otherwise lead to any file.
@@ -131,6 +135,7 @@ export function replaceFile(given: string, text: string): void {
     writeFileSync(next, text, { flag: "wx", mode: old?.mode, flush: true });
     if (old) chmodSync(next, old.mode);
     if (old) orNull(() => chownSync(next, old.uid, old.gid));
+    else ownerSetter(path)(next);
     renameSync(next, path);
   } catch (error) {
     throw cannotWrite(given, error);

@@ -1,5 +1,6 @@
 // What `weft policy suggest --write` prints: the new entries, the notes that a printed override has as comments, and how to apply the file.
 import { basename, dirname, resolve } from "node:path";
+import { callersPath } from "../callers-files.ts";
 import { applyLine, canConvert, movedNetworks, type Usage } from "./apply.ts";
 import { type Files, namingIn } from "./compose-files.ts";
 import type { Suggestion } from "./override.ts";
@@ -13,7 +14,7 @@ const PENDING = [
 
 /** Without `name:` or -p, Compose names a project after its folder. The commands would then start a second project. */
 export function usageOf(project: Project, file: string, files: Files): Usage {
-  const { name = basename(dirname(resolve(file))), profiled } = namingIn(files);
+  const { name = basename(dirname(resolve(callersPath(file)))), profiled } = namingIn(files);
   return {
     profiled: project.services.filter((one) => profiled.includes(shortName(one.name))),
     givenName: name === project.name ? undefined : project.name,

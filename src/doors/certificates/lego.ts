@@ -10,6 +10,7 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { PACKAGED_CADDY_PATH } from "../../base/paths.ts";
+import { SERVES_HOST } from "../../base/platform.ts";
 import { findProgram, isProgram } from "../../base/programs.ts";
 import { linkedController, onAbort } from "../../base/waiting.ts";
 import type { Config } from "../../config/load.ts";
@@ -34,7 +35,8 @@ export function whyNoLego({ acme, door }: Pick<Config, "acme" | "door">, host: s
 
 /** Returns why this host won't run the hook; null if it will. */
 export async function whyNoHook(hook: string, user: User): Promise<string | null> {
-  if (!isProgram(hook)) return `the hook ${hook} isn't an executable file: install it on each manager, with mode 755`;
+  const where = SERVES_HOST ? "in /etc/weft on each manager, because it runs in Weft's container" : "on each manager";
+  if (!isProgram(hook)) return `the hook ${hook} isn't an executable file: install it ${where}, with mode 755`;
   if ((statSync(hook).mode & WRITABLE_BY_ALL) !== 0)
     return `any user can change the hook ${hook}, which gets the credentials: use mode 755`;
   const test = promisify(execFile)("/bin/sh", ["-c", 'test -x "$1"', "sh", hook], { ...user, cwd: "/" });
