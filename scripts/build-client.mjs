@@ -27,7 +27,9 @@ function clientTypes() {
   const codes = declarations("src/base/errors.ts", /(?<=^ {2})"[A-Z_]+"(?=, \/\/)/gm);
   return [
     declaredFunction("src/api/library.ts", "connect"),
-    ...["library.ts", "library/faults.ts", "library/events.ts"].flatMap((name) => declarations(`src/api/${name}`, INTERFACES)),
+    ...["library.ts", "library/faults.ts", "library/events.ts", "library/leases.ts"].flatMap((name) =>
+      declarations(`src/api/${name}`, INTERFACES),
+    ),
     // Node 20 has the symbol, but a project's `lib` may not declare it.
     "declare global {\n  interface SymbolConstructor {\n    readonly asyncDispose: unique symbol;\n  }\n}",
     `/** proto/weft/v1/network.proto explains them. */\nexport type ErrorCode =\n${codes.map((code) => `  | ${code}`).join("\n")};`,

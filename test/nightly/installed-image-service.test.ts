@@ -144,7 +144,7 @@ networks: { one: ${network}, two: ${network}, three: ${network} }
     expect(await a.must("stat -c '%U %a' /tmp/backup.json /var/backups/weft.json")).toBe("me 600\nroot 600");
     await a.must("cd /tmp && weft cluster store restore backup.json");
     await a.must("weft cluster store backup /dev/shm/weft.json && weft cluster store restore <(cat /dev/shm/weft.json)");
-    expect(await a.must("TOKEN=a=b weft run --rm -e TOKEN -- printenv TOKEN")).toBe("a=b");
+    expect(await a.must("TOKEN=a=b weft run --rm -e TOKEN -- sh -c 'echo $TOKEN'")).toBe("a=b");
     await a.must("weft observe on && docker exec shop-sidecar-1 timeout 5 wget -qO- http://db:5432");
     await expect.poll(async () => (await a.type("cd shop && weft policy suggest shop --write")).output, WAITING).toContain("Wrote");
     expect(await a.must("stat -c %U shop/compose.override.yaml && rm shop/compose.override.yaml")).toBe("me");

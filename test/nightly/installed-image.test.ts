@@ -6,10 +6,10 @@ import { installationJourney, WAITING } from "../support/stock/installation-jour
 import { BY_COMPOSE } from "../support/stock/installations.ts";
 
 installationJourney(BY_COMPOSE, (machine, expectShop) => {
-  it("has the fast path, and says how to write a project's files", async () => {
+  it("has the fast path, and says how to write a project's files without the host's command", async () => {
     const a = machine();
     expect(await a.must("weft info")).toMatch(/known flows +in the kernel/);
-    const [, weft] = /with `(docker run .*)`/.exec((await a.type("cd shop && weft policy suggest shop --write")).output)!;
+    const [, weft] = /with `(docker run .*)`/.exec((await a.type("docker exec weft weft policy suggest shop --write")).output)!;
     await a.must(`cd shop && ${weft} policy suggest shop --write && rm -f compose.override.yaml`);
   });
 
@@ -33,7 +33,7 @@ installationJourney(BY_COMPOSE, (machine, expectShop) => {
   it("names a CPU without SSE4.1, and stays up to say so", async () => {
     const a = machine();
     const node = "/usr/lib/weft/bin/node";
-    await a.must(`docker cp weft:${node} real; ${wrapNode(`${node}.real`, "wrapper")}`);
+    await a.must(`docker cp weft:${node} real && ${wrapNode(`${node}.real`, "wrapper")}`);
     await a.must(`docker stop weft && docker cp real weft:${node}.real && docker cp wrapper weft:${node} && docker start weft`);
     await expect.poll(() => a.must("docker logs -n 1 weft 2>&1"), WAITING).toMatch(OLD_CPU);
     for (const words of ["status --wait 1h", "doctor"]) expect((await a.type(`weft ${words}`)).output).toMatch(OLD_CPU);
