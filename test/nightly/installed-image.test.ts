@@ -32,7 +32,7 @@ installationJourney(BY_COMPOSE, (machine, expectShop) => {
 
   it("names a CPU without SSE4.1, and stays up to say so", async () => {
     const a = machine();
-    const node = "/usr/lib/weft/bin/node";
+    const node = "/usr/bin/node";
     await a.must(`docker cp weft:${node} real && ${wrapNode(`${node}.real`, "wrapper")}`);
     await a.must(`docker stop weft && docker cp real weft:${node}.real && docker cp wrapper weft:${node} && docker start weft`);
     await expect.poll(() => a.must("docker logs -n 1 weft 2>&1"), WAITING).toMatch(OLD_CPU);
