@@ -326,6 +326,13 @@ export const RATIOS = [
     { ...ENCRYPTED, figure: `encrypted 64-byte rate / ${other}`, metric: "overloadKpps", against: other },
     { ...ENCRYPTED, figure: `encrypted RTT p50 / ${other}`, metric: "p50Us", against: other },
   ]),
+  ...["pg1", "redis1"].map((metric) => ({
+    figure: `${metric}: encrypted / plain VXLAN`,
+    question: "databases",
+    metric,
+    subject: "Weft, encrypted",
+    against: "plain VXLAN",
+  })),
   ...links.LINKS.flatMap((link) =>
     links.TUNNELS.map((tunnel) => ({
       figure: `${link}: ${tunnel} / ${links.BARE}`,
