@@ -1,5 +1,5 @@
-// The files that a user names, and their environment. That only needs thought if the host's command (bin/host-command) runs the CLI in Weft's container:
-// the user means the host's files, and a file in the container would be lost at the next upgrade.
+// The files that a user names, and the user's environment. The host's command (bin/host-command) runs the CLI in Weft's container. The user
+// then means the host's files, and a file in the container would be lost at the next upgrade.
 import { chownSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { posix } from "node:path";
 import { orNull } from "../base/errors.ts";

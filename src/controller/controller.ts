@@ -37,7 +37,6 @@ import { joinAgain } from "./changes/endpoints/host.ts";
 import { ensurePredefined } from "./changes/networks/predefined.ts";
 import { inheritSharing } from "./changes/projects/sharing.ts";
 import { removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
-import { ClientLeases } from "./client-leases.ts";
 import { brokenWarnings } from "./plan/broken-interfaces.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings } from "./plan/peers.ts";
@@ -46,6 +45,7 @@ import { type Context, type ControllerOptions, createContext } from "./state/con
 import { projectsOf } from "./state/projects.ts";
 import { State } from "./state/state.ts";
 import type { Sizes } from "./types.ts";
+import { ClientLeases } from "./upkeep/client-leases.ts";
 import { ControllerHost } from "./upkeep/cluster/host.ts";
 import { yieldsToOthers } from "./upkeep/cluster/host-drain.ts";
 import { storedSandboxIds } from "./upkeep/discard.ts";

@@ -22,7 +22,7 @@ export const keptAddressKey = (networkId: Id, address: string): string => `${KEP
 /** The 40 random bits of this host's unique local prefix (RFC 4193), chosen when first needed. */
 export const ULA_KEY = `${IPAM_PREFIX}ula/global-id`;
 
-/** Leases of the API's clients. Only controller/client-leases.ts reads them. */
+/** Leases of the API's clients. Only controller/upkeep/client-leases.ts reads them. */
 export const CLIENT_LEASE_PREFIX = "client-lease/";
 
 /** How often this host has started new sessions with peers that share a seed. */

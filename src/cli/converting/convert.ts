@@ -82,7 +82,7 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
 export async function convert(session: CliSession, wish: Wish): Promise<void> {
   if (SERVES_HOST) {
     throw unavailable(
-      "Weft's container has no Compose, so convert the project by hand. Add `default: { driver: weft }` under `networks:`, or remove it to go back. Then run `docker compose --profile '*' stop`, `docker network rm PROJECT_default` and `docker compose up -d --force-recreate`. Don't use `down`, after which anonymous volumes start empty",
+      "Weft's container has no Compose, so convert the project by hand. Add `default: { driver: weft }` under `networks:`, or remove it to go back. Then run `docker compose --profile '*' stop`, `docker network rm NETWORK` for the project's network, and `docker compose up -d --force-recreate`. Don't use `down`, after which anonymous volumes start empty",
     );
   }
   const docker = await Docker.find(session.host.env);

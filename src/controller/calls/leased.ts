@@ -1,4 +1,4 @@
-// Removes the sandboxes and networks of a client's lease that has ended (client-leases.ts).
+// Removes the sandboxes and networks of a client's lease that has ended (upkeep/client-leases.ts).
 import { hasCode, ifFound } from "../../base/errors.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";

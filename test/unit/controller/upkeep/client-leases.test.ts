@@ -1,9 +1,9 @@
 // When leases of clients end, on a clock that the test moves.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { ClientLeases } from "../../../src/controller/client-leases.ts";
-import { startController } from "../../support/fakes/controller.ts";
-import { FIRST_PID, MemoryPrograms } from "../../support/fakes/memory-programs.ts";
-import { MemoryStore } from "../../support/fakes/memory-store.ts";
+import { ClientLeases } from "../../../../src/controller/upkeep/client-leases.ts";
+import { startController } from "../../../support/fakes/controller.ts";
+import { FIRST_PID, MemoryPrograms } from "../../../support/fakes/memory-programs.ts";
+import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 const CLIENT = { pid: FIRST_PID, start: 7 };
 const HOUR_MS = 3_600_000;

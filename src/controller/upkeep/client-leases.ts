@@ -7,15 +7,15 @@
 // the last one, so a crash in between leaks nothing. An object whose lease is unknown stays: the lease is another host's, or can't be read.
 import { readlinkSync } from "node:fs";
 import { z } from "zod";
-import { systemTimers, type Timers } from "../base/clock.ts";
-import { invalidArgument, notFound, orNull, unavailable } from "../base/errors.ts";
-import { type Job, job } from "../base/jobs.ts";
-import { bootId } from "../base/lifetime.ts";
-import { shortId } from "../base/text.ts";
-import { processId } from "../records/read.ts";
-import type { Id, ProcessId } from "../records/records.ts";
-import { CLIENT_LEASE_PREFIX } from "../store/keys.ts";
-import { type Context, newId } from "./state/context.ts";
+import { systemTimers, type Timers } from "../../base/clock.ts";
+import { invalidArgument, notFound, orNull, unavailable } from "../../base/errors.ts";
+import { type Job, job } from "../../base/jobs.ts";
+import { bootId } from "../../base/lifetime.ts";
+import { shortId } from "../../base/text.ts";
+import { processId } from "../../records/read.ts";
+import type { Id, ProcessId } from "../../records/records.ts";
+import { CLIENT_LEASE_PREFIX } from "../../store/keys.ts";
+import { type Context, newId } from "../state/context.ts";
 
 const GRACE_MS_DEFAULT = 10_000;
 const GRACE_MS_MAX = 24 * 3600 * 1000;
