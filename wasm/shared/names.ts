@@ -28,7 +28,7 @@ export const NODE_ROWS: readonly { name: string; outside?: string; next: readonl
   { name: "flood-queue", next: ["l2-flood"] },
   { name: "lb", next: ["l2-forward", "port-output"] },
   { name: "machine-service", next: ["policy", "gro", "port-output"] },
-  { name: "firewall", next: ["lb", "l2-forward", "port-output"] },
+  { name: "firewall", next: ["lb", "l2-forward", "port-output", "vxlan-encap"] },
   { name: "esp-relay", outside: "ESP", next: [] },
 ];
 export const NODE_NAMES = NODE_ROWS.map((row) => row.name);
@@ -294,7 +294,7 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   {
     name: "ingress-denied",
     nodes: ["firewall", "lb"],
-    text: "the receiver's `--ingress` or a policy doesn't allow this sender; a sender on this host gets an ICMP error or a reset",
+    text: "the receiver's `--ingress` or a policy doesn't allow this sender; a sandbox gets an ICMP error or a reset",
   },
   {
     name: "relay-source",
