@@ -16,14 +16,14 @@ async function started(labels: Readonly<Record<string, string>>) {
 }
 
 it.each([
-  ["a door", DOOR_LABELS, false, false],
-  ["any sandbox, with force", {}, true, false],
-  ["no other sandbox without force", {}, false, true],
-])("ends a program that starts at the last moment in %s", async (_, labels, force, survives) => {
+  ["a door", DOOR_LABELS, false],
+  ["any sandbox, with force", {}, true],
+  ["any sandbox, without force", {}, false],
+])("ends a program that starts at the last moment in %s", async (_, labels, force) => {
   const { controller, namespaces, programs, sandbox } = await started(labels);
   namespaces.onChange = (what) => void (what === `delete ${sandbox.namespacePath}` && programs.living.add(LATE));
   await controller.sandboxes.remove("a", force);
-  expect(programs.living.has(LATE)).toBe(survives);
+  expect(programs.living.has(LATE)).toBe(false);
 });
 
 it("starts no Caddy in a door that is being removed", async () => {
