@@ -487,7 +487,7 @@ INLINE int has_socket(struct __sk_buff *skb, const struct key *key, const struct
 }
 
 /** The MAC from which the routing mesh answers: VIP_MAC_HIGH and VIP_MAC_LOW in wasm/shared/abi.ts. */
-#define VIP_MAC {NETWORK16(0x0a57), NETWORK16(0x4546), NETWORK16(0x5400)}
+#define VIP_MAC NETWORK16(0x0a57), NETWORK16(0x4546), NETWORK16(0x5400)
 
 /**
  * Reports whether a frame to a gateway answers a client for which the host forwards. It comes from the routing mesh, or the host
@@ -499,7 +499,7 @@ INLINE int is_for_client(struct __sk_buff *skb, const struct key *key, const str
   struct neighbor_key target = {.network = verdict->network, .is_ipv6 = key->is_ipv6};
   __builtin_memcpy(target.address, key->destination, 16);
   const struct neighbor *owner = lookup(&neighbors, &target);
-  const __u16 of_services[3] = VIP_MAC;
+  const __u16 of_services[3] = {VIP_MAC};
   return (is_same_mac(macs + 3, of_services) || (owner && is_same_mac(owner->mac, macs))) && !has_socket(skb, key, verdict);
 }
 

@@ -86,7 +86,9 @@ export async function createService(context: Context, request: CreateServiceRequ
 export async function updateService(context: Context, reference: string, request: UpdateServiceRequest): Promise<ServiceView> {
   const { id } = findService(context, reference);
   if (Object.values(request).every((value) => value === undefined || (Array.isArray(value) && value.length === 0))) {
-    throw invalidArgument("nothing to update: give at least one change, such as a port, a network or a label");
+    throw invalidArgument(
+      "nothing to update: give at least one change, such as a port, a network or a label. For the CLI, `weft service update --help` lists them",
+    );
   }
   await changeService(context, id, reference, request);
   return inspectService(context, id);
