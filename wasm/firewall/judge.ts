@@ -22,7 +22,6 @@ import { DOMAIN_FLAG_HOST_LISTENS, DOMAIN_FLAG_OWN_SOURCES, PORT_FLAG_HOST, PORT
 import {
   DROP_EGRESS_DENIED, DROP_EGRESS_FRAGMENT, DROP_INGRESS_DENIED, DROP_MEMBER_UNREACHABLE, DROP_SOURCE_FORGED,
 } from "../shared/counters";
-import { NODE_VXLAN_ENCAP } from "../shared/nodes";
 import { ETHERTYPE_IPV6, IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as icmp from "../wire/icmp";
@@ -60,10 +59,11 @@ const FRAGMENTS_OF_CALLERS: u32 = 0x20000;
 const CHOSEN_PORT: u32 = 32768;
 
 /**
- * Reports false if it has dropped the packet. `errors`: the node that sends errors to ports. `onward`: the packet's next node. `isForLb`:
- * the next node is lb, which calls `arrives` after giving members' answers the address that their client knows.
+ * Reports false if it has dropped the packet. `errors`: the node that sends errors to ports. `toSender`: the node that takes an error to
+ * this packet's sender, which may be on another host. `onward`: the packet's next node. `isForLb`: the next node is lb, which calls
+ * `arrives` after giving members' answers the address that their client knows.
  */
-export function passes(packet: Packet, errors: u32, onward: u32, isForLb: bool): bool {
+export function passes(packet: Packet, errors: u32, toSender: u32, onward: u32, isForLb: bool): bool {
   const isDiscovery = isNeighborDiscovery(packet);
   // Only lb gives packets the MAC of VIPs, after this.
   const mayMislead = isDiscovery || ethernet.source(packet.offset) == vips.MAC;
@@ -82,16 +82,16 @@ export function passes(packet: Packet, errors: u32, onward: u32, isForLb: bool):
     return false;
   }
   if (lists != 0 && !isFlood && !mayLeave(packet, lists, errors, onward)) return false;
-  return receiver == 0 || mayArrive(packet, receiver, errors, onward);
+  return receiver == 0 || mayArrive(packet, receiver, errors, toSender, onward);
 }
 
 /** Judges packets that lb forwards to a sandbox, which may have limits. Reports false if it has dropped the packet. */
-export function arrives(packet: Packet, errors: u32, onward: u32): bool {
+export function arrives(packet: Packet, errors: u32, toSender: u32, onward: u32): bool {
   const receiver = limitedReceiver(packet);
   if (receiver == 0) return true;
   // The sender knows the sandbox by another address, so it can't get an error.
-  if (packet.flags & BALANCED) return mayArrive(packet, receiver, 0, 0);
-  return isNeighborDiscovery(packet) || mayArrive(packet, receiver, errors, onward);
+  if (packet.flags & BALANCED) return mayArrive(packet, receiver, 0, 0, 0);
+  return isNeighborDiscovery(packet) || mayArrive(packet, receiver, errors, toSender, onward);
 }
 
 /** Call this before lb translates a member's answer, which hides who has sent it. Reports false if it has dropped the packet. */
@@ -248,23 +248,23 @@ function quotedConnection(port: u32, hasSent: bool, ip: usize, length: u32): con
 }
 
 /** Judges a packet to a sandbox with limits, and records it to let the answer pass. Reports false if it has dropped the packet. */
-function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): bool {
+function mayArrive(packet: Packet, receiver: u32, errors: u32, toSender: u32, onward: u32): bool {
   audit(packet, receiver, true);
   if (ports.at(receiver).lists == 0) return true;
   const lists: u32 = ports.at(receiver).lists & ~OF_SENDER;
-  if (packet.l3 == 0) return lists == 0 || refuseCaller(packet, errors);
+  if (packet.l3 == 0) return lists == 0 || refuseCaller(packet, toSender);
   const ip = <usize>packet.offset + packet.l3;
   const length = packet.length - packet.l3;
-  if (!transport.read(ip, length)) return lists == 0 || refuseCaller(packet, errors);
+  if (!transport.read(ip, length)) return lists == 0 || refuseCaller(packet, toSender);
   const protocol = transport.protocol();
   const domain = <u32>packet.domain | FRAGMENTS_OF_CALLERS;
   if (transport.isLaterFragment()) {
     if (lists == 0) return true;
     const first = fragments.find(domain, ip, protocol);
-    return (first !== null && isFrom(packet, first.mac)) || refuseCaller(packet, errors);
+    return (first !== null && isFrom(packet, first.mac)) || refuseCaller(packet, toSender);
   }
   if (isIcmp(protocol) && (transport.offset() + icmp.LENGTH > length || isError(protocol, ip + transport.offset()))) {
-    return lists == 0 || concernsConnection(packet, receiver, ip, length) || refuseCaller(packet, errors);
+    return lists == 0 || concernsConnection(packet, receiver, ip, length) || refuseCaller(packet, toSender);
   }
   const flags = tcpFlagsOf(packet);
   const low = lowOf(ip, SOURCE);
@@ -273,14 +273,14 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): boo
   connections.setEnds(receiver, lowOf(ip, DESTINATION), highOf(ip, DESTINATION), low, high);
   const known = connections.find(swapped(portsOf(ip, length)), protocol);
   const isCall = (flags & (tcp.SYN | tcp.ACK)) == tcp.SYN;
-  if (lists != 0 && known !== null && !isFromOtherEnd(packet, known)) return refuseCaller(packet, errors);
+  if (lists != 0 && known !== null && !isFromOtherEnd(packet, known)) return refuseCaller(packet, toSender);
   if (known !== null && isOver(known, isCall)) {
     // The member learns of the end from what the sandbox sends: a reset to the VIP has yet to pass lb.
     if (mayGoOn(known)) return refuseCaller(packet, 0, DROP_MEMBER_UNREACHABLE);
     const reason = known.begun == connections.BY_SANDBOX ? DROP_EGRESS_DENIED : DROP_INGRESS_DENIED;
     if (flags == 0 || isCall) {
       connections.touch(known, false, 0);
-      return refuseCaller(packet, errors, reason);
+      return refuseCaller(packet, toSender, reason);
     }
     // Clients of a service learn of the end from what the sandbox sends.
     if (onward != 0) end(packet, known, false, errors, onward);
@@ -290,7 +290,7 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, onward: u32): boo
   // The other end may answer the sandbox's connection, but not open one back over the same ports. A sandbox always reaches itself.
   const isItself = <u32>packet.port == receiver;
   if (lists != 0 && (known === null || isCall) && !isItself) {
-    if (!isTrue(packet, low, high) || !allow(receiver, lists, low, high, protocol, destination)) return refuseCaller(packet, errors);
+    if (!isTrue(packet, low, high) || !allow(receiver, lists, low, high, protocol, destination)) return refuseCaller(packet, toSender);
   }
   const by = isItself ? connections.BY_ITSELF : connections.BY_CALLER;
   if (known !== null) {
@@ -312,21 +312,21 @@ function refuse(packet: Packet, protocol: u32, destination: u32, errors: u32): b
   return false;
 }
 
-/** The same for a packet to a sandbox. `errors`: 0 if the sender can't get one. */
-function refuseCaller(packet: Packet, errors: u32, reason: u32 = DROP_INGRESS_DENIED): bool {
-  if (errors != 0 && ports.at(limitedReceiver(packet)).silent == 0) tellCaller(packet, errors);
+/** The same for a packet to a sandbox. `toSender`: 0 if the sender can't get an error. */
+function refuseCaller(packet: Packet, toSender: u32, reason: u32 = DROP_INGRESS_DENIED): bool {
+  if (toSender != 0 && ports.at(limitedReceiver(packet)).silent == 0) tellCaller(packet, toSender);
   if (reason == <u32>DROP_INGRESS_DENIED) refusals.noteCaller(packet, limitedReceiver(packet));
   drop(packet, reason);
   return false;
 }
 
 /** Only sandboxes are notified, here or on other hosts, so nobody outside learns what is here. */
-function tellCaller(packet: Packet, errors: u32): void {
+function tellCaller(packet: Packet, toSender: u32): void {
   const sender = ports.at(packet.port);
   if (packet.flags & FROM_UNDERLAY) {
-    if (deservesError(packet, 0) && room(NODE_VXLAN_ENCAP) != 0 && isErrorDue(packet)) sendRefusal(packet, NODE_VXLAN_ENCAP);
+    if (deservesError(packet, 0) && room(toSender) != 0 && isErrorDue(packet)) sendRefusal(packet, toSender);
   } else if (sender.kind != PORT_UPLINK && (sender.flags & PORT_FLAG_HOST) == 0) {
-    tell(packet, errors);
+    tell(packet, toSender);
   }
 }
 

@@ -4,7 +4,8 @@
 //   member ─ to the client ─> lb ─ from the VIP ─> l2-forward
 //
 // in   frames of bridge domains that have VIPs or their members, from l2-learn and neighbor-proxy. Those to a VIP are sent to the VIPs' MAC
-// out  l2-forward; port-output (errors and resets to a client whose VIP has no members, or is gone)
+// out  l2-forward; port-output (errors and resets to a client whose VIP has no members, or is gone); vxlan-encap (errors for a
+//      client on another host that the receiver's rules refuse)
 // not  here: which member has a flow (state/flow), how a new flow gets a member (tables/backend), ARP and neighbour discovery, what exactly
 //      changes in a packet (balance/translate, balance/icmp)
 //
@@ -38,7 +39,7 @@ import {
 import {
   DROP_VIP_FRAGMENT, DROP_VIP_LATE, DROP_VIP_PORT_IN_USE, DROP_VIP_REFUSED, DROP_VIP_UNKNOWN, DROP_VIP_WITHOUT_MEMBERS,
 } from "../shared/counters";
-import { NODE_L2_FORWARD, NODE_LB, NODE_PORT_OUTPUT } from "../shared/nodes";
+import { NODE_L2_FORWARD, NODE_LB, NODE_PORT_OUTPUT, NODE_VXLAN_ENCAP } from "../shared/nodes";
 import { IP_PROTOCOL_TCP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as tcp from "../wire/tcp";
@@ -88,7 +89,11 @@ export function lb(): void {
 
 /** Sends the packet to l2-forward, unless its receiver's rules forbid it. */
 @inline function handOn(packet: Packet): void {
-  if (domains.at(packet.domain).limited == 0 || arrives(packet, NODE_PORT_OUTPUT, NODE_L2_FORWARD)) forward(NODE_L2_FORWARD, packet);
+  if (domains.at(packet.domain).limited != 0) {
+    const toSender = (packet.flags & FROM_UNDERLAY) != 0 ? NODE_VXLAN_ENCAP : NODE_PORT_OUTPUT;
+    if (!arrives(packet, NODE_PORT_OUTPUT, toSender, NODE_L2_FORWARD)) return;
+  }
+  forward(NODE_L2_FORWARD, packet);
 }
 
 // All functions below report false if they have dropped the packet.

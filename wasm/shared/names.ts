@@ -26,7 +26,7 @@ export const NODE_ROWS: readonly { name: string; outside?: string; next: readonl
   { name: "packet-output", outside: "macvlan parents", next: [] },
   { name: "path-mtu", outside: "ICMP errors", next: [] },
   { name: "flood-queue", next: ["l2-flood"] },
-  { name: "lb", next: ["l2-forward", "port-output"] },
+  { name: "lb", next: ["l2-forward", "port-output", "vxlan-encap"] },
   { name: "machine-service", next: ["policy", "gro", "port-output"] },
   { name: "firewall", next: ["lb", "l2-forward", "port-output", "vxlan-encap"] },
   { name: "esp-relay", outside: "ESP", next: [] },
