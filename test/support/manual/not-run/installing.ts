@@ -45,7 +45,7 @@ export const INSTALLING: Omissions = {
     notRun: [
       {
         reason: "test/nightly/installed.test.ts installs the package over another",
-        commands: ["apt install ./weft*_0.5.0_amd64.deb"],
+        commands: ["apt install ./weft*_0.6.0_amd64.deb"],
       },
     ],
   },
