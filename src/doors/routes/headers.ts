@@ -55,14 +55,30 @@ export const USER = "Remote-User";
 /** Radicale reads the second. */
 export const userHeaders = (value: string): Route => ({ [USER]: [value], "X-Remote-User": [value] });
 
-/** A proxy removes the headers that `Connection` names, including those that the door has set. */
-export const ANONYMOUS: Json = {
+/** An app's own credentials, such as Miniflux's API key. The app checks them, so they claim no user. */
+const APP_TOKENS = ["X-Auth-Token", "X-Auth-Key"];
+
+const WITHOUT_USERS: Json = {
   handler: "headers",
   request: {
     delete: ["Remote-*", "X-Remote-User", "X-Auth-*", "X-Authentik-*"].flatMap(spellings),
+    // A proxy removes the headers that `Connection` names, including those that the door has set.
     replace: { Connection: [{ search_regexp: "(?i)(?:x-)?remote-[^,]*|(?:x-auth|x-authentik)-[^,]*", replace: "" }] },
   },
 };
+
+const saving = (name: string): Route => ({
+  match: [{ header: { [name]: [] } }],
+  handle: [{ handler: "vars", [name]: `{http.request.header.${name}}`, [`has-${name}`]: "yes" }],
+});
+
+const restoring = (name: string): Route => ({
+  match: [{ vars: { [`has-${name}`]: ["yes"] } }],
+  handle: [{ handler: "headers", request: { set: { [name]: [`{http.vars.${name}}`] } } }],
+});
+
+/** Removes the headers in which a visitor could claim to be a user. Caddy's patterns have no exceptions, so tokens are put back. */
+export const ANONYMOUS: readonly Route[] = [...APP_TOKENS.map(saving), { handle: [WITHOUT_USERS] }, ...APP_TOKENS.map(restoring)];
 
 /** For a Caddy that drops headers (caddy.ts). An S3 server may otherwise store an object without its metadata, and report success. */
 export const LOST_SIGNED_HEADER: Route = {

@@ -174,7 +174,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
     ...sharing(true, "unforged", () => UNFORGED),
     ...guards
       .filter(({ wakers, hasUsers }) => wakers !== undefined || hasUsers)
-      .map((guard) => guardRoute(guard, () => shared.invoke("anonymous", () => [{ handle: [ANONYMOUS] }]))),
+      .map((guard) => guardRoute(guard, () => shared.invoke("anonymous", () => ANONYMOUS))),
     ...(sleepy.length > 0 ? [notedRoute(sleepy)] : []),
     ...sites.flatMap(slashRoutes),
     ...sites.flatMap(stripRoutes),

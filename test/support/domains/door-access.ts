@@ -192,6 +192,17 @@ export function testAccess(caddy: () => Promise<string>): void {
     expect([headers["remote-user"], headers.authorization]).toEqual(["anna", undefined]);
   });
 
+  it("passes an app's own tokens as they are, but no other header that starts like them", async () => {
+    // Caddy must not take it for a placeholder.
+    const token = "{http.request.host} 1";
+    const sent = [`X-Auth-Token: ${token}`, "x-auth-key: key", "X-Auth-User: root"].flatMap((header) => ["-H", header]);
+    const ofAuth = ({ headers }: Seen): object =>
+      Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith("x-auth-")));
+    expect(ofAuth(await seen(FROM.stranger, "wiki/hooks", ...sent))).toEqual({ "x-auth-token": token, "x-auth-key": "key" });
+    expect(ofAuth(await seen(FROM.stranger, "shop/admin", ...ANNA, ...sent))).toEqual({ "x-auth-token": token, "x-auth-key": "key" });
+    expect(ofAuth(await seen(FROM.stranger, "wiki/hooks"))).toEqual({});
+  });
+
   it.each([
     ["/", "/"],
     ["/?a=/b", "/?a=/b"],
