@@ -36,7 +36,7 @@ set -e
 [ "$1" = remove ] || exit 0
 case $(dpkg-query --show --showformat='\${db:Status-Want}' weft) in
   deinstall | purge)
-    if [ -f /var/lib/weft/lock ] && ! flock --nonblock /var/lib/weft/lock true; then
+    if systemctl is-active --quiet weft.service 2>/dev/null || { [ -f /var/lib/weft/lock ] && ! flock --nonblock /var/lib/weft/lock true; }; then
       /usr/bin/weft daemon --removal check >&2 || [ $? != 75 ]
     fi
     ;;

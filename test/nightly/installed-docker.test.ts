@@ -217,4 +217,17 @@ describe("the removal", () => {
     await host.must("sudo apt-get purge --yes weft");
     expect(await host.must("docker network ls --quiet --filter driver=weft")).toBe("");
   });
+
+  it("is also refused with another state directory, which a purge leaves and names", async () => {
+    await host.prepareWeft();
+    await host.addSettings({ stateDir: "/srv/weft" });
+    await host.must("sudo apt-get install --yes -o Dpkg::Options::=--force-confold ./build/packages/weft*.deb");
+    await host.must("docker network create --driver weft spare");
+    const refused = await host.type("sudo apt-get purge --yes weft");
+    expect(refused.code).not.toBe(0);
+    expect(refused.output).toContain("`docker network rm spare`");
+    await host.must("test -x /usr/lib/weft/bin/caddy && docker network rm spare");
+    expect(await host.must("sudo apt-get purge --yes weft")).toContain("the state directory /srv/weft stays");
+    await host.must("sudo test -f /srv/weft/store.lmdb");
+  });
 });
