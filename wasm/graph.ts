@@ -1,4 +1,4 @@
-// The graph: in which order nodes run. Where each sends its packets is a table in shared/names.ts, and a picture in README.md.
+// The graph: in which order nodes run. Where each sends its packets is a table in shared/names.ts, and a picture in docs/engine.md.
 //
 // The ciphers are not part of the graph: `prepare` says before the run what to decrypt, the run says what to encrypt before the flush,
 // and the host has both done as a batch (shared/aead).

@@ -1,18 +1,18 @@
-// The files that a user names, and the user's environment. The host's command (bin/host-command) runs the CLI in Weft's container. The user
-// then means the host's files, and a file in the container would be lost at the next upgrade.
+// Finds the user's files and environment when Weft runs as a container. The command `weft` on the host (bin/host-command) runs the CLI
+// inside that container. But a path that the user types refers to the host, and a file in the container would be lost at the next upgrade.
 import { chownSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { posix } from "node:path";
 import { orNull } from "../base/errors.ts";
 import { HOST_ROOT, SERVES_HOST } from "../base/platform.ts";
 
-/** Linux follows as many. */
+/** The most symbolic links that Linux follows in one path. */
 const LINKS_MAX = 40;
 
 /** The host's command sets this to PID:UID:GID:FOLDER. */
 const [, pid, uid, gid, folder] = (SERVES_HOST && /^(\d+):(\d+):(\d+):(\/.*)$/s.exec(process.env.WEFT_CALLER ?? "")) || [];
 /** Whether the host's command has started this process. */
 export const HAS_CALLER = pid !== undefined;
-/** Docker connects these to the user's. */
+/** `docker exec` connects these to the user's own streams, so they need no translation. */
 const STREAMS = /^\/dev\/(stdin|stdout|stderr|null|tty|fd\/[012])$/;
 
 /** Resolves an absolute path as if `root` were /. The kernel would follow an absolute link out of it. */
@@ -42,7 +42,7 @@ export function callersPath(path: string): string {
   return resolveBelow(HOST_ROOT, path.startsWith("/") ? path : `${folder}/${path}`);
 }
 
-/** Call this before writing a file at a `callersPath`. The result gives the written file its previous owner, or else to the user. */
+/** Call this before writing a file at a `callersPath`, and the result afterwards. The file keeps its owner; a new one is the user's. */
 export function ownerSetter(path: string): (written: string) => void {
   if (!path.startsWith(HOST_ROOT) || !HAS_CALLER) return () => {};
   const owner = orNull(() => statSync(path)) ?? { uid: Number(uid), gid: Number(gid) };

@@ -17,7 +17,7 @@ import type { Common } from "./startup.ts";
 /** Notices within this time share a message. */
 const CHECK_MS = 5000;
 const OTHERS_READ = 0o004;
-/** The first has ended by the time that it could be posted. The history posts the second at once. */
+/** The first has ended by the time that it could be posted. The history posts the second as a new connection. */
 const UNPOSTED = ["notify-failed", "database-exposed"];
 
 interface Sources {

@@ -1,4 +1,4 @@
-// The options of network drivers (`-o key=value`) as data: each has a key, a default, and a function that reads the text. docs/networks.md
+// The options of network drivers (`-o key=value`) as data: each has a key, a default, and a function that reads the text. docs/labels.md
 // explains them. Options that a driver doesn't have are refused, because otherwise a misspelt option would silently have no effect.
 import {
   FDB_AGE_S_DEFAULT,
@@ -87,7 +87,7 @@ function remedy(driver: string, key: string, known: readonly string[]): Said {
   const [, owner = driver] = OPTION_DRIVERS.find(([pattern]) => pattern.test(key)) ?? [];
   if (owner !== driver) return say`it belongs to driver ${owner}: add ${option("driver", owner)}, or leave it out`;
   const meant = nearest(key, known, Math.max(2, key.length / 6)) ?? known.find((one) => one.endsWith(`.${key.split(".").at(-1)}`));
-  return meant === undefined ? `all options are in ${documentPath("networks.md")}` : `did you mean "${meant}"?`;
+  return meant === undefined ? `all options are in ${documentPath("labels.md")}` : `did you mean "${meant}"?`;
 }
 
 export function integer(minimum: number, maximum: number): (text: string, key: string) => number {

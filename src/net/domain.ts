@@ -58,7 +58,8 @@ export const DOMAINS_MAX = 1000;
 /** A restriction whose comma is mistyped or missing. */
 const OPTION_IN_PATH = /^(.*?)[^\p{L}\d]?(from|password|auth)=(.*)$/isu;
 const FROM_IN_URL = /from=(?:lan|local|\d+\.|[\da-f]*:)/i;
-const OPTIONS = [
+/** As help and errors write them. */
+export const OPTIONS = [
   "port=PORT",
   "h2c",
   "https",

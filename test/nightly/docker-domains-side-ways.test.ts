@@ -1,7 +1,7 @@
-// Ways around the restrictions of a domain, with a real Docker, Compose, Caddy and nginx: the tunnel of docs/domains.md, and `ports:`.
+// Ways around the restrictions of a domain, with a real Docker, Compose, Caddy and nginx: the manual's tunnel, and `ports:`.
 // Host b is the visitor.
 // @needs partner:door:newest partner:nginx:debian12
-// @reads docs/domains.md
+// @reads docs/behind-a-proxy.md
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -15,7 +15,7 @@ import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const NGINX = await unpackPartner("nginx", "debian12");
-const PAGE = readFileSync(join(ROOT, "docs/domains.md"), "utf8");
+const PAGE = readFileSync(join(ROOT, "docs/behind-a-proxy.md"), "utf8");
 const [LAN, STRANGER] = ["192.168.1.7", "198.51.100.7"];
 const RETRIED = { timeout: 40_000, interval: 500 };
 

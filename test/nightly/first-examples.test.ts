@@ -1,7 +1,7 @@
 // The first example of each page in docs/ works on stock Debian 13, with no preparation that the page doesn't show
 // (test/support/manual/setups). Each page gets new machines. `-t dns.md` runs one. pages.test.ts runs the rest of the pages, on hosts
 // that are prepared for them.
-// @needs image:traefik
+// @needs image:traefik image:pihole/pihole
 // @reads docs/
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";

@@ -1,5 +1,5 @@
 // scripts/site.mjs as a maintainer runs it, on a small manual: its options, its errors, and what it does to the output folder.
-// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md wasm/README.md scripts/oracle/differences.md
+// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md scripts/oracle/differences.md
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";

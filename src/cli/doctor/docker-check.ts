@@ -69,6 +69,6 @@ function whatItGets({ info }: Answers, version: string, hasNames: boolean): Find
   const names = hasNames ? "Docker's and Weft's names" : "Weft's names only with --dns 127.0.0.12, because Linux is older than 5.12";
   return note(
     `with \`driver: weft\`, a container of Docker ${version} gets ${network}, ${names}, and its ports and outbound traffic through Weft`,
-    "see docs/docker.md for its labels and options",
+    "see docs/labels.md for its labels and options",
   );
 }

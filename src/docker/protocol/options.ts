@@ -83,7 +83,7 @@ export const usesDhcp = (options: Readonly<Record<string, string>>): boolean => 
 export const INTERFACE_NAME = "com.docker.network.endpoint.ifname";
 /** Docker itself sets them, once the interface is in the container. */
 const INTERFACE_SYSCTLS = "com.docker.network.endpoint.sysctls";
-const OF_USERS = [INTERFACE_NAME, INTERFACE_SYSCTLS, EGRESS_ADDRESS_LABEL, ...LIMIT_OPTIONS];
+export const OF_USERS = [INTERFACE_NAME, INTERFACE_SYSCTLS, EGRESS_ADDRESS_LABEL, ...LIMIT_OPTIONS];
 /** Docker adds this option to the user's. Everything else that it adds isn't text. */
 const MAC_ADDRESS = "com.docker.network.endpoint.macaddress";
 

@@ -160,6 +160,27 @@ const traefik: Recipe = {
   config: { ExposedPorts: { "80/tcp": {} }, Entrypoint: ["/usr/bin/traefik"] },
 };
 
+export const BLOCKED_BY_PI_HOLE = "ads.example.com";
+
+/** Debian has no Pi-hole, so this is the dnsmasq that it is built on. It answers as Pi-hole does for one blocked name, and logs queries. */
+const pihole: Recipe = {
+  debian: ["dnsmasq-base"],
+  programs: ["/usr/sbin/dnsmasq"],
+  files: {
+    "/www/index.html": "admin",
+    "/bin/entrypoint": `#!/bin/sh -e
+[ "$FTLCONF_dns_listeningMode" = ALL ] || only_neighbours=--local-service
+httpd -h /www
+exec /usr/sbin/dnsmasq --keep-in-foreground --user=root --pid-file= --log-queries --log-facility=- --no-resolv --cache-size=0 \\
+  --server="\${FTLCONF_dns_upstreams:?}" --address=/${BLOCKED_BY_PI_HOLE}/# $only_neighbours
+`,
+  },
+  config: {
+    ExposedPorts: { "53/tcp": {}, "53/udp": {}, "67/udp": {}, "80/tcp": {}, "123/udp": {}, "443/tcp": {} },
+    Entrypoint: ["entrypoint"],
+  },
+};
+
 export const RECIPES = {
   "miniflux/miniflux": miniflux,
   "postgres:17": postgres,
@@ -168,4 +189,5 @@ export const RECIPES = {
   "minio/minio": minio,
   "registry:2": registry,
   traefik,
+  "pihole/pihole": pihole,
 } as const;

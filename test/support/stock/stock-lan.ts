@@ -106,9 +106,10 @@ export class StockLan {
     return { address: `192.0.2.${number}`, plug };
   }
 
-  /** Adds an A record. Names without one don't resolve. */
+  /** Adds an A or AAAA record. Names without one don't resolve. */
   async point(name: string, address: string): Promise<void> {
-    await this.router.must(["curl", "-sSf", "-d", JSON.stringify({ host: name, addresses: [address] }), `http://${ROUTER}:8055/add-a`]);
+    const url = `http://${ROUTER}:8055/add-${address.includes(":") ? "aaaa" : "a"}`;
+    await this.router.must(["curl", "-sSf", "-d", JSON.stringify({ host: name, addresses: [address] }), url]);
   }
 
   /** Fetches a URL from the router, trusting only pebble's root. Returns the body and the status, as in "hello 200", or curl's error. */

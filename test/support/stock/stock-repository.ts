@@ -19,7 +19,7 @@ export const DOWNLOAD = `curl -fsSL ${SITE}/install.sh`;
 /** The command of the installation page. */
 export const INSTALL = `${DOWNLOAD} | sudo sh`;
 export const EARLIER = "0.3.0";
-const COMMITS = { [EARLIER]: "16d71a77", "0.4.0": "6a45e6b1" } as const;
+const COMMITS = { [EARLIER]: "16d71a77", "0.4.0": "6a45e6b1", "0.5.0": "f0f60344" } as const;
 export type Earlier = keyof typeof COMMITS;
 
 /** Building a release's own package would take minutes, so this relabels the current one. 0.3.0 had no weft-acme. */

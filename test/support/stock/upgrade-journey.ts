@@ -100,13 +100,22 @@ async function expectProjects(): Promise<void> {
   await expectMore?.();
 }
 
-const versions = async (): Promise<string[]> =>
-  (await a.must("sudo weft node ls --format '{{.Hostname}} {{.EngineVersion}} {{.Status}}'")).split("\n").sort();
+function expectVersions(ofManager: string, ofWorker: string): Promise<void> {
+  const versions = async (): Promise<string[]> =>
+    (await a.must("sudo weft node ls --format '{{.Hostname}} {{.EngineVersion}} {{.Status}}'")).split("\n").sort();
+  return expect.poll(versions, SOON).toEqual([`a ${ofManager} Ready`, `b ${ofWorker} Ready`]);
+}
+
+/** For tests that continue after the journey's. */
+interface Journey {
+  readonly expectVersions: typeof expectVersions;
+  readonly expectProjects: typeof expectProjects;
+}
 
 /** What a test adds under the earlier release. It returns a check that has to pass before and after each upgrade. */
 type More = (manager: StockMachine, worker: StockMachine) => Promise<() => Promise<void>>;
 
-export function upgradeJourney(earlier: Earlier, more?: More): void {
+export function upgradeJourney(earlier: Earlier, more?: More): Journey {
   beforeAll(async () => {
     lan = await StockLan.start(lab);
     repository = await StockRepository.start(lan);
@@ -147,20 +156,20 @@ export function upgradeJourney(earlier: Earlier, more?: More): void {
         hold(programs.get(`${own}-${overlay}`)!, `${own}-${overlay}`, `tcp ${await addressOf(far, `${other}-${overlay}`)} 7`);
     }
     await expectConnections();
-    expect(await versions()).toEqual([`a ${earlier} Ready`, `b ${earlier} Ready`]);
+    await expectVersions(earlier, earlier);
   });
 
   it("keeps them while the worker is upgraded", async () => {
     await repository.publishCurrent();
     await b.must("sudo apt update && sudo apt upgrade --yes");
-    await expect.poll(versions, SOON).toEqual([`a ${earlier} Ready`, `b ${VERSION} Ready`]);
+    await expectVersions(earlier, VERSION);
     await expectProjects();
     await expectConnections();
   });
 
   it("keeps them while the manager is upgraded", async () => {
     await a.must("sudo apt update && sudo apt upgrade --yes");
-    await expect.poll(versions, SOON).toEqual([`a ${VERSION} Ready`, `b ${VERSION} Ready`]);
+    await expectVersions(VERSION, VERSION);
     await expectProjects();
     await expectConnections();
   });
@@ -177,4 +186,5 @@ export function upgradeJourney(earlier: Earlier, more?: More): void {
     expect(lan.orders).toBe(orders);
     for (const machine of [a, b]) await expect.poll(() => machine.must("weft status"), SOON).not.toMatch(/^warning/m);
   });
+  return { expectVersions, expectProjects };
 }

@@ -1,4 +1,4 @@
-// The drop reasons in docs/datapath.md, and the graph and counters in wasm/README.md, are generated here from wasm/shared/names.ts. After
+// The drop reasons in docs/datapath.md, and the graph and counters in docs/engine.md, are generated here from wasm/shared/names.ts. After
 // a change there, update them with `npm test -- test/unit/datapath/docs.test.ts -u`.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { code, expectSections, table } from "../../support/manual/made-sections.
 
 const SOURCE = "wasm/shared/names.ts";
 const TEST = "test/unit/datapath/docs.test.ts";
-const INTERNALS = "wasm/README.md";
+const INTERNALS = "docs/engine.md";
 
 type Node = (typeof NODE_ROWS)[number];
 

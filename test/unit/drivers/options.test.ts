@@ -68,7 +68,7 @@ describe("options are refused and nothing is changed", () => {
     [
       bridge("com.example.nosuch", "1"),
       "INVALID_ARGUMENT",
-      `unknown option "com.example.nosuch" for driver bridge; all options are in ${documentPath("networks.md")}`,
+      `unknown option "com.example.nosuch" for driver bridge; all options are in ${documentPath("labels.md")}`,
     ],
     [bridge("com.docker.network.bridge.enable_ic", "true"), "INVALID_ARGUMENT", 'did you mean "com.docker.network.bridge.enable_icc"?'],
     [bridge("mtu", "1400"), "INVALID_ARGUMENT", `did you mean "${MTU}"?`],

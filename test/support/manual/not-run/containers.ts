@@ -6,6 +6,9 @@ export const CONTAINERS: Omissions = {
   "docs/docker-bridge.md": { hasNoExample: true, hasNoCommands: true },
   "docs/differences-from-docker.md": { hasNoExample: true, hasNoCommands: true },
   "docs/networks.md": { hasNoCommands: true },
+  "docs/labels.md": { hasNoCommands: true },
+  "docs/pi-hole.md": { hasNoCommands: true },
+  "docs/ipv6.md": { hasNoCommands: true },
   "docs/podman-and-containerd.md": {
     hasNoCommands: true,
     notRun: [

@@ -5,6 +5,7 @@ export const REFERENCE: Omissions = {
   "docs/host.md": { hasNoExample: true, hasNoCommands: true },
   "docs/fast-path.md": { hasNoExample: true, hasNoCommands: true },
   "docs/datapath.md": { hasNoExample: true, hasNoCommands: true },
+  "docs/engine.md": { hasNoExample: true, hasNoCommands: true },
   "docs/limits.md": { hasNoExample: true, hasNoCommands: true },
   "docs/gvproxy.md": {
     notRun: [

@@ -6,6 +6,8 @@ import { importImages } from "../../stock/stock-images.ts";
 import { INTERNET, ROUTER } from "../../stock/stock-lan.ts";
 import type { StockMachine } from "../../stock/stock-machine.ts";
 import { exampleOf } from "../pages.ts";
+import { IPV6 } from "./ipv6.ts";
+import { PI_HOLE } from "./pi-hole.ts";
 import { CLUSTER, composeUp, pointed, WAITING } from "./preparations.ts";
 import type { Action, Setups } from "./setup.ts";
 
@@ -95,6 +97,20 @@ export const CONTAINERS: Setups = {
       },
     },
   },
+  "docs/labels.md": {
+    firstExample: {
+      asUser: true,
+      before: { "a Compose file": withDocker },
+      async after([a]) {
+        await expect.poll(() => a.lan.visit(`http://${a.address}/`, "--header", "Host: shop.internal"), WAITING).toMatch(/ 403$/);
+        await expect.poll(() => a.type("curl -sS -H 'Host: shop.internal' 127.0.0.1"), WAITING).toEqual({ code: 0, output: "hello" });
+        expect(await a.must("docker exec shop-web-1 cat /sys/class/net/eth0/mtu")).toBe("1400");
+        expect(await a.type(`docker exec shop-web-1 ping -c 1 -W 2 ${INTERNET}`)).toMatchObject({ code: 1 });
+      },
+    },
+  },
+  "docs/pi-hole.md": { firstExample: PI_HOLE },
+  "docs/ipv6.md": { firstExample: IPV6 },
   "docs/macvlan.md": {
     firstExample: {
       asUser: true,
