@@ -102,8 +102,7 @@ export const CONTAINERS: Setups = {
       asUser: true,
       before: { "a Compose file": withDocker },
       async after([a]) {
-        await expect.poll(() => a.lan.visit(`http://${a.address}/`, "--header", "Host: shop.internal"), WAITING).toMatch(/ 403$/);
-        await expect.poll(() => a.type("curl -sS -H 'Host: shop.internal' 127.0.0.1"), WAITING).toEqual({ code: 0, output: "hello" });
+        await expect.poll(() => a.lan.visit(`http://${a.address}/`, "--header", "Host: shop.internal"), WAITING).toBe("hello 200");
         expect(await a.must("docker exec shop-web-1 cat /sys/class/net/eth0/mtu")).toBe("1400");
         expect(await a.type(`docker exec shop-web-1 ping -c 1 -W 2 ${INTERNET}`)).toMatchObject({ code: 1 });
       },

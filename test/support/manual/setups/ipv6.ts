@@ -14,7 +14,7 @@ const ROUTED_PREFIX = "2001:db8:1::/64";
 /** Answers with the client's address. */
 const SERVER = `for (const port of [443, 8000])
   require("node:http").createServer((request, response) => response.end(request.socket.remoteAddress)).listen(port, "::")`;
-const CGI = `mkdir /www/cgi-bin && cd /www/cgi-bin && printf "#!/bin/sh\\necho; printenv REMOTE_ADDR" > who && chmod +x who`;
+const CGI = `mkdir /www/cgi-bin && cd /www/cgi-bin && printf "#!/bin/sh\\necho; env | grep REMOTE_ADDR" > who && chmod +x who`;
 
 const withIpv6: Action = async ([a]) => {
   await a.lan.router.ip(`address add ${ROUTER}/64 dev switch nodad
@@ -43,7 +43,7 @@ async function recreate(a: StockMachine, file: string): Promise<void> {
 async function expectBothFamilies(a: StockMachine): Promise<void> {
   await expectSite(a);
   await a.must(`docker exec shop-web-1 sh -c '${CGI}'`);
-  expect(await visit(a, `http://[${HOST}]:8080/cgi-bin/who`)).toBe(`[${ROUTER}]`);
+  expect(await visit(a, `http://[${HOST}]:8080/cgi-bin/who`)).toBe(`REMOTE_ADDR=[${ROUTER}]`);
   expect(await a.lan.visit(`http://${a.address}:8080/`)).toBe("hello 200");
   expect(await callFromWeb(a, `[${LISTED}]:8000`)).toBe(HOST);
   expect(await callFromWeb(a, "api.example.com:443")).toBe(HOST);
