@@ -213,8 +213,13 @@ describe("the removal", () => {
     await host.must("weft network create --docker shared");
     await expect.poll(() => output("docker network ls"), SOON).toContain("shared");
     // Both packages may name them.
-    await follow([...new Set((await output("sudo apt-get purge --yes weft")).split(/\r?\n/))].join("\n"));
+    const said = [...new Set((await output("sudo apt-get purge --yes weft")).split(/\r?\n/))].join("\n");
+    const [removing = "", keeping = ""] = said.split("To keep a project");
+    await follow(removing);
+    await host.write("shop/compose.yaml", SERVICES);
+    await follow(keeping, "shop");
     await host.must("sudo apt-get purge --yes weft");
+    expect(await host.must("docker run --rm --network shop_default busybox wget -qO- http://web/")).toBe("hello");
     expect(await host.must("docker network ls --quiet --filter driver=weft")).toBe("");
   });
 
