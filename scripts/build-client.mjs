@@ -1,6 +1,6 @@
 // Writes what programs need besides the bundle of a library: an entry for `import`, and the types for both entries. Both entries load the
 // same bundle, so a process has only one class WeftError. weft-cli's library is build/client/index.cjs, and weft's is build/library.cjs.
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, StepError } from "./steps.mjs";
 
@@ -9,6 +9,12 @@ const NODE_TYPES = /^import type \{.*\} from "node:.*";$/gm;
 
 /** Returns what `pattern` finds in a source file. @param {string} path @param {RegExp} pattern */
 const matches = (path, pattern) => [...readFileSync(join(ROOT, path), "utf8").matchAll(pattern)].map(([text]) => text);
+
+/** Returns the paths of a folder's TypeScript files. @param {string} folder */
+function sourcesIn(folder) {
+  const names = readdirSync(join(ROOT, folder)).filter((name) => name.endsWith(".ts"));
+  return names.sort().map((name) => `${folder}/${name}`);
+}
 
 /** Returns the declarations with their comments that `pattern` finds in a source file. @param {string} path @param {RegExp} pattern */
 function declarations(path, pattern) {
@@ -27,9 +33,8 @@ function clientTypes() {
   const codes = declarations("src/base/errors.ts", /(?<=^ {2})"[A-Z_]+"(?=, \/\/)/gm);
   return [
     declaredFunction("src/api/library.ts", "connect"),
-    ...["library.ts", "library/faults.ts", "library/events.ts", "library/leases.ts"].flatMap((name) =>
-      declarations(`src/api/${name}`, INTERFACES),
-    ),
+    ...declarations("src/api/library.ts", INTERFACES),
+    ...sourcesIn("src/api/library").flatMap((path) => matches(path, INTERFACES)),
     // Node 20 has the symbol, but a project's `lib` may not declare it.
     "declare global {\n  interface SymbolConstructor {\n    readonly asyncDispose: unique symbol;\n  }\n}",
     `/** proto/weft/v1/network.proto explains them. */\nexport type ErrorCode =\n${codes.map((code) => `  | ${code}`).join("\n")};`,
@@ -41,9 +46,7 @@ function clientTypes() {
 /** Returns the client's types, and the interfaces of src/portable/library.ts, library/ and src/tcp, which may use Node's types. */
 function libraryTypes() {
   const entry = "src/portable/library.ts";
-  const folder = "src/portable/library";
-  const others = existsSync(join(ROOT, folder)) ? readdirSync(join(ROOT, folder)).filter((name) => name.endsWith(".ts")) : [];
-  const paths = [entry, ...others.sort().map((name) => `${folder}/${name}`), "src/tcp/types.ts"];
+  const paths = [entry, ...sourcesIn("src/portable/library"), "src/tcp/types.ts"];
   const interfaces = paths.flatMap((path) => matches(path, INTERFACES));
   // A project needs @types/node only for the names that the interfaces use.
   const imports = paths
