@@ -1,4 +1,4 @@
-// The program with which docs/api.md starts, as a user runs it.
+// The program with which docs/api.md starts, and the one in README.md, as a user runs them.
 // @needs tcp
 import { execFile } from "node:child_process";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -9,14 +9,23 @@ import { ROOT } from "../../src/base/paths.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { codeOf } from "../support/manual/pages.ts";
 
-it("has at most 20 lines, gets its answer, and ends by itself", async () => {
-  const { text } = codeOf("docs/api.md")[0]!;
-  expect(text.trimEnd().split("\n").length).toBeLessThanOrEqual(20);
+/** Runs the text as a program that has installed the package. */
+function runProgram(text: string): Promise<{ stdout: string; stderr: string }> {
   const folder = temporaryFolder();
   mkdirSync(join(folder, "node_modules"));
   symlinkSync(ROOT, join(folder, "node_modules/weft"));
   const program = join(folder, "example.mjs");
   writeFileSync(program, text);
-  const output = await promisify(execFile)(process.execPath, [program], { env: { TMPDIR: folder, HOME: folder } });
-  expect(output).toEqual({ stdout: "hello\n", stderr: "" });
+  return promisify(execFile)(process.execPath, [program], { env: { TMPDIR: folder, HOME: folder } });
+}
+
+it("has at most 20 lines, gets its answer, and ends by itself", async () => {
+  const { text } = codeOf("docs/api.md")[0]!;
+  expect(text.trimEnd().split("\n").length).toBeLessThanOrEqual(20);
+  expect(await runProgram(text)).toEqual({ stdout: "hello\n", stderr: "" });
+});
+
+it("runs the README's shorter program", async () => {
+  const { text } = codeOf("README.md").find((block) => block.text.includes("startHost"))!;
+  expect(await runProgram(text)).toEqual({ stdout: "", stderr: "" });
 });
