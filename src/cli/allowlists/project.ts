@@ -180,9 +180,13 @@ export class Project {
     const unknown = all.filter(({ name }) => !known.has(name));
     const young = all.filter((one) => known.has(one.name) && ageMs(one) < 7 * DAY_MS);
     const unstarted = all.filter(({ name }) => known.get(name)?.startRecorded === false);
+    const replicated = all.filter(({ name }) => name in this.layout.elsewhere);
+    const otherHosts = [...new Set(replicated.map(({ name }) => this.layout.elsewhere[name]!))].sort();
     const gapS = gaps.reduce((sum, { from, until }) => sum + Date.parse(until) - Date.parse(from), 0) / 1000;
     return [
       ...(this.services.some((one) => this.isUnseen(one)) ? this.history.unseen : []),
+      replicated.length > 0 &&
+        `this host's history lacks the calls of ${names(replicated)} on other hosts, such as ${someOf(otherHosts)}: run this command there too, and allow what each host needs`,
       unknown.length > 0 && `the history has nothing on ${names(unknown)}`,
       young.length > 0 &&
         `the history of ${names(young)} covers only ${roughly(Math.max(...young.map(ageMs)) / 1000).toLowerCase()}, so it lacks weekly and monthly calls`,

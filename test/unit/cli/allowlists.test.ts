@@ -1,7 +1,7 @@
 // weft policy suggest and check, over a real socket and history. test/nightly/docker-suggestions.test.ts has real Dockers and Composes.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { parse } from "yaml";
 import type { LayoutNetwork, LayoutService } from "../../../src/controller/state/engines.ts";
 import type { Sighting } from "../../../src/history/types.ts";
@@ -51,6 +51,16 @@ it("warns of a network that the files add to a service with a list, unless it is
   expect(await warnings("{ external: true, name: proxy }")).toEqual(["the files add shop/db to network proxy:"]);
   expect(await warnings("{ driver: weft }")).toEqual([]);
   expect(await warnings("{ external: true, name: shop_default }")).toEqual([]);
+});
+
+it("warns that the history lacks the calls of replicas on other hosts", async () => {
+  const lacking = /history lacks the calls of shop\/app on other hosts, such as b: run this command there too/;
+  record(call("shop/app", "pay.example", 443));
+  expect((await weft("suggest shop")).stderr).not.toMatch(lacking);
+  vi.spyOn(api.controller.projects, "namesElsewhere").mockReturnValue({ app: "b", "shop/app": "b" });
+  const { stdout, stderr } = await weft("suggest shop");
+  expect(stderr).toMatch(lacking);
+  expect((await weft("check shop -f -", stdout)).stderr).toMatch(lacking);
 });
 
 it("keeps the lookups for calls through a tunnel, unless they use the tunnel too", async () => {
