@@ -46,7 +46,8 @@ export function register(program: Command, host: CliRun): void {
       if (cluster) await checkManager(session);
       if (since !== undefined) await readPast(session, [], 1);
       // Without a terminal, ssh closes the input when it ends, and sends no signal.
-      const over = untilAborted(session.host.interrupted(), session.host.inputClosed());
+      const inputClosed = session.host.inputClosed();
+      const over = untilAborted(session.host.interrupted(), inputClosed);
       const { mapLines } = await import("./connections/lines.ts");
       const page = readFileSync(MAP_PAGE_PATH, "utf8");
       const server = await serveMap({
@@ -61,6 +62,7 @@ export function register(program: Command, host: CliRun): void {
       await over;
       forget?.();
       await server.close();
+      if (inputClosed.aborted) session.report("the map has stopped, because standard input is closed: with ssh, leave out -n and -f");
     },
   })
     .option(

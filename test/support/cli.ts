@@ -21,6 +21,7 @@ export interface CliSetting {
   readonly rows?: number;
   readonly terminal?: boolean;
   readonly interrupted?: AbortSignal;
+  readonly inputClosed?: AbortSignal;
   /** What the user types. By default, standard input is empty. */
   readonly typed?: string;
   /** Receives stdout as it is printed. */
@@ -47,7 +48,7 @@ export async function cli(argv: readonly string[], setting: CliSetting = {}): Pr
     readLine: async () => setting.typed ?? null,
     readInput: (bytesMax) => consumeUpTo([Buffer.from(setting.typed ?? "")], bytesMax),
     interrupted: () => setting.interrupted ?? new AbortController().signal,
-    inputClosed: () => new AbortController().signal,
+    inputClosed: () => setting.inputClosed ?? new AbortController().signal,
     outputClosed: () => new AbortController().signal,
     async runDaemon(flags) {
       daemon = flags;

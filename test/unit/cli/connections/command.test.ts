@@ -236,3 +236,9 @@ describe("--follow", () => {
     expect([code, stderr]).toEqual([1, expect.stringMatching(/stopped/)]);
   });
 });
+
+it("says why the map stops if its input is closed", async () => {
+  const { code, stderr } = await weft("map --port 0 --no-open", { inputClosed: AbortSignal.abort() });
+  expect(code).toBe(0);
+  expect(stderr).toContain("the map has stopped, because standard input is closed");
+});
