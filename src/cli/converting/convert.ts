@@ -13,7 +13,7 @@ import { askDaemon } from "./daemon.ts";
 import { Docker } from "./docker.ts";
 import { planPath, readPlan } from "./plan.ts";
 import { prepare, requireUnchanged, resume } from "./prepare.ts";
-import { otherHostsLine, previewOf, previewText, strandedLines } from "./preview.ts";
+import { otherHostsLines, previewOf, previewText, strandedLines } from "./preview.ts";
 import { findProject, invocationOf } from "./project.ts";
 import { doneText, unchangedText } from "./results.ts";
 import type { Goal } from "./scope.ts";
@@ -73,9 +73,9 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
   const job = { docker, compose, plan, config, profiles, progress };
   const { changedSubnets, warnings } = await apply(session, job, side, path, wish.timeoutMs + startPeriodMs(project.containers));
   const held = (prepared.scope?.held ?? []).map((one) => `The network ${one.name} has kept its driver, because other containers use it.`);
-  const elsewhere = goal === "bridge" && facts.hosts.length > 0 ? [otherHostsLine(facts)] : [];
+  const elsewhere = goal === "bridge" ? otherHostsLines(facts) : [];
   const remarks = [...changedSubnets, ...held, ...elsewhere, ...strandedLines(prepared)].map((line) => `${line}\n`);
-  print(true, `${remarks.join("")}${doneText(preview, goal)}`);
+  print(true, `${remarks.join("")}${doneText(preview, goal, facts)}`);
   session.reportWarnings(warnings);
 }
 

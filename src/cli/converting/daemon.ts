@@ -14,6 +14,10 @@ export interface DaemonFacts {
   readonly policies: number;
   /** The other hosts that have containers on its networks. */
   readonly hosts: readonly string[];
+  /** Its services whose data this host gets from another one. */
+  readonly remoteData: readonly { readonly service: string; readonly host: string }[];
+  /** This host has data for which no other host's copy answers. */
+  readonly ownsData: boolean;
 }
 
 /** Throws if the daemon is down, or doesn't follow Docker. */
@@ -21,14 +25,18 @@ export async function askDaemon({ client }: CliSession, project: string): Promis
   const layout = await client.call("project", "Describe", { name: project });
   const { projects } = await client.call("project", "List", {});
   const services = (await client.call("service", "List", {})).services.filter((one) => one.project === project);
+  const { nodeName } = await client.call("node", "Status", {});
+  const { policies = 0, owners = [] } = projects.find(({ name }) => name === project) ?? {};
   const prefix = `${project}/`;
   return {
     withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
     asleep: services.flatMap(({ members }) => members).flatMap(({ state, sandboxName }) => (state === "asleep" ? sandboxName : [])),
     domains: [...new Set(services.flatMap(({ domains }) => domains.map(({ name }) => name)))],
     balancedPorts: services.flatMap(({ ports }) => ports.map(({ hostPort, protocol }) => `${hostPort}/${protocol}`)),
-    policies: projects.find(({ name }) => name === project)?.policies ?? 0,
+    policies,
     hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
+    remoteData: owners.filter(({ host, copies, separate }) => host !== "" && ![host, ...copies, ...separate].includes(nodeName)),
+    ownsData: owners.some(({ host, copies }) => host === nodeName && copies.length === 0),
   };
 }
 

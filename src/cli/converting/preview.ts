@@ -82,10 +82,18 @@ function clusterNotes({ config, plan }: Prepared): string[] {
   });
 }
 
-/** Their containers stay on Weft, and keep getting visitors. */
-export const otherHostsLine = ({ hosts }: DaemonFacts): string =>
-  `The project also has containers on ${someOf(hosts)}, which lose those on this host, including any database. ` +
-  "Unless they can do without them, run `docker compose stop` there.";
+/** Says what each side loses when this host goes back to Docker's bridge. The others' containers stay on Weft, and keep getting visitors. */
+export function otherHostsLines({ hosts, remoteData, ownsData }: DaemonFacts): string[] {
+  const lostHere = remoteData.map(
+    ({ service, host }) =>
+      `This host's containers lose ${service}, whose data is on ${host}. If you start ${service} here, it doesn't have that data.`,
+  );
+  if (hosts.length === 0 || (remoteData.length > 0 && !ownsData)) return lostHere;
+  const lostThere =
+    `The project also has containers on ${someOf(hosts)}, which lose those on this host, including any database. ` +
+    "Unless they can do without them, run `docker compose stop` there.";
+  return [...lostHere, lostThere];
+}
 
 function notes(prepared: Prepared): string[] {
   const { compose, plan, scope, settings } = prepared;
@@ -126,7 +134,7 @@ export function previewOf(prepared: Prepared, side: Side, facts: DaemonFacts): P
     Services: servicesOf(plan.containers),
     Stopped: servicesOf(plan.containers).filter((name) => !running.includes(name)),
     Ending: leavesWeft ? ending(prepared, facts) : [],
-    Notes: [...notes(prepared), ...(leavesWeft && facts.hosts.length > 0 ? [otherHostsLine(facts)] : [])],
+    Notes: [...notes(prepared), ...(leavesWeft ? otherHostsLines(facts) : [])],
   };
 }
 

@@ -1,6 +1,7 @@
 // What `weft project convert` says at its end, if nothing has failed.
 import { AS_USUAL, recreateLine } from "../../diagnostics/recreate.ts";
 import { dockerName, isWeftKey, networksIn } from "./config.ts";
+import type { DaemonFacts } from "./daemon.ts";
 import { type Labels, networksOf } from "./docker.ts";
 import type { Prepared, Request } from "./prepare.ts";
 import type { Preview } from "./preview.ts";
@@ -38,9 +39,10 @@ export function unchangedText(prepared: Prepared, request: Request): string {
   return `Project ${request.project.name} ${whyUnchanged(prepared, request)}\n${external.join("")}`;
 }
 
-export function doneText({ Project, Networks, Ending }: Preview, goal: Goal): string {
+export function doneText({ Project, Networks, Ending }: Preview, goal: Goal, { remoteData }: DaemonFacts): string {
   const labels = Ending.length > 0 ? " `weft status` names any of Weft's labels that now have no effect." : "";
-  if (goal === "bridge") return `Project ${Project} is on Docker's bridge again, and works.${labels}\n`;
+  const state = remoteData.length > 0 ? `without ${remoteData.map(({ service }) => service).join(", ")}` : "and works";
+  if (goal === "bridge") return `Project ${Project} is on Docker's bridge again, ${state}.${labels}\n`;
   const lines = [`Project ${Project} runs on Weft, and works as before. \`weft project convert --undo\` goes back.`];
   if (goal === "cluster" && !Networks.some(({ To }) => To.endsWith("cluster")))
     lines.push("That was the interrupted conversion. Run this command again for --cluster.");
