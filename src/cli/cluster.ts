@@ -14,6 +14,7 @@ import { clusterDocument, clusterStateText } from "./cluster-state.ts";
 import { type EtcdFlags, etcdOf, registerStore, withEtcdFiles } from "./cluster-store.ts";
 import { joinLine, registerTokens } from "./cluster-tokens.ts";
 import { addCommand, addGroup } from "./command.ts";
+import { leavingWarnings } from "./data-owners.ts";
 import { UsageError } from "./errors.ts";
 import { registerKeys } from "./keys.ts";
 import { readSecretFile } from "./secret-file.ts";
@@ -174,6 +175,8 @@ function registerLeave(parent: Command, host: CliRun): void {
     summary: "Remove this host from its cluster",
     examples: ["weft cluster leave", "weft cluster leave --force"],
     async run(session, _, { force = false }) {
+      // First, so that the user also sees them if running containers prevent the leave.
+      session.reportWarnings(await leavingWarnings(session));
       const { warnings } = await session.client.call("cluster", "Leave", { force });
       session.reportWarnings(warnings);
       session.print("This host has left the cluster.\n");

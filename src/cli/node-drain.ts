@@ -5,6 +5,7 @@ import type { NodeDrain__Output } from "../api/generated/weft/v1/NodeDrain.ts";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { linkedController } from "../base/waiting.ts";
 import { DOOR_LABEL, HOST_DOOR } from "../records/doors.ts";
+import { dataOwnedBy } from "./data-owners.ts";
 import type { CliSession } from "./session.ts";
 
 const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
@@ -78,7 +79,7 @@ async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Outp
       `warning: ${counted(open, "connection")} to members on ${name} ${open === 1 ? "is" : "are"} still open, but the drain has timed out`,
     );
   }
-  const owned = await ownedBy(session, name);
+  const owned = (await dataOwnedBy(session, name)).filter((one) => one.projectHosts.includes(name)).map((one) => one.name);
   // The host's own front door only serves sites that get a warning themselves.
   for (const service of services.filter((one) => one !== HOST_DOOR)) session.report(await aloneWarning(session, service, name, owned));
   if (owned.length > 0) {
@@ -88,14 +89,6 @@ async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Outp
     );
   }
   if (state === "drained" && !session.quiet) session.report(`${name} has drained`);
-}
-
-/** The services with data that no other host's copy answers for: "shop/db". A daemon of an earlier version knows none. */
-async function ownedBy(session: CliSession, host: string): Promise<string[]> {
-  const { projects } = await session.client.call("project", "List", {}).catch(() => ({ projects: [] }));
-  return projects.flatMap(({ name, hosts, owners }) =>
-    owners.flatMap((one) => (one.host === host && hosts.includes(host) && one.copies.length === 0 ? `${name}/${one.service}` : [])),
-  );
 }
 
 /** For a service whose only members are on the host. It can't be inspected if only that host has it. */

@@ -149,3 +149,18 @@ it("stays with it after a reboot", async () => {
   await expectRowsAfter("reboot");
   await expectRowsAfter("reboot, on the other host", b);
 });
+
+it("says which host loses the database if one goes back to Docker's bridge", async () => {
+  const undo = "weft project convert --undo --dry-run";
+  const [onOwner, onOther] = await Promise.all([inShop(a, undo), inShop(b, undo)]);
+  expect(onOwner).toContain("The project also has containers on b, which lose those on this host");
+  expect(onOther).toContain("This host's containers lose db, whose data is on a.");
+  expect(onOther).not.toContain("docker compose stop");
+});
+
+it("warns the database's host before it leaves the cluster", async () => {
+  const refused = await a.type("weft cluster leave");
+  expect(refused.code).not.toBe(0);
+  expect(refused.output).toContain("shop/db has its data on this host, so its project loses it on b when this host leaves");
+  expect((await b.type("weft cluster leave")).output).not.toContain("has its data");
+});

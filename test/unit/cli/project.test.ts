@@ -67,6 +67,18 @@ it("names the data that stays on a drained host", async () => {
   );
 });
 
+it("names the data that other hosts lose when this one leaves", async () => {
+  const here = await weft("status --format {{.NodeName}}");
+  withOwners([
+    { service: "cache", host: here, copies: ["b"], spares: [], separate: [] },
+    { service: "db", host: here, copies: [], spares: ["b"], separate: [] },
+    { service: "mail", host: "b", copies: [], spares: [here], separate: [] },
+  ]);
+  expect((await weft("cluster leave --force")).match(/warning: .*/g)).toEqual([
+    expect.stringMatching(/shop\/db has its data on this host, so its project loses it on a, b .*`weft project move shop\/db HOST`/),
+  ]);
+});
+
 it("warns of a label that is neither true nor false", async () => {
   await compose.up("blog", { db: { ...VOLUME, "weft.copies": "no" } });
   const { steps } = await expectRemedy(
