@@ -81,7 +81,7 @@ const journey = upgradeJourney(EARLIER, async (manager, worker) => {
   return expectWiki;
 });
 
-const needs = async (): Promise<string> => (await a.must("weft cluster status")).match(/^needs .*(\n +.*)*/m)?.[0] ?? "";
+const needs = async (): Promise<string> => (await a.must("weft cluster status")).match(/^needs .*/gm)?.join("\n") ?? "";
 
 it("names the new features that stand in the way of a downgrade", async () => {
   await startWiki(wiki({ option: ",plain,token,preflight", label: 'weft.copies: "true"' }));
@@ -96,7 +96,7 @@ it(`goes back to ${EARLIER} by the manual's steps`, async () => {
   await b.write("vpn/compose.yaml", vpn());
   for (const { command } of exampleOf("converting.md", "Recreating a network")[0]!.steps)
     await b.must(`cd vpn && ${command.replace("shop_", "vpn_")}`);
-  await expect.poll(needs, SOON).not.toContain("request-options");
+  await expect.poll(needs, SOON).not.toMatch(/request-options|ports-masquerade/);
 
   const [install] = exampleOf("upgrade.md", `To ${EARLIER}`)[0]!.steps;
   const downgrade = `apt-get download weft=${EARLIER} weft-caddy=${EARLIER} && sudo ${install!.command} --yes`;
