@@ -8,7 +8,7 @@ import { check, type Fault } from "./check.ts";
 import { newProblems, problems } from "./daemon.ts";
 import { nameOf } from "./docker.ts";
 import { type Side, writePlan } from "./plan.ts";
-import { type Job, recreate, start } from "./recreate.ts";
+import { type Job, recreate, start, startGuests } from "./recreate.ts";
 import { subnetChanges } from "./subnets.ts";
 
 const LOG_LINES = 8;
@@ -79,6 +79,7 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
     const left = await attempt(job, "from", env, limitMs);
     const { name } = compose.invocation;
     if (left.length === 0) {
+      what.push(...(await startGuests(job)).map((one) => `  warning: ${one}`));
       rmSync(path);
       throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
     }
@@ -92,6 +93,7 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
     ];
     throw forbidden(lines.join("\n"));
   }
+  warnings.push(...(await startGuests(job)));
   rmSync(path);
   return { changedSubnets, warnings };
 }

@@ -15,8 +15,10 @@ import { planPath, readPlan } from "./plan.ts";
 import { prepare, requireUnchanged, resume } from "./prepare.ts";
 import { otherHostsLines, previewOf, previewText, strandedLines } from "./preview.ts";
 import { findProject, invocationOf } from "./project.ts";
+import type { Job } from "./recreate.ts";
 import { doneText, unchangedText } from "./results.ts";
 import type { Goal } from "./scope.ts";
+import { endSleep } from "./sleepers.ts";
 
 export interface Wish {
   /** Undefined: the one in the current folder. */
@@ -70,7 +72,16 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
     if (!session.quiet) stderr.write(`${printable(text)}\n`);
   };
   if (!wish.mustAsk) progress(previewText(preview));
-  const job = { docker, compose, plan, config, profiles, progress };
+  const job: Job = {
+    docker,
+    compose,
+    plan,
+    config,
+    profiles,
+    progress,
+    // A client may just have woken one. And without the daemon, the way back must still work.
+    endSleep: (containers) => endSleep(session, docker, containers).catch(() => {}),
+  };
   const { changedSubnets, warnings } = await apply(session, job, side, path, wish.timeoutMs + startPeriodMs(project.containers));
   const held = (prepared.scope?.held ?? []).map((one) => `The network ${one.name} has kept its driver, because other containers use it.`);
   const elsewhere = goal === "bridge" ? otherHostsLines(facts) : [];

@@ -2,12 +2,12 @@
 import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
 import type { CliSession } from "../session.ts";
 import type { Job } from "./recreate.ts";
+import { findSleepers, type Sleepers } from "./sleepers.ts";
 
 export interface DaemonFacts {
   /** Compose's names of the services that have data. */
   readonly withData: readonly string[];
-  /** The names of the containers that Weft has stopped until a client comes. */
-  readonly asleep: readonly string[];
+  readonly sleepers: Sleepers;
   readonly domains: readonly string[];
   /** The ports that Weft balances over replicas. */
   readonly balancedPorts: readonly string[];
@@ -21,7 +21,8 @@ export interface DaemonFacts {
 }
 
 /** Throws if the daemon is down, or doesn't follow Docker. */
-export async function askDaemon({ client }: CliSession, project: string): Promise<DaemonFacts> {
+export async function askDaemon(session: CliSession, project: string): Promise<DaemonFacts> {
+  const { client } = session;
   const layout = await client.call("project", "Describe", { name: project });
   const { projects } = await client.call("project", "List", {});
   const services = (await client.call("service", "List", {})).services.filter((one) => one.project === project);
@@ -30,7 +31,7 @@ export async function askDaemon({ client }: CliSession, project: string): Promis
   const prefix = `${project}/`;
   return {
     withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
-    asleep: services.flatMap(({ members }) => members).flatMap(({ state, sandboxName }) => (state === "asleep" ? sandboxName : [])),
+    sleepers: await findSleepers(session),
     domains: [...new Set(services.flatMap(({ domains }) => domains.map(({ name }) => name)))],
     balancedPorts: services.flatMap(({ ports }) => ports.map(({ hostPort, protocol }) => `${hostPort}/${protocol}`)),
     policies,

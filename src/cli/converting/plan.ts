@@ -38,8 +38,8 @@ const plan = z.object({
     z.object({ id: z.string(), key: z.string(), name: z.string(), from: drivers, to: drivers, subnets: z.array(z.string()) }),
   ),
   containers: z.array(before),
-  /** Stopped containers of others, with their endpoints on these networks. */
-  guests: z.array(z.object({ id: z.string(), name: z.string(), endpoints })),
+  /** Stopped containers of others, with their endpoints on these networks. Those that sleep are started afterwards. */
+  guests: z.array(z.object({ id: z.string(), name: z.string(), endpoints, isAsleep: z.boolean().default(false) })),
 });
 
 export type Plan = z.infer<typeof plan>;
@@ -74,7 +74,7 @@ export interface Expected {
   /** An allowlist that takes effect may close its ports. */
   readonly mayClose: boolean;
   readonly maySleep: boolean;
-  /** Weft has stopped it, and wouldn't wake its successor. */
+  /** Weft has stopped or paused it, and wouldn't wake its successor. */
   readonly isAsleep: boolean;
 }
 

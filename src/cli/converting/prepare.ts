@@ -17,6 +17,7 @@ import { type Project, panelOf } from "./project.ts";
 import { lostVolume } from "./recreate.ts";
 import { attachedRefusal, byHand, heldLines, inPanel, needsMasquerade, refusal, updateLines } from "./refusal.ts";
 import { type Goal, type Scope, scopeOf } from "./scope.ts";
+import { isAsleep } from "./sleepers.ts";
 
 export interface Request {
   readonly docker: Docker;
@@ -104,12 +105,12 @@ async function freshPlan(request: Request, files: Files, scope: Scope): Promise<
     return beforeOf(one, {
       mayClose: "weft.ingress" in effective || (closesPorts && goal !== "bridge"),
       maySleep: "weft.sleep" in effective,
-      isAsleep: facts.asleep.includes(nameOf(one)),
+      isAsleep: isAsleep(facts.sleepers, one),
     });
   });
   const guests = scope.guests.map((one) => {
     const endpoints = Object.entries(endpointsIn(one)).filter(([name]) => scope.networks.some((network) => network.name === name));
-    return { id: one.Id, name: nameOf(one), endpoints: Object.fromEntries(endpoints) };
+    return { id: one.Id, name: nameOf(one), endpoints: Object.fromEntries(endpoints), isAsleep: isAsleep(facts.sleepers, one) };
   });
   const plan: Plan = {
     format: 1,
@@ -139,7 +140,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(project, goal));
   const files = await readFiles(request, invocation).catch((error) => refused(request, error));
   const { compose, profiles, config } = files;
-  const scope = scopeOf(project, config, goal);
+  const scope = scopeOf(project, config, goal, request.facts.sleepers);
   const held = scope.held.flatMap((one) => heldLines(project.name, goal, one));
   if (scope.obstacles.length > 0) throw refusal(project, scope.obstacles, held);
   if (scope.networks.length === 0 && held.length > 0) throw refusal(project, ["other containers are using its network"], held);

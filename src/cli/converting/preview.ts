@@ -82,7 +82,7 @@ function clusterNotes({ config, plan }: Prepared): string[] {
   });
 }
 
-/** Says what each side loses when this host goes back to Docker's bridge. The others' containers stay on Weft, and keep getting visitors. */
+/** Says what each side loses when this host goes back to Docker's bridge. The others stay on Weft, and keep getting visitors. */
 export function otherHostsLines({ hosts, remoteData, ownsData }: DaemonFacts): string[] {
   const lostHere = remoteData.map(
     ({ service, host }) =>

@@ -6,7 +6,7 @@ import { forbidden } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import type { Compose } from "./compose.ts";
 import { type Config, sameDrivers } from "./config.ts";
-import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, sharesNamespace } from "./docker.ts";
+import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, serviceOf, sharesNamespace } from "./docker.ts";
 import { readOverride, writeOverride } from "./override.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
 import { isService } from "./project.ts";
@@ -23,6 +23,8 @@ export interface Job {
   readonly profiles: readonly string[];
   /** Tells the user what happens next. */
   progress(text: string): void;
+  /** Keeps clients from waking those among them that sleep. */
+  endSleep(containers: readonly Container[]): Promise<void>;
 }
 
 /** Compose gives a container such a name while it replaces it. */
@@ -74,6 +76,12 @@ async function connect(docker: Docker, Container: string, network: string, Endpo
   await docker.call("POST", `/networks/${network}/connect`, { Container, EndpointConfig });
 }
 
+async function sleepingGuests({ docker, plan }: Job): Promise<Container[]> {
+  const asleep = plan.guests.filter(({ isAsleep }) => isAsleep);
+  const found = await Promise.all(asleep.map(({ id }) => docker.call<Container>("GET", `/containers/${id}/json`)));
+  return found.filter((one) => one !== null);
+}
+
 /** A stopped container remembers its network by an id that no longer exists. */
 async function reconnectGuests({ docker, plan }: Job): Promise<void> {
   for (const { id, endpoints } of plan.guests) {
@@ -108,13 +116,17 @@ export async function recreate(job: Job, side: Side): Promise<void> {
   const live = await docker.networks();
   const planned = plan.networks.map((one) => ({ drivers: one[side], now: live.find(({ Name }) => Name === one.name) }));
   const wrong = planned.flatMap(({ drivers, now }) => (now === undefined || sameDrivers(liveDrivers(now), drivers) ? [] : now));
-  const present = [...(await replicas(docker, project)).values()].flat().map(({ Id }) => Id);
-  const ids = [...present, ...live.map(({ Id }) => Id)];
+  const present = [...(await replicas(docker, project)).values()].flat();
+  const ids = [...present, ...live].map(({ Id }) => Id);
   const isUntouched = side === "from" && [...plan.containers, ...plan.networks].every(({ id }) => id === "" || ids.includes(id));
   const services = servicesOf(plan.containers);
   if (!isUntouched && services.length > 0) {
     progress(`Stopping ${services.join(", ")}`);
+    const stopping = [...present.filter((one) => services.includes(serviceOf(one))), ...(await sleepingGuests(job))];
+    await job.endSleep(stopping);
     await compose(job, ["stop", ...services]);
+    // Some may have fallen asleep meanwhile.
+    await job.endSleep(stopping);
   }
   for (const { Id, Name } of wrong) {
     progress(`Removing the network ${Name}`);
@@ -128,6 +140,17 @@ export async function recreate(job: Job, side: Side): Promise<void> {
   if (await restoreSubnets(docker, plan)) await create();
   await reconnectGuests(job);
   await complete(job);
+}
+
+/** Returns a warning for each that doesn't start. Call this last, because a running guest keeps the project from going back. */
+export async function startGuests(job: Job): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const guest of await sleepingGuests(job)) {
+    await job.docker.call("POST", `/containers/${guest.Id}/start`).catch((error: Error) => {
+      warnings.push(`${nameOf(guest)} was asleep, and doesn't start: ${error.message}`);
+    });
+  }
+  return warnings;
 }
 
 /** Starts what was running. Returns Compose's error, which only matters if the check finds something. Null: there was none. */

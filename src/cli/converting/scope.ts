@@ -6,6 +6,7 @@ import { PROJECT_LABEL } from "../../records/projects.ts";
 import { BRIDGE, type Config, type Drivers, dockerName, driversOf, type NetworkConfig, networksIn, sameDrivers } from "./config.ts";
 import { type Container, type Network, nameOf, networksOf, projectOf, serviceOf, subnetsOf } from "./docker.ts";
 import type { Project } from "./project.ts";
+import { isAsleep, type Sleepers } from "./sleepers.ts";
 
 export type Goal = "weft" | "cluster" | "bridge";
 
@@ -78,7 +79,7 @@ function definitionDiffers({ internal = false, ipam }: NetworkConfig, live: Netw
   return `the network ${live.Name} has ${someOf(subnetsOf(live))}, but the files say ${lacking.subnet}: make them match first`;
 }
 
-export function scopeOf(project: Project, config: Config, goal: Goal): Scope {
+export function scopeOf(project: Project, config: Config, goal: Goal, sleepers: Sleepers): Scope {
   const networks: NetworkChange[] = [];
   const held: Scope["held"][number][] = [];
   const external: string[] = [];
@@ -122,7 +123,8 @@ export function scopeOf(project: Project, config: Config, goal: Goal): Scope {
       `its network namespace is shared with ${holdersText(running, project.name)}: stop that first, and recreate it afterwards`,
     );
   for (const one of containers)
-    if (one.State.Status === "paused") obstacles.push(`${nameOf(one)} is paused: run \`docker unpause ${nameOf(one)}\``);
+    if (one.State.Status === "paused" && !isAsleep(sleepers, one))
+      obstacles.push(`${nameOf(one)} is paused: run \`docker unpause ${nameOf(one)}\``);
   const stranded = others.filter((one) => sidecars.includes(one) || networks.some(({ id }) => id === one.HostConfig.NetworkMode));
   const guests = others.filter((one) => isMoved(one) && !stranded.includes(one));
   return { networks, containers, guests, held, external, stranded, obstacles };

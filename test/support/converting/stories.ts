@@ -332,6 +332,28 @@ export function convertingStories(suite: Suite): void {
     });
   });
 
+  it("starts the containers that sleep when it goes back, but none that its user has stopped", async () => {
+    const file = `services:
+  web: { image: nginx, ports: ["8080:80"], labels: { weft.sleep: "5s,pause" } }
+  db: { image: redis, volumes: ["/data"], labels: { weft.sleep: 5s } }
+  idle: { image: nginx, labels: { weft.sleep: 1h } }
+networks:
+  default: { driver: weft }
+`;
+    const nap = await small("nap", file);
+    const guest = "services: { app: { image: nginx, labels: { weft.sleep: 5s } } }";
+    await start("guest", { "compose.yaml": `${guest}\nnetworks: { default: { external: true, name: nap_default } }` });
+    const states = (): Promise<string> =>
+      nap.must("docker inspect -f '{{.State.Status}}' nap-web-1 nap-db-1 nap-idle-1 guest-app-1 | xargs");
+    await expect.poll(states, SOON).toBe("paused exited exited exited");
+    const said = await nap.must(UNDO);
+    expect(said).toContain("(idle won't be started)");
+    expect(said).not.toContain("warning");
+    expect(await states()).toBe("running running created running");
+    await expectSmallWorks(nap, "bridge");
+    expect(await host.must("weft status")).not.toMatch(/slept|takes precedence/);
+  });
+
   it("amends the file of a project that was started with -f, -p and --env-file, from any folder", async () => {
     const files = { "prod.yml": SMALL.replace("8080", "$PORT"), "prod.env": "PORT=8080\n" };
     const options = "-f prod.yml -p chosen --env-file prod.env";

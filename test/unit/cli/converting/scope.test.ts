@@ -16,7 +16,7 @@ interface Scene {
 
 function scope({ containers = [container("web")], others = [], networks = [network("default")], config, goal = "weft" }: Scene): Scope {
   const services = { web: {}, app: {}, home: {}, backup: {} };
-  return scopeOf({ name: "shop", containers, others, networks }, { services, ...config }, goal);
+  return scopeOf({ name: "shop", containers, others, networks }, { services, ...config }, goal, new Map());
 }
 
 const changes = (scene: Scene): string[] => scope(scene).networks.map(({ name, to }) => `${name} ${to.driver} ${to.ipam}`);
