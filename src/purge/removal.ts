@@ -33,6 +33,8 @@ type Say = (line: string) => void;
 
 interface ListedContainer {
   readonly Names: readonly string[];
+  readonly State?: string;
+  readonly Labels?: Readonly<Record<string, string>> | null;
   readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, unknown>> | null } | null;
 }
 
@@ -48,14 +50,21 @@ async function networksInUse({ docker }: Settings): Promise<string[]> {
   const driver = basename(docker.plugin ?? DOCKER_PLUGIN, ".sock");
   return networks
     .filter(({ Driver, Name, Labels }) => Driver === driver && (Labels?.[CREATED_LABEL] === undefined || used.has(Name)))
-    .map((network) => `  ${network.Name}: ${remedyFor(network)}`)
+    .map((network) => `  ${network.Name}: ${remedyFor(network, containers)}`)
     .sort();
 }
 
-function remedyFor({ Name, Labels }: NetworkAnswer): string {
+function remedyFor({ Name, Labels }: NetworkAnswer, containers: readonly ListedContainer[]): string {
   const project = Labels?.[PROJECT_LABEL];
-  // Not `down`: the stopped containers pass their anonymous volumes on (diagnostics/recreate.ts).
-  if (project !== undefined) return `run \`docker compose --project-name ${project} stop; docker network rm ${Name}\``;
+  if (project !== undefined) {
+    const guests = containers
+      .filter((one) => one.NetworkSettings?.Networks?.[Name] !== undefined && one.Labels?.[PROJECT_LABEL] !== project)
+      .filter(({ State }) => State === "running" || State === "paused")
+      .map(({ Names: [name = ""] }) => name.slice(1));
+    const stopGuests = guests.length > 0 ? `docker stop ${guests.sort().join(" ")}; ` : "";
+    // Not `down`: the stopped containers pass their anonymous volumes on (diagnostics/recreate.ts).
+    return `run \`${stopGuests}docker compose --project-name ${project} stop; docker network rm ${Name}\``;
+  }
   if (Labels?.[CREATED_LABEL] !== undefined) return "move its containers to another network, or remove them";
   return `stop its containers, and run \`docker network rm ${Name}\``;
 }
@@ -67,6 +76,7 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   say("weft: not removed, because these Docker networks use it, and Docker can't remove them without it:");
   for (const line of networks) say(line);
   say("To keep a project with its data, then remove `driver: weft` from its files, and run `docker compose up -d --force-recreate`.");
+  say("`weft project convert --undo` in a project's folder does all these steps for it, and checks the result.");
   say("To remove Weft anyway, first run `systemctl stop weft.service weft.socket weft-docker.socket`.");
   return EXIT_IN_USE;
 }

@@ -212,6 +212,7 @@ describe("the removal", () => {
   it("succeeds after the commands that it names, and purges the networks that Weft created in Docker", async () => {
     await host.must("weft network create --docker shared");
     await expect.poll(() => output("docker network ls"), SOON).toContain("shared");
+    await host.must("docker run --detach --name guest --network shop_default busybox");
     // Both packages may name them.
     const said = [...new Set((await output("sudo apt-get purge --yes weft")).split(/\r?\n/))].join("\n");
     const [removing = "", keeping = ""] = said.split("To keep a project");
