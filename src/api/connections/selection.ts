@@ -45,10 +45,13 @@ const service: Find = async ({ services }, reference) => {
 /** A sandbox on another host. */
 const elsewhere: Find = ({ networks }, reference) => {
   const found = networks.ends().find(({ name, host }) => host !== "" && name === reference);
-  if (found === undefined)
-    throw notFound(
-      `no sandbox, network or service is named ${reference}: list them with \`weft sandbox ls\`, \`weft network ls\` and \`weft service ls\``,
-    );
+  if (found === undefined) {
+    const lists = "list them with `weft sandbox ls`, `weft network ls` and `weft service ls`";
+    const history = /[.:]|^internet$/.test(reference)
+      ? `. Only the history knows domains and addresses: \`weft connections --since 1d ${reference}\``
+      : "";
+    throw notFound(`no sandbox, network or service is named ${reference}: ${lists}${history}`);
+  }
   return ({ id, host }) => id === found.id && host === found.host;
 };
 

@@ -30,6 +30,7 @@ export function summary(project: string, file: string, isChanged: boolean, sugge
   if (isChanged) {
     lines.push(`Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.`);
     lines.push(`If you start the project with -f, ${file} must be among those files, or the lists have no effect.`);
+    lines.push(`Add later entries to ${file} too, and not to another Compose file.`);
   } else lines.push(`${file} needs no change.`);
   const isMoving = movedNetworks(suggestion).length > 0;
   if (isMoving) lines.push(...PENDING);

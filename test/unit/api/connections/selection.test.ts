@@ -48,4 +48,5 @@ it.each([
 it("refuses a service that several projects have, and an unknown name", async () => {
   await expect(selected("web")).rejects.toThrow("web is ambiguous: use multi/web or shop/web");
   await expect(selected("blog")).rejects.toThrow("no sandbox, network or service is named blog");
+  await expect(selected("example.org")).rejects.toThrow("`weft connections --since 1d example.org`");
 });
