@@ -6,7 +6,7 @@ import { forbidden } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import type { Compose } from "./compose.ts";
 import { type Config, sameDrivers } from "./config.ts";
-import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, serviceOf, sharesNamespace } from "./docker.ts";
+import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, sharesNamespace } from "./docker.ts";
 import { readOverride, writeOverride } from "./override.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
 import { isService } from "./project.ts";
@@ -76,12 +76,6 @@ async function connect(docker: Docker, Container: string, network: string, Endpo
   await docker.call("POST", `/networks/${network}/connect`, { Container, EndpointConfig });
 }
 
-async function sleepingGuests({ docker, plan }: Job): Promise<Container[]> {
-  const asleep = plan.guests.filter(({ isAsleep }) => isAsleep);
-  const found = await Promise.all(asleep.map(({ id }) => docker.call<Container>("GET", `/containers/${id}/json`)));
-  return found.filter((one) => one !== null);
-}
-
 /** A stopped container remembers its network by an id that no longer exists. */
 async function reconnectGuests({ docker, plan }: Job): Promise<void> {
   for (const { id, endpoints } of plan.guests) {
@@ -122,11 +116,12 @@ export async function recreate(job: Job, side: Side): Promise<void> {
   const services = servicesOf(plan.containers);
   if (!isUntouched && services.length > 0) {
     progress(`Stopping ${services.join(", ")}`);
-    const stopping = [...present.filter((one) => services.includes(serviceOf(one))), ...(await sleepingGuests(job))];
-    await job.endSleep(stopping);
+    const isMoved = (one: Container): boolean => plan.networks.some(({ name }) => networksOf(one).includes(name));
+    const attached = (await docker.containers()).filter(isMoved);
+    await job.endSleep(attached);
     await compose(job, ["stop", ...services]);
     // Some may have fallen asleep meanwhile.
-    await job.endSleep(stopping);
+    await job.endSleep(attached);
   }
   for (const { Id, Name } of wrong) {
     progress(`Removing the network ${Name}`);
@@ -142,12 +137,12 @@ export async function recreate(job: Job, side: Side): Promise<void> {
   await complete(job);
 }
 
-/** Returns a warning for each that doesn't start. Call this last, because a running guest keeps the project from going back. */
-export async function startGuests(job: Job): Promise<string[]> {
+/** Starts the guests that were asleep, and returns warnings. Call this last, because a running guest keeps the project from going back. */
+export async function startGuests({ docker, plan }: Job): Promise<string[]> {
   const warnings: string[] = [];
-  for (const guest of await sleepingGuests(job)) {
-    await job.docker.call("POST", `/containers/${guest.Id}/start`).catch((error: Error) => {
-      warnings.push(`${nameOf(guest)} was asleep, and doesn't start: ${error.message}`);
+  for (const { id, name } of plan.guests.filter(({ isAsleep }) => isAsleep)) {
+    await docker.call("POST", `/containers/${id}/start`).catch((error: Error) => {
+      warnings.push(`${name} was asleep, and doesn't start: ${error.message}`);
     });
   }
   return warnings;

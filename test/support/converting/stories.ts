@@ -341,17 +341,24 @@ networks:
   default: { driver: weft }
 `;
     const nap = await small("nap", file);
-    const guest = "services: { app: { image: nginx, labels: { weft.sleep: 5s } } }";
-    await start("guest", { "compose.yaml": `${guest}\nnetworks: { default: { external: true, name: nap_default } }` });
+    // Its first network is its own, so it can be reconnected.
+    const guest = `services:
+  app: { image: nginx, networks: [a, nap], labels: { weft.sleep: 5s } }
+networks:
+  a: { driver: weft }
+  nap: { external: true, name: nap_default }
+`;
+    await start("guest", { "compose.yaml": guest });
     const states = (): Promise<string> =>
       nap.must("docker inspect -f '{{.State.Status}}' nap-web-1 nap-db-1 nap-idle-1 guest-app-1 | xargs");
     await expect.poll(states, SOON).toBe("paused exited exited exited");
     const said = await nap.must(UNDO);
     expect(said).toContain("(idle won't be started)");
-    expect(said).not.toContain("warning");
-    expect(await states()).toBe("running running created running");
+    expect(await nap.must("docker inspect -f '{{.State.Status}}' nap-web-1 nap-db-1 nap-idle-1 | xargs")).toBe("running running created");
+    // The guest may sleep again by now.
+    expect(await nap.must("docker events --since 10m --until 0s -f container=guest-app-1 -f event=start | wc -l")).toBe("2");
     await expectSmallWorks(nap, "bridge");
-    expect(await host.must("weft status")).not.toMatch(/slept|takes precedence/);
+    expect(said + (await host.must("weft status"))).not.toMatch(/slept|takes precedence/);
   });
 
   it("amends the file of a project that was started with -f, -p and --env-file, from any folder", async () => {
