@@ -41,6 +41,7 @@ import { SharedNetworks } from "./networks/shared-networks.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
+import { otherNetworkWarnings } from "./sleep/other-networks.ts";
 import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
 /** How soon Weft notices a Docker that has sent no request, or that a start is due. */
@@ -296,6 +297,7 @@ export class Integration {
       hostWarnings: () => [
         ...this.#containerReports(),
         ...[this.kept, this.#bridge, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
+        ...otherNetworkWarnings(docker.snapshot, driver, (id) => sleeper.placeholderOf(id) !== undefined),
         ...networkWarnings(context),
         ...(docker.snapshot?.networks ?? []).flatMap((one) => [
           ...networkLabelWarnings(one, driver),

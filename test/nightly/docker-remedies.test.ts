@@ -243,6 +243,17 @@ describe("with commands", { timeout: 120_000 }, () => {
     await expectRemedy("container-not-wakeable", status, () => up("docker", setup));
   });
 
+  it("takes sleep from a container that a proxy calls on Docker's bridge", async () => {
+    await up("docker", { container: [label("weft.sleep", "1h")] });
+    await shell("docker network create proxy && docker network connect proxy app");
+    expect(await host.weft("status")).not.toContain("sleep-other-network");
+    await shell("docker run -d --name traefik --network proxy plain");
+    await expectRemedy("sleep-other-network", status, async () => {
+      await up("docker", {});
+      await shell("docker network connect proxy app");
+    });
+  });
+
   it("starts a container that failed while Weft was down", async () => {
     await up("docker", {}).then(described);
     await host.command("stop", "app");

@@ -192,6 +192,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "sidecar-disconnected": "Restart them, or run `docker compose up -d`.",
   "sleep-failed": "Remove the cause that it names. See [sleep](sleep.md).",
   "sleep-host-port": "Publish it without that mode.",
+  "sleep-other-network": "If they call it, remove `weft.sleep`, or [convert that network](own-proxy.md).",
   "sleep-outlasts-stop": "Before a [backup](sleep.md#backups-pruning-and-updates), also stop the project in Weft.",
   "sleep-port-taken": "Stop that program.",
   "sleep-prevented": "Follow its advice, or [let it stay awake](sleep.md#limits).",
