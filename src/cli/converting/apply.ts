@@ -5,7 +5,7 @@ import { linkedController, onAbort } from "../../base/waiting.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import type { CliSession } from "../session.ts";
 import { check, type Fault } from "./check.ts";
-import { newProblems, problems } from "./daemon.ts";
+import { newProblems, problems, refusals } from "./daemon.ts";
 import { nameOf } from "./docker.ts";
 import { type Side, writePlan } from "./plan.ts";
 import { type Job, recreate, start, startGuests } from "./recreate.ts";
@@ -72,9 +72,10 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
 
   const failures = await attempt(job, side, env, limitMs, interrupted);
   const warnings = await newProblems(session, knownProblems, job);
-  const changedSubnets = await subnetChanges(docker, plan).catch(() => []);
+  const changedSubnets = await subnetChanges(docker, plan, failures.length > 0).catch(() => []);
   if (failures.length > 0) {
-    const what = [...failures, ...changedSubnets, ...warnings.map((one) => `warning: ${one}`)].map((line) => `  ${line}`);
+    const causes = [...(await refusals(session, job)), ...changedSubnets];
+    const what = [...failures, ...causes, ...warnings.map((one) => `warning: ${one}`)].map((line) => `  ${line}`);
     job.progress(`That has failed: ${failures[0]}\nRestoring the previous state`);
     const left = await attempt(job, "from", env, limitMs);
     const { name } = compose.invocation;

@@ -84,7 +84,7 @@ async function convertLocked(session: CliSession, wish: Wish, docker: Docker, na
   };
   const { changedSubnets, warnings } = await apply(session, job, side, path, wish.timeoutMs + startPeriodMs(project.containers));
   const held = (prepared.scope?.held ?? []).map((one) => `The network ${one.name} has kept its driver, because other containers use it.`);
-  const elsewhere = goal === "bridge" ? otherHostsLines(facts) : [];
+  const elsewhere = goal === "bridge" ? otherHostsLines(name, facts) : [];
   const remarks = [...changedSubnets, ...held, ...elsewhere, ...strandedLines(prepared)].map((line) => `${line}\n`);
   print(true, `${remarks.join("")}${doneText(preview, goal, facts)}`);
   session.reportWarnings(warnings);

@@ -1,5 +1,8 @@
 // What converting asks Weft's daemon.
 import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
+import type { Service__Output } from "../../api/generated/weft/v1/Service.ts";
+import { groupBy } from "../../base/group-by.ts";
+import { someOf } from "../../base/text.ts";
 import type { CliSession } from "../session.ts";
 import type { Job } from "./recreate.ts";
 import { findSleepers, type Sleepers } from "./sleepers.ts";
@@ -9,6 +12,10 @@ export interface DaemonFacts {
   readonly withData: readonly string[];
   readonly sleepers: Sleepers;
   readonly domains: readonly string[];
+  /** The domains of other projects whose login service is in this one. */
+  readonly loginFor: readonly string[];
+  /** It has services that may sleep. */
+  readonly maySleep: boolean;
   /** The ports that Weft balances over replicas. */
   readonly balancedPorts: readonly string[];
   readonly policies: number;
@@ -20,12 +27,21 @@ export interface DaemonFacts {
   readonly ownsData: boolean;
 }
 
+/** The domains of the other services that ask one of `logins`. */
+function domainsBehind(logins: readonly Service__Output[], all: readonly Service__Output[]): string[] {
+  const isLogin = (url: string): boolean => logins.some(({ name }) => name === /^http:\/\/([^:/]+)/.exec(url)?.[1]);
+  const others = all.filter((one) => !logins.includes(one));
+  const domains = others.flatMap((service) => service.domains.filter(({ auth }) => isLogin(auth) || isLogin(service.auth)));
+  return [...new Set(domains.map(({ name }) => name))].sort();
+}
+
 /** Throws if the daemon is down, or doesn't follow Docker. */
 export async function askDaemon(session: CliSession, project: string): Promise<DaemonFacts> {
   const { client } = session;
   const layout = await client.call("project", "Describe", { name: project });
   const { projects } = await client.call("project", "List", {});
-  const services = (await client.call("service", "List", {})).services.filter((one) => one.project === project);
+  const all = (await client.call("service", "List", {})).services;
+  const services = all.filter((one) => one.project === project);
   const { nodeName } = await client.call("node", "Status", {});
   const { policies = 0, owners = [] } = projects.find(({ name }) => name === project) ?? {};
   const prefix = `${project}/`;
@@ -33,6 +49,8 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
     withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
     sleepers: await findSleepers(session),
     domains: [...new Set(services.flatMap(({ domains }) => domains.map(({ name }) => name)))],
+    loginFor: domainsBehind(services, all),
+    maySleep: services.some(({ sleep }) => sleep !== null),
     balancedPorts: services.flatMap(({ ports }) => ports.map(({ hostPort, protocol }) => `${hostPort}/${protocol}`)),
     policies,
     hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
@@ -53,4 +71,17 @@ export async function newProblems(session: CliSession, before: readonly Diagnost
   const isOwn = ({ subject }: Diagnostic__Output): boolean => names.includes(subject.split("/")[0]!);
   const isOld = (one: Diagnostic__Output): boolean => before.some(({ code, subject }) => code === one.code && subject === one.subject);
   return (await problems(session)).filter((one) => isOwn(one) && !isOld(one)).map(({ message }) => message);
+}
+
+/** Says what allowlists and policies have refused to the project's containers. Call this before they are removed. */
+export async function refusals({ client }: CliSession, { plan }: Job): Promise<string[]> {
+  const lines = plan.containers.map(async ({ name }) => {
+    const answer = await client.call("sandbox", "ListRefused", { sandbox: `name:${name}` }).catch(() => null);
+    const refused = answer?.destinations.filter(({ by }) => by !== "") ?? [];
+    return Array.from(
+      groupBy(refused, ({ by }) => by),
+      ([by, same]) => `${by} has kept ${name} from ${someOf(same.map(({ destination }) => destination))}: allow what it needs`,
+    );
+  });
+  return (await Promise.all(lines)).flat();
 }

@@ -49,7 +49,7 @@ function weftKeys({ config, plan }: Prepared): [owner: string, keys: string[]][]
   return [...ofServices, ...ofNetworks].map(([owner, settings]) => [owner, Object.keys(settings).filter(isWeftKey)]);
 }
 
-function ending(prepared: Prepared, { domains, balancedPorts, policies, hosts }: DaemonFacts): string[] {
+function ending(prepared: Prepared, { domains, loginFor, balancedPorts, policies, hosts }: DaemonFacts): string[] {
   const inFiles = weftKeys(prepared).flatMap(([owner, keys]) => {
     const endpoints = prepared.plan.containers.flatMap(({ service, endpoints }) => (service === owner ? Object.keys(endpoints) : []));
     const staying = prepared.scope?.external.filter((name) => endpoints.includes(name)) ?? [];
@@ -58,6 +58,7 @@ function ending(prepared: Prepared, { domains, balancedPorts, policies, hosts }:
   });
   return [
     ...domains.map((name) => `the domain ${name}, with its HTTPS, passwords and access rules`),
+    ...loginFor.map((name) => `the login for ${name}, which then refuses those visitors`),
     ...balancedPorts.map((port) => `the load-balanced port ${port}`),
     ...inFiles,
     ...(policies > 0 ? [`${policies} ${policies === 1 ? "policy" : "policies"} of its networks`] : []),
@@ -83,15 +84,16 @@ function clusterNotes({ config, plan }: Prepared): string[] {
 }
 
 /** Says what each side loses when this host goes back to Docker's bridge. The others stay on Weft, and keep getting visitors. */
-export function otherHostsLines({ hosts, remoteData, ownsData }: DaemonFacts): string[] {
+export function otherHostsLines(project: string, { hosts, remoteData, ownsData, maySleep }: DaemonFacts): string[] {
   const lostHere = remoteData.map(
     ({ service, host }) =>
       `This host's containers lose ${service}, whose data is on ${host}. If you start ${service} here, it doesn't have that data.`,
   );
   if (hosts.length === 0 || (remoteData.length > 0 && !ownsData)) return lostHere;
+  const stopping = `docker compose stop${maySleep ? ` && weft project stop ${project}` : ""}`;
   const lostThere =
     `The project also has containers on ${someOf(hosts)}, which lose those on this host, including any database. ` +
-    "Unless they can do without them, run `docker compose stop` there.";
+    `They still get its visitors. Unless they can do without this host, run \`${stopping}\` there.`;
   return [...lostHere, lostThere];
 }
 
@@ -134,7 +136,7 @@ export function previewOf(prepared: Prepared, side: Side, facts: DaemonFacts): P
     Services: servicesOf(plan.containers),
     Stopped: servicesOf(plan.containers).filter((name) => !running.includes(name)),
     Ending: leavesWeft ? ending(prepared, facts) : [],
-    Notes: [...notes(prepared), ...(leavesWeft ? otherHostsLines(facts) : [])],
+    Notes: [...notes(prepared), ...(leavesWeft ? otherHostsLines(compose.invocation.name, facts) : [])],
   };
 }
 

@@ -35,7 +35,7 @@ function leadsToDoor(context: ViewContext, { to, port }: Domain): boolean {
   return isAtPort.some(({ hostAddress }) => hostAddress === null || hostAddress === to);
 }
 
-const missingLogin = ({ service }: ForwardAuth): string => `its login service ${service} doesn't exist: start it again`;
+const missingLogin = ({ service }: ForwardAuth): string => `its login service ${service} doesn't exist: start it again on a Weft network`;
 
 /** Why the door gets no answer from a login service that the domain needs. Null: it does, or it needs none. */
 export function whyNoLogin(context: WithDoor, service: ServiceRecord, domain: ServiceDomain): string | null {

@@ -178,7 +178,11 @@ export function convertingStories(suite: Suite): void {
     const NEEDS_ROUTER = "ping -c 1 -W 2 192.0.2.254";
     const cases = [
       ["a container ends", `command: "sh -c '${NEEDS_ROUTER} || { echo no router; exit 3; }; exec serve 80'"`, /exit code 3.*no router/s],
-      ["a container is unhealthy", `healthcheck: { test: "${NEEDS_ROUTER}", interval: 1s }`, /web-1 isn't healthy/],
+      [
+        "a container is unhealthy",
+        `healthcheck: { test: "${NEEDS_ROUTER}", interval: 1s }`,
+        /web-1 isn't healthy.*weft.egress has kept broken-web-1 from 192.0.2.254/s,
+      ],
       ["a port is silent", `command: "sh -c '${NEEDS_ROUTER} || exec sleep 999; exec serve 80'"`, /doesn't answer at port 8080/],
     ] as const;
     // The allowlist has no effect on the bridge.
@@ -359,6 +363,15 @@ networks:
     expect(await nap.must("docker events --since 10m --until 0s -f container=guest-app-1 -f event=start | wc -l")).toBe("2");
     await expectSmallWorks(nap, "bridge");
     expect(said + (await host.must("weft status"))).not.toMatch(/slept|takes precedence/);
+  });
+
+  it("names the other projects' sites that lose their login when it goes back", async () => {
+    const onWeft = (service: string): Record<string, string> => ({
+      "compose.yaml": `services:\n  ${service}\nnetworks:\n  default: { driver: weft }\n`,
+    });
+    const auth = await start("auth", onWeft('login: { image: nginx, labels: { weft.health: "tcp:80" } }'));
+    await start("wiki", onWeft('web: { image: nginx, labels: { weft.domain: "wiki.internal,auth=http://login.auth:80/" } }'));
+    await expect.poll(() => auth.must(`${UNDO} --dry-run`), SOON).toContain("the login for wiki.internal, which then refuses");
   });
 
   it("amends the file of a project that was started with -f, -p and --env-file, from any folder", async () => {
