@@ -75,8 +75,9 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   if (networks.length === 0) return 0;
   say("weft: not removed, because these Docker networks use it, and Docker can't remove them without it:");
   for (const line of networks) say(line);
-  say("To keep a project with its data, then remove `driver: weft` from its files, and run `docker compose up -d --force-recreate`.");
-  say("`weft project convert --undo` in a project's folder does all these steps for it, and checks the result.");
+  say("To keep a project with its data, run `weft project convert --undo` in its folder instead.");
+  say("Or, after those commands, remove each `driver: weft` from its files, and any `ipam:` that is then empty.");
+  say("Then run `docker compose up -d --force-recreate`.");
   say("To remove Weft anyway, first run `systemctl stop weft.service weft.socket weft-docker.socket`.");
   return EXIT_IN_USE;
 }
