@@ -28,7 +28,7 @@ import { bringBack, makeBackup, readBackup } from "./backup.ts";
 import { ClusterDoorRows, type ClusterDoorRowsOptions } from "./door-rows.ts";
 import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
-import { checkLeaving, type Handover, handOverAll, sayFarewell, signOff } from "./leaving.ts";
+import { checkLeaving, disconnectionWarnings, type Handover, handOverAll, sayFarewell, signOff } from "./leaving.ts";
 import { type ReconcilerView, reconcilerView } from "./managed-etcd/view.ts";
 import { Agent, type AgentEvents } from "./member/agent.ts";
 import { deleteRows } from "./member/copy.ts";
@@ -506,6 +506,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
       ];
       const warnings = await handOverAll(isLastManager || isApart ? [] : [...(serves ? [handOver] : []), retire], force);
       const agent = this.#require();
+      warnings.push(...disconnectionWarnings(host, agent));
       this.#isLeaving = true;
       try {
         await host.follow();

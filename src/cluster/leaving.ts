@@ -6,16 +6,28 @@ import type { Agent } from "./member/agent.ts";
 import { hostSandboxId, type NodeRow } from "./rows.ts";
 import type { ClusterHost } from "./view.ts";
 
+/** The users' sandboxes on the cluster's networks, separated by commas. */
+function connectedNames(host: ClusterHost, agent: Agent): string {
+  const own = host.ownEndpoints().filter((one) => one.sandbox.id !== hostSandboxId(agent.membership.self.id) && !one.isManaged);
+  return [...new Set(own.map(({ sandbox }) => sandbox.name))].sort().join(", ");
+}
+
+/** Names the sandboxes that a forced leave disconnects. Call this before it does. */
+export function disconnectionWarnings(host: ClusterHost, agent: Agent): string[] {
+  const names = connectedNames(host, agent);
+  if (names === "") return [];
+  return [`these sandboxes have lost the cluster's networks: ${names}. For Compose projects, \`weft status\` has the steps to repair them`];
+}
+
 /**
  * Throws if sandboxes or other hosts would lose something, unless `force` is set. Returns whether the cluster ends with this host, its last
  * manager.
  */
 export function checkLeaving(host: ClusterHost, agent: Agent, others: readonly NodeRow[], force: boolean): boolean {
-  const own = host.ownEndpoints().filter((one) => one.sandbox.id !== hostSandboxId(agent.membership.self.id) && !one.isManaged);
-  if (own.length > 0 && !force) {
-    const names = [...new Set(own.map(({ sandbox }) => sandbox.name))].sort().join(", ");
+  const names = connectedNames(host, agent);
+  if (names !== "" && !force) {
     throw forbidden(
-      `this host can't leave while sandboxes are on the cluster's networks: ${names}; remove them, or use --force to disconnect them`,
+      `this host can't leave while sandboxes are on the cluster's networks: ${names}; remove them, or use --force to disconnect them. To keep a Compose project with its data, run \`weft project convert --undo\` in its folder`,
     );
   }
   const isLastManager = agent.isManager && others.every(({ role }) => role !== "manager");

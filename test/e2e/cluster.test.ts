@@ -173,7 +173,8 @@ describe("hosts that come and go", () => {
   it("lets a host leave and join again", async () => {
     const refused = await c!.cli(["cluster", "leave"]);
     expect(refused.stderr).toMatch(/can't leave while sandboxes are on the cluster's networks: .*team2/);
-    await c!.must("cluster", "leave", "--force");
+    const forced = await c!.cli(["cluster", "leave", "--force"]);
+    expect(forced).toMatchObject({ code: 0, stderr: expect.stringMatching(/have lost the cluster's networks: .*team2/) });
     expect(await c!.must("cluster", "status")).toMatch(/alone|no cluster/);
     expect(await namesOf(c!)).not.toContain("team");
     expect((await a!.json("node", "ls")).map(({ Hostname }: { Hostname: string }) => Hostname)).toEqual(["a", "b"]);
