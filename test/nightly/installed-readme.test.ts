@@ -103,7 +103,7 @@ it("keeps all that when a second host joins", async () => {
 });
 
 it("spans the cluster after --cluster, which keeps the lists in the override", async () => {
-  await inShop(a, `echo y | ${CONVERT} --cluster`);
+  await inShop(a, `echo y | ${CONVERT} --cluster && weft service inspect shop/web`);
   await expectRowsAfter("ipam");
   await expectLimitedSite();
 });

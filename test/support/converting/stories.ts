@@ -149,7 +149,7 @@ export function convertingStories(suite: Suite): void {
       SMALL.replace("depends_on", "cap_add: [NET_ADMIN], labels: { weft.domain: spread.example.com }, depends_on"),
     );
     await shop.must(`${CONVERT} && echo secret > password && weft service update --password-add ann=@password spread/web`);
-    await shop.must(`${CONVERT} --cluster`);
+    await shop.must(`${CONVERT} --cluster && weft service inspect spread/web`);
     await expectSmallWorks(shop, "weft");
     const { services, networks } = JSON.parse(await shop.must("docker compose config --format json"));
     expect([networks.default.ipam.driver, services.db.labels, services.idle.labels]).toEqual([
