@@ -5,6 +5,7 @@ import { hostname as hostName } from "node:os";
 import { resolve } from "node:path";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { WeftError } from "../base/errors.ts";
+import { statField } from "../base/proc-stat.ts";
 import { type ChildExit, type ProcessOptions, runProcess } from "../netns/process.ts";
 import { withTerminal } from "../netns/terminal.ts";
 import { inheritedEnvironment, sandboxEnvironment } from "./environment.ts";
@@ -25,10 +26,8 @@ const NAMESPACE_GONE = ": its namespace is gone; remove the sandbox and create i
 
 /** Reports whether this process is in the foreground process group of its terminal (proc(5): field 5 is pgrp, field 8 is tpgid). */
 function isForeground(): boolean {
-  const fields = readFileSync("/proc/self/stat", "utf8")
-    .replace(/^.*\) /s, "")
-    .split(" ");
-  return fields[2] === fields[5];
+  const stat = readFileSync("/proc/self/stat", "utf8");
+  return statField(stat, 5) === statField(stat, 8);
 }
 
 interface Forwarding {

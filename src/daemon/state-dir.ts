@@ -7,6 +7,7 @@ import { systemClock } from "../base/clock.ts";
 import { cannotWrite, forbidden, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
+import { statField } from "../base/proc-stat.ts";
 import { readText } from "../base/read-text.ts";
 import { withReserve } from "../base/reserve.ts";
 import { processOf } from "../netns/process.ts";
@@ -102,9 +103,7 @@ const SIGKILL_PENDING = 1 << 8;
 function isOwnerEnding(stateDir: string): boolean {
   const stat = readText(`/proc/${Number(readText(join(stateDir, LOCK_FILE)))}/stat`);
   if (stat === null) return false;
-  // Fields are numbered as in proc_pid_stat(5). Field 2 is the command in parentheses, and may contain spaces.
-  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  const [state, flags, threads, pending] = [3, 9, 20, 31].map((number) => fields[number - 3]);
+  const [state, flags, threads, pending] = [3, 9, 20, 31].map((number) => statField(stat, number));
   // The last thread closes the files. After that, a zombie remains until its parent reaps it.
   if (state === "Z") return Number(threads) > 1;
   return (Number(flags) & EXITING) !== 0 || (Number(pending) & SIGKILL_PENDING) !== 0;

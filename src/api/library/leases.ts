@@ -1,6 +1,7 @@
 // `weft.lease.acquire`: `hold`, resumed after restarts of the daemon and lost connections.
 import { setTimeout as pause } from "node:timers/promises";
 import { hasCode, ifFound, invalidArgument, unavailable } from "../../base/errors.ts";
+import { statField } from "../../base/proc-stat.ts";
 import { readText } from "../../base/read-text.ts";
 import { linkedController, onAbort } from "../../base/waiting.ts";
 import type { ApiClient } from "../client.ts";
@@ -28,9 +29,7 @@ const REMOTE_GRACE_MS = 60_000;
 
 /** Field 22 of /proc/self/stat is the start time. Other systems have no such file. */
 function ownProcess(): Pick<HoldLeaseRequest, "process"> {
-  const start = readText("/proc/self/stat")
-    ?.replace(/^.*\) /s, "")
-    .split(" ")[19];
+  const start = statField(readText("/proc/self/stat") ?? "", 22);
   return start === undefined ? {} : { process: { pid: process.pid, start } };
 }
 
