@@ -144,6 +144,13 @@ it("stays with that database after a plain `up -d` there", async () => {
   await expectRowsAfter("slip", b);
 });
 
+it("advises no start of the spare after it has been stopped", async () => {
+  await b.must("docker stop shop-db-1");
+  await b.write("shop/compose.override.yaml", "networks: { default: { ipam: { driver: weft } } }");
+  expect(await inShop(b, "weft policy suggest shop --write")).toContain(`To apply it, run \`${START_ON_B}\``);
+  await b.must("docker start shop-db-1");
+});
+
 it("stays with it after a reboot", async () => {
   await a.system.reboot();
   await expectRowsAfter("reboot");

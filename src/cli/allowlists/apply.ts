@@ -9,7 +9,7 @@ export interface Changed {
   readonly networks: readonly Network[];
   /** Those among them that need `weft.gateway`, whether they have it or not. */
   readonly gateways: readonly Network[];
-  /** If other hosts have services that this one lacks: the services here. A plain `up` would start a second database. Otherwise null. */
+  /** If other hosts have services that this one lacks: those to start here. A plain `up` would start a second database. Otherwise null. */
   readonly ownPart: readonly Service[] | null;
 }
 

@@ -5,6 +5,7 @@ import { notFound } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { addCommand, collect } from "../command.ts";
 import { UsageError } from "../errors.ts";
+import { usesRemoteData } from "../remote-data.ts";
 import type { CliRun, CliSession } from "../session.ts";
 import { roughly } from "../text.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
@@ -28,7 +29,14 @@ async function load({ client }: CliSession, name: string, since: string | undefi
   const names = [name, ...layout.services.flatMap((one) => (isOwn(one.sharesWith) ? one.name : []))];
   const sinceS = Math.min(Math.ceil(sinceMs / 1000), 2 ** 32);
   const history = await client.call("diagnostics", "ListHistory", { names, sinceS, wait: true });
-  return new Project(name, layout, history);
+  return new Project(name, layout, history, await remoteData(client, name));
+}
+
+async function remoteData(client: CliSession["client"], project: string): Promise<string[]> {
+  const { projects } = await client.call("project", "List", {});
+  const { nodeName } = await client.call("node", "Status", {});
+  const owners = projects.find(({ name }) => name === project)?.owners ?? [];
+  return owners.filter((one) => usesRemoteData(one, nodeName)).map(({ service }) => `${project}/${service}`);
 }
 
 function registerSuggest(parent: Command, host: CliRun): void {

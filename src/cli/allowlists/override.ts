@@ -131,11 +131,11 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
   const isUsed = ({ name }: Network): boolean => project.services.some(({ networks }) => networks.includes(name));
   const shared = project.layout.networks.filter((one) => one.driver === "bridge" && !willBeWeft(one) && isUsed(one));
   const steps = shared.flatMap((one) => movingSteps(project, one));
-  const isSplit = Object.keys(project.layout.elsewhere).some((name) => !project.services.some((one) => one.name === name));
+  const isSplit = Object.keys(project.layout.elsewhere).some((name) => !project.startable.some((one) => one.name === name));
   const warnings = project.doubts(suggested.map(({ service }) => service));
   const networks = [...changed];
   const needing = networks.filter(({ name }) => gateways.has(name));
-  return { suggested, skipped, steps, networks, gateways: needing, warnings, ownPart: isSplit ? project.services : null };
+  return { suggested, skipped, steps, networks, gateways: needing, warnings, ownPart: isSplit ? project.startable : null };
 }
 
 const quoted = (text: string): string => JSON.stringify(text).replaceAll("$", "$$$$");

@@ -82,6 +82,8 @@ export class Project {
   readonly history: History;
   /** Its own services that have containers. */
   readonly services: readonly Service[];
+  /** Those among them that a command may start: all except for stopped spares. */
+  readonly startable: readonly Service[];
   readonly flows: readonly Flow[];
   /** Not among `flows`: connections to addresses that were looked up before the recording, and that one to a name has replaced. */
   readonly outdated: readonly Flow[];
@@ -89,9 +91,13 @@ export class Project {
   readonly inside: readonly string[];
   readonly #byName: ReadonlyMap<string, Service>;
 
-  constructor(name: string, layout: Layout, history: History) {
-    [this.name, this.layout, this.history] = [name, layout, history];
+  /** `remoteData`: the services whose data this host gets from another one. */
+  constructor(name: string, layout: Layout, history: History, remoteData: readonly string[]) {
+    this.name = name;
+    this.layout = layout;
+    this.history = history;
     this.services = layout.services.filter((one) => one.name.startsWith(`${name}/`)).sort((a, b) => a.name.localeCompare(b.name, "en"));
+    this.startable = this.services.filter((one) => one.addresses.length > 0 || !remoteData.includes(one.name));
     this.#byName = new Map(layout.services.map((one) => [one.name, one]));
     this.inside = insideRules(layout.hostAddresses.map((one) => `${one}/${one.includes(":") ? 128 : 32}`)).map(({ prefix }) => prefix);
     const flows = new Map<string, Flow>();

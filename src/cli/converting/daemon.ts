@@ -3,6 +3,7 @@ import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.
 import type { Service__Output } from "../../api/generated/weft/v1/Service.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { someOf } from "../../base/text.ts";
+import { usesRemoteData } from "../remote-data.ts";
 import type { CliSession } from "../session.ts";
 import type { Job } from "./recreate.ts";
 import { findSleepers, type Sleepers } from "./sleepers.ts";
@@ -54,7 +55,7 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
     balancedPorts: services.flatMap(({ ports }) => ports.map(({ hostPort, protocol }) => `${hostPort}/${protocol}`)),
     policies,
     hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
-    remoteData: owners.filter(({ host, copies, separate }) => host !== "" && ![host, ...copies, ...separate].includes(nodeName)),
+    remoteData: owners.filter((one) => usesRemoteData(one, nodeName)),
     ownsData: owners.some(({ host, copies }) => host === nodeName && copies.length === 0),
   };
 }

@@ -365,6 +365,19 @@ describe("suggest --write", () => {
     expect(await applying("services: { app: {}, db: {} }")).toBe("weft project convert shop");
   });
 
+  it.each([
+    { copies: [], line: "docker compose up -d --no-deps app" },
+    { copies: ["node-a"], line: "docker compose up -d --no-deps app db" },
+  ])("only advises to start a stopped database that isn't a spare: $line", async ({ copies, line }) => {
+    services = [service("shop/app"), service("shop/db", { addresses: [] })];
+    networks = networks.map((one) => ({ ...one, driver: "weft" }));
+    const owners = [{ service: "db", host: "b", copies, spares: [], separate: [] }];
+    const shop = { name: "shop", hosts: [], services: [], networks: [], owners };
+    vi.spyOn(api.controller.projects, "list").mockReturnValue([shop] as never);
+    vi.spyOn(api.controller.projects, "namesElsewhere").mockReturnValue({ db: "b", "shop/db": "b" });
+    expect(await applying("name: shop\nservices: { app: {}, db: {} }\nnetworks: { default: { driver: weft } }")).toBe(line);
+  });
+
   const createdByFirstCompose = (): void => {
     services = services.map((one) => ({ ...one, composeVersion: "1.29.2" }));
   };
