@@ -356,11 +356,13 @@ networks:
     const states = (): Promise<string> =>
       nap.must("docker inspect -f '{{.State.Status}}' nap-web-1 nap-db-1 nap-idle-1 guest-app-1 | xargs");
     await expect.poll(states, SOON).toBe("paused exited exited exited");
+    const guestStart = (): Promise<string> => nap.must("docker inspect -f '{{.State.StartedAt}}' guest-app-1");
+    const firstStart = await guestStart();
     const said = await nap.must(UNDO);
     expect(said).toContain("(idle won't be started)");
     expect(await nap.must("docker inspect -f '{{.State.Status}}' nap-web-1 nap-db-1 nap-idle-1 | xargs")).toBe("running running created");
     // The guest may sleep again by now.
-    expect(await nap.must("docker events --since 10m --until 0s -f container=guest-app-1 -f event=start | wc -l")).toBe("2");
+    expect(await guestStart()).not.toBe(firstStart);
     await expectSmallWorks(nap, "bridge");
     expect(said + (await host.must("weft status"))).not.toMatch(/slept|takes precedence/);
   });
