@@ -1,5 +1,6 @@
 // Domains as messages of the API.
 import type { Domain } from "../net/domain.ts";
+import type { ServiceDomain } from "../records/records.ts";
 import type { Domain__Output } from "./generated/weft/v1/Domain.ts";
 
 /** The controller checks it. */
@@ -36,10 +37,12 @@ export const domainRequest = (domain: Domain): Domain__Output => ({
   public: domain.isPublic ?? false,
   token: domain.passesToken ?? false,
   preflight: domain.passesPreflights ?? false,
+  loginService: "",
 });
 
 /** For an answer, without the hashes of passwords. */
-export const domainMessage = (domain: Domain): Domain__Output => ({
+export const domainMessage = (domain: ServiceDomain): Domain__Output => ({
   ...domainRequest(domain),
   passwords: Object.fromEntries(Object.keys(domain.passwords ?? {}).map((user) => [user, ""])),
+  loginService: domain.login?.service ?? "",
 });

@@ -3,6 +3,7 @@ import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.
 import type { Service__Output } from "../../api/generated/weft/v1/Service.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { someOf } from "../../base/text.ts";
+import { tryParseAuth } from "../../net/access.ts";
 import { usesRemoteData } from "../remote-data.ts";
 import type { CliSession } from "../session.ts";
 import type { Job } from "./recreate.ts";
@@ -30,9 +31,11 @@ export interface DaemonFacts {
 
 /** The domains of the other services that ask one of `logins`. */
 function domainsBehind(logins: readonly Service__Output[], all: readonly Service__Output[]): string[] {
-  const isLogin = (url: string): boolean => logins.some(({ name }) => name === /^http:\/\/([^:/]+)/.exec(url)?.[1]);
+  const isLogin = (service: string | undefined): boolean => logins.some(({ name }) => name === service);
   const others = all.filter((one) => !logins.includes(one));
-  const domains = others.flatMap((service) => service.domains.filter(({ auth }) => isLogin(auth) || isLogin(service.auth)));
+  const domains = others.flatMap((service) =>
+    isLogin(tryParseAuth(service.auth)?.name) ? service.domains : service.domains.filter(({ loginService }) => isLogin(loginService)),
+  );
   return [...new Set(domains.map(({ name }) => name))].sort();
 }
 
