@@ -112,7 +112,7 @@ describe("options of a network", () => {
     ["encryted", "true"],
     ["com.docker.network.bridge.newer_protection", "true"],
   ])("of Docker alone: %s=%s is refused", async (key, value) => {
-    await expect(create("a", { "weft.driver": "bridge", [key]: value }, OWN)).rejects.toThrow(/did you mean|docs\/networks\.md/);
+    await expect(create("a", { "weft.driver": "bridge", [key]: value }, OWN)).rejects.toThrow(/did you mean|docs\/labels\.md/);
     expect(bench.controller.networks.list()).toHaveLength(1);
   });
 
