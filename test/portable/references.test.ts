@@ -11,7 +11,7 @@ interface Kind {
 
 const KINDS: Readonly<Record<string, Kind>> = {
   network: {
-    create: async (api, name) => (await api.network.create({ name })).network!.id,
+    create: async (api, name) => (await api.network.create({ name, internal: true })).network!.id,
     remove: (api, network) => api.network.remove({ network }),
   },
   sandbox: {
