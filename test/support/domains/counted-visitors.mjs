@@ -7,7 +7,8 @@ import { Agent, request } from "node:https";
 import { setTimeout as pause } from "node:timers/promises";
 
 const [name = "", host = "", mark = "", stop = ""] = process.argv.slice(2);
-const agent = new Agent({ keepAlive: true });
+// Like a browser, and unlike a proxy, it negotiates ALPN.
+const agent = new Agent({ keepAlive: true, ALPNProtocols: ["http/1.1"] });
 /** @type {string[]} */
 const failures = [];
 let slowestMs = 0;
