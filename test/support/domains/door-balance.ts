@@ -62,6 +62,10 @@ export function testBalance(caddy: () => Promise<string>): void {
     return all;
   };
 
+  /** The daemon notices a little later than the door that a new member listens. */
+  const keepsConnections = (): Promise<unknown> =>
+    eventually("the door keeps connections", async () => new Set(await visit(`${WEB}/port[1-3]`)).size === 1);
+
   beforeAll(async () => {
     const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-balance-`));
     lab.defer(() => rmSync(folder, { recursive: true }));
@@ -80,7 +84,7 @@ export function testBalance(caddy: () => Promise<string>): void {
     await start("web-1");
     await eventually("the site opens", async () => (await status(WEB)) === "200");
     // Requests are only held for a site that the daemon has seen answer. From then on, the door also keeps connections.
-    await eventually("the door keeps connections", async () => new Set(await visit(`${WEB}/port[1-3]`)).size === 1);
+    await keepsConnections();
     listeners = await listenersNow();
   });
   afterAll(() => lab.dispose());
@@ -93,6 +97,7 @@ export function testBalance(caddy: () => Promise<string>): void {
     await start("web-1", "web", 2000);
     expect([...(await held), await overHttp1].flat()).toEqual(["web-1 0", "web-1 5", "web-1 5", "web-1 5"]);
     expect(["get", "post", "h2c", "http1"].map((kind) => count(`/held-${kind}`))).toEqual([1, 1, 1, 1]);
+    await keepsConnections();
   });
 
   it.each([
