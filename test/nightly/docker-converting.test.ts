@@ -130,7 +130,7 @@ it("keeps an anonymous volume through the steps that the package's removal advis
   const { output } = await host.type("sudo apt-get remove --yes weft");
   await host.must(/wiki_default: run `(.*)`/.exec(output)![1]!);
   await host.write("wiki/compose.yaml", file);
-  await host.must(`cd wiki && ${/To keep a project with its data.*run `(.*)`/.exec(output)![1]}`);
+  await host.must(`cd wiki && ${/Then run `(.*)`/.exec(output)![1]}`);
   expect(await host.must("docker exec wiki-db-1 cat /data/pages")).toBe("first page");
   expect(await host.must("docker network inspect --format '{{.Driver}}' wiki_default")).toBe("bridge");
 });
