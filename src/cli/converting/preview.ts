@@ -58,7 +58,7 @@ function ending(prepared: Prepared, { domains, loginFor, balancedPorts, policies
   });
   return [
     ...domains.map((name) => `the domain ${name}, with its HTTPS, passwords and access rules`),
-    ...loginFor.map((name) => `the login for ${name}, which then refuses those visitors`),
+    ...loginFor.map((name) => `the login for ${name}, which then refuses every request that needs a login`),
     ...balancedPorts.map((port) => `the load-balanced port ${port}`),
     ...inFiles,
     ...(policies > 0 ? [`${policies} ${policies === 1 ? "policy" : "policies"} of its networks`] : []),
@@ -93,7 +93,7 @@ export function otherHostsLines(project: string, { hosts, remoteData, ownsData, 
   const stopping = `docker compose stop${maySleep ? ` && weft project stop ${project}` : ""}`;
   const lostThere =
     `The project also has containers on ${someOf(hosts)}, which lose those on this host, including any database. ` +
-    `They still get its visitors. Unless they can do without this host, run \`${stopping}\` there.`;
+    `Visitors still reach them. Unless they can do without this host, run \`${stopping}\` there.`;
   return [...lostHere, lostThere];
 }
 

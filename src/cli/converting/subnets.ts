@@ -34,7 +34,7 @@ export async function restoreSubnets(docker: Docker, plan: Plan): Promise<boolea
   return wrong.length > 0;
 }
 
-/** Says which subnets have changed nevertheless. `isUndone`: the project is about to go back, and gets them again. */
+/** Says which subnets have changed nevertheless. `isUndone`: the project is about to go back, and gets its old ones again. */
 export async function subnetChanges(docker: Docker, plan: Plan, isUndone: boolean): Promise<string[]> {
   return renumbered(plan, await docker.networks()).map(([{ name, subnets }]) => {
     const change = isUndone ? `The new network ${name} didn't have` : `The network ${name} no longer has`;

@@ -1,17 +1,16 @@
 // Weft sees no traffic on Docker's own networks. So clients there neither wake a container nor keep it awake.
 import { someOf } from "../../base/text.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import { SLEEP } from "../../projects/labels.ts";
 import { isRunning, type Listed, nameOf, userNetworksOf } from "../mirror/answers.ts";
 import type { Snapshot } from "../mirror/mirror.ts";
 
-const SLEEP_LABEL = "weft.sleep";
-
-/** Warns of each container that may sleep, and has neighbours that can only reach it past Weft. `driver`: Weft's name in Docker. */
+/** Warns of each container that may sleep, and has neighbours that share no Weft network with it. `driver`: Weft's name in Docker. */
 export function otherNetworkWarnings(snapshot: Snapshot | null, driver: string, isAsleep: (id: string) => boolean): Diagnostic[] {
   const { containers = [], networks = [] } = snapshot ?? {};
   const ofWeft = networks.filter(({ Driver }) => Driver === driver).map(({ Name }) => Name);
   const isWeft = (name: string): boolean => ofWeft.includes(name);
-  const sleepy = containers.filter((one) => one.Labels?.[SLEEP_LABEL] && (isRunning(one) || isAsleep(one.Id)));
+  const sleepy = containers.filter((one) => one.Labels?.[SLEEP] && (isRunning(one) || isAsleep(one.Id)));
   return sleepy.flatMap((container) => {
     const own = userNetworksOf(container);
     if (!own.some(isWeft)) return [];
@@ -20,7 +19,7 @@ export function otherNetworkWarnings(snapshot: Snapshot | null, driver: string, 
     if (clients.length === 0) return [];
     const name = nameOf(container);
     const shared = someOf([...new Set(clients.flatMap(sharedWith))].sort());
-    const advice = remedy`if they call it, remove its label ${SLEEP_LABEL}, or move that network to Weft`;
+    const advice = remedy`if they call it, remove its label ${SLEEP}, or move that network to Weft`;
     const warn = diagnostic("sleep-other-network", name);
     return warn`container ${name} sleeps when it is idle, but ${someOf(clients.map(nameOf).sort())} on Docker's network ${shared} can't wake it or keep it awake: ${advice}`;
   });
