@@ -24,10 +24,20 @@ let shop: (script: string) => Promise<string>;
 const curl = (port: number): Promise<string> => host.shell(`curl -s -m 3 ${host.address}:${port}/hostname || true`);
 const networkId = (): Promise<string> => host.weft("network", "inspect", "-f", "{{.Id}}", "shop_default");
 
-async function expectWorking(): Promise<void> {
+async function expectTraffic(): Promise<void> {
   await expect.poll(() => visit(host, "shop-web-1", "db"), SOON).toBe("db");
   await expect.poll(() => curl(8080), SOON).toBe("web");
+}
+
+async function expectWorking(): Promise<void> {
+  await expectTraffic();
   await expect.poll(() => statusOf(host), SOON).toEqual([]);
+}
+
+async function startWith(driver: string): Promise<void> {
+  shop = await projectOn(host, "shop", shopWith(driver));
+  await shop("docker compose up -d");
+  expect(await host.command("network", "inspect", "-f", "{{.Driver}}", "shop_default")).toBe(driver);
 }
 
 /** Reboots with Docker's other data root. */
@@ -48,12 +58,17 @@ beforeAll(async () => {
 afterAll(() => world?.end());
 
 it("changes a project's driver without `down`", async () => {
-  for (const driver of ["bridge", "weft"]) {
-    shop = await projectOn(host, "shop", shopWith(driver));
-    await shop("docker compose up -d");
-    expect(await host.command("network", "inspect", "-f", "{{.Driver}}", "shop_default")).toBe(driver);
-    await expectWorking();
-  }
+  await startWith("bridge");
+  await expectWorking();
+  await startWith("weft");
+  await expectTraffic();
+  // Compose reconnects the old containers without their settings, and Weft can't know whether the file has any.
+  await expectRemedy(
+    "container-settings-lost",
+    () => statusOf(host),
+    ({ steps }) => shop(steps[0]!.text),
+  );
+  await expectWorking();
   await host.weft("policy", "allow", "-y", "--network", "shop_default", "--from", "shop/web", "--to", "shop/db");
 });
 
