@@ -132,5 +132,6 @@ it("is left by one manager, demoted from another, and ended by the last", async 
   await b!.must("cluster", "leave", "--force");
   expect((await c!.cli(["cluster", "leave"])).code).not.toBe(0);
   const ended = await c!.cli(["cluster", "leave", "--force"]);
-  expect(ended).toMatchObject({ code: 0, stderr: "" });
+  const onlyWarning = /^weft: warning: these sandboxes have lost the cluster's networks: after2, .*\n$/;
+  expect(ended).toMatchObject({ code: 0, stderr: expect.stringMatching(onlyWarning) });
 });
