@@ -68,6 +68,7 @@ const FULL: NatPlan = {
     { ...port, hostPort: 7000, count: 10, mode: "routed" },
   ]),
   beside: [...SAMPLE_PLAN.beside, { interfaceName: "br-1", address: ADDRESS6 }],
+  masqueraded: [...SAMPLE_PLAN.masqueraded, ADDRESS6],
   dockerSources: [...SAMPLE_PLAN.dockerSources, ...[ADDRESS6, null].map((address) => ({ interfaceName: "br-5", address }))],
   unproxied: [PORT4, PORT6],
   stations: [...SAMPLE_PLAN.stations, { parent: "eth0", address: "2001:db8::3" }],
