@@ -4,7 +4,7 @@ import { type Environment, runProgram } from "../docker-programs.ts";
 import { type Container, networksOf } from "./docker.ts";
 import type { Before } from "./plan.ts";
 import { answers, hostPortOf } from "./ports.ts";
-import { type Job, replicas } from "./recreate.ts";
+import { type Job, networksWithoutName, replicas } from "./recreate.ts";
 
 export interface Fault {
   /** A sentence without its full stop. */
@@ -64,6 +64,8 @@ async function faultOf(before: Before, now: Container | undefined, env: Environm
   if (Status === "restarting") return fault(`keeps ending with exit code ${ExitCode}`, false);
   const lost = Object.keys(before.endpoints).find((name) => !networksOf(now).includes(name));
   if (lost !== undefined) return fault(`isn't on the network ${lost}`, true);
+  const [nameless] = networksWithoutName(before, now);
+  if (nameless !== undefined) return fault(`has lost the name ${before.service} on the network ${nameless}`, true);
   const what = (before.state === "healthy" ? await healthFault(now, env) : null) ?? (await portFault(before, now, passed));
   return what === null ? null : fault(what, false);
 }

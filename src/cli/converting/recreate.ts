@@ -46,6 +46,12 @@ export function lostVolume({ name, volumes }: Before, now: Container): string | 
   return `${name} no longer has the volume ${volume} at ${path}, where its data still is (docs/converting.md says how to mount it again)`;
 }
 
+/** The networks on which a container has lost its service's name as an alias, so that other containers can't look it up. */
+export function networksWithoutName({ service, endpoints }: Before, now: Container): string[] {
+  const hasName = (endpoint: Endpoint | undefined): boolean => endpoint?.Aliases?.includes(service) ?? false;
+  return networksOf(now).filter((network) => hasName(endpoints[network]) && !hasName(now.NetworkSettings.Networks?.[network]));
+}
+
 function compose({ compose, profiles }: Job, argv: readonly string[], signal?: AbortSignal): Promise<string> {
   const { files } = compose.invocation;
   return compose.run(readOverride(files.at(-1)!) === null ? files.slice(0, -1) : files, [...profiles, ...argv], signal);
@@ -76,13 +82,17 @@ async function connect(docker: Docker, Container: string, network: string, Endpo
   await docker.call("POST", `/networks/${network}/connect`, { Container, EndpointConfig });
 }
 
+async function disconnect(docker: Docker, Container: string, network: string): Promise<void> {
+  await docker.call("POST", `/networks/${network}/disconnect`, { Container, Force: true });
+}
+
 /** A stopped container remembers its network by an id that no longer exists. */
 async function reconnectGuests({ docker, plan }: Job): Promise<void> {
   for (const { id, endpoints } of plan.guests) {
     const guest = await docker.call<Container>("GET", `/containers/${id}/json`);
     if (guest === null || guest.State.Running) continue;
     for (const [network, endpoint] of Object.entries(endpoints)) {
-      if (networksOf(guest).includes(network)) await docker.call("POST", `/networks/${network}/disconnect`, { Container: id, Force: true });
+      if (networksOf(guest).includes(network)) await disconnect(docker, id, network);
       await connect(docker, id, network, endpoint);
     }
   }
@@ -97,8 +107,11 @@ async function complete({ docker, compose, plan }: Job): Promise<void> {
     const lost = lostVolume(before, now);
     if (lost !== null) throw forbidden(lost);
     if (before.sharesNamespace && !sharesNamespace(now)) throw forbidden(`${before.name} no longer shares another container's namespace`);
+    // With Docker 29 and Compose 5, a recreated container occasionally lacks its aliases.
+    const nameless = networksWithoutName(before, now);
+    for (const network of nameless) await disconnect(docker, now.Id, network);
     for (const [network, endpoint] of Object.entries(before.endpoints))
-      if (!networksOf(now).includes(network)) await connect(docker, now.Id, network, endpoint);
+      if (!networksOf(now).includes(network) || nameless.includes(network)) await connect(docker, now.Id, network, endpoint);
   }
 }
 

@@ -1,7 +1,7 @@
 // The files of corpus.ts, and real applications with their data, are converted and go back on a stock machine.
 // @needs image:miniflux/miniflux image:postgres:17 image:wordpress image:mariadb
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { run } from "../../../scripts/steps.mjs";
 import { pull } from "../apps/images.ts";
 import { IMAGE } from "../differential/corpus.ts";
@@ -35,6 +35,20 @@ const APPS = `services:
     environment: { MARIADB_DATABASE: wordpress, MARIADB_USER: blog, MARIADB_PASSWORD: secret }
 `;
 
+const PAIR = `services:
+  web: { image: busybox, command: sleep 600, stop_signal: SIGKILL }
+  db: { image: busybox, command: sleep 600, stop_signal: SIGKILL }
+`;
+
+/** A `docker` that takes the aliases from the database, once, after the Compose command with this option. */
+const droppingAliases = (option: string): string => `#!/bin/sh
+/usr/bin/docker "$@" || exit
+case "$*" in *${option}*) ;; *) exit ;; esac
+rm "$0"
+/usr/bin/docker network disconnect pair_default pair-db-1
+/usr/bin/docker network connect pair_default pair-db-1
+`;
+
 /** `docker`: the suite's major version. */
 export function convertingFiles(suite: Suite, docker: number): void {
   vi.setConfig({ testTimeout: 600_000, hookTimeout: 600_000 });
@@ -55,6 +69,20 @@ export function convertingFiles(suite: Suite, docker: number): void {
   it.each(filesFor(docker).map((one) => [one.name, one] as const))("converts %s, and goes back", (_, one) =>
     convertAndUndo({ sh: (script) => host.must(`set -e; cd case\n${script}`), compose: "docker compose" }, one),
   );
+
+  it.each([
+    { when: "it is created", option: "--no-start", said: "runs on Weft, and works as before", driver: "weft" },
+    { when: "it starts", option: "--no-recreate", said: "pair-db-1 has lost the name db on the network pair_default", driver: "bridge" },
+  ])("keeps the name of a container that loses its aliases when $when", async ({ option, said, driver }) => {
+    const pair = await StockProject.start(host, "pair", { "compose.yaml": PAIR, docker: droppingAliases(option) }, "docker compose up -d");
+    onTestFinished(async () => void (await pair.must("docker compose down -t 0 && rm -r $PWD")));
+    const { output } = await pair.type("chmod +x docker && PATH=$PWD:$PATH weft project convert --yes");
+    expect(output.replaceAll(/\s+/g, " ")).toContain(said);
+    expect(await pair.must("test ! -e docker && docker run --rm --network pair_default busybox ping -c 1 db")).toContain(
+      "1 packets received",
+    );
+    expect(await pair.driver()).toBe(driver);
+  });
 
   it("converts Miniflux and WordPress with their data, and goes back", async () => {
     await pull(host, "miniflux/miniflux", "postgres:17", "wordpress", "mariadb");
