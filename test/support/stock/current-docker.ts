@@ -1,9 +1,11 @@
 // Docker 29 with Compose 5, which most users install from Docker's own repository, and which Debian doesn't have. Go builds the engine
-// from moby's module, the client and Compose are conda-forge's, and runc is that of Debian's testing, because Debian 13's is too old.
+// and Compose from their modules, the client is conda-forge's, and runc is that of Debian's testing, because Debian 13's is too old.
+// conda-forge's Compose calls its version "dev", and Weft writes other allowlists for it than for a version that users have.
 import { copyFileSync, mkdirSync, realpathSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { hasGo, MOBY } from "../../../scripts/oracle/engines.mjs";
+import { download } from "../../../scripts/release/caddy.mjs";
 import { onPath } from "../../../scripts/setup.mjs";
 import { run, StepError } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
@@ -11,6 +13,8 @@ import { unpackPackages } from "../packages/partners.ts";
 
 const DOCKER_VERSION = "29.5.2";
 const COMPOSE_VERSION = "5.5.1";
+const COMPOSE_MODULE = "github.com/docker/compose/v5";
+const COMPOSE_SUM = "h1:saWlMxB0tfQ+FVUlWGIUjLvR0jF5cfTU18KI5zKLD/M=";
 /** Where the programs wait on a machine. Below it, each has the path of the Debian program that it replaces. */
 const WAITING = "/opt/current-docker";
 
@@ -23,7 +27,6 @@ for path in $(find . -type f | cut -c2-); do
 done`;
 
 async function buildEngine(folder: string): Promise<void> {
-  if (!hasGo()) throw new StepError("go is missing: it builds Docker 29, which Debian doesn't have. Install it from https://go.dev");
   const flags = [
     "-tags",
     "exclude_graphdriver_btrfs",
@@ -34,21 +37,31 @@ async function buildEngine(folder: string): Promise<void> {
   await run(["go", "install", ...flags, ...programs], { cwd: folder, env: { GOBIN: folder, CGO_ENABLED: "0" } });
 }
 
-async function downloadClients(folder: string): Promise<void> {
-  if (!onPath("micromamba")) throw new StepError("Compose 5 comes from conda-forge: install micromamba, and put it into PATH");
+/** `go install` refuses this module, because its go.mod has exclusions. */
+async function buildCompose(folder: string): Promise<void> {
+  const source = await download(`${COMPOSE_MODULE}@v${COMPOSE_VERSION}`, COMPOSE_SUM);
+  const linking = `-s -w -X ${COMPOSE_MODULE}/internal.Version=v${COMPOSE_VERSION}`;
+  const argv = ["go", "build", "-buildvcs=false", "-ldflags", linking, "-o", join(folder, "docker-compose"), "./cmd"];
+  await run(argv, { cwd: source, env: { CGO_ENABLED: "0" } });
+}
+
+async function downloadClient(folder: string): Promise<void> {
+  if (!onPath("micromamba")) throw new StepError("Docker's client comes from conda-forge: install micromamba, and put it into PATH");
   const channel = ["--override-channels", "--channel", "conda-forge"];
   const places = ["--root-prefix", folder, "--prefix", join(folder, "env")];
-  const packages = [`docker-cli=${DOCKER_VERSION}`, `docker-compose=${COMPOSE_VERSION}`];
   // With the user's home, micromamba would list the environment there.
-  await run(["micromamba", "create", "--yes", "--no-deps", ...channel, ...places, ...packages], { env: { HOME: folder } });
+  await run(["micromamba", "create", "--yes", "--no-deps", ...channel, ...places, `docker-cli=${DOCKER_VERSION}`], {
+    env: { HOME: folder },
+  });
 }
 
 async function make(layer: string): Promise<void> {
+  if (!hasGo()) throw new StepError("go is missing: it builds Docker 29, which Debian doesn't have. Install it from https://go.dev");
   const work = join(layer, "work");
   mkdirSync(work);
   await Promise.all([
-    buildEngine(work),
-    downloadClients(join(work, "conda")),
+    buildEngine(work).then(() => buildCompose(work)),
+    downloadClient(join(work, "conda")),
     unpackPackages(join(work, "testing"), { suites: ["testing"], packages: ["runc"] }),
   ]);
   const sources = {
@@ -56,7 +69,7 @@ async function make(layer: string): Promise<void> {
     "/usr/sbin/docker-proxy": "docker-proxy",
     "/usr/sbin/runc": "testing/root/usr/sbin/runc",
     "/usr/bin/docker": "conda/env/bin/docker",
-    "/usr/libexec/docker/cli-plugins/docker-compose": "conda/env/bin/docker-compose",
+    "/usr/libexec/docker/cli-plugins/docker-compose": "docker-compose",
   };
   for (const [path, source] of Object.entries(sources)) {
     const target = join(layer, WAITING, path);
@@ -68,5 +81,5 @@ async function make(layer: string): Promise<void> {
 
 /** Returns a folder to lay over Debian 13's root folder. */
 export function currentDockerLayer(): Promise<string> {
-  return makeOnce(join(ROOT, "build/stock", `docker-${DOCKER_VERSION}-compose-${COMPOSE_VERSION}`), make);
+  return makeOnce(join(ROOT, "build/stock", `docker-${DOCKER_VERSION}-compose-v${COMPOSE_VERSION}`), make);
 }
