@@ -12,6 +12,7 @@ import { resolverFiles } from "../dns/resolv-conf.ts";
 import { dockerdAt } from "../docker/mirror/dockerd.ts";
 import { firewallOffIn } from "../docker/mirror/firewall-off.ts";
 import { HostWatch } from "../host/host-watch.ts";
+import { kernelRandomBytes } from "../host/kernel-random.ts";
 import { readRtc } from "../host/rtc.ts";
 import { Keys } from "../keys/service.ts";
 import { HostClaim } from "../nat/claim.ts";
@@ -94,6 +95,7 @@ export async function startKeys(
     clock: systemClock,
     readRtc,
     randomBytes: (count: number) => randomBytes(count),
+    kernelRandomBytes,
     underlayAddresses: underlay.addresses,
     limits: config.keys,
     relay: {

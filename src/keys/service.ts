@@ -9,7 +9,6 @@
 // It fails closed: a peer whose first state can't be stored has no association, and so no traffic. Nor has a peer while this host may be a
 // clone.
 
-import type { Clock } from "../base/clock.ts";
 import { alreadyExists, invalidArgument, WeftError } from "../base/errors.ts";
 import type { Machine } from "../base/machine.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
@@ -20,7 +19,6 @@ import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
 import { ESP_EPOCH_KEY, espPairKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
 import type { Entry, Json, Put, Store } from "../store/store.ts";
 import { CopiedPeers } from "./copied-peers.ts";
-import { TAG_BITS } from "./derived-keys.ts";
 import {
   type AssociationView,
   type KeyedPeer,
@@ -39,6 +37,7 @@ import { RelayDirectory, type RelaySettings } from "./relay-directory.ts";
 import { Relaying, type RelayingHost } from "./relaying.ts";
 import { SeedUses } from "./seed-uses.ts";
 import { SeededPeer } from "./seeded-peer.ts";
+import { newSessionTag, type TagSources } from "./session-tags.ts";
 import { EpochCounter, readSecret, readStoredEpoch, readStoredRing, secretJson } from "./stored.ts";
 import { TestBudget } from "./test-budget.ts";
 import { type ReadRtc, TimeJumps } from "./time-jumps.ts";
@@ -50,15 +49,13 @@ const RETRY_LAST_MS = 60_000;
 /** Datagrams with unknown keys that may wait in the queue, in addition to one for each peer. */
 const UNKNOWN_WAITING_MAX = 16;
 
-export interface KeysOptions {
+export interface KeysOptions extends TagSources {
   readonly store: Store;
   readonly datapath: Pick<
     DatapathService,
     "declare" | "awaitPeer" | "withdraw" | "probe" | "tell" | "dumpAssociations" | "dumpRelays" | "onEspEvent"
   >;
-  readonly clock: Clock;
   readonly readRtc?: ReadRtc;
-  readonly randomBytes: (count: number) => Uint8Array;
   readonly underlayAddresses: readonly string[];
   readonly limits: KeyLimits;
   readonly relay: RelaySettings;
@@ -129,7 +126,7 @@ export class Keys implements KeyService {
       log,
       underlayAddresses,
       limits,
-      randomTag: () => Buffer.from(options.randomBytes(4)).readUInt32BE() >>> (32 - TAG_BITS),
+      randomTag: () => newSessionTag(options, this.#jumps.lastRtcMs),
       get: async (key) => (await store.get(key))?.value ?? null,
       list: async (prefix) => (await store.list(prefix)).map(({ value }) => value),
       put: (puts) => this.#commit(puts),

@@ -20,11 +20,17 @@ export class TimeJumps {
   /** What each clock showed when the monotonic clock was 0. */
   #wallOriginMs: number;
   #rtcOriginMs: number | null = null;
+  #lastRtcMs: number | null = null;
 
   constructor(clock: Clock, readRtc: ReadRtc | undefined) {
     this.#clock = clock;
     this.#readRtc = readRtc;
     this.#wallOriginMs = wallOriginMs(clock);
+  }
+
+  /** The last good reading of the RTC. Null: there was none. */
+  get lastRtcMs(): number | null {
+    return this.#lastRtcMs;
   }
 
   /** Reports whether the wall clock has jumped since the last call. */
@@ -40,6 +46,7 @@ export class TimeJumps {
     const rtcMs = (await this.#readRtc?.()) ?? null;
     if (rtcMs === null || this.#clock.monotonicMs() - startMs > READING_MAX_MS) return false;
     const before = this.#rtcOriginMs;
+    this.#lastRtcMs = rtcMs;
     this.#rtcOriginMs = rtcMs - startMs;
     return before !== null && Math.abs(this.#rtcOriginMs - before) >= RTC_JUMP_MS;
   }

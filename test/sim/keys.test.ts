@@ -265,6 +265,28 @@ describe("key services", () => {
     expect(world.violations).toEqual([]);
   });
 
+  it.each(["wall clock", "RTC"])(
+    "share no key between reverts to one snapshot, whose generator repeats, once the %s jumps",
+    async (clock) => {
+      /** Runs with one seed are equal up to the jump, as if they came from one snapshot. */
+      async function spisAfterRevert(laterMs: number): Promise<string[]> {
+        const world = await meshed(83);
+        const host = world.hosts.get(ADDRESSES[0]!)!;
+        host.rtcAheadMs = 0;
+        await expectTalk(world, 5);
+        host.randomBytes = (count) => new Uint8Array(count).fill(7);
+        if (clock === "RTC") host.rtcAheadMs = laterMs;
+        else host.ahead.wallMs += laterMs;
+        await expectTalk(world, 5);
+        return host.entries().flatMap(({ peer, spi, direction }) => (direction === "out" ? [`${peer} ${spi}`] : []));
+      }
+      const first = await spisAfterRevert(60_000);
+      expect(await spisAfterRevert(60_000)).toEqual(first);
+      const all = [...first, ...(await spisAfterRevert(61_000)), ...(await spisAfterRevert(62_000))];
+      expect(new Set(all).size).toBe(3 * (ADDRESSES.length - 1));
+    },
+  );
+
   it("follow several new sessions within a second while a stream comes under each unknown key", async () => {
     const world = await meshed(82);
     await expectTalk(world, 30);

@@ -165,6 +165,8 @@ export class SimHost {
   /** What waits in the socket of a hung daemon, and how much fits. Null: it runs. */
   #backlog: { readonly waiting: Sent[]; readonly room: number } | null = null;
 
+  randomBytes = (count: number): Uint8Array => this.world.random.bytes(count);
+
   constructor(world: World, address: string) {
     this.world = world;
     this.address = address;
@@ -200,7 +202,7 @@ export class SimHost {
         monotonicMs: () => this.world.nowMs + this.ahead.monotonicMs,
       },
       readRtc: async () => (this.rtcAheadMs === null ? null : this.world.nowMs + this.rtcAheadMs),
-      randomBytes: (count) => this.world.random.bytes(count),
+      randomBytes: (count) => this.randomBytes(count),
       underlayAddresses: [this.address],
       relay: this.relay,
       limits: { rekeyS: 600, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
