@@ -3,13 +3,16 @@
 //    0  version         1   1
 //    1  ring position   1   modulo 256
 //    2  sender          4   its number
-//    6  nonce          12   random
+//    6  nonce          12   HMAC-SHA256(random bytes, text), truncated
 //   18  text                AES-256-GCM; the first six bytes are authenticated too
 //       tag            16
 //
 // Each sender has its own key, HKDF-SHA256(ring key, sender): random nonces would repeat too soon if all hosts shared a key. Hosts turn
 // their rings at different moments. So the middle one of three keys seals, and all three open: a host understands others that are one
 // position ahead or behind.
+//
+// A virtual machine that is reverted to a memory snapshot draws the same random bytes again. The text is part of the nonce, so that two
+// different texts still don't share one.
 import { createCipheriv, createDecipheriv, createHmac, randomFillSync } from "node:crypto";
 import { invalidArgument } from "../base/errors.ts";
 
@@ -42,7 +45,7 @@ const hmac = (key: Uint8Array, text: Uint8Array): Buffer => createHmac("sha256",
 export class Seal {
   #position = 0;
   #keys: RingKey[] = [];
-  readonly #nonces = new Nonces();
+  readonly #random = new RandomPool();
 
   constructor(ring: Ring) {
     this.setRing(ring);
@@ -79,7 +82,7 @@ export class Seal {
     datagram[0] = VERSION;
     datagram[1] = this.#position;
     datagram.writeUInt32BE(sender, 2);
-    const nonce = this.#nonces.next();
+    const nonce = hmac(this.#random.next(), text).subarray(0, NONCE_BYTES);
     datagram.set(nonce, HEAD_BYTES);
     const cipher = createCipheriv("aes-256-gcm", key, nonce).setAAD(datagram.subarray(0, HEAD_BYTES));
     datagram.set(cipher.update(text), TEXT_AT);
@@ -122,8 +125,8 @@ export class Seal {
   }
 }
 
-/** Random nonces, read from the system in batches. */
-class Nonces {
+/** Random bytes for nonces, read from the system in batches. */
+class RandomPool {
   readonly #drawn = Buffer.alloc(NONCE_BYTES * 128);
   #at = this.#drawn.length;
 

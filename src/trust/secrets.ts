@@ -3,6 +3,7 @@
 import {
   createCipheriv,
   createDecipheriv,
+  createHmac,
   createPrivateKey,
   createPublicKey,
   diffieHellman,
@@ -76,7 +77,8 @@ export const storageKeyOf = (secret: string): Uint8Array => new Uint8Array(hkdfS
 
 /** `place` names where the result is stored. It can't be opened as if it came from anywhere else. */
 export function seal(storageKey: Uint8Array, secret: Uint8Array, place: string): string {
-  const nonce = randomBytes(NONCE_BYTES);
+  // After a revert to a memory snapshot, the random bytes repeat. Different secrets must still get different nonces.
+  const nonce = createHmac("sha256", randomBytes(KEY_BYTES)).update(`${place}\0`).update(secret).digest().subarray(0, NONCE_BYTES);
   const cipher = createCipheriv("aes-256-gcm", storageKey, nonce, { authTagLength: TAG_BYTES });
   cipher.setAAD(Buffer.concat([FORMAT, Buffer.from(place)]));
   return Buffer.concat([FORMAT, nonce, cipher.update(secret), cipher.final(), cipher.getAuthTag()]).toString("base64");

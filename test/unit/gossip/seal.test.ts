@@ -2,6 +2,7 @@
 import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { Seal, senderOf } from "../../../src/gossip/seal.ts";
+import { repeatRandomBytes } from "../../support/fakes/repeating-random.ts";
 import { random } from "../../support/random.ts";
 import { ringAt } from "../../support/sim/gossip-world.ts";
 
@@ -46,6 +47,13 @@ describe("a sealed datagram", () => {
     const seal = sealAt(1);
     const nonces = Array.from({ length: 1000 }, () => seal.seal(SENDER, TEXT).toString("hex", 6, 18));
     expect(new Set(nonces).size).toBe(1000);
+  });
+
+  it("shares no nonce with another text if the random bytes repeat, as after a revert to a snapshot", () => {
+    repeatRandomBytes();
+    const nonceOf = (text: string): string => sealAt(1).seal(SENDER, Buffer.from(text)).toString("hex", 6, 18);
+    expect(nonceOf("one")).toBe(nonceOf("one"));
+    expect(nonceOf("two")).not.toBe(nonceOf("one"));
   });
 
   it("is refused if a single bit differs", () => {

@@ -2,6 +2,7 @@
 import { createHmac, createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { createExchangeKey, open, pairSeed, seal, storageKeyOf } from "../../../src/trust/secrets.ts";
+import { repeatRandomBytes } from "../../support/fakes/repeating-random.ts";
 
 const a = createExchangeKey();
 const b = createExchangeKey();
@@ -67,6 +68,14 @@ describe("a sealed secret", () => {
   const key = storageKeyOf("a long secret");
   const secret = new Uint8Array([1, 2, 3, 250]);
   const sealed = seal(key, secret, "ring/gossip");
+
+  it("shares no nonce with another secret or place if the random bytes repeat, as after a revert to a snapshot", () => {
+    repeatRandomBytes();
+    const nonceOf = (text: string, place: string): string =>
+      Buffer.from(seal(key, Buffer.from(text), place), "base64").toString("hex", 1, 13);
+    expect(nonceOf("one", "a")).toBe(nonceOf("one", "a"));
+    expect(new Set([nonceOf("one", "a"), nonceOf("two", "a"), nonceOf("one", "b")]).size).toBe(3);
+  });
 
   it("can be opened with its key, at its place", () => {
     expect(open(key, sealed, "ring/gossip")).toEqual(secret);
