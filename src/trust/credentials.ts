@@ -35,22 +35,33 @@ const contextOptions = ({ authority, certificate, key }: Identity) =>
     secureOptions: constants.SSL_OP_NO_TICKET,
   }) as const;
 
+/** Node 20's types lack this method of a TLS socket, and so does Deno. */
+interface ServerSocket {
+  setKeyCert?(context: SecureContext): void;
+}
+
 class ClusterServerCredentials extends ServerCredentials {
   constructor(current: () => Identity) {
     let latest = current();
     let context = createSecureContext(contextOptions(latest));
     // Node calls this function for each connection whose client names a server. All Weft clients do.
-    const SNICallback = (_name: string, answer: (error: Error | null, context?: SecureContext) => void): void => {
+    function SNICallback(
+      this: ServerSocket | undefined,
+      _name: string,
+      answer: (error: Error | null, context?: SecureContext) => void,
+    ): void {
       try {
         const identity = current();
         if (!isDeepStrictEqual(identity, latest)) context = createSecureContext(contextOptions(identity));
         latest = identity;
+        // With a context in the answer, Node forgets ALPN after a HelloRetryRequest, which hosts with different key groups need.
+        this?.setKeyCert?.(context);
       } catch (error) {
         answer(error as Error);
         return;
       }
-      answer(null, context);
-    };
+      answer(null, this?.setKeyCert === undefined ? context : undefined);
+    }
     // A client that names no server gets this context as long as the server runs. It trusts nobody, because an authority may be replaced in
     // the meantime.
     super({ requestCert: true, rejectUnauthorized: false, SNICallback }, { ...contextOptions(latest), ca: [] });

@@ -128,14 +128,28 @@ describe("a server", () => {
     expect(await call()).toBe("null");
   });
 
-  it("is verified by openssl", async () => {
+  // The client sends a key share for its first group. If the server lacks that group, it asks again with a HelloRetryRequest.
+  it.each([
+    { groups: "X25519", hellos: 1 },
+    { groups: "ffdhe8192:X25519", hellos: 2 },
+  ])("is verified by openssl with the groups $groups", async ({ groups, hellos }) => {
     const target = await serve(() => manager);
     writeFileSync(authorityFile, cluster.certificate);
     const checks = ["-CAfile", authorityFile, "-verify_hostname", "manager.weft", "-servername", "manager.weft", "-alpn", "h2"];
-    const run = promisify(execFile)("openssl", ["s_client", "-connect", target, "-verify_return_error", ...checks]);
+    const run = promisify(execFile)("openssl", [
+      "s_client",
+      "-connect",
+      target,
+      "-verify_return_error",
+      "-msg",
+      "-groups",
+      groups,
+      ...checks,
+    ]);
     run.child.stdin!.end();
     const { stdout } = await run;
     expect(stdout).toContain("Verify return code: 0 (ok)");
+    expect(stdout.match(/ClientHello/g)).toHaveLength(hellos);
     expect(stdout).toContain("New, TLSv1.3");
     expect(stdout).toContain("ALPN protocol: h2");
   });
