@@ -3,6 +3,8 @@
 // V8 stores and reads the code of a WebAssembly module with functions that JavaScript can only call while a flag is set. V8 refuses code
 // from another version, processor or set of flags, but wouldn't notice damage, another module's code, or another build of Node. So the file
 // starts with a digest of all that. If anything is wrong with the file, the engine is compiled.
+//
+// Node 26 no longer has these functions, and compiles the engine at each start. The packages bring a Node that has them.
 import { createHash } from "node:crypto";
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import v8 from "node:v8";

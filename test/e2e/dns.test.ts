@@ -276,7 +276,8 @@ print(all("two"), all("db.web"), socket.gethostbyaddr("10.71.0.20")[0], socket.g
 const dns = require("node:dns").promises;
 (async () => console.log(JSON.stringify([
   (await dns.lookup("two", { all: true })).map(({ address }) => address).sort(), await dns.resolve4("db"), await dns.resolve6("two.web"),
-  await dns.reverse("fd71::20"), await dns.resolveSrv("_80._tcp.two"), await dns.resolveTxt("two").catch((e) => e.code),
+  await dns.reverse("fd71::20"), (await dns.resolveSrv("_80._tcp.two")).map((record) => ({ type: "SRV", ...record })),
+  await dns.resolveTxt("two").catch((e) => e.code),
   await dns.resolve4("none.example").catch((e) => e.code),
 ])))()`;
   expect(JSON.parse(await daemon.must("sandbox", "exec", "one", "--", process.execPath, "-e", node))).toEqual([
@@ -284,7 +285,7 @@ const dns = require("node:dns").promises;
     ["10.71.0.20"],
     ["fd71::20"],
     ["two.web"],
-    [{ name: "two.web", port: 80, priority: 0, weight: 0 }],
+    [{ type: "SRV", name: "two.web", port: 80, priority: 0, weight: 0 }],
     "ENODATA",
     "ENOTFOUND",
   ]);

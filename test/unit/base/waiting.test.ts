@@ -25,8 +25,9 @@ async function keptBy(wait: (value: object) => unknown): Promise<number> {
 }
 
 describe("a wait that has ended", () => {
-  it("stays in memory with Promise.race", async () => {
-    expect(await keptBy((value) => Promise.race([never, Promise.resolve(value)]))).toBe(20);
+  // This shows that the tests below would see a leak. Promise.race itself no longer has one on Node 26.
+  it("stays in memory with a reaction of a promise that never settles", async () => {
+    expect(await keptBy((value) => void never.then(() => value))).toBe(20);
   });
 
   it.each<[string, (value: object) => unknown]>([

@@ -1,6 +1,6 @@
 // How the engine's module is compiled, and kept for the next process.
 // @needs engine
-import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Script } from "node:vm";
 import { expect, it } from "vitest";
@@ -19,10 +19,17 @@ it("leaves V8's flags as they were, so that V8 takes the code that an earlier pr
   }
 });
 
-it("is compiled once, and again for another engine or after damage", async () => {
-  const stored = join(temporaryFolder(), "engine.cache");
+/** Node 26 has no way to store compiled code. */
+const CAN_STORE = Number.parseInt(process.versions.node, 10) < 26;
+
+it("is compiled once, and again for another engine or after damage, if this Node can store code", async () => {
+  const folder = temporaryFolder();
+  const stored = join(folder, "engine.cache");
   const engine = readFileSync(ENGINE_RELEASE_PATH);
-  await compileEngine(ENGINE_RELEASE_PATH, stored);
+  instantiateEngine(await compileEngine(ENGINE_RELEASE_PATH, stored), createMemory());
+  expect(readdirSync(folder)).toEqual(CAN_STORE ? ["engine.cache"] : []);
+  if (!CAN_STORE) return;
+
   const { ino } = statSync(stored);
   instantiateEngine(await compileEngine(ENGINE_RELEASE_PATH, stored), createMemory());
   expect(statSync(stored).ino).toBe(ino);

@@ -2,10 +2,7 @@
 // @needs addon ipv6
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterEach, expect, it } from "vitest";
+import { afterEach, expect, it, onTestFinished } from "vitest";
 import { HostPorts } from "../../../src/nat/host-ports.ts";
 import type { HostPort, Publication } from "../../../src/nat/types.ts";
 import { native } from "../../../src/ports/native.ts";
@@ -79,34 +76,30 @@ it("leaves a port to the container's engine, unless another program has it", () 
 });
 
 /** Starts a program of this name that listens at two ports of 127.9.9.7, the second one by UDP too. */
-async function listening(program: string, folder: string): Promise<ChildProcess> {
-  const path = join(folder, program);
-  symlinkSync(process.execPath, path);
-  const code = `const { createServer } = require("node:net");
+async function listening(program: string): Promise<ChildProcess> {
+  // From Node 24, the name of its file doesn't show in /proc/PID/comm.
+  const code = `process.title = "${program}";
+    const { createServer } = require("node:net");
     createServer().listen(29_009, "127.9.9.7", () => createServer().listen(29_010, "127.9.9.7", () =>
       require("node:dgram").createSocket("udp4").bind(29_010, "127.9.9.7", () => console.log("ready"))));`;
-  const child = spawn(path, ["-e", code], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, ["-e", code], { stdio: ["ignore", "pipe", "inherit"] });
+  onTestFinished(() => void child.kill());
   await once(child.stdout, "data");
   return child;
 }
 
 it("leaves ports to a podman that has bound them before it asks", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "weft-ports-"));
   const wishes = [at(7), at(7, 2), { ...at(7), protocol: "udp", hostPort: 29_010 }] as const;
-  try {
-    for (const program of ["podman", ".podman-wrapped", "conmon", "nginx"]) {
-      const child = await listening(program, folder);
-      const ports = holding(100);
-      for (const wish of wishes) {
-        expect(() => ports.reserve(wish)).toThrow("address already in use");
-        const reserve = (): void => ports.reserve({ ...wish, isShared: true });
-        if (program === "nginx") expect(reserve).toThrow("address already in use");
-        else reserve();
-      }
-      child.kill();
-      await once(child, "exit");
+  for (const program of ["podman", ".podman-wrapped", "conmon", "nginx"]) {
+    const child = await listening(program);
+    const ports = holding(100);
+    for (const wish of wishes) {
+      expect(() => ports.reserve(wish)).toThrow("address already in use");
+      const reserve = (): void => ports.reserve({ ...wish, isShared: true });
+      if (program === "nginx") expect(reserve).toThrow("address already in use");
+      else reserve();
     }
-  } finally {
-    rmSync(folder, { recursive: true });
+    child.kill();
+    await once(child, "exit");
   }
 });
