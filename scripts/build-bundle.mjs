@@ -37,6 +37,11 @@ const ENTRIES = {
   "forwarder.cjs": "src/forward/forwarder/main.ts",
   "lmdb.cjs": "node_modules/lmdb/dist/index.cjs",
 };
+/** What a bundle could import, but never does. Only the library has programs. @type {Readonly<Record<string, (string | RegExp)[]>>} */
+const NEVER_LOADED = {
+  "weft.cjs": [/(daemon|portable)\/daemon\.ts$/],
+  "weft-daemon.cjs": ["undici"],
+};
 /** The bundles of weft-cli. */
 const CLIENTS = ["weft.cjs", "client/index.cjs"];
 /** Folders that bundled packages expect relative to themselves. */
@@ -97,7 +102,7 @@ async function bundle() {
       input: join(ROOT, entry),
       platform: "node",
       transform: { target: "es2023" },
-      external: ["lmdb", /\.node$/, ...(file === "weft.cjs" ? [/(daemon|portable)\/daemon\.ts$/] : [])],
+      external: ["lmdb", /\.node$/, ...(NEVER_LOADED[file] ?? [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },
       plugins: [ownFolders, lmdbAddon, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],

@@ -49,7 +49,7 @@ const VARIANTS = [
   })),
   ...[20, 22, 24, 26].map((node) => ({
     name: `node-${node}`,
-    files: /^test\/(datapath\/|unit\/(store\/store|api\/server)\.|e2e\/(run|crash|service|events|encrypted)\.)/,
+    files: /^test\/((datapath|portable|unit\/tcp)\/|unit\/(store\/store|api\/server)\.|e2e\/(run|crash|service|events|encrypted)\.)/,
     node,
   })),
 ];

@@ -16,6 +16,7 @@ import { importSupport } from "./import-support.mjs";
 import { oauth2Proxy } from "./oauth2-proxy.mjs";
 import { oidcProvider } from "./oidc-provider.mjs";
 import { LATEST_RELEASE, RELEASES, UNRELEASED } from "./releases.mjs";
+import { otherRuntimes } from "./runtimes.mjs";
 import { socketIoFolder } from "./socket-io.mjs";
 import { sshServer } from "./ssh-server.mjs";
 import { windowsPrograms } from "./windows.mjs";
@@ -50,6 +51,7 @@ const FIXED = {
   "oauth2-proxy": { name: "oauth2-proxy", seconds: 20, make: oauth2Proxy },
   "oidc-provider": { name: "an OpenID Connect provider", seconds: 10, make: oidcProvider },
   "socket.io": { name: "socket.io", seconds: 10, make: socketIoFolder },
+  "other-runtimes": { name: "Bun and Deno", seconds: 20, make: otherRuntimes },
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },
   "python-grpc": { name: "gRPC for Python", seconds: 20, make: pythonGrpcFolder },

@@ -4,22 +4,21 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
-import { ROOT, run } from "../steps.mjs";
+import { ROOT } from "../steps.mjs";
 import { SLOW_FOLDER } from "./results.mjs";
+import { nodeProgram } from "./runtimes.mjs";
 import { killAll, leftBy, sweep } from "./sweep.mjs";
 import { verdict } from "./verdict.mjs";
 
 /** @typedef {import("./jobs.mjs").Job} Job */
 
 const KINDS = /** @type {const} */ (["running", "passed", "failed"]);
-const NODE_PACKAGE = `node-linux-${process.arch}`;
-const nodeFolder = (/** @type {number} */ major) => join(ROOT, `build/node-${major}`);
 
 /** @param {number} major @returns {import("./prerequisites.mjs").Prerequisite} */
 export const nodeVersion = (major) => ({
   name: `Node ${major}`,
   seconds: 10,
-  make: () => run(["npm", "install", "--no-save", "--prefer-offline", "--prefix", nodeFolder(major), `${NODE_PACKAGE}@${major}`]),
+  make: () => nodeProgram(major),
 });
 
 /** Returns the path of a job's last log of that kind. @param {string} name @param {(typeof KINDS)[number]} kind */
@@ -44,7 +43,7 @@ export async function runJob({ name, variant, file, env, node }, { options, lack
   const [report, pidFile] = [`${log}.json`, `${log}.pids`];
   rmSync(report, { force: true });
   writeFileSync(pidFile, "");
-  const programs = node === undefined ? dirname(process.execPath) : join(nodeFolder(node), "node_modules", NODE_PACKAGE, "bin");
+  const programs = dirname(node === undefined ? process.execPath : await nodeProgram(node));
   const PATH = node === undefined ? process.env.PATH : `${programs}${delimiter}${process.env.PATH}`;
   const reporters = ["--reporter=verbose", "--reporter=json", `--outputFile.json=${report}`];
   const output = openSync(log, "w");

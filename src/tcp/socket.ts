@@ -266,7 +266,8 @@ export class Socket extends Duplex implements TcpSocket {
     const hasAlternative = rest.some((other) => this.#transport.hasRoute(unmapped(other)));
     const opened = this.#transport.connect(address, port, hasAlternative ? ATTEMPT_MS : Infinity);
     if (opened instanceof Connection) this.#attach(opened, next);
-    else next(opened);
+    // node:http only listens for a socket's errors from the next tick on, so an earlier one would end the process.
+    else process.nextTick(next, opened);
   }
 
   #attach(connection: Connection, handshakeFailed: (refusal: Refusal) => void): void {

@@ -211,7 +211,9 @@ describe("Node's modules", () => {
     const [response] = await once(http.get("http://db/", { agent: app.httpAgent }), "response");
     expect(String(await readAll(response))).toBe(greeting);
     expect(await promisify(server.close.bind(server))()).toBeUndefined();
-    await expect(app.fetch("http://db/")).rejects.toMatchObject({ cause: { code: expect.stringMatching(/^ECONN/) } });
+    // The refusal arrives after the end of the idle connections, so fetch can't pick one of these.
+    expect(await errorOf(app.connect(80, "db"))).toMatchObject({ code: "ECONNREFUSED" });
+    await expect(app.fetch("http://db/")).rejects.toMatchObject({ cause: { code: "ECONNREFUSED" } });
   });
 
   it("takes the options and servers of node:net", async () => {

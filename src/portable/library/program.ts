@@ -46,11 +46,11 @@ export interface Program extends AsyncDisposable {
   socket(options?: SocketOptions): TcpSocket;
   /** Passes the connections to a port to a function, or to a server of node:http, node:https, node:tls or node:net. */
   listen(port: number | TcpListenOptions, handler?: NetServer | ((socket: TcpSocket) => void)): TcpServer;
-  /** Node's `fetch`, with this program's connections. */
+  /** Works as the global `fetch`, but only with this program's connections. */
   readonly fetch: typeof fetch;
-  /** For the option `agent` of node:http. */
+  /** For the option `agent` of node:http. Reading it throws on a runtime that ignores agents. */
   readonly httpAgent: HttpAgent;
-  /** For the option `agent` of node:https. */
+  /** For the option `agent` of node:https. `fetch` uses its TLS options, too. */
   readonly httpsAgent: HttpsAgent;
   /** Waits up to two seconds for written data to be acknowledged. Then it removes the sandbox, and destroys all sockets. */
   close(): Promise<void>;

@@ -3,11 +3,13 @@ import { Server as NetServer } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { invalidArgument } from "../../base/errors.ts";
 import { checkPort } from "../../tcp/errors.ts";
-import { fetchThrough, httpAgent, httpsAgent, serve } from "../../tcp/http.ts";
+import { fetchThrough } from "../../tcp/fetch.ts";
+import { httpAgent, httpsAgent, serve } from "../../tcp/http.ts";
 import type { Multihomed } from "../../tcp/multihomed.ts";
 import { connectTls } from "../../tcp/tls.ts";
 import type { TcpServer, TcpSocket, TcpSocketOptions } from "../../tcp/types.ts";
 import type { DialOptions, Program, SocketOptions } from "../library/program.ts";
+import { requireAgentSupport } from "./agent-support.ts";
 
 export type Calls = Pick<Program, "connect" | "connectTls" | "socket" | "listen" | "fetch" | "httpAgent" | "httpsAgent">;
 
@@ -55,8 +57,14 @@ export function callsOf(sockets: Multihomed, lookup: TcpSocketOptions["lookup"])
     connectTls: dialTls,
     socket,
     listen,
-    fetch: fetchThrough(agents),
-    httpAgent: agents.http,
-    httpsAgent: agents.https,
+    fetch: fetchThrough(dialForAgent, () => agents.https.options),
+    get httpAgent() {
+      requireAgentSupport("httpAgent");
+      return agents.http;
+    },
+    get httpsAgent() {
+      requireAgentSupport("httpsAgent");
+      return agents.https;
+    },
   };
 }

@@ -23,7 +23,7 @@ import type { MachineChannel } from "../io/machine-channel.ts";
 import type { Program, ProgramOptions } from "../library/program.ts";
 import type { PortableNames } from "../stations/names.ts";
 import type { MemoryNamespaces } from "../stations/namespaces.ts";
-import { callsOf } from "./calls.ts";
+import { type Calls, callsOf } from "./calls.ts";
 import type { FollowedMachines } from "./leases.ts";
 import { type Asker, lookUp } from "./lookup.ts";
 import { ProgramNics } from "./nics.ts";
@@ -97,8 +97,8 @@ export class Programs {
     this.#forgetExit ??= atExit(() => this.#hangUpAll());
     this.#follow(id);
     const asker = this.#askerOf(id, nics);
-    return {
-      ...callsOf(sockets, (wanted) => lookUp(asker, wanted)),
+    const calls = callsOf(sockets, (wanted) => lookUp(asker, wanted));
+    const own = {
       name,
       get addresses() {
         return nics.addresses;
@@ -106,6 +106,8 @@ export class Programs {
       close,
       [Symbol.asyncDispose]: close,
     };
+    // A spread would read the agents, which throws on some runtimes.
+    return Object.defineProperties(calls, Object.getOwnPropertyDescriptors(own)) as Calls & typeof own;
   }
 
   /** Removes their sandboxes. Their sockets stay until `destroySockets`. */

@@ -3,10 +3,12 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
+import type { AddressInfo } from "node:net";
 import tls from "node:tls";
 import { gzipSync } from "node:zlib";
-import { expect, it } from "vitest";
-import { type Dial, fetchThrough, httpAgent, httpsAgent, serve } from "../../../src/tcp/http.ts";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { fetchThrough } from "../../../src/tcp/fetch.ts";
+import { type Dial, httpAgent, httpsAgent, serve } from "../../../src/tcp/http.ts";
 import { connectTls } from "../../../src/tcp/tls.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { temporaryFolder } from "../../support/folders.ts";
@@ -21,6 +23,9 @@ const respond: http.RequestListener = (request, response) => {
   if (request.url === "/echo") request.pipe(response);
   else if (request.url === "/moved") response.writeHead(302, { location: "/zipped" }).end();
   else if (request.url === "/zipped") response.writeHead(200, { "content-encoding": "gzip" }).end(gzipSync("unpacked"));
+  else if (request.url === "/again") response.writeHead(307, { location: "/mirror" }).end();
+  else if (request.url === "/mirror") request.pipe(response.setHeader("x-request", JSON.stringify([request.method, request.headers])));
+  else if (request.url?.startsWith("/status/")) response.writeHead(Number(request.url.slice("/status/".length)), "As asked").end();
   else if (request.url === "/endless") response.write("start");
   else if (request.url === "/cut") response.write("start", () => response.destroy());
   else response.setHeader("set-cookie", ["a=1", "b=2"]).end(`${request.socket.remoteAddress} ${request.socket.remotePort}`);
@@ -34,7 +39,7 @@ function site() {
   serve(far.listen({ port: 443 }), https.createServer(identity, respond));
   const dial: Dial = (address, port) => near.connect({ address, port });
   const agents = { http: httpAgent(dial), https: httpsAgent(dial, { ca }) };
-  return { far, listener, server, dial, agents, fetch: fetchThrough(agents) };
+  return { far, listener, server, dial, agents, fetch: fetchThrough(dial, () => agents.https.options) };
 }
 
 it("reuses an agent's connection, which the server closes with its listener", async () => {
@@ -97,4 +102,78 @@ it("closes the connection of an aborted fetch", async () => {
 
 it("fetches from an IPv6 address", async () => {
   expect(await (await site().fetch(`http://[${FAR[6]}]/`)).text()).toMatch(/^fd00:9::1 /);
+});
+
+it("reports at once that no route leads to an address, through the request's error", async () => {
+  const { agents } = site();
+  expect(await errorOf(http.get("http://192.0.2.1/", { agent: agents.http }))).toMatchObject({ code: "ENETUNREACH" });
+});
+
+it("checks certificates for fetch with the agent's options, as they are at each connection", async () => {
+  const { fetch, agents } = site();
+  agents.https.options.ca = undefined;
+  await expect(fetch("https://web/")).rejects.toMatchObject({ cause: { code: "UNABLE_TO_VERIFY_LEAF_SIGNATURE" } });
+  agents.https.options.ca = ca;
+  await expect(fetch("https://other/")).rejects.toMatchObject({ cause: { code: "ERR_TLS_CERT_ALTNAME_INVALID" } });
+  expect((await fetch("https://web/")).ok).toBe(true);
+});
+
+describe("compared with Node's own fetch", () => {
+  function form(): FormData {
+    const data = new FormData();
+    data.append("text", "one");
+    data.append("file", new File(["two"], "two.txt", { type: "text/plain" }));
+    return data;
+  }
+  const streamed = (): RequestInit => ({ method: "POST", body: new Blob(["streamed"]).stream(), duplex: "half" }) as RequestInit;
+  const PUT = { method: "PUT", body: "text", headers: { "x-one": "1" } };
+
+  const CALLS: Record<string, (origin: string) => Parameters<typeof fetch>> = {
+    "a URL": (origin) => [new URL("/mirror#part", origin)],
+    "null as options": (origin) => [`${origin}/mirror`, null as never],
+    Headers: (origin) => [`${origin}/mirror`, { headers: new Headers({ "x-one": "1" }) }],
+    FormData: (origin) => [`${origin}/again`, { method: "POST", body: form() }],
+    URLSearchParams: (origin) => [`${origin}/again`, { method: "POST", body: new URLSearchParams("a=1") }],
+    "a Blob": (origin) => [`${origin}/again`, { method: "POST", body: new Blob(["blob"], { type: "a/b" }) }],
+    "a Request": (origin) => [new Request(`${origin}/again`, PUT)],
+    "a Request with FormData": (origin) => [new Request(`${origin}/again`, { method: "POST", body: form() })],
+    "a Request with a stream": (origin) => [new Request(`${origin}/mirror`, streamed())],
+    "a Request with other options": (origin) => [new Request(`${origin}/mirror`, PUT), { method: "PATCH", body: "other" }],
+    "a Request as options": (origin) => [`${origin}/mirror`, new Request("http://elsewhere/", PUT)],
+    "a Request that is aborted": (origin) => [new Request(origin, { signal: AbortSignal.abort() })],
+    "a stream that can't be sent again": (origin) => [`${origin}/again`, streamed()],
+    "a redirect that isn't followed": (origin) => [new Request(`${origin}/again`, { redirect: "manual" })],
+    "a forbidden redirect": (origin) => [`${origin}/again`, { redirect: "error" }],
+    "a wrong hash": (origin) => [`${origin}/zipped`, { integrity: "sha256-AAAA" }],
+    "status 204": (origin) => [`${origin}/status/204`],
+    "status 404": (origin) => [`${origin}/status/404`],
+    "status 999": (origin) => [`${origin}/status/999`],
+    "no URL": () => ["/mirror"],
+  };
+
+  /** Leaves out what differs between servers, requests and versions of undici. */
+  async function outcome(call: Promise<Response>, origin: string): Promise<unknown> {
+    const first = await call.catch((error: Error) => error.name);
+    if (typeof first === "string") return first;
+    const response = first.clone();
+    const [method, headers = {}] = JSON.parse(response.headers.get("x-request") ?? "[]");
+    const isForm = headers["content-type"]?.startsWith("multipart/");
+    const body = await response.text();
+    return {
+      isGlobal: [first instanceof Response, response.headers instanceof Headers],
+      fields: [response.url.replace(origin, ""), response.redirected, response.type, response.status, response.statusText, response.ok],
+      sent: [method, headers["x-one"], headers["content-type"]?.split(";")[0], headers["transfer-encoding"]],
+      hasLength: Number(headers["content-length"]) === body.length,
+      body: isForm ? body.split("\r\n").filter((line) => /^\w/.test(line)) : body,
+    };
+  }
+
+  it.each(Object.keys(CALLS))("does the same with %s", async (name) => {
+    const server = http.createServer(respond).listen(0, "127.0.0.1");
+    onTestFinished(() => server.close().closeAllConnections());
+    await once(server, "listening");
+    const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const expected = await outcome(fetch(...CALLS[name]!(origin)), origin);
+    expect(await outcome(site().fetch(...CALLS[name]!("http://web")), "http://web")).toEqual(expected);
+  });
 });

@@ -1,0 +1,24 @@
+// The runtimes that run the library in tests, from their makers' npm packages. They are installed under build/runtimes.
+import { join } from "node:path";
+import { makeOnce } from "../make-once.mjs";
+import { ROOT, run } from "../steps.mjs";
+
+const BUN = `@oven/bun-linux-${process.arch === "arm64" ? "aarch64" : process.arch}`;
+
+/** Returns the program's path. @param {string} name of the package @param {string} version or a tag @param {string} program in it */
+async function installed(name, version, program) {
+  const folder = await makeOnce(join(ROOT, "build/runtimes", `${name.replace("/", "-")}-${version}`), async (made) => {
+    await run(["npm", "install", "--prefix", made, "--ignore-scripts", "--no-audit", "--no-fund", `${name}@${version}`]);
+  });
+  return join(folder, "node_modules", name, program);
+}
+
+/** @param {number | "latest"} version a major one */
+export const nodeProgram = (version) => installed(`node-linux-${process.arch}`, String(version), "bin/node");
+
+/** Bun 1.3 ignores agents. */
+export const otherRuntimes = async () => ({
+  "Bun 1.3": [await installed(BUN, "1.3.11", "bin/bun")],
+  "Bun 1.5": [await installed(BUN, "1.5.0", "bin/bun")],
+  "Deno 2.9": [await installed(`@deno/linux-${process.arch}-glibc`, "2.9.6", "deno"), "run", "--allow-all"],
+});
