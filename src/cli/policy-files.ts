@@ -2,6 +2,7 @@
 
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import type { Document } from "yaml";
 import type { Policy } from "../api/generated/weft/v1/Policy.ts";
 import { policyMessage } from "../api/policy-messages.ts";
 import { whyUnreadable } from "../base/file-errors.ts";
@@ -76,12 +77,12 @@ export const textOf = (name: string, bytes: Uint8Array): string => attempt(name,
 const countDocuments = (text: string): number => 1 + (text.match(/\n---(?=\s|$)/g)?.length ?? 0);
 
 /** Parses YAML or JSON. Throws UsageError. */
-export function documentsIn(name: string, text: string): [document: unknown, where: string][] {
+export function documentsIn(name: string, text: string): [value: unknown, where: string, document: Document][] {
   const all = attempt(name, () => yamlDocuments(text, { merge: true }));
   return all.flatMap((document, index) => {
     const value: unknown = attempt(name, () => document.toJS());
     if (value === null) return []; // between two lines of ---
-    return [[value, all.length === 1 ? name : `${name}: document ${index + 1}`]];
+    return [[value, all.length === 1 ? name : `${name}: document ${index + 1}`, document]];
   });
 }
 

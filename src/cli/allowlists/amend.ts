@@ -1,14 +1,16 @@
-// `weft policy suggest --write`: adds a suggestion to a Compose file. Everything else in it stays, with its comments and variables.
+// Adds a suggestion to a Compose file. Everything else in it stays, with its comments and variables.
 import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { SERVES_HOST } from "../../base/platform.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { yamlValue } from "../../base/yaml.ts";
 import { callersPath, HAS_CALLER } from "../callers-files.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
-import { documentsIn, textOf } from "../policy-files.ts";
+import { textOf } from "../policy-files.ts";
 import { GATEWAY } from "./bypasses.ts";
-import { type Files, fieldsOf, variablesIn } from "./compose-files.ts";
+import { documentsOf, type Files, fieldsOf, variablesIn } from "./compose-files.ts";
 import { editable, printed, setAt, valueAt } from "./editing.ts";
 import type { Suggestion } from "./override.ts";
 import { shortName } from "./project.ts";
@@ -53,7 +55,20 @@ async function servicesByCompose(files: Files, env: Environment): Promise<string
   return code === 0 ? stdout.split("\n") : null;
 }
 
-/** Returns the new text of `target`, which is the last of the files if it exists. Null: it needs no change. */
+const lastValue = (documents: readonly { readonly root: unknown }[], path: readonly string[]): unknown =>
+  documents.map(({ root }) => valueAt(root, path)).findLast((value) => value !== undefined);
+
+/** Throws if a file after the target sets or removes one of the changed values, so that it would have no effect. */
+function requireEffect(target: string, text: string, files: Files, changes: readonly (readonly [string[], unknown])[]): void {
+  const at = files.findIndex(([name]) => name === target);
+  if (at === -1 || at === files.length - 1) return;
+  const documents = documentsOf(files.with(at, [target, Buffer.from(text)]));
+  const [path] = changes.find(([one, value]) => !isDeepStrictEqual(lastValue(documents, one), value)) ?? [];
+  if (path !== undefined)
+    throw new UsageError(`a later file overrides ${path.join(".")} in ${target}: use --write ${shellWord(files.at(-1)![0])}`);
+}
+
+/** Returns the new text of `target`, which is among the files if it exists. Null: it needs no change. */
 export async function amended(
   target: string,
   files: Files,
@@ -61,8 +76,8 @@ export async function amended(
   override: string,
   env: Environment,
 ): Promise<string | null> {
-  const roots = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)).map(([root]) => root));
-  const present = (...path: string[]): unknown => roots.map((root) => valueAt(root, path)).findLast((value) => value !== undefined);
+  const documents = documentsOf(files);
+  const present = (...path: string[]): unknown => lastValue(documents, path);
   const own = files.find(([name]) => name === target);
   const old = own === undefined ? "" : textOf(...own);
   const document = editable(target, old);
@@ -98,5 +113,8 @@ export async function amended(
     if (lacksGateway) changes.push([gateway, "true"]);
   }
   for (const [path, value] of changes) setAt(document, path, value);
-  return changes.length === 0 ? null : printed(document, old, own?.[1].includes("\r".charCodeAt(0)) === true);
+  if (changes.length === 0) return null;
+  const text = printed(document, old, own?.[1].includes("\r".charCodeAt(0)) === true);
+  requireEffect(target, text, files, changes);
+  return text;
 }

@@ -17,8 +17,8 @@ export interface Changed {
 export interface Usage {
   /** The services with containers that belong to a profile. A plain `up` leaves them out. */
   readonly profiled: readonly Service[];
-  /** The project's name, if Compose needs it as an option. */
-  readonly givenName?: string | undefined;
+  /** The options that choose the project and its files, such as `-p shop`. */
+  readonly options: readonly string[];
 }
 
 export const isOfFirstCompose = ({ suggested }: Changed): boolean =>
@@ -42,9 +42,9 @@ export function canConvert(suggestion: Changed): boolean {
 
 const namesOf = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
 
-export function applyLine(suggestion: Changed, { profiled, givenName }: Usage = { profiled: [] }): string {
+export function applyLine(suggestion: Changed, { profiled, options }: Usage = { profiled: [], options: [] }): string {
   const program = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
-  const compose = givenName === undefined ? program : `${program} -p ${givenName}`;
+  const compose = [program, ...options].join(" ");
   const moved = movedNetworks(suggestion);
   const whole = moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`;
   const unprofiled = suggestion.ownPart?.filter((one) => !profiled.includes(one));

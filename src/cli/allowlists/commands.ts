@@ -51,15 +51,10 @@ function registerSuggest(parent: Command, host: CliRun): void {
     async run(session, [name], { since, write, labels = false }) {
       // These have large libraries.
       const { overrideText, suggest } = await import("./override.ts");
-      const { amended, pathsFor } = await import("./amend.ts");
-      const { replaceFile } = await import("./editing.ts");
-      const [{ filesAt }, { changesIn }] = [await import("../policy-files.ts"), await import("./compose-files.ts")];
-      const { summary, usageOf } = await import("./summary.ts");
-      const { target = "", paths = [] } = write === undefined ? {} : pathsFor(write, session.host.env);
-      const files = await filesAt(paths, session.host);
-      const changes = target === "" ? noChanges() : changesIn(files, session.host.env).changes;
+      const writing = await import("./write.ts");
       const project = await load(session, name!, since);
-      const suggestion = suggest(project, changes, labels);
+      const destination = write === undefined ? null : await writing.destinationOf(project, write, session.host);
+      const suggestion = suggest(project, destination?.changes ?? noChanges(), labels);
       const { suggested, skipped, warnings, steps } = suggestion;
       if (suggested.length === 0)
         throw notFound([`there is nothing to suggest for project ${name}: ${[...skipped, ...warnings].join("; ")}`, ...steps].join("\n"));
@@ -69,14 +64,11 @@ function registerSuggest(parent: Command, host: CliRun): void {
         Added: added,
         Notes: notes,
       }));
-      const Override = overrideText(name!, suggestion, labels);
-      const text = target === "" ? null : await amended(target, files, suggestion, Override, session.host.env);
-      if (text !== null) replaceFile(target, text);
+      const Override = overrideText(name!, suggestion, project.layout.start, labels);
+      const text = destination === null ? Override : await writing.write(project, destination, suggestion, Override, session.host);
       const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
-      session.printObject(fields, () =>
-        target === "" ? Override : summary(name!, target, text !== null, suggestion, usageOf(project, target, files)),
-      );
-      if (!session.host.stdoutIsTerminal || target !== "") session.reportWarnings([...skipped, ...warnings]);
+      session.printObject(fields, () => text);
+      if (!session.host.stdoutIsTerminal || destination !== null) session.reportWarnings([...skipped, ...warnings]);
     },
   })
     .option("-w, --write [file]", "add the lists to this Compose file (default: the override in the current folder)")

@@ -15,6 +15,7 @@ import { documentsIn, textOf } from "../policy-files.ts";
 import type { CliHost } from "../session.ts";
 import { DIRECTIONS, hasList, type Lists } from "./bypasses.ts";
 import { type Changes, noChanges, type Settings, type Written } from "./check.ts";
+import { inForce } from "./tags.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 type Variables = CliHost["env"];
@@ -99,6 +100,13 @@ const hasListKey = (labels: unknown): boolean => DIRECTIONS.some((direction) => 
 
 export type Files = readonly (readonly [name: string, bytes: Uint8Array])[];
 
+/** Returns the files' documents, without what `!reset` and `!override` have removed. `where` names each for messages. */
+export function documentsOf(files: Files): { readonly root: unknown; readonly where: string }[] {
+  const all = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)));
+  const documents = all.map(([, , document]) => document);
+  return all.map(([value, where, document], at) => ({ root: inForce(value, document, documents.slice(at + 1)), where }));
+}
+
 export function variablesIn(folder: string, env: Variables): Variables {
   const dotEnv = callersPath(join(folder, ".env"));
   return { ...(existsSync(dotEnv) ? parseEnv(decodeText(readFileSync(dotEnv))) : {}), ...callersVariables(env) };
@@ -108,8 +116,8 @@ export function variablesIn(folder: string, env: Variables): Variables {
 export function changesIn(files: Files, env: Variables): { readonly changes: Changes; readonly warnings: string[] } {
   const variables = variablesIn(dirname(files[0]![0]), env);
   const [changes, warnings] = [noChanges(), new Set<string>()];
-  for (const [document, where] of files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)))) {
-    const { services, networks, include } = fieldsOf(document);
+  for (const { root, where } of documentsOf(files)) {
+    const { services, networks, include } = fieldsOf(root);
     if (include !== undefined) warnings.add(`${where}: the files of include aren't read: ${RESOLVED}`);
     for (const [name, service] of Object.entries(fieldsOf(services))) {
       const { labels, networks: joined, extends: base, deploy } = fieldsOf(service);
@@ -145,7 +153,7 @@ export function changesIn(files: Files, env: Variables): { readonly changes: Cha
 
 /** The project's `name:`, and the services that only start with a profile. */
 export function namingIn(files: Files): { readonly name: unknown; readonly profiled: string[] } {
-  const roots = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes))).map(([root]) => fieldsOf(root));
+  const roots = documentsOf(files).map(({ root }) => fieldsOf(root));
   const services = roots.flatMap((root) => Object.entries(fieldsOf(root.services)));
   const profiled = services.flatMap(([name, service]) => (Object.keys(fieldsOf(fieldsOf(service).profiles)).length > 0 ? name : []));
   return { name: roots.findLast(({ name }) => name !== undefined)?.name, profiled };

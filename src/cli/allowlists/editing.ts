@@ -21,6 +21,7 @@ import { yamlDocuments } from "../../base/yaml.ts";
 import { callersPath, HAS_CALLER, ownerSetter } from "../callers-files.ts";
 import { UsageError } from "../errors.ts";
 import { fieldsOf } from "./compose-files.ts";
+import { inherited, RESET, tagOf } from "./tags.ts";
 
 /** `text`: valid YAML with LF line ends. */
 export function editable(name: string, text: string): Document {
@@ -55,27 +56,18 @@ function nodeOf(document: Document, value: unknown): Node {
   return node;
 }
 
-const resolved = (document: Document, node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
-
-/** Returns the node that a map has for this key, itself or from the maps that it merges with `<<`. */
-function inherited(document: Document, map: unknown, key: string): unknown {
-  if (!isMap(map)) return undefined;
-  if (map.has(key)) return resolved(document, map.get(key, true));
-  return map.items
-    .filter((pair) => isScalar(pair.key) && (pair.key.source ?? pair.key.value) === "<<")
-    .map((pair) => resolved(document, pair.value))
-    .flatMap((merged) => (isSeq(merged) ? merged.items : [merged]))
-    .map((one) => inherited(document, resolved(document, one), key))
-    .find((one) => one !== undefined);
-}
-
-/** Returns a map with the same content as the parent's key has now, which nothing else shares. */
+/** Returns a map with the same content and tag as the parent's key has now, which nothing else shares. */
 function ownMap(document: Document, parent: YAMLMap, key: string): YAMLMap {
   const node = parent.get(key, true);
   if (isMap(node)) return node;
   const shared = inherited(document, parent, key);
-  if (!isMap(shared)) return nodeOf(document, fieldsOf(isSeq(shared) ? shared.toJS(document) : null)) as YAMLMap;
-  if (isAlias(node)) return nodeOf(document, { "<<": node }) as YAMLMap;
+  const tag = tagOf(shared);
+  if (!isMap(shared)) {
+    const map = nodeOf(document, fieldsOf(isSeq(shared) ? shared.toJS(document) : null)) as YAMLMap;
+    if (tag !== undefined) map.tag = tag;
+    return map;
+  }
+  if (isAlias(node) && tag === undefined) return nodeOf(document, { "<<": node }) as YAMLMap;
   const copy = shared.clone() as YAMLMap;
   visit(copy, {
     Value(_, one) {
@@ -83,6 +75,20 @@ function ownMap(document: Document, parent: YAMLMap, key: string): YAMLMap {
     },
   });
   return copy;
+}
+
+/** Compose discards all that is written at or below `!reset`, and without the tag, the earlier files' settings would come back. */
+function refuseReset(document: Document, path: readonly string[]): void {
+  let node: unknown = document.contents;
+  for (const [depth, key] of path.entries()) {
+    node = inherited(document, node, key);
+    if (tagOf(node) !== RESET) continue;
+    const remedy =
+      depth === path.length - 1 ? "remove that line" : "replace the tag and its value with `!override {}`, which means the same";
+    throw new UsageError(
+      `${path.slice(0, depth + 1).join(".")} has the tag ${RESET}, so Compose would ignore ${path.at(-1)} there: ${remedy}, and run this again`,
+    );
+  }
 }
 
 function refuseShared(node: unknown, path: readonly string[]): void {
@@ -94,6 +100,7 @@ function refuseShared(node: unknown, path: readonly string[]): void {
 
 /** Sets a value without changing what other services share with this one by anchors. */
 export function setAt(document: Document, path: readonly string[], value: unknown): void {
+  refuseReset(document, path);
   const key = path.at(-1)!;
   let map = document.contents as YAMLMap;
   for (const [depth, name] of path.slice(0, -1).entries()) {

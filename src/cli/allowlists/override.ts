@@ -5,7 +5,10 @@
 //   - It repeats `driver: weft`, `weft.gateway`, `weft.ingress` and `weft.audit`, because it may replace an earlier override that had them.
 //   - It leaves `weft.driver` to the project's own file, where it would otherwise overrule or contradict a later change.
 //   - A list stays where the service has one now, because two differing values would stop the container.
+import { relative } from "node:path";
+import { shellWord } from "../../base/shell-word.ts";
 import { allowlistWords } from "../../policy/words.ts";
+import type { ComposeStart } from "../../records/compose-start.ts";
 import { applyLine, type Changed, canConvert, isOfFirstCompose } from "./apply.ts";
 import { GATEWAY, lackingGateway, type Placed } from "./bypasses.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
@@ -182,9 +185,17 @@ const FOR_PANEL = [
   "Panels remove the containers for that, so first move any data in anonymous volumes to named ones.",
 ];
 
-export function overrideText(project: string, suggestion: Suggestion, isForPanel = false): string {
-  const { suggested, networks, skipped, warnings, steps } = suggestion;
-  const isFirstCompose = isOfFirstCompose(suggestion);
+/** Reports whether `docker compose` in the project's folder reads other files than those that the project runs with. */
+function needsOptions({ folder, files, envFiles }: ComposeStart): boolean {
+  const isDefault = (path: string): boolean => /^(docker-)?compose(\.override)?\.ya?ml$/.test(relative(folder, path));
+  return !files.every(isDefault) || envFiles.some((path) => relative(folder, path) !== ".env");
+}
+
+function applyingLines(project: string, suggestion: Suggestion, start: ComposeStart | null): string[] {
+  if (start !== null && needsOptions(start)) {
+    const file = shellWord(relative(start.folder, start.files.at(-1)!));
+    return [`In the project's folder, run \`weft policy suggest ${project} --write ${file}\`, and then the command that it prints.`];
+  }
   const writing = `\`weft policy suggest ${project} --write\`, and then the command that it prints.`;
   const advice = canConvert(suggestion)
     ? [
@@ -192,10 +203,16 @@ export function overrideText(project: string, suggestion: Suggestion, isForPanel
         "If you save this text instead, apply it at once:",
       ]
     : [`In the project's folder, run ${writing} Usually that is:`];
-  const applying = [...advice, `  ${applyLine(suggestion)}`];
+  return [...advice, `  ${applyLine(suggestion)}`];
+}
+
+/** `start`: how the project was started. Null: that is unknown. */
+export function overrideText(project: string, suggestion: Suggestion, start: ComposeStart | null, isForPanel: boolean): string {
+  const { suggested, networks, skipped, warnings, steps } = suggestion;
+  const isFirstCompose = isOfFirstCompose(suggestion);
   const head = [
     `Allowlists for project ${project}, from its history. Read them: they also allow what an intruder did.`,
-    ...(isForPanel ? FOR_PANEL : applying),
+    ...(isForPanel ? FOR_PANEL : applyingLines(project, suggestion, start)),
     'These services then need Weft\'s daemon for new connections. To try a list first, add the label weft.audit: "true".',
     ...steps,
     ...warnings.map((text) => `Warning: ${text}`),

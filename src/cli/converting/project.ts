@@ -3,6 +3,7 @@ import { realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import { notFound, orNull } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
+import { type ComposeStart, startOf } from "../../records/compose-start.ts";
 import { defaultFiles } from "../allowlists/amend.ts";
 import { variablesIn } from "../allowlists/compose-files.ts";
 import type { Environment } from "../docker-programs.ts";
@@ -33,18 +34,9 @@ const PANEL_FOLDERS: Readonly<Record<string, RegExp>> = {
 
 export const isService = (one: Container, project: string): boolean => projectOf(one) === project && composeLabel(one, "oneoff") !== "True";
 
-const folderOf = (one: Container): string => composeLabel(one, "project.working_dir");
-const pathsIn = (one: Container, label: string): string[] =>
-  composeLabel(one, label)
-    .split(",")
-    .flatMap((path) => (path === "" ? [] : resolve(folderOf(one), path)));
-
 /** How Compose was run when it created the container. */
-export const startedWith = (one: Container): Omit<Invocation, "name"> => ({
-  folder: folderOf(one),
-  files: pathsIn(one, "project.config_files"),
-  envFiles: pathsIn(one, "project.environment_file"),
-});
+export const startedWith = (one: Container): ComposeStart => startOf(one.Config.Labels);
+const folderOf = (one: Container): string => startedWith(one).folder;
 
 function nameAt(folder: string, all: readonly Container[]): string {
   const isHere = (path: string): boolean => path !== "" && orNull(() => realpathSync(path)) === folder;

@@ -1,5 +1,7 @@
 // What the controller remembers about container engines: what their plugins have registered, and which containers it has refused.
+
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
+import type { ComposeStart } from "../../records/compose-start.ts";
 import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { featureState } from "./features.ts";
 
@@ -14,6 +16,7 @@ export interface ComposeLayout {
   readonly services: LayoutService[];
   readonly networks: LayoutNetwork[];
   readonly hostAddresses: string[];
+  readonly start?: ComposeStart;
 }
 
 export interface LayoutService extends Readonly<Record<"name" | "composeVersion" | "networkMode" | "sharesWith", string>> {

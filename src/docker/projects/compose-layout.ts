@@ -1,5 +1,6 @@
 // Describes a Compose project's services and networks as Docker has them, whatever their drivers are. `weft policy suggest` and `check`
 // need it, and can't read the Compose file or ask Docker themselves, because they may run on a laptop.
+
 import { networkInterfaces } from "node:os";
 import { forbidden } from "../../base/errors.ts";
 import type { ComposeLayout, LayoutNetwork, LayoutService } from "../../controller/state/engines.ts";
@@ -7,6 +8,7 @@ import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { givesNetAdmin, hostAccessOf } from "../../net/capabilities.ts";
 import { AUDIT_LABEL } from "../../policy/audit.ts";
 import { isOneOff } from "../../projects/labels.ts";
+import { startOf } from "../../records/compose-start.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 import {
@@ -76,7 +78,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   const hostAddresses = Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     TRANSIENT.test(name) ? [] : addresses.flatMap(({ address, internal, scopeid }) => (internal || scopeid ? [] : address)),
   );
-  return { services, networks: described, hostAddresses };
+  return { services, networks: described, hostAddresses, start: startOf(own[0]?.Labels) };
 }
 
 /** Compose 1 labels a network that has a `name:` with that name, so its key is unknown. */

@@ -2,9 +2,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { parse } from "yaml";
+import { type Node, parse, parseDocument } from "yaml";
 import type { LayoutNetwork, LayoutService } from "../../../src/controller/state/engines.ts";
 import type { Sighting } from "../../../src/history/types.ts";
+import type { ComposeStart } from "../../../src/records/compose-start.ts";
 import { type CliResult, cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 import { call, failed, visit } from "../../support/map/sightings.ts";
@@ -13,12 +14,14 @@ import { network, service } from "../../support/policies/layouts.ts";
 let api: ServedApi;
 let services: LayoutService[];
 let networks: LayoutNetwork[];
+let start: ComposeStart;
 
 beforeEach(async () => {
   api = await serveApi();
   services = [service("shop/app"), service("shop/db")];
   networks = [network("shop_default", "default"), network("proxy", "")];
-  const layoutOfProject = async () => ({ services, networks, hostAddresses: ["192.168.1.2", "2001:db8::2"] });
+  start = { folder: "", files: [], envFiles: [] };
+  const layoutOfProject = async () => ({ services, networks, start, hostAddresses: ["192.168.1.2", "2001:db8::2"] });
   api.controller.engines.addPlugin({ hostWarnings: () => [], layoutOfProject });
   for (const { name } of services) api.history.present(name, true);
 });
@@ -467,6 +470,112 @@ describe("suggest --write", () => {
     it("leaves the network alone if the container has no ports", async () => {
       services[0] = service("shop/app", { netAdmin: true });
       expect((await write("")).text).not.toContain("weft.gateway");
+    });
+  });
+
+  describe("with Compose's tags", () => {
+    const MAIN = "services: { app: { labels: { weft.egress: internet, weft.domain: a.example } }, db: {} }";
+    const tagAt = (text: string, ...keys: string[]): unknown => (parseDocument(text).getIn(["services", "app", ...keys], true) as Node).tag;
+
+    it.each([
+      "services: { app: { labels: !override { a: b } } }",
+      "services: { app: { labels: !override [a=b] } }",
+      "services: { app: { labels: !override null } }",
+      "x-a: &own !override { a: b }\nservices: { app: { labels: *own } }",
+      "x-a: &own !override [a=b]\nservices: { app: { labels: *own } }",
+      "x-a: &base { labels: !override { a: b } }\nservices: { app: { <<: *base } }",
+    ])("keeps the tag, and doesn't take the list that it hides for the present one: %j", async (before) => {
+      const { text } = await write(before, MAIN);
+      expect(tagAt(text, "labels")).toBe("!override");
+      expect(text).toContain("a.own.example:443, pay.example:443");
+      expect(text).not.toMatch(/internet|weft.domain/);
+    });
+
+    it("doesn't put a service back on a network that had its list", async () => {
+      const main = "services: { app: { networks: { front: { driver_opts: { weft.egress: none } }, default: {} } }, db: {} }";
+      await write("services: { app: { networks: !override [default] } }", main);
+      expect(readFileSync(path(), "utf8")).not.toContain("front");
+      writeFileSync(path(), "services: { app: { networks: !override [default] } }");
+      await weft(`suggest shop --write ${path()}`);
+      const text = readFileSync(path(), "utf8");
+      expect([tagAt(text, "networks"), Object.keys(parse(text, { logLevel: "error" }).services.app.networks)]).toEqual([
+        "!override",
+        ["default"],
+      ]);
+    });
+
+    it.each([
+      ["services: { app: { labels: !reset null } }", "services.app.labels"],
+      ["services: { app: { labels: !reset [] } }", "services.app.labels"],
+      ["services: { app: { labels: { weft.egress: !reset null } } }", "services.app.labels.weft.egress"],
+      ["x-a: &base { labels: !reset {} }\nservices: { app: { <<: *base } }", "services.app.labels"],
+      ["x-a: &none !reset {}\nservices: { app: { labels: *none } }", "services.app.labels"],
+      ["networks: { default: !reset null }", "networks.default"],
+    ])("changes nothing in %j", async (text, where) => {
+      expect(await write(text, MAIN)).toMatchObject({ code: 2, text, stderr: expect.stringContaining(`${where} has the tag !reset`) });
+    });
+
+    it.each(["!reset [weft.egress=none]", "!override { a: b }"])("doesn't let `check` count a list under %s", async (labels) => {
+      const { code, stderr } = await weft("check shop -f -", `${MAIN}\n---\nservices: { app: { labels: ${labels} } }`);
+      expect([code, stderr]).toEqual([2, expect.stringContaining("no service or network has weft.egress")]);
+    });
+  });
+
+  describe("for a project that runs with other files than the default ones", () => {
+    const BASE = "name: shop\nservices: { app: {}, db: {} }\nnetworks: { default: { driver: weft } }";
+    const at = (name: string): string => join(api.folder, name);
+    const writeTo = (name: string): Promise<CliResult> => weft(`suggest shop --labels --write ${at(name)}`);
+    const commandFor = async (name: string): Promise<string | undefined> =>
+      /^To apply it, run `(.*)`$/m.exec((await writeTo(name)).stdout)?.[1]?.replaceAll(`${api.folder}/`, "");
+
+    function startedWith(files: Record<string, string>, envFiles: string[] = []): void {
+      for (const [name, text] of Object.entries(files)) writeFileSync(at(name), text);
+      start = { folder: api.folder, files: Object.keys(files).map(at), envFiles: envFiles.map(at) };
+    }
+
+    beforeEach(() => {
+      networks[0] = network("shop_default", "default", { driver: "weft" });
+      writeFileSync(at("compose.yaml"), "services: { app: { labels: { weft.egress: internet } }, db: {} }");
+    });
+
+    it("reads only these, and prints them in the command", async () => {
+      startedWith({ "my base.yaml": BASE, "prod.yaml": "" }, ["prod.env"]);
+      expect(await commandFor("prod.yaml")).toBe("docker compose -f 'my base.yaml' -f prod.yaml --env-file prod.env up -d");
+      expect(parse(readFileSync(at("prod.yaml"), "utf8")).services.app.labels).toEqual({ "weft.egress": "none" });
+      expect((await weft("suggest shop")).stdout).toMatch(/^(?!.*docker compose up).*--write prod.yaml`/s);
+    });
+
+    it("adds a new file to them, also for converting", async () => {
+      startedWith({ "prod.yaml": BASE });
+      expect(await commandFor("lists.yaml")).toBe("docker compose -f prod.yaml -f lists.yaml up -d");
+      networks[0] = network("shop_default", "default");
+      expect(await commandFor("lists.yaml")).toBe("weft project convert shop -f prod.yaml -f lists.yaml");
+    });
+
+    it("refuses an override for development, and names the file to use", async () => {
+      startedWith({ "compose.yaml": BASE, "prod.yaml": "" });
+      const text = "services: { db: { ports: ['5432:5432'] } }";
+      writeFileSync(path(), text);
+      const { code, stderr } = await writeTo("compose.override.yaml");
+      expect([code, readFileSync(path(), "utf8")]).toEqual([2, text]);
+      expect((await weft(/`weft policy (.*?)`/.exec(stderr)![1]!)).stdout).toContain(`Wrote ${at("prod.yaml")}`);
+    });
+
+    it("refuses a file whose list a later one would replace", async () => {
+      startedWith({ "base.yaml": BASE, "prod.yaml": "services: { app: { labels: !override { a: b } } }" });
+      expect((await writeTo("base.yaml")).stderr).toContain("a later file overrides services.app.labels.weft.egress");
+      expect(readFileSync(at("base.yaml"), "utf8")).toBe(BASE);
+    });
+
+    it("takes the file's folder for the project's, if that is on another machine", async () => {
+      startedWith({ "prod.yaml": BASE });
+      start = { folder: "/nowhere/shop", files: ["/nowhere/shop/prod.yaml"], envFiles: [] };
+      expect(await commandFor("prod.yaml")).toBe("docker compose -f prod.yaml up -d");
+    });
+
+    it("prints no command that would run, if the daemon doesn't tell the files", async () => {
+      writeFileSync(at("prod.yaml"), BASE);
+      expect(await commandFor("prod.yaml")).toBe("docker compose -f YOUR_FILES up -d");
     });
   });
 

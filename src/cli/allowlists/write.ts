@@ -1,0 +1,42 @@
+// `weft policy suggest --write`: chooses the files to read, amends one, and says how to apply it.
+import { existsSync } from "node:fs";
+import type { ComposeStart } from "../../records/compose-start.ts";
+import { callersPath } from "../callers-files.ts";
+import { filesAt } from "../policy-files.ts";
+import type { CliHost } from "../session.ts";
+import { amended, pathsFor } from "./amend.ts";
+import type { Changes } from "./check.ts";
+import { changesIn, type Files } from "./compose-files.ts";
+import { replaceFile } from "./editing.ts";
+import type { Suggestion } from "./override.ts";
+import type { Project } from "./project.ts";
+import { startWith, visibleStart } from "./started.ts";
+import { summary, usageOf } from "./summary.ts";
+
+/** The file that gets the lists. */
+export interface Destination {
+  readonly target: string;
+  /** All files to read, the later overriding the earlier. */
+  readonly files: Files;
+  /** What these have for Weft. */
+  readonly changes: Changes;
+  /** How to start the project with the target. Null: it is unknown which files it runs with. */
+  readonly start: ComposeStart | null;
+}
+
+/** `given` true: the override in the current folder. */
+export async function destinationOf(project: Project, given: string | true, host: CliHost): Promise<Destination> {
+  const { target, paths } = pathsFor(given, host.env);
+  const read = (some: readonly string[]): Promise<Files> => filesAt(some, host);
+  const running = visibleStart(project.layout.start, target);
+  const start = running && (await startWith(running, { project: project.name, target, isDefault: given === true, read }));
+  const files = await read(start?.files.filter((path) => existsSync(callersPath(path))) ?? paths);
+  return { target, files, changes: changesIn(files, host.env).changes, start };
+}
+
+/** Returns what to print. `override`: the suggestion as a file of its own. */
+export async function write(project: Project, to: Destination, suggestion: Suggestion, override: string, host: CliHost): Promise<string> {
+  const text = await amended(to.target, to.files, suggestion, override, host.env);
+  if (text !== null) replaceFile(to.target, text);
+  return summary(project.name, to.target, text !== null, suggestion, usageOf(project, to.target, to.files, to.start));
+}
