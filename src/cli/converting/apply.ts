@@ -8,7 +8,7 @@ import { check, type Fault } from "./check.ts";
 import { newProblems, problems, refusals } from "./daemon.ts";
 import { nameOf } from "./docker.ts";
 import { type Side, writePlan } from "./plan.ts";
-import { type Job, recreate, start, startGuests } from "./recreate.ts";
+import { HOOK_FAILURE, type Job, recreate, start, startGuests, stoppedWarnings } from "./recreate.ts";
 import { subnetChanges } from "./subnets.ts";
 
 const LOG_LINES = 8;
@@ -33,7 +33,8 @@ async function attempt(job: Job, side: Side, env: Environment, limitMs: number, 
     await recreate(job, side);
     if (interrupted?.aborted) return ["it was interrupted"];
     // Each has the whole time, because Compose may spend it on a chain of health checks that all pass.
-    const refusal = await start(job, limited(limitMs, interrupted));
+    const errors = await start(job, limited(limitMs, interrupted));
+    if (side === "to" && errors.some((one) => HOOK_FAILURE.test(one))) return errors;
     job.progress("Checking the result");
     const limit = limited(limitMs, interrupted);
     const faults = await check(job, env, limit);
@@ -42,7 +43,7 @@ async function attempt(job: Job, side: Side, env: Environment, limitMs: number, 
     const lines = (await Promise.all(faults.map((one) => described(one, env)))).flat();
     if (limit.aborted)
       return [...lines, `Weft has waited for ${Math.round(limitMs / 1000)} s, including any start_period. For longer, use --timeout.`];
-    return refusal === null ? lines : [...lines, refusal];
+    return [...lines, ...errors];
   } catch (error) {
     return [(error as Error).message];
   }
@@ -82,6 +83,7 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
     if (left.length === 0) {
       what.push(...(await startGuests(job)).map((one) => `  warning: ${one}`));
       rmSync(path);
+      what.push(...(await stoppedWarnings(job)).map((one) => `  warning: ${one}`));
       throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
     }
     const again = "Fix the cause. Then run this command again: with --undo for Docker's bridge, or without it for Weft.";
@@ -96,5 +98,6 @@ export async function apply(session: CliSession, job: Job, side: Side, path: str
   }
   warnings.push(...(await startGuests(job)));
   rmSync(path);
+  warnings.push(...(await stoppedWarnings(job)));
   return { changedSubnets, warnings };
 }

@@ -1,11 +1,12 @@
 // Runs Compose for one project, with the folder, files and variables that it was started with.
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { forbidden, unavailable } from "../../base/errors.ts";
 import { yamlValue } from "../../base/yaml.ts";
+import { composeOptions } from "../allowlists/started.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
-import type { Config } from "./config.ts";
+import { type Config, unescaped } from "./config.ts";
 
 /** Compose's options that choose a project. All paths are absolute. */
 export interface Invocation {
@@ -49,6 +50,13 @@ export class Compose {
 
   get isFirst(): boolean {
     return this.version.startsWith("1.");
+  }
+
+  /** The start of a command for users, with the options that choose this project from the current folder. */
+  get commandLine(): string {
+    const { name, folder, files, envFiles } = this.invocation;
+    const options = composeOptions({ folder, files: files.filter(existsSync), envFiles: [...envFiles] });
+    return [this.program, ...(name === basename(folder) ? [] : [`-p ${name}`]), ...options].join(" ");
   }
 
   /** The project's files, if the last one has this text. Null: it doesn't exist. */
@@ -105,6 +113,15 @@ export class Compose {
   async config(sources: readonly Source[], services: readonly string[]): Promise<{ config: Config; profiles: string[] }> {
     const [text, profiles] = await this.#inProfiles(sources, this.isFirst ? ["config"] : ["config", "--format", "json"], services);
     return { config: (this.isFirst ? yamlValue(text) : JSON.parse(text)) as Config, profiles };
+  }
+
+  /** Returns Compose's values of these variables, from the shell and the project's .env. It leaves out those that aren't set. */
+  async variables(names: readonly string[]): Promise<Map<string, string>> {
+    if (names.length === 0) return new Map();
+    const text = JSON.stringify({ services: { asking: { image: "none", environment: [...new Set(names)] } } });
+    const { services } = JSON.parse(await this.run([{ text }], ["config", "--format", "json"])) as Config;
+    const values = Object.entries(services.asking?.environment ?? {});
+    return new Map(values.flatMap(([name, value]) => (value === null ? [] : [[name, unescaped(value)]])));
   }
 
   /** Returns the hash by which Compose recognises an unchanged container, for each service. */

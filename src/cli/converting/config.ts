@@ -3,12 +3,24 @@ import type { Labels } from "./docker.ts";
 
 type Volume = { readonly type: string; readonly source?: string; readonly target: string };
 
+type SecretReference = string | { readonly source: string; readonly target?: string };
+
+/** A secret or a config. */
+export interface SecretConfig {
+  readonly file?: string;
+  readonly content?: string;
+  /** The name of a variable. */
+  readonly environment?: string;
+}
+
 export interface ServiceConfig {
   readonly labels?: Labels;
   readonly environment?: Readonly<Record<string, string | null>>;
   readonly networks?: Readonly<Record<string, { readonly driver_opts?: Labels } | null>>;
   readonly network_mode?: string;
   readonly volumes?: readonly (Volume | string)[];
+  readonly secrets?: readonly SecretReference[];
+  readonly configs?: readonly SecretReference[];
   readonly volumes_from?: readonly string[];
   readonly depends_on?: Readonly<Record<string, unknown>>;
   readonly scale?: number;
@@ -29,7 +41,12 @@ export interface Config {
   readonly services: Readonly<Record<string, ServiceConfig>>;
   readonly networks?: Readonly<Record<string, NetworkConfig | null>>;
   readonly volumes?: Readonly<Record<string, { readonly name?: string; readonly external?: unknown } | null>>;
+  readonly secrets?: Readonly<Record<string, SecretConfig>>;
+  readonly configs?: Readonly<Record<string, SecretConfig>>;
 }
+
+/** `config` doubles each dollar sign. */
+export const unescaped = (value: string): string => value.replaceAll("$$", "$");
 
 export interface Drivers {
   readonly driver: string;

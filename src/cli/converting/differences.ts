@@ -4,16 +4,19 @@
 // Compose decides, by the hash that it writes into each container. But `config --hash` skips steps that `up` takes before it hashes: it
 // doesn't resolve references to other services, nor drop the dependencies that --no-deps has left out, and before version 5 it ignores
 // env_file. So Compose also hashes the resolved configuration, with these steps applied.
-import { posix } from "node:path";
 import { someOf } from "../../base/text.ts";
 import type { Compose, Source } from "./compose.ts";
-import { type Config, dockerName, isWeftKey, networkKeysOf, networksIn, type ServiceConfig, volumesOf } from "./config.ts";
+import { type Config, dockerName, isWeftKey, networkKeysOf, networksIn, type ServiceConfig, unescaped } from "./config.ts";
 import { type Container, composeLabel, type Docker, type Image, type Labels, networksOf, serviceOf } from "./docker.ts";
+import { type LostMount, lostBindMount, lostVolume } from "./mounts.ts";
+import { changedSecrets } from "./secrets.ts";
 
-export interface Difference {
+export interface Difference extends Pick<LostMount, "home"> {
   readonly container: Container;
   /** Follows the service's name and a colon. */
   readonly what: string;
+  /** A new container would lack a mount, a secret or a variable. */
+  readonly isLoss: boolean;
 }
 
 /** `config` doubles each dollar sign. */
@@ -68,6 +71,8 @@ export interface Compared {
   readonly profiles: readonly string[];
   readonly config: Config;
   readonly containers: readonly Container[];
+  /** The home folder, for which ~ stands in the files. */
+  readonly home: string | undefined;
 }
 
 /** Returns the containers whose hash Compose doesn't reproduce. */
@@ -84,31 +89,32 @@ async function withOtherHashes(compared: Compared, images: ReadonlyMap<Container
   return left.filter((one) => !hashes.includes(hashOf(one)));
 }
 
+/** Returns the variables to which the files now give another value than the container has. `value` is empty if they give none. */
+function changedVariables(config: Config, container: Container): { readonly name: string; readonly value: string }[] {
+  const { environment = {} } = config.services[serviceOf(container)]!;
+  return Object.entries(environment).flatMap(([name, given]) => {
+    const present = container.Config.Env?.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1);
+    const value = unescaped(String(given ?? ""));
+    return value === present || (given === null && present === undefined) ? [] : { name, value };
+  });
+}
+
+/** A variable of the shell that started the project is empty in any other. */
+function lostVariables(config: Config, container: Container, image: Image | null): string | null {
+  const hasOwnValue = (name: string): boolean =>
+    container.Config.Env?.some((one) => one.startsWith(`${name}=`) && !image?.Config?.Env?.includes(one)) === true;
+  const lost = changedVariables(config, container).flatMap(({ name, value }) => (value === "" && hasOwnValue(name) ? name : []));
+  return lost.length === 0 ? null : `it runs with a value of ${someOf(lost)}, but the files and your shell have none now`;
+}
+
 /** The hash doesn't tell what has changed, so this guesses. It never shows a value, which may be a password. */
 function whyOtherHash({ compose, config }: Compared, container: Container): string {
-  const { environment = {} } = config.services[serviceOf(container)]!;
-  const has = (key: string, value: string): boolean => container.Config.Env?.includes(`${key}=${value.replaceAll("$$", "$")}`) === true;
-  const variables = Object.entries(environment).flatMap(([key, value]) => (value === null || has(key, String(value)) ? [] : key));
+  const variables = changedVariables(config, container).flatMap(({ name, value }) => (value === "" ? [] : name));
   if (variables.length > 0) return `it runs with another value of ${someOf(variables)} than the files and your shell have now`;
   const version = composeLabel(container, "version");
   const isOtherVersion = version !== "" && !compose.version.includes(version);
   if (isOtherVersion) return `Compose ${version} has created it, and this Compose can't tell whether its settings have changed since`;
   return "its settings in the files differ from those that it runs with";
-}
-
-/** A volume's `name:` isn't hashed, and Compose only passes an anonymous volume on if the image or the file still asks for it. */
-function lostVolume({ compose, config }: Compared, container: Container, image: Image): string | null {
-  const service = config.services[serviceOf(container)]!;
-  for (const { Type, Name, Destination } of container.Mounts ?? []) {
-    if (Type !== "volume") continue;
-    const { source } = volumesOf(service).find(({ target }) => posix.resolve(target) === Destination) ?? {};
-    const named = source ? dockerName(compose.invocation.name, source, config.volumes?.[source]) : Name;
-    if (named !== Name) return `the files have the volume ${named} at ${Destination}, but it uses ${Name}`;
-    const asked = [...Object.keys(image.Config?.Volumes ?? {}), ...volumesOf(service).map(({ target }) => target)];
-    if (!source && service.volumes_from === undefined && !asked.includes(Destination))
-      return `a new container wouldn't get its volume at ${Destination}: add \`volumes: ["${Destination}"]\` to it first`;
-  }
-  return null;
 }
 
 /** A network's `name:` isn't hashed either. */
@@ -130,13 +136,16 @@ export async function differences(docker: Docker, compared: Compared): Promise<D
   const images = new Map<Container, Image | null>();
   for (const one of compared.containers) images.set(one, await docker.image(one.Config.Image));
   const otherHashes = await withOtherHashes(compared, images);
-  return compared.containers.flatMap((container) => {
+  const { compose, config, containers, home } = compared;
+  const secrets = await changedSecrets(docker, compose, config, containers);
+  return containers.flatMap((container): Difference[] => {
     const image = images.get(container) ?? null;
-    const what =
-      otherImage(container, image) ??
-      (otherHashes.includes(container) ? whyOtherHash(compared, container) : null) ??
-      lostVolume(compared, container, image!) ??
-      lackingNetwork(compared, container);
-    return what === null ? [] : { container, what };
+    const hasSameHash = !otherHashes.includes(container);
+    const mount = lostBindMount(config, container, { home, hasSameHash }) ?? lostVolume(compose.invocation.name, config, container, image);
+    if (mount !== null) return [{ container, ...mount, isLoss: true }];
+    const lost = secrets.get(container) ?? (hasSameHash ? null : lostVariables(config, container, image));
+    if (lost !== null) return [{ container, what: lost, isLoss: true }];
+    const what = otherImage(container, image) ?? (hasSameHash ? lackingNetwork(compared, container) : whyOtherHash(compared, container));
+    return what === null ? [] : [{ container, what, isLoss: false }];
   });
 }

@@ -1,6 +1,6 @@
 // Docker's API, as the user's own `docker` command reaches it. So converting can do nothing that the user couldn't do by hand.
-import { request } from "node:http";
-import { text } from "node:stream/consumers";
+import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
+import { buffer } from "node:stream/consumers";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
@@ -50,7 +50,9 @@ export interface Container {
     readonly CapAdd: readonly string[] | null;
     readonly PortBindings: Bindings | null;
   };
-  readonly Mounts: readonly { readonly Type: string; readonly Name?: string; readonly Destination: string }[] | null;
+  readonly Mounts:
+    | readonly { readonly Type: string; readonly Name?: string; readonly Source?: string; readonly Destination: string }[]
+    | null;
   readonly NetworkSettings: { readonly Ports: Bindings | null; readonly Networks: Readonly<Record<string, Endpoint>> | null };
 }
 
@@ -69,7 +71,7 @@ export interface Network {
 
 export interface Image {
   readonly Id: string;
-  readonly Config?: { readonly Labels?: Labels | null; readonly Volumes?: object | null } | null;
+  readonly Config?: { readonly Labels?: Labels | null; readonly Volumes?: object | null; readonly Env?: readonly string[] | null } | null;
   /** Compose 1 needs this field, which newer Dockers omit. */
   readonly ContainerConfig?: object;
 }
@@ -97,6 +99,9 @@ function withNetworkNames(container: Container, networks: readonly Network[]): C
 /** Docker waits long for a network plugin that is down. */
 const ANSWER_MS = 180_000;
 const SOCKET = "unix://";
+const TAR_BLOCK_BYTES = 512;
+
+type Method = "GET" | "POST" | "DELETE";
 
 export class Docker {
   readonly #socketPath: string;
@@ -115,12 +120,12 @@ export class Docker {
     return new Docker(address.slice(SOCKET.length));
   }
 
-  /** Returns Docker's answer. Null: the object doesn't exist, or the answer has no body. */
-  async call<T>(method: "GET" | "POST" | "DELETE", path: string, body?: object): Promise<T | null> {
+  /** Null: the object doesn't exist. */
+  async #send(method: Method, path: string, body?: object): Promise<{ bytes: Buffer; headers: IncomingHttpHeaders } | null> {
     const options = { socketPath: this.#socketPath, method, path, agent: false, headers: { "content-type": "application/json" } };
-    const { status, answer } = await new Promise<{ status: number; answer: string }>((done, fail) => {
+    const { response, bytes } = await new Promise<{ response: IncomingMessage; bytes: Buffer }>((done, fail) => {
       request({ ...options, signal: AbortSignal.timeout(ANSWER_MS) }, (response) => {
-        text(response).then((answer) => done({ status: response.statusCode ?? 0, answer }), fail);
+        buffer(response).then((bytes) => done({ response, bytes }), fail);
       })
         .on("error", fail)
         .end(body && JSON.stringify(body));
@@ -128,9 +133,28 @@ export class Docker {
       const remedy = error.code === "EACCES" ? "use sudo, or join the group docker" : "check that Docker is running";
       throw unavailable(`cannot ask Docker at ${this.#socketPath} (${error.message}): ${remedy}`);
     });
+    const { statusCode: status = 0, headers } = response;
     if (status === 404 && method !== "POST") return null;
-    if (status >= 400) throw new WeftError("FORBIDDEN", `Docker says: ${(JSON.parse(answer) as { message: string }).message}`);
-    return answer === "" ? null : (JSON.parse(answer) as T);
+    if (status >= 400) throw new WeftError("FORBIDDEN", `Docker says: ${(JSON.parse(String(bytes)) as { message: string }).message}`);
+    return { bytes, headers };
+  }
+
+  /** Returns Docker's answer. Null: the object doesn't exist, or the answer has no body. */
+  async call<T>(method: Method, path: string, body?: object): Promise<T | null> {
+    const answer = await this.#send(method, path, body);
+    return answer === null || answer.bytes.length === 0 ? null : (JSON.parse(String(answer.bytes)) as T);
+  }
+
+  /** Returns the content of a container's file. Null: it doesn't exist. */
+  async file(container: string, path: string): Promise<Buffer | null> {
+    const answer = await this.#send("GET", `/containers/${container}/archive?path=${encodeURIComponent(path)}`);
+    if (answer === null) return null;
+    const stat = Buffer.from(String(answer.headers["x-docker-container-path-stat"]), "base64");
+    const { size, linkTarget } = JSON.parse(String(stat)) as { size: number; linkTarget: string };
+    if (linkTarget !== "" && linkTarget !== path) return await this.file(container, linkTarget);
+    // The tar archive has headers of varying length, the content in whole blocks, and two empty blocks.
+    const start = answer.bytes.length - (Math.ceil(size / TAR_BLOCK_BYTES) + 2) * TAR_BLOCK_BYTES;
+    return answer.bytes.subarray(start, start + size);
   }
 
   /** All containers of the host, or those of one project, the oldest first. */

@@ -1,7 +1,7 @@
 // Makes the plan of a conversion, or takes up an interrupted one. It changes nothing, and throws if it can't be sure of the result.
 import { createHash } from "node:crypto";
 import { accessSync, constants, existsSync } from "node:fs";
-import { basename, dirname } from "node:path";
+import { dirname } from "node:path";
 import { forbidden, orNull, WeftError } from "../../base/errors.ts";
 import type { Environment } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
@@ -9,14 +9,16 @@ import { attachedCompose } from "./attached.ts";
 import { Compose, type Invocation } from "./compose.ts";
 import { apartFromWeft, type Config, networkKeysOf, networksIn, weftSettingsOf } from "./config.ts";
 import type { DaemonFacts } from "./daemon.ts";
-import { type Difference, differences, otherImage } from "./differences.ts";
+import { differenceRefusal } from "./difference-advice.ts";
+import { differences, otherImage } from "./differences.ts";
 import { type Container, composeLabel, type Docker, nameOf, replicaOf, serviceOf, sharesNamespace } from "./docker.ts";
-import { COPIES, type Draft, draft, driverSettings, MASQUERADE, readOverride, type Setting } from "./override.ts";
+import { COPIES, type Draft, draft, MASQUERADE, readOverride, type Setting } from "./override.ts";
 import { beforeOf, endpointsIn, type Plan, servicesOf } from "./plan.ts";
 import { type Project, panelOf } from "./project.ts";
 import { lostVolume } from "./recreate.ts";
-import { attachedRefusal, byHand, heldLines, inPanel, needsMasquerade, refusal, updateLines } from "./refusal.ts";
+import { attachedRefusal, byHand, heldLines, inPanel, needsMasquerade, refusal } from "./refusal.ts";
 import { type Goal, type Scope, scopeOf } from "./scope.ts";
+import { changedSecrets, needsCompose } from "./secrets.ts";
 import { isAsleep } from "./sleepers.ts";
 
 export interface Request {
@@ -74,22 +76,16 @@ function furtherSettings({ goal, facts }: Request, { config }: Files, { networks
   return [...masquerades, ...owned.sort().map((name): Setting => [["services", name, "labels", COPIES], "false"])];
 }
 
-function differenceRefusal({ project, goal }: Request, files: Files, scope: Scope, found: readonly Difference[]): WeftError {
-  const reasons = new Set(found.map(({ container, what }) => `${serviceOf(container)}: ${what}`));
-  const isHalfApplied = driverSettings(files.config, new Map(scope.networks.map(({ key, from }) => [key, from]))).length > 0;
-  const { program, invocation } = files.compose;
-  const names = invocation.files.filter(existsSync).map((path) => basename(path));
-  // A sidecar would keep the namespace of a container that is gone.
-  const isNeeded = (one: Container): boolean =>
-    found.some(({ container }) => serviceOf(container) === serviceOf(one) || one.HostConfig.NetworkMode === `container:${container.Id}`);
-  const update = [
-    `Weft has read ${names.join(" and ")}. If you start it with other files or variables, pass them: -f FILE, or NAME=VALUE weft ...`,
-    "To deploy the changes instead, run this with your usual options, and then convert again:",
-    ...updateLines(program, scope.containers.filter(isNeeded)),
-  ];
-  // With another driver in the files, `up` would stop the project, and then fail or lose its fixed addresses.
-  const advice = [...(isHalfApplied ? [] : update), ...byHand(project, goal)];
-  return refusal(project, ["new containers wouldn't be the same as the present ones", ...reasons], advice);
+/** Compose can only start all replicas of a service, so Docker would have to start the running ones. */
+function requireStartable({ project, facts }: Request, { compose, config }: Files, { containers }: Scope): void {
+  const isUp = (one: Container): boolean => one.State.Running || isAsleep(facts.sleepers, one);
+  const running = containers.filter(isUp).map(serviceOf);
+  const stopped = containers.filter((one) => !isUp(one) && running.includes(serviceOf(one)) && needsCompose(config, serviceOf(one)));
+  if (stopped.length === 0) return;
+  const services = [...new Set(stopped.map(serviceOf))].join(" ");
+  const why = `only Compose gives ${services} its secrets, configs or hooks, and it would also start ${stopped.map(nameOf).join(", ")}`;
+  const starting = `  ${compose.commandLine} start ${services}`;
+  throw refusal(project, [why], ["Remove the stopped replicas, or start them, and run this command again:", starting]);
 }
 
 async function freshPlan(request: Request, files: Files, scope: Scope): Promise<Prepared> {
@@ -159,10 +155,10 @@ export async function prepare(request: Request): Promise<Prepared> {
     throw refusal(project, [why], byHand(project, goal));
   }
   const sources = files.text === null ? invocation.files.slice(0, -1) : invocation.files;
-  const found = await differences(docker, { compose, sources, profiles, config, containers: scope.containers }).catch((error) =>
-    refused(request, error),
-  );
-  if (found.length > 0) throw differenceRefusal(request, files, scope, found);
+  const compared = { compose, sources, profiles, config, containers: scope.containers, home: request.env.HOME };
+  const found = await differences(docker, compared).catch((error) => refused(request, error));
+  if (found.length > 0) throw differenceRefusal({ project, goal, compose, config, scope, found });
+  requireStartable(request, files, scope);
   return await freshPlan(request, files, scope).catch((error) => refused(request, error));
 }
 
@@ -176,7 +172,9 @@ async function changeSince({ docker, project }: Request, plan: Plan, files: File
     const change = lostVolume(before, now) ?? otherImage(now, await docker.image(now.Config.Image));
     if (change !== null) return change;
   }
-  return null;
+  const planned = project.containers.filter((one) => plan.containers.some(({ replica }) => replica === replicaOf(one)));
+  const [secret] = (await changedSecrets(docker, files.compose, files.config, planned)).values();
+  return secret ?? null;
 }
 
 /** The user may take long to answer, and may even edit the override meanwhile. `request` has the project as it is now. */
@@ -195,9 +193,9 @@ export async function resume(request: Request, plan: Plan, path: string): Promis
   const wantsMore = goal === "cluster" && plan.goal !== "cluster";
   if (down.length === 0 && (change !== null || wantsMore)) return null;
   if (change === null) return { compose: files.compose, profiles: files.profiles, config: files.config, plan, scope: null, settings: [] };
-  const line = `${files.compose.program} up -d --force-recreate --no-deps ${servicesOf(down).join(" ")}`;
+  const line = `${files.compose.commandLine} up -d --force-recreate --no-deps ${servicesOf(down).join(" ")}`;
   const advice = [
-    "Undo that change, and run this command again. Or start what was running, with your usual options:",
+    "Undo that change, and run this command again. Or start what was running, as your usual user and with your usual variables:",
     `  ${line}`,
     `  rm ${path}`,
   ];

@@ -11,6 +11,7 @@ import { readOverride, writeOverride } from "./override.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
 import { isService } from "./project.ts";
 import { liveDrivers } from "./scope.ts";
+import { missingSecrets, needsCompose } from "./secrets.ts";
 import { restoreSubnets } from "./subnets.ts";
 
 export interface Job {
@@ -26,6 +27,8 @@ export interface Job {
   /** Keeps clients from waking those among them that sleep. */
   endSleep(containers: readonly Container[]): Promise<void>;
 }
+
+const HOOKS_MS = 120_000;
 
 /** Compose gives a container such a name while it replaces it. */
 const TEMPORARY = /^[0-9a-f]{12}_/;
@@ -161,27 +164,44 @@ export async function startGuests({ docker, plan }: Job): Promise<string[]> {
   return warnings;
 }
 
-/** Starts what was running. Returns Compose's error, which only matters if the check finds something. Null: there was none. */
-export async function start(job: Job, signal: AbortSignal): Promise<string | null> {
-  const { docker, plan } = job;
+/** How Compose says that a `post_start` hook has failed. Its container runs all the same. */
+export const HOOK_FAILURE = / hook exited with status /;
+
+/** Starts what was running. Returns Compose's errors, which only matter if the check finds something, or a hook has failed. */
+export async function start(job: Job, signal: AbortSignal): Promise<string[]> {
+  const { docker, plan, config } = job;
   const running = plan.containers.filter(({ state }) => state !== "stopped");
-  if (running.length === 0) return null;
+  if (running.length === 0) return [];
   job.progress(`Starting ${servicesOf(running).join(", ")}`);
+  const errors = new Set<string>();
+  const byCompose = (some: readonly Before[], limit: AbortSignal): Promise<unknown> =>
+    up(job, some, ["--detach", "--no-recreate"], limit).catch((error: Error) => errors.add(error.message));
   // Compose keeps the order of depends_on, but can't leave out single replicas.
   const whole = running.filter(({ service }) => !plan.containers.some((one) => one.service === service && one.state === "stopped"));
-  let refusal: string | null = null;
-  if (whole.length > 0)
-    await up(job, whole, ["--detach", "--no-recreate"], signal).catch((error: Error) => {
-      refusal = error.message;
-    });
+  if (whole.length > 0) await byCompose(whole, signal);
   // It also gives up on a service whose dependency is unhealthy, although both may have run like that.
   const all = await replicas(docker, job.compose.invocation.name);
-  for (const { replica } of running) {
-    const now = all.get(replica)?.[0];
+  for (const [service, members] of groupBy(running, (one) => one.service)) {
     // Docker 29 would start a container without its network after a failed start.
-    if (now === undefined || now.State.Running || now.State.Error !== "") continue;
+    const left = members.flatMap(({ replica }) => all.get(replica)?.[0] ?? []).filter(({ State }) => !State.Running && State.Error === "");
+    if (left.length === 0) continue;
+    // Alone, it waits for no dependency. The time may already be up, so its hooks get their own.
+    if (needsCompose(config, service)) await byCompose(members, AbortSignal.timeout(HOOKS_MS));
     // The check finds the error in the container's state.
-    await docker.call("POST", `/containers/${now.Id}/start`).catch(() => {});
+    else for (const { Id } of left) await docker.call("POST", `/containers/${Id}/start`).catch(() => {});
   }
-  return refusal;
+  return [...errors];
+}
+
+/** Returns a warning for each stopped container that would lack a secret or config after `docker start`. */
+export async function stoppedWarnings({ docker, compose, config, plan }: Job): Promise<string[]> {
+  const all = await replicas(docker, compose.invocation.name);
+  const warnings: string[] = [];
+  for (const { name, replica, state } of plan.containers) {
+    const now = all.get(replica)?.[0];
+    const [missing] = state === "stopped" && now !== undefined ? await missingSecrets(docker, config, now) : [];
+    if (missing !== undefined)
+      warnings.push(`${name} is stopped, and only gets ${missing.title} when Compose starts it: don't use \`docker start\` the first time`);
+  }
+  return warnings;
 }

@@ -39,6 +39,7 @@ function linesToAdd({ name: project, containers, others, networks }: Project, go
 }
 
 const FLAGS: Readonly<Record<Goal, string>> = { weft: "", cluster: " --cluster", bridge: " --undo" };
+export const convertLine = (project: string, goal: Goal): string => `weft project convert ${project}${FLAGS[goal]}`;
 const quoted = (path: string): string => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);
 
 const TO_REMOVE = "remove `driver: weft` and `ipam: { driver: weft }` from";
@@ -52,7 +53,8 @@ export function byHand(project: Project, goal: Goal): string[] {
     goal === "bridge" ? [`To go back by hand, ${TO_REMOVE} its files.`] : ["To convert it by hand, its files need these lines:", ...lines];
   return [
     ...edit,
-    "Then run this at once, with your usual options. It also applies whatever else has changed, and starts stopped services:",
+    "Then run this at once, as the user who starts the project, and with your usual options and variables.",
+    "It also applies whatever else has changed, and starts stopped services:",
     `  ${recreateLine(names, program)}`,
   ];
 }
@@ -100,7 +102,7 @@ export function heldLines(project: string, goal: Goal, { id, name, by }: Scope["
   return [
     `${first} To change it too, run:`,
     `  docker stop ${by.map(nameOf).join(" ")}`,
-    `  weft project convert ${project}${FLAGS[goal]}`,
+    `  ${convertLine(project, goal)}`,
     ...(others.length > 0 ? [`  docker start ${others.map(nameOf).join(" ")}`] : []),
     ...recreatingLines(stranded),
   ];

@@ -1,5 +1,5 @@
 // What users meet with `weft project convert`, on a stock machine. Docker's own answers are the oracle.
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Lab } from "../hosts.ts";
 import type { StockMachine } from "../stock/stock-machine.ts";
 import type { Suite } from "../stock/stock-systems.ts";
@@ -252,6 +252,69 @@ export function convertingStories(suite: Suite): void {
     });
   });
 
+  it("has Compose start what needs its secrets, also behind an unhealthy dependency", async () => {
+    const file = `services:
+      db: { image: redis, healthcheck: { test: "test -e /tmp/well", interval: 1s, retries: 1 } }
+      web: { image: nginx, secrets: [token], depends_on: { db: { condition: service_healthy } } }
+      worker: { image: nginx, secrets: [token], scale: 2 }
+      idle: { image: nginx, secrets: [token] }\nsecrets: { token: { environment: TOKEN } }`;
+    const up = "docker compose up -d db idle worker && docker compose up -d --no-deps web && docker stop hidden-idle-1 hidden-worker-2";
+    const shop = await start("hidden", { "compose.yaml": file, ".env": "TOKEN=sesame\n" }, up);
+    const refusal = await expectRefused(shop, CONVERT);
+    await shop.must(/^ {2}(docker compose start .*)$/m.exec(refusal)![1]!);
+    const said = await shop.must(`${CONVERT} 2>&1`);
+    const tokenOf = (name: string): Promise<string> => shop.must(`docker exec hidden-${name} cat /run/secrets/token`);
+    expect([await tokenOf("web-1"), await tokenOf("worker-2")]).toEqual(["sesame", "sesame"]);
+    // Older versions of Compose copy a secret when they create the container.
+    const hasSecret = (await shop.type("docker cp hidden-idle-1:/run/secrets/token -")).code === 0;
+    expect(said.includes("hidden-idle-1 is stopped, and only gets the secret token when Compose starts it")).toBe(!hasSecret);
+    await shop.must("docker compose start idle");
+    expect(await tokenOf("idle-1")).toBe("sesame");
+  });
+
+  // Debian 13's Compose has no hooks.
+  if (suite === "current")
+    it("runs hooks behind an unhealthy dependency, and goes back if one fails", async () => {
+      const file = `services:
+        db: { image: redis, healthcheck: { test: "false", interval: 1s, retries: 1 } }
+        web:
+          image: nginx
+          volumes: ["./state:/state"]
+          depends_on: { db: { condition: service_healthy } }
+          post_start: [{ command: "sh -c 'touch /tmp/hooked; ! rm /state/fail'" }]`;
+      const shop = await start("hooked", { "compose.yaml": file }, "docker compose up -d db && docker compose up -d --no-deps web");
+      const failed = await shop.type(`sudo touch state/fail && ${CONVERT}`);
+      expect(failed.output).toMatch(/is back in its previous state.*hook exited with status 1/s);
+      await shop.must(`${CONVERT} && docker exec hooked-web-1 test -e /tmp/hooked`);
+    });
+
+  it("keeps the meaning of !override and !reset with `suggest --write`, which prints the project's own -f", async () => {
+    const files = {
+      "compose.yaml": "services: { admin: { image: nginx, ports: [8099:80] } }\n",
+      "base.yaml": `services:
+        proxy: { image: nginx, networks: [front], labels: { open: "yes" } }
+        admin: { image: nginx, networks: [front, back], labels: { mode: "\${MODE}" } }
+networks: { front: { driver: weft }, back: { driver: weft } }`,
+      "prod.yaml": "services:\n  admin:\n    networks: !override [back]\n  proxy:\n    labels: !reset []\n",
+      "prod.env": "MODE=closed\n",
+    };
+    await host.must("weft observe on");
+    onTestFinished(async () => void (await host.must("weft observe off")));
+    const shop = await start("tagged", files, "docker compose -f base.yaml -f prod.yaml --env-file prod.env up -d");
+    const write = "weft policy suggest tagged --labels --write prod.yaml";
+    await expect.poll(async () => (await shop.type(write)).output, SOON).toContain("services.proxy.labels has the tag !reset");
+    await shop.must("sed -i 's/!reset \\[]/!override {}/' prod.yaml");
+    const [, line] = /^To apply it, run `(.*)`$/m.exec(await shop.must(write.replace(" --labels", "")))!;
+    expect(line).toBe("docker compose -f base.yaml -f prod.yaml --env-file prod.env up -d");
+    await shop.must(line!);
+    const format = "{{range $name, $_ := .NetworkSettings.Networks}}{{$name}} {{end}}{{.Config.Labels.mode}}{{.HostConfig.PortBindings}}";
+    expect(await shop.must(`docker inspect -f '${format}' tagged-admin-1`)).toBe("tagged_back closedmap[]");
+    expect(await shop.must("docker inspect tagged-proxy-1")).not.toContain('"open"');
+    // The form of the lists follows from the version that Compose has written into the containers.
+    expect((await shop.must("cat prod.yaml")).includes("driver_opts")).toBe(suite === "current");
+    expect(await shop.must("weft policy check tagged")).toContain("The lists allow");
+  });
+
   describe("changes nothing", () => {
     it("if a variable differs, until the advised update", async () => {
       const shop = await small("varied", SMALL.replace("volumes", `environment: { MODE: "\${MODE:-old}" }, volumes`));
@@ -274,6 +337,56 @@ export function convertingStories(suite: Suite): void {
       await shop.must("docker tag busybox old && docker tag wiki busybox");
       const said = await expectRefused(shop, CONVERT).finally(() => shop.must("docker tag old busybox"));
       expect(said).toContain("idle: busybox is now another image");
+    });
+
+    it("with sudo for data in the user's home, and its advice keeps the data", async () => {
+      await host.must("mkdir -p vault-data && echo row > vault-data/rows && echo key > vault-key");
+      const file = `services:
+        app: { image: nginx, volumes: ["~/vault-data:/data"] }
+        keyed: { image: nginx, secrets: [key] }\nsecrets: { key: { file: "\${HOME}/vault-key" } }`;
+      const vault = await start("vault", { "compose.yaml": file });
+      const said = await expectRefused(vault, `sudo ${CONVERT}`);
+      expect(said).toContain("app: it has /home/me/vault-data at /data, but the files now give /root/vault-data");
+      expect(said).toContain("keyed: it has /home/me/vault-key at /run/secrets/key, but the files now give /root/vault-key");
+      expect(said).not.toContain("docker compose");
+      await vault.must(`${/^ {2}(sudo HOME=.*)$/m.exec(said)![1]} --yes`);
+      expect([await vault.driver(), await vault.must("docker exec vault-app-1 cat /data/rows")]).toEqual(["weft", "row"]);
+    });
+
+    it("without the shell's variables for a folder, a password, a secret or a config, and advises no deploy", async () => {
+      const file = `services:
+        folder: { image: nginx, volumes: ["\${DATA:-./other}:/data"] }
+        password: { image: nginx, environment: [PASSWORD] }
+        secret: { image: nginx, secrets: [token] }
+        config: { image: nginx, configs: [{ source: login, target: /etc/login }] }
+secrets: { token: { environment: TOKEN } }
+configs: { login: { content: "password=\${LOGIN} costs $$5" } }`;
+      const variables = "DATA=./data PASSWORD=sesame TOKEN='se$ame' LOGIN=sesame";
+      const shop = await start("shell", { "compose.yaml": file }, `${variables} docker compose up -d`);
+      const said = await expectRefused(shop, CONVERT);
+      expect(said).toContain("folder: it has /home/me/shell/data at /data, but the files now give /home/me/shell/other");
+      expect(said).toContain("password: it runs with a value of PASSWORD, but");
+      expect(said).toContain("secret: the secret token comes from the variable TOKEN, which isn't set now");
+      expect(said).toContain("config: the config login at /etc/login differs");
+      expect(said).not.toMatch(/docker compose|se.ame/);
+      expect(await expectRefused(shop, `${variables} TOKEN='se$amo' ${CONVERT}`)).toContain("differs from what the variable TOKEN has now");
+      await shop.write(".env", "TOKEN='se$ame'\n");
+      await shop.must(`DATA=./data PASSWORD=sesame LOGIN=sesame ${CONVERT}`);
+      const kept = "docker exec shell-secret-1 cat /run/secrets/token; docker exec shell-config-1 cat /etc/login";
+      expect(await shop.must(kept)).toBe("se$amepassword=sesame costs $5");
+      expect(await expectRefused(shop, UNDO)).toContain("the config login at /etc/login differs");
+    });
+
+    it("beside an override that the project runs without, and doesn't advise to deploy that", async () => {
+      const files = {
+        "compose.yaml": "services: { web: { image: nginx } }\n",
+        "compose.override.yaml": "services: { web: { ports: [8099:80] } }\n",
+      };
+      const shop = await start("developed", files, "docker compose -f compose.yaml up -d");
+      const said = await expectRefused(shop, CONVERT);
+      expect(said).not.toContain("docker compose");
+      await shop.must(`${/^ {2}(weft project convert .*)$/m.exec(said)![1]} --yes`);
+      expect([await shop.driver(), await shop.must("docker port developed-web-1")]).toEqual(["weft", ""]);
     });
 
     it("if the override is edited while it asks", async () => {

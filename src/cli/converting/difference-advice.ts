@@ -1,0 +1,79 @@
+// What to do if new containers would differ from the present ones. Deploying the files is only advised if that can't cost a mount, a secret
+// or a variable, and the files are those that the project runs with.
+import { existsSync, readFileSync } from "node:fs";
+import { basename } from "node:path";
+import type { WeftError } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
+import { hasOnlyWeftSettings, isSamePath } from "../allowlists/started.ts";
+import type { Compose } from "./compose.ts";
+import type { Config } from "./config.ts";
+import type { Difference } from "./differences.ts";
+import { type Container, serviceOf } from "./docker.ts";
+import { driverSettings } from "./override.ts";
+import { type Project, startedWith } from "./project.ts";
+import { byHand, convertLine, refusal, updateLines } from "./refusal.ts";
+import type { Goal, Scope } from "./scope.ts";
+
+export interface Differing {
+  readonly project: Project;
+  readonly goal: Goal;
+  readonly compose: Compose;
+  readonly config: Config;
+  readonly scope: Scope;
+  readonly found: readonly Difference[];
+}
+
+const ON_PURPOSE = "If you have changed this on purpose, deploy the project as you usually do, and convert it again.";
+
+function lossAdvice({ project, goal, found }: Differing): string[] {
+  const home = found.find((one) => one.home !== undefined)?.home;
+  const line = convertLine(project.name, goal);
+  const again =
+    home === undefined
+      ? [`Run this command as the user who starts the project, with the same variables and files: NAME=VALUE ${line} -f FILE`]
+      : [`It was started with the home folder ${home}. Run this command as that user, or:`, `  sudo HOME=${shellWord(home)} ${line}`];
+  return ["Don't recreate its containers from this shell: they would start without what they have now.", ...again, ON_PURPOSE];
+}
+
+/** Returns a file that Weft has read, although the project was started without it, such as an override for development. */
+function unusedFile({ project, compose }: Differing): string | undefined {
+  const started = startedWith(project.containers.at(-1)!).files;
+  return compose.invocation.files
+    .filter((path) => existsSync(path) && !started.some((one) => isSamePath(one, path)))
+    .find((path) => !hasOnlyWeftSettings([[path, readFileSync(path)]]));
+}
+
+function unusedFileAdvice({ project, goal }: Differing, unused: string): string[] {
+  const options = startedWith(project.containers.at(-1)!).files.map((one) => `-f ${shellWord(one)}`);
+  return [
+    `Weft has read ${basename(unused)}, but the project was started without it. To convert it as it runs:`,
+    `  ${convertLine(project.name, goal)} ${options.join(" ")}`,
+    ON_PURPOSE,
+  ];
+}
+
+function updateAdvice({ project, goal, compose, config, scope, found }: Differing): string[] {
+  // A sidecar would keep the namespace of a container that is gone.
+  const isNeeded = (one: Container): boolean =>
+    found.some(({ container }) => serviceOf(container) === serviceOf(one) || one.HostConfig.NetworkMode === `container:${container.Id}`);
+  const names = compose.invocation.files.filter(existsSync).map((path) => basename(path));
+  const update = [
+    `Weft has read ${names.join(" and ")}. If you start it with other files or variables, pass them: -f FILE, or NAME=VALUE weft ...`,
+    "To deploy the changes instead, run this, and then convert again:",
+    ...updateLines(compose.commandLine, scope.containers.filter(isNeeded)),
+  ];
+  // With another driver in the files, `up` would stop the project, and then fail or lose its fixed addresses.
+  const isHalfApplied = driverSettings(config, new Map(scope.networks.map(({ key, from }) => [key, from]))).length > 0;
+  return [...(isHalfApplied ? [] : update), ...byHand(project, goal)];
+}
+
+function adviceFor(differing: Differing): string[] {
+  const unused = unusedFile(differing);
+  if (unused !== undefined) return unusedFileAdvice(differing, unused);
+  return differing.found.some(({ isLoss }) => isLoss) ? lossAdvice(differing) : updateAdvice(differing);
+}
+
+export function differenceRefusal(differing: Differing): WeftError {
+  const reasons = new Set(differing.found.map(({ container, what }) => `${serviceOf(container)}: ${what}`));
+  return refusal(differing.project, ["new containers wouldn't be the same as the present ones", ...reasons], adviceFor(differing));
+}
