@@ -1,4 +1,5 @@
-// The gate, which .ci/run starts: `npm test`, the lint, and the other tests outside of test/nightly. Anything that can't run is a failure.
+// The gate, which .ci/run starts: `npm test`, the lint, the other tests outside of test/nightly, and those of tests/gate-extras.mjs.
+// Anything that can't run is a failure.
 // Tests that don't declare a need for root or namespaces run without TUN and privileges (scripts/tests/confinement.mjs).
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -8,11 +9,13 @@ import { buildOnly, optimiseLess } from "./build.mjs";
 import { debianPackages, onPath, provide, setup } from "./setup.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
 import { provideTcpToolchain } from "./tcp-toolchain.mjs";
+import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "./tests/gate-extras.mjs";
 import { testFiles } from "./tests/imports.mjs";
 import { longestFiles } from "./tests/longest.mjs";
 import { needsOf, packagesFor, stagesFor, suiteOf } from "./tests/needs.mjs";
 import { LATEST_RELEASE, requireCommit } from "./tests/releases.mjs";
 import { reportPath, runFiles, SHORT } from "./tests/run-files.mjs";
+import { nodeProgram } from "./tests/runtimes.mjs";
 import { Tally } from "./tests/tally.mjs";
 
 const CLIPPY = "cargo clippy --quiet --release --locked";
@@ -59,15 +62,28 @@ function inSpareTime(commands) {
   });
 }
 
+/** Compiling Caddy takes minutes, so Debian's stands in unless something has changed since the release. Returns further tests to run. */
+function chooseCaddy() {
+  const [changed] = changedDoorFiles(LATEST_RELEASE);
+  if (changed !== undefined) console.log(`Testing the shipped Caddy, because ${changed} has changed since ${LATEST_RELEASE}`);
+  process.env.WEFT_TEST_CADDY ??= changed === undefined ? "debian" : "own";
+  return process.env.WEFT_TEST_CADDY === "own" ? SHIPPED_CADDY_TESTS : [];
+}
+
+async function testNewestNode() {
+  const node = await nodeProgram("latest");
+  console.log(`The library and the portable demo on Node ${(await run([node, "--version"])).trim()}`);
+  await runFiles(tally, "newest-node", libraryTests(), { env: SHORT, node, isConfined: true });
+}
+
 /** Downloads wait for the network, and host tests for timers, so other work runs beside them. */
 async function main() {
   if (process.argv.length > 2) throw new StepError("the gate takes no arguments: choose tests with `npm test -- FILE`");
   optimiseLess();
-  process.env.WEFT_TEST_CADDY ??= "debian";
-  const files = testFiles().filter((file) => suiteOf(file) === "gate");
-  const needs = files.flatMap(needsOf);
   await provide({ privileged: true, compilers: false, packages: { git: "git" } });
   await step("git history", () => requireCommit(LATEST_RELEASE));
+  const files = [...testFiles().filter((file) => suiteOf(file) === "gate"), ...chooseCaddy()];
+  const needs = files.flatMap(needsOf);
   const rust = provideTcpToolchain();
   rust.catch(() => {}); // its step reports a failure
   // Only one process at a time can install packages. `npm test` finds its own, so the others can be installed while it builds.
@@ -85,6 +101,7 @@ async function main() {
   // Earlier versions copy cargo's folder, so clippy must wait for them.
   await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
+  await testNewestNode();
   await step("downloads for the tests", () => downloaded.then(() => "ready"));
   await runFiles(tally, "gate", files, { env: SHORT, isConfined: true });
   for (const name of ["test", "gate"]) console.log(longestFiles(reportPath(name)));

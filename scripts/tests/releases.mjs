@@ -11,6 +11,7 @@ export const RELEASES = /** @type {const} */ ([
   "16d71a77", // 0.3.0
   "6a45e6b1", // 0.4.0
   "f0f60344", // 0.5.0
+  "a0cfabe8", // 0.6.0
 ]);
 
 /** Commits that tests build although they weren't released. */

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { rmSync } from "node:fs";
-import { join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { hostState, leftovers } from "../leftovers.mjs";
 import { green, ROOT } from "../steps.mjs";
 import { CONFINED } from "./confinement.mjs";
@@ -22,20 +22,22 @@ export const reportPath = (name) => join(ROOT, `build/${name}-report.json`);
  * @param {string} name of the report, build/NAME-report.json, which also has each test's duration
  * @param {readonly string[]} files below ROOT
  * @param {{ words?: readonly string[], env?: Record<string, string>, prefix?: readonly string[], allowSkipped?: boolean,
- *   isConfined: boolean }} how `words`: arguments for vitest. `prefix`: a command that starts it. `isConfined`: see confinement.mjs
+ *   node?: string, isConfined: boolean }} how `words`: arguments for vitest. `prefix`: a command that starts it. `node`: the program that
+ *   runs it and Weft. `isConfined`: see confinement.mjs
  */
-export async function runFiles(tally, name, files, { words = [], env = {}, prefix = [], allowSkipped = false, isConfined }) {
+export async function runFiles(tally, name, files, { words = [], env = {}, prefix = [], allowSkipped = false, node, isConfined }) {
   const report = reportPath(name);
   rmSync(report, { force: true });
   const runId = randomUUID();
   const before = hostState();
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-  const [program = "", ...argv] = [...prefix, process.execPath, VITEST, "run", ...reporters, ...words];
+  const [program = "", ...argv] = [...prefix, node ?? process.execPath, VITEST, "run", ...reporters, ...words];
   const child = spawn(program, argv, {
     cwd: ROOT,
     env: {
       ...process.env,
       ...env,
+      ...(node !== undefined && { PATH: `${dirname(node)}${delimiter}${process.env.PATH}` }),
       [CONFINED]: isConfined ? "1" : "0",
       WEFT_BUILT: "1",
       WEFT_TEST_RUN: runId,

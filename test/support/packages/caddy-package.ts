@@ -1,5 +1,5 @@
-// The package weft-caddy as `npm run package` makes it. Compiling Caddy takes minutes, so with WEFT_TEST_CADDY=debian, as in the gate,
-// the package has Debian's newest Caddy instead.
+// The package weft-caddy as `npm run package` makes it. Compiling Caddy takes minutes, so with WEFT_TEST_CADDY=debian, the package
+// has Debian's newest Caddy instead. The gate sets that while the door and Caddy's recipe are as released.
 import { createHash } from "node:crypto";
 import { copyFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

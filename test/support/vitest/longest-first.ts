@@ -6,6 +6,7 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 /** The host tests that take a minute or more, the longest first. */
 const LONGEST = [
   "journey",
+  "docker-ports",
   "sleep",
   "datapath",
   "second-port",

@@ -1,4 +1,4 @@
-// The lease on a container's /etc/hosts. test/nightly/docker-ports.test.ts shows that it makes the real Docker wait.
+// The lease on a container's /etc/hosts. test/e2e/docker-ports.test.ts shows that it makes the real Docker wait.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ReplaceableRoutes } from "../../../../src/docker/gateway/replaceable-routes.ts";
 import type { DataRoot } from "../../../../src/docker/mirror/files/data-root.ts";
