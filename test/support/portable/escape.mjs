@@ -1,30 +1,26 @@
 // Tries each of a program's HTTP clients on a server of its network, and on one of the machine. Prints the results as JSON.
 //
-//   RUNTIME escape.mjs LIBRARY CERTIFICATE KEY
+//   RUNTIME escape.mjs LIBRARY
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { createRequire } from "node:module";
+import net from "node:net";
 
-const [library = "", certificate = "", key = ""] = process.argv.slice(2);
+const [library = ""] = process.argv.slice(2);
 /** @type {typeof import("../../../src/portable/library.ts")} */
 const { startHost } = createRequire(import.meta.url)(library);
-const identity = { cert: readFileSync(certificate), key: readFileSync(key) };
 
-/** Returns the server's port. @param {http.Server} server */
-async function onMachine(server) {
-  server.on("request", (_, response) => response.end("escaped"));
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return /** @type {import("node:net").AddressInfo} */ (server.address()).port;
-}
+/** Any connection has escaped, whatever becomes of it. */
+let escapes = 0;
+const machine = net.createServer((socket) => {
+  escapes++;
+  socket.destroy();
+});
+await once(machine.listen(0, "127.0.0.1"), "listening");
+const { port } = /** @type {net.AddressInfo} */ (machine.address());
 
-const plain = `http://127.0.0.1:${await onMachine(http.createServer())}/`;
-const secure = `https://127.0.0.1:${await onMachine(https.createServer(identity))}/`;
-// With a certificate that fails the check, a request that has escaped would look refused.
-process.env.NODE_TLS_REJECT_UNAUTHORIZED = "0";
-
-const host = await startHost({ settings: { resolvConf: "/dev/null" } });
+const host = await startHost();
 await host.network.create({ name: "lab", internal: true });
 const web = await host.createProgram({ name: "web", network: "lab" });
 web.listen(80, (socket) => socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\ncontent-length: 5\r\nconnection: close\r\n\r\nhello")));
@@ -43,10 +39,11 @@ async function byAgent(url) {
 /** @param {(url: string) => Promise<string>} get */
 async function outcomes(get) {
   const all = [];
-  for (const url of ["http://web/", plain, secure]) all.push(await get(url).catch((error) => (error.cause ?? error).code));
+  for (const url of ["http://web/", `http://127.0.0.1:${port}/`, `https://127.0.0.1:${port}/`])
+    all.push(await get(url).catch((error) => (error.cause ?? error).code));
   return all;
 }
 
-console.log(JSON.stringify({ fetch: await outcomes(byFetch), agents: await outcomes(byAgent) }));
+console.log(JSON.stringify({ fetch: await outcomes(byFetch), agents: await outcomes(byAgent), escapes }));
 await host.close();
 process.exit();

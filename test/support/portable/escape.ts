@@ -1,20 +1,22 @@
 // Runs escape.mjs with the bundled library.
-// @needs bundle engine tcp openssl
+// @needs bundle engine tcp
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { ROOT } from "../../../src/base/paths.ts";
-import { TestAuthority } from "../certificates.ts";
 import { temporaryFolder } from "../folders.ts";
 
 /** What a client gets from the program's network, and from the machine's ports with HTTP and HTTPS. */
 export const CONFINED = ["hello", "ENETUNREACH", "ENETUNREACH"];
 
 /** `runtime`: a program and its options. */
-export async function tryToEscape([program, ...options]: readonly string[]): Promise<{ fetch: string[]; agents: string[] }> {
+export async function tryToEscape([program, ...options]: readonly string[]): Promise<{
+  fetch: string[];
+  agents: string[];
+  escapes: number;
+}> {
   const folder = temporaryFolder();
-  const { cert, key } = new TestAuthority(folder, "authority").sign("machine", "IP:127.0.0.1");
-  const argv = [...options, join(ROOT, "test/support/portable/escape.mjs"), join(ROOT, "build/library.cjs"), cert, key];
+  const argv = [...options, join(ROOT, "test/support/portable/escape.mjs"), join(ROOT, "build/library.cjs")];
   const env = { TMPDIR: folder, HOME: folder, DO_NOT_TRACK: "1", DENO_NO_UPDATE_CHECK: "1" };
   return JSON.parse((await promisify(execFile)(program!, argv, { env, timeout: 60_000, killSignal: "SIGKILL" })).stdout);
 }
