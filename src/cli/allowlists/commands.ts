@@ -10,6 +10,7 @@ import type { CliRun, CliSession } from "../session.ts";
 import { roughly } from "../text.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { endText, type Flow, isLookup, OTHER_LOOKUPS, Project, shortName } from "./project.ts";
+import type { FindLosses } from "./write.ts";
 
 const SINCE = ["--since <duration>", "only use the connections of this period, such as 7d (default: the whole history)"] as const;
 
@@ -39,7 +40,7 @@ async function remoteData(client: CliSession["client"], project: string): Promis
   return owners.filter((one) => usesRemoteData(one, nodeName)).map(({ service }) => `${project}/${service}`);
 }
 
-function registerSuggest(parent: Command, host: CliRun): void {
+function registerSuggest(parent: Command, host: CliRun, findLosses: FindLosses): void {
   addCommand<{ since?: string; write?: string | true; labels?: true }>(parent, host, {
     usage: "suggest <project>",
     summary: "Write or amend a Compose project's allowlists, from what each service has connected to",
@@ -65,7 +66,8 @@ function registerSuggest(parent: Command, host: CliRun): void {
         Notes: notes,
       }));
       const Override = overrideText(name!, suggestion, project.layout.start, labels);
-      const text = destination === null ? Override : await writing.write(project, destination, suggestion, Override, session.host);
+      const writer = { env: session.host.env, findLosses };
+      const text = destination === null ? Override : await writing.write(project, destination, suggestion, Override, writer);
       const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
       session.printObject(fields, () => text);
       if (!session.host.stdoutIsTerminal || destination !== null) session.reportWarnings([...skipped, ...warnings]);
@@ -169,7 +171,7 @@ function registerCheck(parent: Command, host: CliRun): void {
     .option(...SINCE);
 }
 
-export function registerAllowlists(parent: Command, host: CliRun): void {
-  registerSuggest(parent, host);
+export function registerAllowlists(parent: Command, host: CliRun, findLosses: FindLosses): void {
+  registerSuggest(parent, host, findLosses);
   registerCheck(parent, host);
 }

@@ -20,10 +20,12 @@ export interface Applying extends Usage {
   readonly convertOptions: readonly string[];
   /** The options name all files that the project runs with. */
   readonly isComplete: boolean;
+  /** What a deploy from this shell would take from the containers, such as the user's ~/data. Null: that is unknown. */
+  readonly losses: readonly string[] | null;
 }
 
 /** `start`: with the written file. Null: it is unknown how the project was started. */
-export function usageOf(project: Project, file: string, files: Files, start: ComposeStart | null): Applying {
+export function usageOf(project: Project, file: string, files: Files, start: ComposeStart | null): Omit<Applying, "losses"> {
   // Without `name:` or -p, Compose names a project after its folder. The commands would then start a second project.
   const { name = basename(resolve(callersPath(start?.folder ?? dirname(file)))), profiled } = namingIn(files);
   // Without the placeholder, the command would succeed with the wrong files.
@@ -38,10 +40,22 @@ export function usageOf(project: Project, file: string, files: Files, start: Com
   };
 }
 
-/** A command of another user or with other files would deploy other settings, such as an empty ~/data. */
-function cautions(project: string, { isComplete }: Applying): string[] {
-  const unknown = `Weft can't tell which files project ${project} runs with, so give the next command your usual -f and --env-file options.`;
-  return [...(isComplete ? [] : [unknown]), "Run the next command as the user who starts the project, with your usual variables."];
+function applyingLines(project: string, suggestion: Suggestion, usage: Applying): string[] {
+  const { losses, isComplete, convertOptions } = usage;
+  // Converting does its own checks.
+  if (canConvert(suggestion)) return [`To apply it, run \`${["weft project convert", project, ...convertOptions].join(" ")}\``];
+  if (losses !== null && losses.length > 0) {
+    const next = movedNetworks(suggestion).length > 0 ? "run this command again" : "deploy the project as you usually do";
+    return [
+      "Don't deploy it from this shell, because new containers would lack what they have now:",
+      ...losses.map((one) => `  ${one}`),
+      `To apply it, ${next}, as the user who starts it, and with the same variables.`,
+    ];
+  }
+  const lines = [`To apply it, run \`${applyLine(suggestion, usage)}\``];
+  if (losses === null) lines.unshift("Run the next command as the user who starts the project, with your usual variables.");
+  if (!isComplete) lines.unshift(`Weft can't tell which files project ${project} runs with, so add your usual -f and --env-file options.`);
+  return lines;
 }
 
 export function summary(project: string, file: string, isChanged: boolean, suggestion: Suggestion, usage: Applying): string {
@@ -57,7 +71,6 @@ export function summary(project: string, file: string, isChanged: boolean, sugge
   } else lines.push(`${file} needs no change.`);
   const isMoving = movedNetworks(suggestion).length > 0;
   if (isMoving) lines.push(...PENDING);
-  const line = canConvert(suggestion) ? ["weft project convert", project, ...usage.convertOptions].join(" ") : applyLine(suggestion, usage);
-  if (isMoving || isChanged) lines.push(...cautions(project, usage), `To apply it, run \`${line}\``);
+  if (isMoving || isChanged) lines.push(...applyingLines(project, suggestion, usage));
   return `${lines.join("\n")}\n`;
 }

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import type { ComposeStart } from "../../records/compose-start.ts";
 import { callersPath } from "../callers-files.ts";
+import type { Environment } from "../docker-programs.ts";
 import { filesAt } from "../policy-files.ts";
 import type { CliHost } from "../session.ts";
 import { amended, pathsFor } from "./amend.ts";
@@ -34,9 +35,19 @@ export async function destinationOf(project: Project, given: string | true, host
   return { target, files, changes: changesIn(files, host.env).changes, start };
 }
 
+/** Returns the mounts, secrets and variables that containers would lose in a deploy. Null: Docker or Compose can't tell. */
+export type FindLosses = (project: string, start: ComposeStart, env: Environment) => Promise<string[] | null>;
+
+export interface Writer {
+  readonly env: Environment;
+  readonly findLosses: FindLosses;
+}
+
 /** Returns what to print. `override`: the suggestion as a file of its own. */
-export async function write(project: Project, to: Destination, suggestion: Suggestion, override: string, host: CliHost): Promise<string> {
-  const text = await amended(to.target, to.files, suggestion, override, host.env);
-  if (text !== null) replaceFile(to.target, text);
-  return summary(project.name, to.target, text !== null, suggestion, usageOf(project, to.target, to.files, to.start));
+export async function write(project: Project, to: Destination, suggestion: Suggestion, override: string, by: Writer): Promise<string> {
+  const { target, files, start } = to;
+  const text = await amended(target, files, suggestion, override, by.env);
+  if (text !== null) replaceFile(target, text);
+  const losses = start && (await by.findLosses(project.name, start, by.env));
+  return summary(project.name, target, text !== null, suggestion, { ...usageOf(project, target, files, start), losses });
 }

@@ -351,6 +351,15 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
       expect(said).not.toContain("docker compose");
       await vault.must(`${/^ {2}(sudo HOME=.*)$/m.exec(said)![1]} --yes`);
       expect([await vault.driver(), await vault.must("docker exec vault-app-1 cat /data/rows")]).toEqual(["weft", "row"]);
+
+      await host.must("weft observe on");
+      onTestFinished(async () => void (await host.must("weft observe off")));
+      await expect.poll(async () => (await vault.type("weft policy suggest vault")).code, SOON).toBe(0);
+      const written = await vault.must("sudo weft policy suggest vault --write");
+      expect(written).toMatch(/Don't deploy it from this shell.*app: it has \/home\/me\/vault-data at \/data/s);
+      expect(written).not.toContain("docker compose up");
+      await vault.must("docker compose up -d && weft policy check vault");
+      expect(await vault.must("docker exec vault-app-1 cat /data/rows")).toBe("row");
     });
 
     it("without the shell's variables for a folder, a password, a secret or a config, and advises no deploy", async () => {
