@@ -72,6 +72,18 @@ const lmdbAddon = {
   },
 };
 
+/** Deno's `isReadable` doesn't know web streams, so an aborted or broken body would never end. Failing a closed stream does nothing. */
+const undiciOnDeno = {
+  name: "undici on Deno",
+  /** @param {string} code @param {string} id */
+  transform(code, id) {
+    if (id !== join(MODULES, "undici/lib/web/fetch/index.js")) return null;
+    const test = "if (isReadable(stream))";
+    if (!code.includes(test)) throw new StepError("undici fails a body in another way than scripts/build-bundle.mjs expects: compare them");
+    return code.replaceAll(test, "if (isReadable(stream) ?? true)");
+  },
+};
+
 const SERVER_FILES =
   /@grpc\/grpc-js\/build\/src\/(server|server-interceptors|orca|experimental|load-balancer-(outlier-detection|.*round-robin))\.js$/;
 
@@ -105,7 +117,7 @@ async function bundle() {
       external: ["lmdb", /\.node$/, ...(NEVER_LOADED[file] ?? [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },
-      plugins: [ownFolders, lmdbAddon, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],
+      plugins: [ownFolders, lmdbAddon, undiciOnDeno, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],
       // Does for other modules what lateModules does.
       optimization: { pifeForModuleWrappers: false },
       logLevel: "warn",

@@ -8,6 +8,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type * as Undici from "undici";
+import { formBody } from "./form-body.ts";
 import type { Dial } from "./http.ts";
 import { connectTls } from "./tls.ts";
 
@@ -24,7 +25,6 @@ const OPTIONS = [
   "integrity",
   "keepalive",
   "signal",
-  "duplex",
 ] as const;
 
 /** As long as undici waits for a response. */
@@ -78,14 +78,8 @@ async function bodyOf(request: Request): Promise<ArrayBuffer | ReadableStream | 
   return await copy.arrayBuffer();
 }
 
-function ownForm({ FormData }: typeof Undici, form: globalThis.FormData): Undici.FormData {
-  const copy = new FormData();
-  for (const [name, value] of form) copy.append(name, value);
-  return copy;
-}
-
 /** Fields are read by name, because those of a Request are getters, which a copy would lose. */
-async function optionsOf(undici: typeof Undici, request: Request | undefined, init: RequestInit | undefined): Promise<Undici.RequestInit> {
+async function optionsOf(request: Request | undefined, init: RequestInit | undefined): Promise<Undici.RequestInit> {
   const options: Record<string, unknown> = {};
   for (const name of OPTIONS) {
     const given: unknown = Reflect.get(init ?? {}, name);
@@ -93,7 +87,9 @@ async function optionsOf(undici: typeof Undici, request: Request | undefined, in
   }
   const body = init?.body ?? (request && (await bodyOf(request)));
   const isForm = Object.prototype.toString.call(body) === "[object FormData]";
-  options.body = isForm ? ownForm(undici, body as FormData) : body;
+  options.body = isForm ? formBody(body as FormData) : body;
+  // Node demands this for a stream, but Bun and Deno don't.
+  options.duplex = "half";
   return options;
 }
 
@@ -119,7 +115,7 @@ export function fetchThrough(dial: Dial, tlsOptions: () => ConnectionOptions): t
     const undici = await loadUndici();
     dispatcher ??= new undici.Agent({ connect: connector(dial, tlsOptions) });
     const request = typeof input === "object" && input !== null && "url" in input ? input : undefined;
-    const options = await optionsOf(undici, request, init);
+    const options = await optionsOf(request, init);
     const fetched = await undici.fetch(request?.url ?? String(input), { ...options, dispatcher });
     // A Request's signal stops following the caller's when the Request is garbage collected.
     if (fetched.body !== null) keptAlive.set(fetched.body, request);

@@ -2,14 +2,15 @@
 // @needs other-runtimes
 import { expect, it } from "vitest";
 import { otherRuntimes } from "../../scripts/tests/runtimes.mjs";
-import { CONFINED, tryToEscape } from "../support/portable/escape.ts";
+import { CONFINED, FETCHED, tryToEscape } from "../support/portable/escape.ts";
 
 const RUNTIMES = await otherRuntimes();
 
-it("has fetch, but refuses to hand out agents that Bun 1.3 would ignore", async () => {
-  expect(await tryToEscape(RUNTIMES["Bun 1.3"])).toEqual({ fetch: CONFINED, agents: ["FORBIDDEN", "FORBIDDEN", "FORBIDDEN"], escapes: 0 });
+it("refuses fetch and agents with Bun 1.3, where one would hang, and the other escape", async () => {
+  const refused = ["FORBIDDEN", "FORBIDDEN", "FORBIDDEN"];
+  expect(await tryToEscape(RUNTIMES["Bun 1.3"])).toEqual({ fetch: [...refused, "WeftError", "WeftError"], agents: refused, escapes: 0 });
 });
 
 it.each(["Bun 1.5", "Deno 2.9"] as const)("has fetch and agents with %s", async (name) => {
-  expect(await tryToEscape(RUNTIMES[name])).toEqual({ fetch: CONFINED, agents: CONFINED, escapes: 0 });
+  expect(await tryToEscape(RUNTIMES[name])).toEqual({ fetch: FETCHED, agents: CONFINED, escapes: 0 });
 });

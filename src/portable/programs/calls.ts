@@ -9,7 +9,7 @@ import type { Multihomed } from "../../tcp/multihomed.ts";
 import { connectTls } from "../../tcp/tls.ts";
 import type { TcpServer, TcpSocket, TcpSocketOptions } from "../../tcp/types.ts";
 import type { DialOptions, Program, SocketOptions } from "../library/program.ts";
-import { requireAgentSupport } from "./agent-support.ts";
+import { requireAgentSupport, requireFetchSupport } from "./runtime.ts";
 
 export type Calls = Pick<Program, "connect" | "connectTls" | "socket" | "listen" | "fetch" | "httpAgent" | "httpsAgent">;
 
@@ -52,12 +52,16 @@ export function callsOf(sockets: Multihomed, lookup: TcpSocketOptions["lookup"])
 
   const dialForAgent = (host: string, port: number): TcpSocket => dial({ host, port });
   const agents = { http: httpAgent(dialForAgent), https: httpsAgent(dialForAgent) };
+  const ownFetch = fetchThrough(dialForAgent, () => agents.https.options);
   return {
     connect,
     connectTls: dialTls,
     socket,
     listen,
-    fetch: fetchThrough(dialForAgent, () => agents.https.options),
+    async fetch(input, init) {
+      requireFetchSupport();
+      return await ownFetch(input, init);
+    },
     get httpAgent() {
       requireAgentSupport("httpAgent");
       return agents.http;

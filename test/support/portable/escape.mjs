@@ -23,17 +23,29 @@ const { port } = /** @type {net.AddressInfo} */ (machine.address());
 const host = await startHost();
 await host.network.create({ name: "lab", internal: true });
 const web = await host.createProgram({ name: "web", network: "lab" });
-web.listen(80, (socket) => socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\ncontent-length: 5\r\nconnection: close\r\n\r\nhello")));
+const BODY_BYTES = 100_000;
+// The body takes many segments. /stalled sends half of it, and /cut then ends the connection.
+web.listen(80, (socket) => {
+  socket.on("error", () => {});
+  socket.once("data", (request) => {
+    const path = String(request).split(" ")[1];
+    socket.write(`HTTP/1.1 200 OK\r\ncontent-length: ${BODY_BYTES}\r\nconnection: close\r\n\r\n`);
+    socket.write("hello".padEnd(path === "/" ? BODY_BYTES : BODY_BYTES / 2));
+    if (path !== "/stalled") socket.end();
+  });
+});
 const app = await host.createProgram({ network: "lab", egress: ["web:80"] });
 
 /** @param {string} url */
-const byFetch = async (url) => await (await app.fetch(url)).text();
+const byFetch = async (url) => (await (await app.fetch(url)).text()).trim();
 
 /** @param {string} url */
 async function byAgent(url) {
   const request = url.startsWith("https:") ? https.get(url, { agent: app.httpsAgent }) : http.get(url, { agent: app.httpAgent });
   const [response] = await once(request, "response");
-  return String(await response.toArray());
+  return Buffer.concat(await response.toArray())
+    .toString()
+    .trim();
 }
 
 /** @param {(url: string) => Promise<string>} get */
@@ -44,6 +56,17 @@ async function outcomes(get) {
   return all;
 }
 
-console.log(JSON.stringify({ fetch: await outcomes(byFetch), agents: await outcomes(byAgent), escapes }));
+/** Returns how reading an incomplete body ends. @param {string} path */
+async function incomplete(path) {
+  const controller = new AbortController();
+  const response = await app.fetch(`http://web${path}`, { signal: controller.signal });
+  const reading = response.text();
+  if (path === "/stalled") controller.abort();
+  return await reading;
+}
+
+const fetched = await outcomes(byFetch);
+for (const path of ["/cut", "/stalled"]) fetched.push(await incomplete(path).catch((error) => error.name));
+console.log(JSON.stringify({ fetch: fetched, agents: await outcomes(byAgent), escapes }));
 await host.close();
 process.exit();

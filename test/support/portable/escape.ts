@@ -8,6 +8,8 @@ import { temporaryFolder } from "../folders.ts";
 
 /** What a client gets from the program's network, and from the machine's ports with HTTP and HTTPS. */
 export const CONFINED = ["hello", "ENETUNREACH", "ENETUNREACH"];
+/** `fetch` also reads a body that is cut off, and one that it aborts. */
+export const FETCHED = [...CONFINED, "TypeError", "AbortError"];
 
 /** `runtime`: a program and its options. */
 export async function tryToEscape([program, ...options]: readonly string[]): Promise<{

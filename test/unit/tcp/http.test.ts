@@ -121,8 +121,9 @@ it("checks certificates for fetch with the agent's options, as they are at each 
 describe("compared with Node's own fetch", () => {
   function form(): FormData {
     const data = new FormData();
-    data.append("text", "one");
-    data.append("file", new File(["two"], "two.txt", { type: "text/plain" }));
+    data.append('a "text"\n', "one\ntwo é");
+    data.append("blob", new Blob(["three"]));
+    data.append("file", new File(["two"], '"two".txt', { type: "text/plain" }));
     return data;
   }
   const streamed = (): RequestInit => ({ method: "POST", body: new Blob(["streamed"]).stream(), duplex: "half" }) as RequestInit;
@@ -132,7 +133,7 @@ describe("compared with Node's own fetch", () => {
     "a URL": (origin) => [new URL("/mirror#part", origin)],
     "null as options": (origin) => [`${origin}/mirror`, null as never],
     Headers: (origin) => [`${origin}/mirror`, { headers: new Headers({ "x-one": "1" }) }],
-    FormData: (origin) => [`${origin}/again`, { method: "POST", body: form() }],
+    FormData: (origin) => [`${origin}/mirror`, { method: "POST", body: form() }],
     URLSearchParams: (origin) => [`${origin}/again`, { method: "POST", body: new URLSearchParams("a=1") }],
     "a Blob": (origin) => [`${origin}/again`, { method: "POST", body: new Blob(["blob"], { type: "a/b" }) }],
     "a Request": (origin) => [new Request(`${origin}/again`, PUT)],
@@ -150,6 +151,13 @@ describe("compared with Node's own fetch", () => {
     "status 999": (origin) => [`${origin}/status/999`],
     "no URL": () => ["/mirror"],
   };
+
+  it("sends a form again with the boundary of its header, which Node only does from version 26", async () => {
+    const response = await site().fetch("http://web/again", { method: "POST", body: form() });
+    const [, headers] = JSON.parse(response.headers.get("x-request")!);
+    const received = await new Response(response.body, { headers }).formData();
+    expect(await (received.get("file") as File).text()).toBe("two");
+  });
 
   /** Leaves out what differs between servers, requests and versions of undici. */
   async function outcome(call: Promise<Response>, origin: string): Promise<unknown> {

@@ -1,7 +1,7 @@
-// Finds out whether this runtime's node:http takes its connections from an agent. That of Bun 1.3 doesn't, and uses the machine's network.
+// Refuses the HTTP clients that don't work on this runtime. Bun 1.3's node:http ignores agents, and uses the machine's network.
 import http from "node:http";
 import https from "node:https";
-import { PassThrough } from "node:stream";
+import { isReadable, PassThrough } from "node:stream";
 import { forbidden } from "../../base/errors.ts";
 
 /** A runtime that ignores the agent only connects when the request is sent, which this one never is. */
@@ -28,6 +28,12 @@ export function requireAgentSupport(name: string): void {
   usesAgents ??= asksAgent(http) && asksAgent(https);
   if (usesAgents) return;
   throw forbidden(
-    `${name} can't be used with ${runtime} ${process.versions[runtime]}, which ignores agents, so requests would use the machine's network: use the program's fetch or connect, or run it with Node`,
+    `${name} can't be used with ${runtime} ${process.versions[runtime]}, which ignores agents, so requests would use the machine's network: upgrade it, or use Node`,
   );
+}
+
+/** In Bun 1.3, undici never delivers the second piece of a body. Versions that work also differ in that `isReadable` knows web streams. */
+export function requireFetchSupport(): void {
+  if (!("bun" in process.versions) || isReadable(new ReadableStream() as never) === true) return;
+  throw forbidden(`a program's fetch can't read responses with bun ${process.versions.bun}: use 1.4.5 or newer, or use Node`);
 }
