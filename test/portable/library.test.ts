@@ -18,8 +18,9 @@ process.stdout, process.stderr;
 Error.stackTraceLimit = 20;
 const open = new Map();
 const isHandle = (type) => /^(Timeout|(TCP|UDP|PIPE|PIPESERVER|TCPSERVER|FSEVENT|SIGNAL)WRAP|STATWATCHER)$/.test(type);
-// Nobody can end the timers of Node for HTTP's Date header and AbortSignal.timeout, or that of grpc-js after a failed connection.
-const isOthers = () => /utcDate|setWeakAbortSignalTimeout|Subchannel.startBackoff/.test(new Error().stack);
+// Nobody can end the timers of Node for HTTP's Date header and AbortSignal.timeout, or those of grpc-js for a connection
+// that has failed, or that it only begins after its client was closed.
+const isOthers = () => /utcDate|setWeakAbortSignalTimeout|Subchannel.startBackoff|PickFirstLoadBalancer.startConnecting/.test(new Error().stack);
 const init = (id, type) => isHandle(type) && !isOthers() && open.set(id, type + new Error().stack);
 createHook({ init, destroy: (id) => open.delete(id) }).enable();
 process.once("beforeExit", () => setImmediate(() => console.log([...open.values()])));
