@@ -1,5 +1,5 @@
 // The command line that applies suggested allowlists. It follows how the project runs: with which Compose, profiles, name and hosts.
-import { recreateLine } from "../../diagnostics/recreate.ts";
+import { recreateLine, removalLine } from "../../diagnostics/recreate.ts";
 import { GATEWAY } from "./bypasses.ts";
 import { type Network, type Service, shortName } from "./project.ts";
 
@@ -13,12 +13,26 @@ export interface Changed {
   readonly ownPart: readonly Service[] | null;
 }
 
+/** How the project's containers compare with its files, apart from Weft's settings. */
+export interface Deployment {
+  /** What a deploy would change, such as "web: it runs with another value of MODE". */
+  readonly differences: readonly string[];
+  /** There are no others. */
+  readonly isCertain: boolean;
+  /** Those that have containers. `scale`: their number, if the files have another. */
+  readonly services: readonly { readonly name: string; readonly isUp: boolean; readonly scale: number | null }[];
+  /** A plain `up` would start a service that is stopped, or has no container. */
+  readonly startsOthers: boolean;
+}
+
 /** What only the project's folder and files tell. */
 export interface Usage {
   /** The services with containers that belong to a profile. A plain `up` leaves them out. */
   readonly profiled: readonly Service[];
   /** The options that choose the project and its files, such as `-p shop`. */
   readonly options: readonly string[];
+  /** Null: Docker or Compose can't be asked. */
+  readonly deployment: Deployment | null;
 }
 
 export const isOfFirstCompose = ({ suggested }: Changed): boolean =>
@@ -42,10 +56,26 @@ export function canConvert(suggestion: Changed): boolean {
 
 const namesOf = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
 
-export function applyLine(suggestion: Changed, { profiled, options }: Usage = { profiled: [], options: [] }): string {
+/** The commands that leave each service running or stopped as it is, with as many replicas. */
+function exactLines(compose: string, moved: readonly string[], { services }: Deployment): string[] {
+  const flags = moved.length > 0 ? "--force-recreate --no-deps" : "--no-deps";
+  const up = (how: string, some: Deployment["services"]): string[] => {
+    const scales = some.flatMap(({ name, scale }) => (scale === null ? [] : `--scale ${name}=${scale}`));
+    return some.length === 0 ? [] : [[compose, "up", how, flags, ...scales, ...some.map(({ name }) => name)].join(" ")];
+  };
+  const running = services.filter(({ isUp }) => isUp);
+  const stopped = services.filter(({ isUp }) => !isUp);
+  return [...(moved.length > 0 ? [removalLine(moved, compose)] : []), ...up("-d", running), ...up("--no-start", stopped)];
+}
+
+const UNKNOWN_USAGE: Usage = { profiled: [], options: [], deployment: null };
+
+export function applyLine(suggestion: Changed, { profiled, options, deployment }: Usage = UNKNOWN_USAGE): string {
   const program = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
   const compose = [program, ...options].join(" ");
   const moved = movedNetworks(suggestion);
+  if (deployment !== null && (deployment.startsOthers || deployment.services.some(({ scale }) => scale !== null)))
+    return exactLines(compose, moved, deployment).join("; ");
   const whole = moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`;
   const unprofiled = suggestion.ownPart?.filter((one) => !profiled.includes(one));
   const named = unprofiled?.length === 0 ? profiled : unprofiled;

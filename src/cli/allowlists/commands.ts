@@ -10,7 +10,7 @@ import type { CliRun, CliSession } from "../session.ts";
 import { roughly } from "../text.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { endText, type Flow, isLookup, OTHER_LOOKUPS, Project, shortName } from "./project.ts";
-import type { FindLosses } from "./write.ts";
+import type { ExamineDeployment } from "./write.ts";
 
 const SINCE = ["--since <duration>", "only use the connections of this period, such as 7d (default: the whole history)"] as const;
 
@@ -40,7 +40,7 @@ async function remoteData(client: CliSession["client"], project: string): Promis
   return owners.filter((one) => usesRemoteData(one, nodeName)).map(({ service }) => `${project}/${service}`);
 }
 
-function registerSuggest(parent: Command, host: CliRun, findLosses: FindLosses): void {
+function registerSuggest(parent: Command, host: CliRun, examine: ExamineDeployment): void {
   addCommand<{ since?: string; write?: string | true; labels?: true }>(parent, host, {
     usage: "suggest <project>",
     summary: "Write or amend a Compose project's allowlists, from what each service has connected to",
@@ -66,7 +66,7 @@ function registerSuggest(parent: Command, host: CliRun, findLosses: FindLosses):
         Notes: notes,
       }));
       const Override = overrideText(name!, suggestion, project.layout.start, labels);
-      const writer = { env: session.host.env, findLosses };
+      const writer = { env: session.host.env, examine };
       const text = destination === null ? Override : await writing.write(project, destination, suggestion, Override, writer);
       const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
       session.printObject(fields, () => text);
@@ -171,7 +171,7 @@ function registerCheck(parent: Command, host: CliRun): void {
     .option(...SINCE);
 }
 
-export function registerAllowlists(parent: Command, host: CliRun, findLosses: FindLosses): void {
-  registerSuggest(parent, host, findLosses);
+export function registerAllowlists(parent: Command, host: CliRun, examine: ExamineDeployment): void {
+  registerSuggest(parent, host, examine);
   registerCheck(parent, host);
 }

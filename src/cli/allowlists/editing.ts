@@ -18,7 +18,7 @@ import {
 } from "yaml";
 import { cannotWrite, orNull } from "../../base/errors.ts";
 import { yamlDocuments } from "../../base/yaml.ts";
-import { callersPath, HAS_CALLER, ownerSetter } from "../callers-files.ts";
+import { callersPath, HAS_CALLER } from "../callers-files.ts";
 import { UsageError } from "../errors.ts";
 import { fieldsOf } from "./compose-files.ts";
 import { inherited, RESET, tagOf } from "./tags.ts";
@@ -129,8 +129,8 @@ export function setAt(document: Document, path: readonly string[], value: unknow
   map.set(nodeOf(document, key), next);
 }
 
-/** A full disk or a crash leaves the old file. */
-export function replaceFile(given: string, text: string): void {
+/** A full disk or a crash leaves the old file. `like`: a file whose owner a new one gets, so that it stays the user's after sudo. */
+export function replaceFile(given: string, text: string, like: string): void {
   const found = callersPath(given);
   const old = existsSync(found) ? statSync(found) : undefined;
   // `callersPath` has followed the host's links, and realpath would lead into the container.
@@ -141,8 +141,8 @@ export function replaceFile(given: string, text: string): void {
     rmSync(next, { force: true });
     writeFileSync(next, text, { flag: "wx", mode: old?.mode, flush: true });
     if (old) chmodSync(next, old.mode);
-    if (old) orNull(() => chownSync(next, old.uid, old.gid));
-    else ownerSetter(path)(next);
+    const { uid, gid } = old ?? statSync(callersPath(like));
+    orNull(() => chownSync(next, uid, gid));
     renameSync(next, path);
   } catch (error) {
     throw cannotWrite(given, error);

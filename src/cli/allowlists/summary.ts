@@ -16,44 +16,45 @@ const PENDING = [
 ];
 
 export interface Applying extends Usage {
-  /** Those of `weft project convert`. It only needs to be told of a file that the project doesn't run with yet. */
-  readonly convertOptions: readonly string[];
   /** The options name all files that the project runs with. */
   readonly isComplete: boolean;
-  /** What a deploy from this shell would take from the containers, such as the user's ~/data. Null: that is unknown. */
-  readonly losses: readonly string[] | null;
 }
 
 /** `start`: with the written file. Null: it is unknown how the project was started. */
-export function usageOf(project: Project, file: string, files: Files, start: ComposeStart | null): Omit<Applying, "losses"> {
+export function usageOf(project: Project, file: string, files: Files, start: ComposeStart | null): Omit<Applying, "deployment"> {
   // Without `name:` or -p, Compose names a project after its folder. The commands would then start a second project.
   const { name = basename(resolve(callersPath(start?.folder ?? dirname(file)))), profiled } = namingIn(files);
   // Without the placeholder, the command would succeed with the wrong files.
   const guessed = defaultFiles(dirname(file))?.includes(file) ? [] : ["-f YOUR_FILES"];
   const options = start === null ? guessed : composeOptions(start);
-  const isNew = start !== null && start.files.length > (project.layout.start?.files.length ?? 0);
   return {
     profiled: project.services.filter((one) => profiled.includes(shortName(one.name))),
     options: [...(name === project.name ? [] : [`-p ${project.name}`]), ...options],
-    convertOptions: isNew ? options.filter((one) => one.startsWith("-f ")) : [],
     isComplete: start !== null,
   };
 }
 
 function applyingLines(project: string, suggestion: Suggestion, usage: Applying): string[] {
-  const { losses, isComplete, convertOptions } = usage;
+  const { deployment, isComplete, options } = usage;
   // Converting does its own checks.
-  if (canConvert(suggestion)) return [`To apply it, run \`${["weft project convert", project, ...convertOptions].join(" ")}\``];
-  if (losses !== null && losses.length > 0) {
-    const next = movedNetworks(suggestion).length > 0 ? "run this command again" : "deploy the project as you usually do";
+  if (canConvert(suggestion)) {
+    const files = isComplete ? options.filter((one) => one.startsWith("-f ")) : [];
+    return [`To apply it, run \`${["weft project convert", project, ...files].join(" ")}\``];
+  }
+  if (deployment !== null && deployment.differences.length > 0) {
+    const next =
+      movedNetworks(suggestion).length > 0
+        ? "undo or deploy those changes, and run this command again"
+        : "deploy the project as you usually do";
     return [
-      "Don't deploy it from this shell, because new containers would lack what they have now:",
-      ...losses.map((one) => `  ${one}`),
+      "A deploy from this shell would change more than the lists:",
+      ...deployment.differences.map((one) => `  ${one}`),
       `To apply it, ${next}, as the user who starts it, and with the same variables.`,
     ];
   }
   const lines = [`To apply it, run \`${applyLine(suggestion, usage)}\``];
-  if (losses === null) lines.unshift("Run the next command as the user who starts the project, with your usual variables.");
+  if (!deployment?.isCertain)
+    lines.unshift("The next command also deploys any other changes. Run it as the user who starts the project, with your usual variables.");
   if (!isComplete) lines.unshift(`Weft can't tell which files project ${project} runs with, so add your usual -f and --env-file options.`);
   return lines;
 }

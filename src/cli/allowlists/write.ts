@@ -1,11 +1,14 @@
 // `weft policy suggest --write`: chooses the files to read, amends one, and says how to apply it.
 import { existsSync } from "node:fs";
+import { shellWord } from "../../base/shell-word.ts";
 import type { ComposeStart } from "../../records/compose-start.ts";
 import { callersPath } from "../callers-files.ts";
 import type { Environment } from "../docker-programs.ts";
+import { UsageError } from "../errors.ts";
 import { filesAt } from "../policy-files.ts";
 import type { CliHost } from "../session.ts";
-import { amended, pathsFor } from "./amend.ts";
+import { amended, defaultFiles, pathsFor } from "./amend.ts";
+import type { Deployment } from "./apply.ts";
 import type { Changes } from "./check.ts";
 import { changesIn, type Files } from "./compose-files.ts";
 import { replaceFile } from "./editing.ts";
@@ -27,6 +30,9 @@ export interface Destination {
 
 /** `given` true: the override in the current folder. */
 export async function destinationOf(project: Project, given: string | true, host: CliHost): Promise<Destination> {
+  const last = given === true && defaultFiles(".") === null ? visibleStart(project.layout.start, ".")?.files.at(-1) : undefined;
+  if (last !== undefined)
+    throw new UsageError(`this folder has no default Compose file: run \`weft policy suggest ${project.name} --write ${shellWord(last)}\``);
   const { target, paths } = pathsFor(given, host.env);
   const read = (some: readonly string[]): Promise<Files> => filesAt(some, host);
   const running = visibleStart(project.layout.start, target);
@@ -35,19 +41,19 @@ export async function destinationOf(project: Project, given: string | true, host
   return { target, files, changes: changesIn(files, host.env).changes, start };
 }
 
-/** Returns the mounts, secrets and variables that containers would lose in a deploy. Null: Docker or Compose can't tell. */
-export type FindLosses = (project: string, start: ComposeStart, env: Environment) => Promise<string[] | null>;
+/** Null: Docker or Compose can't be asked. */
+export type ExamineDeployment = (project: string, start: ComposeStart, env: Environment) => Promise<Deployment | null>;
 
 export interface Writer {
   readonly env: Environment;
-  readonly findLosses: FindLosses;
+  readonly examine: ExamineDeployment;
 }
 
 /** Returns what to print. `override`: the suggestion as a file of its own. */
 export async function write(project: Project, to: Destination, suggestion: Suggestion, override: string, by: Writer): Promise<string> {
   const { target, files, start } = to;
   const text = await amended(target, files, suggestion, override, by.env);
-  if (text !== null) replaceFile(target, text);
-  const losses = start && (await by.findLosses(project.name, start, by.env));
-  return summary(project.name, target, text !== null, suggestion, { ...usageOf(project, target, files, start), losses });
+  if (text !== null) replaceFile(target, text, files[0]![0]);
+  const deployment = start && (await by.examine(project.name, start, by.env));
+  return summary(project.name, target, text !== null, suggestion, { ...usageOf(project, target, files, start), deployment });
 }

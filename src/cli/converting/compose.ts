@@ -124,6 +124,15 @@ export class Compose {
     return new Map(values.flatMap(([name, value]) => (value === null ? [] : [[name, unescaped(value)]])));
   }
 
+  /** Returns the variables that a part of the project's files uses, and that aren't set. `partOf` gets the files with their variables. */
+  async unsetVariables(partOf: (unresolved: Config) => unknown): Promise<string[]> {
+    const text = await this.run(this.invocation.files.filter(existsSync), ["--profile", "*", "config", "--no-interpolate"]);
+    const part = JSON.stringify(partOf(yamlValue(text) as Config) ?? null).replaceAll("$$", "");
+    const used = [...new Set(Array.from(part.matchAll(/\$\{?([A-Za-z_]\w*)/g), ([, name]) => name!))];
+    const values = await this.variables(used);
+    return used.filter((name) => !values.has(name));
+  }
+
   /** Returns the hash by which Compose recognises an unchanged container, for each service. */
   async hashes(sources: readonly Source[], argv: readonly string[]): Promise<Map<string, string>> {
     const text = await this.run(sources, [...argv, "--hash", "*"]);

@@ -62,6 +62,8 @@ export const driversOf = (network: NetworkConfig | null | undefined): Drivers =>
 
 export const sameDrivers = (a: Drivers, b: Drivers): boolean => a.driver === b.driver && a.ipam === b.ipam;
 
+export const scaleOf = ({ scale, deploy }: ServiceConfig): number => scale ?? deploy?.replicas ?? 1;
+
 /** The keys of the networks that a service is on. */
 export const networkKeysOf = ({ networks, network_mode: mode }: ServiceConfig): string[] =>
   mode === undefined ? Object.keys(networks ?? { default: null }) : [];

@@ -23,16 +23,28 @@ export interface Differing {
   readonly found: readonly Difference[];
 }
 
-const ON_PURPOSE = "If you have changed this on purpose, deploy the project as you usually do, and convert it again.";
+const ON_PURPOSE =
+  "If you have changed this on purpose, deploy the project as you usually do, with --force-recreate, and convert it again.";
 
-function lossAdvice({ project, goal, found }: Differing): string[] {
+/** Returns the variables of these services that aren't set. Empty: there are none, or this Compose can't tell. */
+function unsetVariables({ compose, found }: Differing): Promise<string[]> {
+  const names = found.flatMap(({ container, kind }) => (kind === "loss" ? serviceOf(container) : []));
+  return compose.unsetVariables(({ services }) => names.map((name) => services[name])).catch(() => []);
+}
+
+async function lossAdvice(differing: Differing): Promise<string[]> {
+  const { project, goal, found } = differing;
   const home = found.find((one) => one.home !== undefined)?.home;
   const line = convertLine(project.name, goal);
-  const again =
-    home === undefined
-      ? [`Run this command as the user who starts the project, with the same variables and files: NAME=VALUE ${line} -f FILE`]
-      : [`It was started with the home folder ${home}. Run this command as that user, or:`, `  sudo HOME=${shellWord(home)} ${line}`];
-  return ["Don't recreate its containers from this shell: they would start without what they have now.", ...again, ON_PURPOSE];
+  const unset = await unsetVariables(differing);
+  return [
+    "Don't recreate its containers from this shell: they would start without what they have now.",
+    ...(home === undefined
+      ? [`Run this command as the user who starts the project, with the same variables, as in \`NAME=VALUE ${line}\`.`]
+      : [`It was started with the home folder ${home}. Run this command as that user, or:`, `  sudo HOME=${shellWord(home)} ${line}`]),
+    ...(unset.length > 0 ? [`These services use variables that aren't set now: ${unset.join(", ")}.`] : []),
+    ON_PURPOSE,
+  ];
 }
 
 /** Returns a file that Weft has read, although the project was started without it, such as an override for development. */
@@ -67,13 +79,13 @@ function updateAdvice({ project, goal, compose, config, scope, found }: Differin
   return [...(isHalfApplied ? [] : update), ...byHand(project, goal)];
 }
 
-function adviceFor(differing: Differing): string[] {
+async function adviceFor(differing: Differing): Promise<string[]> {
   const unused = unusedFile(differing);
   if (unused !== undefined) return unusedFileAdvice(differing, unused);
-  return differing.found.some(({ isLoss }) => isLoss) ? lossAdvice(differing) : updateAdvice(differing);
+  return differing.found.some(({ kind }) => kind === "loss") ? await lossAdvice(differing) : updateAdvice(differing);
 }
 
-export function differenceRefusal(differing: Differing): WeftError {
+export async function differenceRefusal(differing: Differing): Promise<WeftError> {
   const reasons = new Set(differing.found.map(({ container, what }) => `${serviceOf(container)}: ${what}`));
-  return refusal(differing.project, ["new containers wouldn't be the same as the present ones", ...reasons], adviceFor(differing));
+  return refusal(differing.project, ["new containers wouldn't be the same as the present ones", ...reasons], await adviceFor(differing));
 }

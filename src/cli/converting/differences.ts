@@ -15,8 +15,8 @@ export interface Difference extends Pick<LostMount, "home"> {
   readonly container: Container;
   /** Follows the service's name and a colon. */
   readonly what: string;
-  /** A new container would lack a mount, a secret or a variable. */
-  readonly isLoss: boolean;
+  /** "loss": a new container would lack a mount, a secret or a variable. "unknown": another version of Compose has made the hash. */
+  readonly kind: "loss" | "secret" | "image" | "settings" | "unknown";
 }
 
 /** `config` doubles each dollar sign. */
@@ -108,13 +108,18 @@ function lostVariables(config: Config, container: Container, image: Image | null
 }
 
 /** The hash doesn't tell what has changed, so this guesses. It never shows a value, which may be a password. */
-function whyOtherHash({ compose, config }: Compared, container: Container): string {
+function whyOtherHash({ compose, config }: Compared, container: Container): Pick<Difference, "what" | "kind"> {
   const variables = changedVariables(config, container).flatMap(({ name, value }) => (value === "" ? [] : name));
-  if (variables.length > 0) return `it runs with another value of ${someOf(variables)} than the files and your shell have now`;
+  if (variables.length > 0)
+    return { kind: "settings", what: `it runs with another value of ${someOf(variables)} than the files and your shell have now` };
   const version = composeLabel(container, "version");
   const isOtherVersion = version !== "" && !compose.version.includes(version);
-  if (isOtherVersion) return `Compose ${version} has created it, and this Compose can't tell whether its settings have changed since`;
-  return "its settings in the files differ from those that it runs with";
+  if (isOtherVersion)
+    return {
+      kind: "unknown",
+      what: `Compose ${version} has created it, and this Compose can't tell whether its settings have changed since`,
+    };
+  return { kind: "settings", what: "its settings in the files differ from those that it runs with" };
 }
 
 /** A network's `name:` isn't hashed either. */
@@ -142,10 +147,15 @@ export async function differences(docker: Docker, compared: Compared): Promise<D
     const image = images.get(container) ?? null;
     const hasSameHash = !otherHashes.includes(container);
     const mount = lostBindMount(config, container, { home, hasSameHash }) ?? lostVolume(compose.invocation.name, config, container, image);
-    if (mount !== null) return [{ container, ...mount, isLoss: true }];
-    const lost = secrets.get(container) ?? (hasSameHash ? null : lostVariables(config, container, image));
-    if (lost !== null) return [{ container, what: lost, isLoss: true }];
-    const what = otherImage(container, image) ?? (hasSameHash ? lackingNetwork(compared, container) : whyOtherHash(compared, container));
-    return what === null ? [] : [{ container, what, isLoss: false }];
+    if (mount !== null) return [{ container, ...mount, kind: "loss" }];
+    const secret = secrets.get(container);
+    const lost = secret?.isUnset ? secret.what : hasSameHash ? null : lostVariables(config, container, image);
+    if (lost !== null) return [{ container, what: lost, kind: "loss" }];
+    if (secret !== undefined) return [{ container, what: secret.what, kind: "secret" }];
+    const replaced = otherImage(container, image);
+    if (replaced !== null) return [{ container, what: replaced, kind: "image" }];
+    if (!hasSameHash) return [{ container, ...whyOtherHash(compared, container) }];
+    const lacking = lackingNetwork(compared, container);
+    return lacking === null ? [] : [{ container, what: lacking, kind: "settings" }];
   });
 }

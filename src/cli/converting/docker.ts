@@ -145,16 +145,16 @@ export class Docker {
     return answer === null || answer.bytes.length === 0 ? null : (JSON.parse(String(answer.bytes)) as T);
   }
 
-  /** Returns the content of a container's file. Null: it doesn't exist. */
-  async file(container: string, path: string): Promise<Buffer | null> {
+  /** Returns a container's file. `modifiedAt` is as in RFC 3339. Null: it doesn't exist. */
+  async file(container: string, path: string): Promise<{ readonly content: Buffer; readonly modifiedAt: string } | null> {
     const answer = await this.#send("GET", `/containers/${container}/archive?path=${encodeURIComponent(path)}`);
     if (answer === null) return null;
     const stat = Buffer.from(String(answer.headers["x-docker-container-path-stat"]), "base64");
-    const { size, linkTarget } = JSON.parse(String(stat)) as { size: number; linkTarget: string };
+    const { size, mtime, linkTarget } = JSON.parse(String(stat)) as { size: number; mtime: string; linkTarget: string };
     if (linkTarget !== "" && linkTarget !== path) return await this.file(container, linkTarget);
     // The tar archive has headers of varying length, the content in whole blocks, and two empty blocks.
     const start = answer.bytes.length - (Math.ceil(size / TAR_BLOCK_BYTES) + 2) * TAR_BLOCK_BYTES;
-    return answer.bytes.subarray(start, start + size);
+    return { content: answer.bytes.subarray(start, start + size), modifiedAt: mtime };
   }
 
   /** All containers of the host, or those of one project, the oldest first. */

@@ -1,9 +1,9 @@
 // Amends the last of a project's files, usually the override, so that its networks get other drivers. Compose judges each draft: it must
 // have the wanted drivers, and all other settings as before.
-import { chownSync, existsSync, readFileSync, rmSync, statSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { type Document, isMap } from "yaml";
-import { forbidden, orNull } from "../../base/errors.ts";
+import { forbidden } from "../../base/errors.ts";
 import { editable, printed, replaceFile, setAt } from "../allowlists/editing.ts";
 import { textOf } from "../policy-files.ts";
 import type { Compose } from "./compose.ts";
@@ -30,7 +30,7 @@ export function readOverride(path: string): string | null {
   return bytes.toString();
 }
 
-/** `like`: a file whose owner a new one gets, so that it stays the user's after sudo. */
+/** `like`: a file whose owner a new one gets. */
 export function writeOverride(path: string, text: string | null, like: string): void {
   const old = readOverride(path);
   if (text === old) return;
@@ -38,9 +38,7 @@ export function writeOverride(path: string, text: string | null, like: string): 
     rmSync(path);
     return;
   }
-  replaceFile(path, text);
-  const { uid, gid } = statSync(like);
-  if (old === null) orNull(() => chownSync(path, uid, gid));
+  replaceFile(path, text, like);
 }
 
 /** The settings that give networks these drivers. */

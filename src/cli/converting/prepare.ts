@@ -157,7 +157,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   const sources = files.text === null ? invocation.files.slice(0, -1) : invocation.files;
   const compared = { compose, sources, profiles, config, containers: scope.containers, home: request.env.HOME };
   const found = await differences(docker, compared).catch((error) => refused(request, error));
-  if (found.length > 0) throw differenceRefusal({ project, goal, compose, config, scope, found });
+  if (found.length > 0) throw await differenceRefusal({ project, goal, compose, config, scope, found });
   requireStartable(request, files, scope);
   return await freshPlan(request, files, scope).catch((error) => refused(request, error));
 }
@@ -174,7 +174,7 @@ async function changeSince({ docker, project }: Request, plan: Plan, files: File
   }
   const planned = project.containers.filter((one) => plan.containers.some(({ replica }) => replica === replicaOf(one)));
   const [secret] = (await changedSecrets(docker, files.compose, files.config, planned)).values();
-  return secret ?? null;
+  return secret?.what ?? null;
 }
 
 /** The user may take long to answer, and may even edit the override meanwhile. `request` has the project as it is now. */

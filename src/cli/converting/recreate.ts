@@ -5,7 +5,7 @@
 import { forbidden } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import type { Compose } from "./compose.ts";
-import { type Config, sameDrivers } from "./config.ts";
+import { type Config, sameDrivers, scaleOf } from "./config.ts";
 import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, sharesNamespace } from "./docker.ts";
 import { readOverride, writeOverride } from "./override.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
@@ -63,8 +63,7 @@ function compose({ compose, profiles }: Job, argv: readonly string[], signal?: A
 /** Runs `up` for exactly these containers. */
 function up(job: Job, containers: readonly Before[], flags: readonly string[], signal?: AbortSignal): Promise<string> {
   const scales = [...groupBy(containers, ({ service }) => service)].flatMap(([name, { length }]) => {
-    const { scale, deploy } = job.config.services[name]!;
-    return length === (scale ?? deploy?.replicas ?? 1) ? [] : ["--scale", `${name}=${length}`];
+    return length === scaleOf(job.config.services[name]!) ? [] : ["--scale", `${name}=${length}`];
   });
   const offline = job.compose.isFirst ? ["--no-build"] : ["--no-build", "--pull", "never"];
   return compose(job, ["up", "--no-deps", ...offline, ...scales, ...flags, ...servicesOf(containers)], signal);

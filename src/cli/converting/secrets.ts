@@ -8,6 +8,8 @@ import { type Config, type SecretConfig, unescaped } from "./config.ts";
 import { type Container, type Docker, serviceOf } from "./docker.ts";
 
 export interface Secret extends SecretConfig {
+  /** Its key in the files. */
+  readonly source: string;
   /** "the secret token" */
   readonly title: string;
   /** In the container. */
@@ -23,7 +25,7 @@ export function secretsOf(config: Config, service: string): Secret[] {
   return KINDS.flatMap(({ key, word, folder }) =>
     (config.services[service]?.[key] ?? []).map((one) => {
       const { source, target = "" } = typeof one === "string" ? { source: one } : one;
-      return { ...config[key]?.[source], title: `the ${word} ${source}`, path: posix.resolve(folder, unescaped(target || source)) };
+      return { ...config[key]?.[source], source, title: `the ${word} ${source}`, path: posix.resolve(folder, unescaped(target || source)) };
     }),
   );
 }
@@ -37,28 +39,49 @@ export function needsCompose(config: Config, service: string): boolean {
   return before !== undefined || after !== undefined || copiedSecretsOf(config, service).length > 0;
 }
 
-/** Says which of these containers' secrets and configs would change, and never shows a value. Empty: none would. */
+export interface SecretChange {
+  readonly what: string;
+  /** A variable isn't set. Otherwise a value differs. */
+  readonly isUnset: boolean;
+}
+
+/** Compose copies a file with a time in whole seconds. Any other time shows that a program has written it since. */
+const isRewritten = (modifiedAt: string): boolean => /\.\d*[1-9]/.test(modifiedAt);
+
+/** `variables`: those that are set. */
+async function changeOf(
+  { docker, compose }: { readonly docker: Docker; readonly compose: Compose },
+  container: Container,
+  secret: Secret,
+  variables: ReadonlyMap<string, string>,
+): Promise<SecretChange | null> {
+  const { title, path, environment: variable, content = "" } = secret;
+  const unset = (name: string): SecretChange => ({ what: `${title} needs the variable ${name}, which isn't set now`, isUnset: true });
+  const wanted = variable === undefined ? unescaped(content) : variables.get(variable);
+  if (wanted === undefined) return unset(variable!);
+  const present = await docker.file(container.Id, path);
+  if (present?.content.equals(Buffer.from(wanted))) return null;
+  const [lacking] = variable === undefined ? await compose.unsetVariables(({ configs }) => configs?.[secret.source]) : [];
+  // A container that has never run has nothing to lose.
+  if (lacking !== undefined && (present !== null || container.State.Status !== "created")) return unset(lacking);
+  if (present === null || isRewritten(present.modifiedAt)) return null;
+  const source = variable === undefined ? "the files and your shell give it" : `the variable ${variable} has`;
+  return { what: `${title} at ${path} differs from what ${source} now`, isUnset: false };
+}
+
+/** Says whose secrets or configs would change, and never shows a value. */
 export async function changedSecrets(
   docker: Docker,
   compose: Compose,
   config: Config,
   containers: readonly Container[],
-): Promise<Map<Container, string>> {
+): Promise<Map<Container, SecretChange>> {
   const copied = containers.flatMap((container) => copiedSecretsOf(config, serviceOf(container)).map((secret) => ({ container, secret })));
   const variables = await compose.variables(copied.flatMap(({ secret }) => secret.environment ?? []));
-  const changes = new Map<Container, string>();
+  const changes = new Map<Container, SecretChange>();
   for (const { container, secret } of copied) {
-    const { title, path, environment: variable, content = "" } = secret;
-    const wanted = variable === undefined ? unescaped(content) : variables.get(variable);
-    if (wanted === undefined) {
-      changes.set(container, `${title} comes from the variable ${variable}, which isn't set now`);
-      continue;
-    }
-    const present = await docker.file(container.Id, path);
-    // It was never started, or its program has removed the file.
-    if (present === null || present.equals(Buffer.from(wanted))) continue;
-    const source = variable === undefined ? "the files and your shell give it" : `the variable ${variable} has`;
-    changes.set(container, `${title} at ${path} differs from what ${source} now`);
+    const change = changes.get(container)?.isUnset ? null : await changeOf({ docker, compose }, container, secret, variables);
+    if (change !== null) changes.set(container, change);
   }
   return changes;
 }

@@ -315,6 +315,28 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
     expect(await shop.must("weft policy check tagged")).toContain("The lists allow");
   });
 
+  it("prints a command after `suggest --write` that only applies the lists, or says what else would change", async () => {
+    const file = `services:
+      web: { image: nginx, ports: ["\${BIND:-0.0.0.0}:8098:80"] }
+      worker: { image: nginx }
+      admin: { image: nginx, ports: ["8099:80"] }
+      later: { image: nginx }\nnetworks: { default: { driver: weft } }`;
+    await host.must("weft observe on");
+    onTestFinished(async () => void (await host.must("weft observe off")));
+    const up = "BIND=127.0.0.1 docker compose up -d --scale worker=2 web worker admin && docker compose stop admin";
+    const shop = await start("exact", { "compose.yaml": file }, up);
+    const kept = await shop.kept();
+    await expect.poll(async () => (await shop.type("weft policy suggest exact")).code, SOON).toBe(0);
+    const said = await shop.must("sudo weft policy suggest exact --write");
+    expect(said).toMatch(/would change more than the lists:\n {2}web: its settings in the files differ/);
+    expect(said).not.toContain("To apply it, run");
+    expect(await shop.must("stat -c %U compose.override.yaml && rm compose.override.yaml")).toBe("me");
+    const [, line] = /^To apply it, run `(.*)`$/m.exec(await shop.must("BIND=127.0.0.1 weft policy suggest exact --write"))!;
+    await shop.must(`export BIND=127.0.0.1; ${line}`);
+    expect(await shop.kept()).toEqual(kept);
+    expect(await shop.must("docker inspect exact-worker-2")).toContain("weft.egress");
+  });
+
   describe("changes nothing", () => {
     it("if a variable differs, until the advised update", async () => {
       const shop = await small("varied", SMALL.replace("volumes", `environment: { MODE: "\${MODE:-old}" }, volumes`));
@@ -356,7 +378,7 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
       onTestFinished(async () => void (await host.must("weft observe off")));
       await expect.poll(async () => (await vault.type("weft policy suggest vault")).code, SOON).toBe(0);
       const written = await vault.must("sudo weft policy suggest vault --write");
-      expect(written).toMatch(/Don't deploy it from this shell.*app: it has \/home\/me\/vault-data at \/data/s);
+      expect(written).toMatch(/would change more than the lists.*app: it has \/home\/me\/vault-data at \/data/s);
       expect(written).not.toContain("docker compose up");
       await vault.must("docker compose up -d && weft policy check vault");
       expect(await vault.must("docker exec vault-app-1 cat /data/rows")).toBe("row");
@@ -375,15 +397,33 @@ configs: { login: { content: "password=\${LOGIN} costs $$5" } }`;
       const said = await expectRefused(shop, CONVERT);
       expect(said).toContain("folder: it has /home/me/shell/data at /data, but the files now give /home/me/shell/other");
       expect(said).toContain("password: it runs with a value of PASSWORD, but");
-      expect(said).toContain("secret: the secret token comes from the variable TOKEN, which isn't set now");
-      expect(said).toContain("config: the config login at /etc/login differs");
+      expect(said).toContain("secret: the secret token needs the variable TOKEN, which isn't set now");
+      expect(said).toContain("config: the config login needs the variable LOGIN, which isn't set now");
+      expect(said).toContain("variables that aren't set now: DATA.");
       expect(said).not.toMatch(/docker compose|se.ame/);
       expect(await expectRefused(shop, `${variables} TOKEN='se$amo' ${CONVERT}`)).toContain("differs from what the variable TOKEN has now");
       await shop.write(".env", "TOKEN='se$ame'\n");
       await shop.must(`DATA=./data PASSWORD=sesame LOGIN=sesame ${CONVERT}`);
       const kept = "docker exec shell-secret-1 cat /run/secrets/token; docker exec shell-config-1 cat /etc/login";
       expect(await shop.must(kept)).toBe("se$amepassword=sesame costs $5");
-      expect(await expectRefused(shop, UNDO)).toContain("the config login at /etc/login differs");
+      expect(await expectRefused(shop, UNDO)).toContain("the config login needs the variable LOGIN");
+    });
+
+    it("if a secret has changed, until the advised update, but doesn't mind a config that the app has rewritten", async () => {
+      const file = `services:
+        web: { image: nginx, secrets: [token] }
+        db: { image: nginx, configs: [{ source: conf, target: /etc/conf }], command: "sh -c 'echo more >> /etc/conf; exec httpd -f'" }
+secrets: { token: { environment: TOKEN } }
+configs: { conf: { content: "mode=\${MODE}" } }`;
+      const shop = await start("rotated", { "compose.yaml": file, ".env": "TOKEN=old\n" }, "MODE=safe docker compose up -d");
+      await shop.write(".env", "TOKEN=new\n");
+      expect(await expectRefused(shop, CONVERT)).toContain("db: the config conf needs the variable MODE");
+      const said = await expectRefused(shop, `MODE=safe ${CONVERT}`);
+      await shop.must(/^ {2}(docker compose up -d --force-recreate --no-deps web)$/m.exec(said)![1]!);
+      await shop.must(`MODE=safe ${CONVERT}`);
+      expect(await shop.must("docker exec rotated-web-1 cat /run/secrets/token; docker exec rotated-db-1 cat /etc/conf")).toBe(
+        "newmode=safemore",
+      );
     });
 
     it("beside an override that the project runs without, and doesn't advise to deploy that", async () => {

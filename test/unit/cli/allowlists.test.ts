@@ -561,6 +561,13 @@ describe("suggest --write", () => {
       expect((await weft(/`weft policy (.*?)`/.exec(stderr)![1]!)).stdout).toContain(`Wrote ${at("prod.yaml")}`);
     });
 
+    it("tells converting to leave out an override that the project runs without", async () => {
+      startedWith({ "compose.yaml": BASE });
+      writeFileSync(path(), "services: { db: { ports: ['5432:5432'] } }");
+      networks[0] = network("shop_default", "default");
+      expect(await commandFor("compose.yaml")).toBe("weft project convert shop -f compose.yaml");
+    });
+
     it("refuses a file whose list a later one would replace", async () => {
       startedWith({ "base.yaml": BASE, "prod.yaml": "services: { app: { labels: !override { a: b } } }" });
       expect((await writeTo("base.yaml")).stderr).toContain("a later file overrides services.app.labels.weft.egress");
