@@ -2,15 +2,18 @@
 // @needs other-runtimes
 import { expect, it } from "vitest";
 import { otherRuntimes } from "../../scripts/tests/runtimes.mjs";
-import { CONFINED, FETCHED, tryToEscape } from "../support/portable/escape.ts";
+import { CONFINED, FETCHED, REFUSED, tryToEscape } from "../support/portable/escape.ts";
 
 const RUNTIMES = await otherRuntimes();
 
 it("refuses fetch and agents with Bun 1.3, where one would hang, and the other escape", async () => {
-  const refused = ["FORBIDDEN", "FORBIDDEN", "FORBIDDEN"];
-  expect(await tryToEscape(RUNTIMES["Bun 1.3"])).toEqual({ fetch: [...refused, "WeftError", "WeftError"], agents: refused, escapes: 0 });
+  const fetch = [...REFUSED, "WeftError", "WeftError"];
+  expect(await tryToEscape(RUNTIMES["Bun 1.3"])).toEqual({ fetch, decoded: null, agents: REFUSED, escapes: 0 });
 });
 
-it.each(["Bun 1.5", "Deno 2.9"] as const)("has fetch and agents with %s", async (name) => {
-  expect(await tryToEscape(RUNTIMES[name])).toEqual({ fetch: FETCHED, agents: CONFINED, escapes: 0 });
+it.each([
+  { name: "Bun 1.5", agents: REFUSED },
+  { name: "Deno 2.9", agents: CONFINED },
+] as const)("has fetch with $name, and agents only if all clients use them", async ({ name, agents }) => {
+  expect(await tryToEscape(RUNTIMES[name])).toEqual({ fetch: FETCHED, decoded: ["hello", null], agents, escapes: 0 });
 });

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { temporaryFolder } from "../support/folders.ts";
-import { CONFINED, FETCHED, tryToEscape } from "../support/portable/escape.ts";
+import { CONFINED, FETCHED, REFUSED, tryToEscape } from "../support/portable/escape.ts";
 
 const nodeAfter = (code: string): string[] => [process.execPath, "--import", `data:text/javascript,${encodeURIComponent(code)}`];
 
@@ -15,15 +15,15 @@ it.each([
   ["no global fetch", "delete globalThis.fetch;"],
   ["another runtime that uses agents", 'process.versions.deno = "2.9.0";'],
 ])("stays on its network with %s", async (_, code) => {
-  expect(await tryToEscape(nodeAfter(code))).toEqual({ fetch: FETCHED, agents: CONFINED, escapes: 0 });
+  expect(await tryToEscape(nodeAfter(code))).toMatchObject({ fetch: FETCHED, agents: CONFINED, escapes: 0 });
 });
 
 it.each(["http", "https"])("has no agents on a runtime whose node:%s ignores them", async (module) => {
   const code = `import client from "node:${module}";
     import { PassThrough } from "node:stream";
-    process.versions.bun = "1.3.0";
+    process.versions.deno = "2.0.0";
     client.request = () => new PassThrough();`;
-  expect(await tryToEscape(nodeAfter(code))).toEqual({ fetch: FETCHED, agents: ["FORBIDDEN", "FORBIDDEN", "FORBIDDEN"], escapes: 0 });
+  expect(await tryToEscape(nodeAfter(code))).toMatchObject({ fetch: FETCHED, agents: REFUSED, escapes: 0 });
 });
 
 /** Runs the code with a program `app`, whose peer `web` answers "hello", and never ends the path /endless. Returns what it prints. */

@@ -9,7 +9,7 @@ import type { Multihomed } from "../../tcp/multihomed.ts";
 import { connectTls } from "../../tcp/tls.ts";
 import type { TcpServer, TcpSocket, TcpSocketOptions } from "../../tcp/types.ts";
 import type { DialOptions, Program, SocketOptions } from "../library/program.ts";
-import { requireAgentSupport, requireFetchSupport } from "./runtime.ts";
+import { requireAgentSupport, requireFetchSupport, withRuntimeHeaders } from "./runtime.ts";
 
 export type Calls = Pick<Program, "connect" | "connectTls" | "socket" | "listen" | "fetch" | "httpAgent" | "httpsAgent">;
 
@@ -60,7 +60,7 @@ export function callsOf(sockets: Multihomed, lookup: TcpSocketOptions["lookup"])
     listen,
     async fetch(input, init) {
       requireFetchSupport();
-      return await ownFetch(input, init);
+      return withRuntimeHeaders(await ownFetch(input, init));
     },
     get httpAgent() {
       requireAgentSupport("httpAgent");

@@ -6,6 +6,7 @@ import http from "node:http";
 import https from "node:https";
 import { createRequire } from "node:module";
 import net from "node:net";
+import { gzipSync } from "node:zlib";
 
 const [library = ""] = process.argv.slice(2);
 /** @type {typeof import("../../../src/portable/library.ts")} */
@@ -23,12 +24,15 @@ const { port } = /** @type {net.AddressInfo} */ (machine.address());
 const host = await startHost();
 await host.network.create({ name: "lab", internal: true });
 const web = await host.createProgram({ name: "web", network: "lab" });
+const ZIPPED = gzipSync("hello");
+const ZIPPED_HEAD = `HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\ncontent-length: ${ZIPPED.length}\r\nconnection: close\r\n\r\n`;
 const BODY_BYTES = 100_000;
 // The body takes many segments. /stalled sends half of it, and /cut then ends the connection.
 web.listen(80, (socket) => {
   socket.on("error", () => {});
   socket.once("data", (request) => {
     const path = String(request).split(" ")[1];
+    if (path === "/zipped") return void socket.end(Buffer.concat([Buffer.from(ZIPPED_HEAD), ZIPPED]));
     socket.write(`HTTP/1.1 200 OK\r\ncontent-length: ${BODY_BYTES}\r\nconnection: close\r\n\r\n`);
     socket.write("hello".padEnd(path === "/" ? BODY_BYTES : BODY_BYTES / 2));
     if (path !== "/stalled") socket.end();
@@ -67,6 +71,8 @@ async function incomplete(path) {
 
 const fetched = await outcomes(byFetch);
 for (const path of ["/cut", "/stalled"]) fetched.push(await incomplete(path).catch((error) => error.name));
-console.log(JSON.stringify({ fetch: fetched, agents: await outcomes(byAgent), escapes }));
+const zipped = await app.fetch("http://web/zipped").catch(() => null);
+const decoded = zipped && [await zipped.text(), zipped.headers.get("content-encoding")];
+console.log(JSON.stringify({ fetch: fetched, decoded, agents: await outcomes(byAgent), escapes }));
 await host.close();
 process.exit();

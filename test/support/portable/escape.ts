@@ -11,12 +11,19 @@ export const CONFINED = ["hello", "ENETUNREACH", "ENETUNREACH"];
 /** `fetch` also reads a body that is cut off, and one that it aborts. */
 export const FETCHED = [...CONFINED, "TypeError", "AbortError"];
 
+export const REFUSED = ["FORBIDDEN", "FORBIDDEN", "FORBIDDEN"];
+
+interface Outcomes {
+  readonly fetch: readonly string[];
+  /** The text and the Content-Encoding of a compressed response. */
+  readonly decoded: readonly (string | null)[] | null;
+  readonly agents: readonly string[];
+  /** The connections that have reached the machine. */
+  readonly escapes: number;
+}
+
 /** `runtime`: a program and its options. */
-export async function tryToEscape([program, ...options]: readonly string[]): Promise<{
-  fetch: string[];
-  agents: string[];
-  escapes: number;
-}> {
+export async function tryToEscape([program, ...options]: readonly string[]): Promise<Outcomes> {
   const folder = temporaryFolder();
   const argv = [...options, join(ROOT, "test/support/portable/escape.mjs"), join(ROOT, "build/library.cjs")];
   const env = { TMPDIR: folder, HOME: folder, DO_NOT_TRACK: "1", DENO_NO_UPDATE_CHECK: "1" };
