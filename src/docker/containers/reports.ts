@@ -2,13 +2,14 @@
 //
 // Weft doesn't reconnect a running container. Docker can only disconnect and connect in two steps, and a container whose address is taken
 // by then, or a crash in between, would lose the network and its aliases for good. A restart keeps them.
+
 import { someOf } from "../../base/text.ts";
 import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { recreateCommand, recreateNetwork } from "../../diagnostics/recreate.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
-import { PROJECT_LABEL } from "../../records/projects.ts";
+import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
 import type { FailedStart } from "../records.ts";
@@ -29,7 +30,14 @@ export function reportsOf(context: DockerContext, all: readonly Compared[]): Dia
     ...grouped("left-behind", ({ owner }) => [nameOf(owner!)]).map(([owner, names]) => {
       const warn = diagnostic("sidecar-disconnected", owner);
       const isReplaced = all.some((one) => names.includes(nameOf(one.container)) && !ownerAmong([one.owner!], one.container));
-      const cure = isReplaced ? remedy`run ${command("docker compose up -d")} in that project` : remedy`run ${restart(names)}`;
+      // A plain `up` leaves out a sidecar with a profile, and one that names its container.
+      const services = all.flatMap(
+        ({ container }) => (names.includes(nameOf(container)) && container.Labels?.[COMPOSE_SERVICE_LABEL]) || [],
+      );
+      const recreating = command(["docker compose up -d --force-recreate --no-deps", ...new Set(services)].join(" "));
+      const cure = isReplaced
+        ? remedy`run ${recreating} in that project, with your usual -f and -p options`
+        : remedy`run ${restart(names)}`;
       return warn`${who(names)} lost the network of container ${owner} when it ${isReplaced ? "was replaced" : "restarted"}: ${cure}`;
     }),
     ...grouped("hidden", ({ container }) => [nameOf(container)]).map(([name]) => {

@@ -189,7 +189,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "setting-idle": "Remove the label, or [meet its conditions](sandboxes.md#bandwidth-and-egress-address).",
   "setting-repeated": "Remove one of them.",
   "settings-refused": "Correct [the settings](configuration.md), and restart Weft.",
-  "sidecar-disconnected": "Restart them, or run `docker compose up -d`.",
+  "sidecar-disconnected": "Restart them, or recreate them if that container was replaced.",
   "sleep-failed": "Remove the cause that it names. See [sleep](sleep.md).",
   "sleep-host-port": "Publish it without that mode.",
   "sleep-other-network": "If they call it, remove `weft.sleep`, or [convert that network](own-proxy.md).",
