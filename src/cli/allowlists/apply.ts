@@ -13,16 +13,27 @@ export interface Changed {
   readonly ownPart: readonly Service[] | null;
 }
 
+interface DeployedService {
+  readonly name: string;
+  readonly isUp: boolean;
+  /** It has a `pull_policy`, so `up` may pull or build another image. */
+  readonly mayUpdate: boolean;
+  /** The number of its containers. Null: it is that of the files. */
+  readonly scale: number | null;
+  /** It must be recreated after the others, because it has `network_mode: container:NAME` or the like. */
+  readonly isLast: boolean;
+}
+
 /** How the project's containers compare with its files, apart from Weft's settings. */
 export interface Deployment {
   /** What a deploy would change, such as "web: it runs with another value of MODE". */
   readonly differences: readonly string[];
   /** There are no others. */
   readonly isCertain: boolean;
-  /** Those that have containers. `scale`: their number, if the files have another. */
-  readonly services: readonly { readonly name: string; readonly isUp: boolean; readonly scale: number | null }[];
-  /** A plain `up` would start a service that is stopped, or has no container. */
-  readonly startsOthers: boolean;
+  /** Those that have containers. */
+  readonly services: readonly DeployedService[];
+  /** A plain `up` would start, pull and remove nothing else. */
+  readonly isPlain: boolean;
 }
 
 /** What only the project's folder and files tell. */
@@ -56,16 +67,22 @@ export function canConvert(suggestion: Changed): boolean {
 
 const namesOf = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
 
-/** The commands that leave each service running or stopped as it is, with as many replicas. */
-function exactLines(compose: string, moved: readonly string[], { services }: Deployment): string[] {
-  const flags = moved.length > 0 ? "--force-recreate --no-deps" : "--no-deps";
-  const up = (how: string, some: Deployment["services"]): string[] => {
-    const scales = some.flatMap(({ name, scale }) => (scale === null ? [] : `--scale ${name}=${scale}`));
-    return some.length === 0 ? [] : [[compose, "up", how, flags, ...scales, ...some.map(({ name }) => name)].join(" ")];
-  };
-  const running = services.filter(({ isUp }) => isUp);
-  const stopped = services.filter(({ isUp }) => !isUp);
-  return [...(moved.length > 0 ? [removalLine(moved, compose)] : []), ...up("-d", running), ...up("--no-start", stopped)];
+/** The commands that keep each service's image, its number of replicas, and whether it runs. */
+function exactLines(compose: string, suggestion: Changed, { services }: Deployment): string[] {
+  const moved = movedNetworks(suggestion);
+  const lines = moved.length > 0 ? [removalLine(moved, compose)] : [];
+  // In a project on several hosts, a stopped service may be a spare, which is left alone.
+  const states = suggestion.ownPart === null || moved.length > 0 ? [true, false] : [true];
+  for (const isLast of [false, true]) {
+    for (const isUp of states) {
+      const some = services.filter((one) => one.isLast === isLast && one.isUp === isUp);
+      const flags = [isUp ? "-d" : "--no-start", ...(isLast || moved.length > 0 ? ["--force-recreate"] : []), "--no-deps"];
+      if (some.some(({ mayUpdate }) => mayUpdate)) flags.push("--no-build --pull never");
+      const scales = some.flatMap(({ name, scale }) => (scale === null ? [] : `--scale ${name}=${scale}`));
+      if (some.length > 0) lines.push([compose, "up", ...flags, ...scales, ...some.map(({ name }) => name)].join(" "));
+    }
+  }
+  return lines;
 }
 
 const UNKNOWN_USAGE: Usage = { profiled: [], options: [], deployment: null };
@@ -73,9 +90,8 @@ const UNKNOWN_USAGE: Usage = { profiled: [], options: [], deployment: null };
 export function applyLine(suggestion: Changed, { profiled, options, deployment }: Usage = UNKNOWN_USAGE): string {
   const program = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
   const compose = [program, ...options].join(" ");
+  if (deployment?.isPlain === false) return exactLines(compose, suggestion, deployment).join("; ");
   const moved = movedNetworks(suggestion);
-  if (deployment !== null && (deployment.startsOthers || deployment.services.some(({ scale }) => scale !== null)))
-    return exactLines(compose, moved, deployment).join("; ");
   const whole = moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`;
   const unprofiled = suggestion.ownPart?.filter((one) => !profiled.includes(one));
   const named = unprofiled?.length === 0 ? profiled : unprofiled;

@@ -1,11 +1,12 @@
 // What `weft policy suggest --write` prints: the new entries, the notes that a printed override has as comments, and how to apply the file.
 import { basename, dirname, resolve } from "node:path";
+import { allowlistWords } from "../../policy/words.ts";
 import type { ComposeStart } from "../../records/compose-start.ts";
 import { callersPath } from "../callers-files.ts";
 import { defaultFiles } from "./amend.ts";
 import { applyLine, canConvert, movedNetworks, type Usage } from "./apply.ts";
 import { type Files, namingIn } from "./compose-files.ts";
-import type { Suggestion } from "./override.ts";
+import type { Suggested, Suggestion } from "./override.ts";
 import { type Project, shortName } from "./project.ts";
 import { composeOptions } from "./started.ts";
 
@@ -34,6 +35,12 @@ export function usageOf(project: Project, file: string, files: Files, start: Com
   };
 }
 
+/** Reports whether the service's containers still have another list. */
+function isPending({ service, entries }: Suggested): boolean {
+  const present = service.lists.filter(({ key }) => key === "weft.egress").flatMap(({ text }) => allowlistWords(text));
+  return present.some((one) => !entries.includes(one)) || entries.some((one) => !present.includes(one));
+}
+
 function applyingLines(project: string, suggestion: Suggestion, usage: Applying): string[] {
   const { deployment, isComplete, options } = usage;
   // Converting does its own checks.
@@ -42,14 +49,10 @@ function applyingLines(project: string, suggestion: Suggestion, usage: Applying)
     return [`To apply it, run \`${["weft project convert", project, ...files].join(" ")}\``];
   }
   if (deployment !== null && deployment.differences.length > 0) {
-    const next =
-      movedNetworks(suggestion).length > 0
-        ? "undo or deploy those changes, and run this command again"
-        : "deploy the project as you usually do";
     return [
       "A deploy from this shell would change more than the lists:",
       ...deployment.differences.map((one) => `  ${one}`),
-      `To apply it, ${next}, as the user who starts it, and with the same variables.`,
+      "Run this command again as the user who starts the project, with the same variables. Or deploy all of it as you usually do.",
     ];
   }
   const lines = [`To apply it, run \`${applyLine(suggestion, usage)}\``];
@@ -72,6 +75,6 @@ export function summary(project: string, file: string, isChanged: boolean, sugge
   } else lines.push(`${file} needs no change.`);
   const isMoving = movedNetworks(suggestion).length > 0;
   if (isMoving) lines.push(...PENDING);
-  if (isMoving || isChanged) lines.push(...applyingLines(project, suggestion, usage));
+  if (isMoving || isChanged || suggestion.suggested.some(isPending)) lines.push(...applyingLines(project, suggestion, usage));
   return `${lines.join("\n")}\n`;
 }

@@ -17,6 +17,12 @@ export interface Invocation {
   readonly envFiles: readonly string[];
 }
 
+/** Returns the options that choose a project and its files from the current folder. */
+export function optionsFor({ name, folder, files, envFiles }: Invocation): string[] {
+  const options = composeOptions({ folder, files: [...files], envFiles: [...envFiles] });
+  return name === basename(folder) ? options : [`-p ${name}`, ...options];
+}
+
 /** A file, or the text that stands in for one. */
 export type Source = string | { readonly text: string };
 
@@ -54,9 +60,7 @@ export class Compose {
 
   /** The start of a command for users, with the options that choose this project from the current folder. */
   get commandLine(): string {
-    const { name, folder, files, envFiles } = this.invocation;
-    const options = composeOptions({ folder, files: files.filter(existsSync), envFiles: [...envFiles] });
-    return [this.program, ...(name === basename(folder) ? [] : [`-p ${name}`]), ...options].join(" ");
+    return [this.program, ...optionsFor({ ...this.invocation, files: this.invocation.files.filter(existsSync) })].join(" ");
   }
 
   /** The project's files, if the last one has this text. Null: it doesn't exist. */

@@ -21,6 +21,7 @@ export interface ServiceConfig {
   readonly volumes?: readonly (Volume | string)[];
   readonly secrets?: readonly SecretReference[];
   readonly configs?: readonly SecretReference[];
+  readonly ports?: readonly (string | { readonly target: number; readonly protocol?: string; readonly host_ip?: string })[];
   readonly volumes_from?: readonly string[];
   readonly depends_on?: Readonly<Record<string, unknown>>;
   readonly scale?: number;

@@ -6,22 +6,46 @@ import { groupBy } from "../../base/group-by.ts";
 import type { Deployment } from "../allowlists/apply.ts";
 import type { ExamineDeployment } from "../allowlists/write.ts";
 import { Compose } from "./compose.ts";
-import { type Config, scaleOf, weftSettingsOf } from "./config.ts";
+import { type Config, type ServiceConfig, scaleOf, weftSettingsOf } from "./config.ts";
 import { differences } from "./differences.ts";
-import { type Container, composeLabel, Docker, serviceOf } from "./docker.ts";
-import { findProject } from "./project.ts";
+import { type Container, composeLabel, Docker, nameOf, serviceOf } from "./docker.ts";
+import { findProject, type Project } from "./project.ts";
 
-function servicesIn(config: Config, containers: readonly Container[]): Omit<Deployment, "differences" | "isCertain"> {
+/** Reports whether it shares something with a container by that container's name. Compose doesn't know that it depends on it. */
+const namesContainer = ({ network_mode: network, pid, ipc }: ServiceConfig): boolean =>
+  [network, pid, ipc].some((mode) => String(mode).startsWith("container:"));
+
+function servicesIn(config: Config, containers: readonly Container[]): Pick<Deployment, "services" | "isPlain"> {
   const replicas = groupBy(containers, serviceOf);
-  // Weft wouldn't wake the successor of a container that sleeps.
-  const isUp = (name: string): boolean =>
-    replicas.get(name)!.some(({ State }) => State.Running) || "weft.sleep" in weftSettingsOf(config.services[name]!);
   const services = [...replicas.keys()].sort().map((name) => {
-    const count = replicas.get(name)!.length;
-    return { name, isUp: isUp(name), scale: count === scaleOf(config.services[name]!) ? null : count };
+    const service = config.services[name]!;
+    const members = replicas.get(name)!;
+    // Weft wouldn't wake the successor of a container that sleeps.
+    const isUp = members.some(({ State }) => State.Running) || "weft.sleep" in weftSettingsOf(service);
+    const scale = members.length === scaleOf(service) ? null : members.length;
+    return { name, isUp, scale, mayUpdate: service.pull_policy !== undefined, isLast: namesContainer(service) };
   });
-  const wouldStart = Object.entries(config.services).filter(([, one]) => one.profiles === undefined && scaleOf(one) > 0);
-  return { services, startsOthers: wouldStart.some(([name]) => !replicas.has(name) || !isUp(name)) };
+  const isPlain = Object.entries(config.services).every(([name, service]) => {
+    const present = services.find((one) => one.name === name);
+    const isAsInFiles = present === undefined ? scaleOf(service) === 0 : present.isUp && present.scale === null && !present.isLast;
+    // Which profiles are active depends on the shell and on .env.
+    return isAsInFiles && service.profiles === undefined && service.pull_policy === undefined;
+  });
+  return { services, isPlain };
+}
+
+/** What no command of Compose avoids. */
+function sideEffects({ others }: Project, config: Config, containers: readonly Container[]): string[] {
+  return containers.flatMap((one) => {
+    const service = serviceOf(one);
+    const maySleep = "weft.sleep" in weftSettingsOf(config.services[service]!);
+    const hasRunningReplica = containers.some((other) => serviceOf(other) === service && other.State.Running);
+    const sidecars = others.filter(({ HostConfig, State }) => State.Running && HostConfig.NetworkMode === `container:${one.Id}`);
+    return [
+      ...(!one.State.Running && hasRunningReplica && !maySleep ? [`${service}: its stopped replica ${nameOf(one)} would start`] : []),
+      ...sidecars.map((other) => `${service}: ${nameOf(other)} shares its network, and would have none until it is recreated`),
+    ];
+  });
 }
 
 export const examineDeployment: ExamineDeployment = async (name, start, env) => {
@@ -36,9 +60,10 @@ export const examineDeployment: ExamineDeployment = async (name, start, env) => 
     const found = await differences(docker, { compose, sources: files, profiles, config, containers, home: env.HOME });
     // The hash of Compose 1 also changes with the lists.
     const certain = found.filter(({ kind }) => kind !== "unknown" && !(kind === "settings" && compose.isFirst));
+    const changes = certain.map(({ container, what }) => `${serviceOf(container)}: ${what}`);
     return {
       ...servicesIn(config, containers),
-      differences: [...new Set(certain.map(({ container, what }) => `${serviceOf(container)}: ${what}`))],
+      differences: [...new Set([...changes, ...sideEffects(project, config, containers)])],
       isCertain: certain.length === found.length,
     };
   } catch (error) {

@@ -1,16 +1,16 @@
-// What to do if new containers would differ from the present ones. Deploying the files is only advised if that can't cost a mount, a secret
-// or a variable, and the files are those that the project runs with.
-import { existsSync, readFileSync } from "node:fs";
+// What to do if new containers would differ from the present ones. A deploy is only printed if the files are those that the project runs
+// with, and the difference doesn't seem to come from this shell's user or variables.
+import { existsSync } from "node:fs";
 import { basename } from "node:path";
 import type { WeftError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
-import { hasOnlyWeftSettings, isSamePath } from "../allowlists/started.ts";
+import { isSamePath } from "../allowlists/started.ts";
 import type { Compose } from "./compose.ts";
 import type { Config } from "./config.ts";
 import type { Difference } from "./differences.ts";
 import { type Container, serviceOf } from "./docker.ts";
 import { driverSettings } from "./override.ts";
-import { type Project, startedWith } from "./project.ts";
+import { isWeftsFile, type Project, startedWith } from "./project.ts";
 import { byHand, convertLine, refusal, updateLines } from "./refusal.ts";
 import type { Goal, Scope } from "./scope.ts";
 
@@ -26,23 +26,21 @@ export interface Differing {
 const ON_PURPOSE =
   "If you have changed this on purpose, deploy the project as you usually do, with --force-recreate, and convert it again.";
 
-/** Returns the variables of these services that aren't set. Empty: there are none, or this Compose can't tell. */
+/** Returns the variables that the differing services use, and that aren't set. Empty: there are none, or this Compose can't tell. */
 function unsetVariables({ compose, found }: Differing): Promise<string[]> {
-  const names = found.flatMap(({ container, kind }) => (kind === "loss" ? serviceOf(container) : []));
+  const names = found.map(({ container }) => serviceOf(container));
   return compose.unsetVariables(({ services }) => names.map((name) => services[name])).catch(() => []);
 }
 
-async function lossAdvice(differing: Differing): Promise<string[]> {
-  const { project, goal, found } = differing;
+function shellAdvice({ project, goal, found }: Differing, unset: readonly string[]): string[] {
   const home = found.find((one) => one.home !== undefined)?.home;
   const line = convertLine(project.name, goal);
-  const unset = await unsetVariables(differing);
   return [
-    "Don't recreate its containers from this shell: they would start without what they have now.",
-    ...(home === undefined
-      ? [`Run this command as the user who starts the project, with the same variables, as in \`NAME=VALUE ${line}\`.`]
-      : [`It was started with the home folder ${home}. Run this command as that user, or:`, `  sudo HOME=${shellWord(home)} ${line}`]),
     ...(unset.length > 0 ? [`These services use variables that aren't set now: ${unset.join(", ")}.`] : []),
+    "If the project was started from another shell, recreating its containers from this one may lose data or open ports.",
+    ...(home === undefined
+      ? [`Run this command as the user who starts it, with the same variables, as in \`${unset[0] ?? "NAME"}=VALUE ${line}\`.`]
+      : [`It was started with the home folder ${home}. Run this command as that user, or:`, `  sudo HOME=${shellWord(home)} ${line}`]),
     ON_PURPOSE,
   ];
 }
@@ -50,9 +48,7 @@ async function lossAdvice(differing: Differing): Promise<string[]> {
 /** Returns a file that Weft has read, although the project was started without it, such as an override for development. */
 function unusedFile({ project, compose }: Differing): string | undefined {
   const started = startedWith(project.containers.at(-1)!).files;
-  return compose.invocation.files
-    .filter((path) => existsSync(path) && !started.some((one) => isSamePath(one, path)))
-    .find((path) => !hasOnlyWeftSettings([[path, readFileSync(path)]]));
+  return compose.invocation.files.find((path) => existsSync(path) && !started.some((one) => isSamePath(one, path)) && !isWeftsFile(path));
 }
 
 function unusedFileAdvice({ project, goal }: Differing, unused: string): string[] {
@@ -82,7 +78,9 @@ function updateAdvice({ project, goal, compose, config, scope, found }: Differin
 async function adviceFor(differing: Differing): Promise<string[]> {
   const unused = unusedFile(differing);
   if (unused !== undefined) return unusedFileAdvice(differing, unused);
-  return differing.found.some(({ kind }) => kind === "loss") ? await lossAdvice(differing) : updateAdvice(differing);
+  const unset = await unsetVariables(differing);
+  const mayLose = unset.length > 0 || differing.found.some(({ kind }) => kind === "loss");
+  return mayLose ? shellAdvice(differing, unset) : updateAdvice(differing);
 }
 
 export async function differenceRefusal(differing: Differing): Promise<WeftError> {

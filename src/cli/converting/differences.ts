@@ -15,7 +15,10 @@ export interface Difference extends Pick<LostMount, "home"> {
   readonly container: Container;
   /** Follows the service's name and a colon. */
   readonly what: string;
-  /** "loss": a new container would lack a mount, a secret or a variable. "unknown": another version of Compose has made the hash. */
+  /**
+   * "loss": a new container would lack a mount, a secret or a variable, or open a port. "unknown": another version of Compose has made the
+   * hash.
+   */
   readonly kind: "loss" | "secret" | "image" | "settings" | "unknown";
 }
 
@@ -107,6 +110,18 @@ function lostVariables(config: Config, container: Container, image: Image | null
   return lost.length === 0 ? null : `it runs with a value of ${someOf(lost)}, but the files and your shell have none now`;
 }
 
+/** The address of a port often comes from a variable, whose default is all addresses. */
+function openedPort(config: Config, container: Container): string | null {
+  const isAll = (address = ""): boolean => ["", "0.0.0.0", "::"].includes(address);
+  for (const port of config.services[serviceOf(container)]!.ports ?? []) {
+    if (typeof port === "string" || !isAll(port.host_ip)) continue;
+    const bindings = container.HostConfig.PortBindings?.[`${port.target}/${port.protocol ?? "tcp"}`] ?? [];
+    if (bindings.length > 0 && !bindings.some(({ HostIp }) => isAll(HostIp)))
+      return `it publishes port ${port.target} only on ${bindings[0]!.HostIp}, but the files now give all addresses`;
+  }
+  return null;
+}
+
 /** The hash doesn't tell what has changed, so this guesses. It never shows a value, which may be a password. */
 function whyOtherHash({ compose, config }: Compared, container: Container): Pick<Difference, "what" | "kind"> {
   const variables = changedVariables(config, container).flatMap(({ name, value }) => (value === "" ? [] : name));
@@ -149,7 +164,8 @@ export async function differences(docker: Docker, compared: Compared): Promise<D
     const mount = lostBindMount(config, container, { home, hasSameHash }) ?? lostVolume(compose.invocation.name, config, container, image);
     if (mount !== null) return [{ container, ...mount, kind: "loss" }];
     const secret = secrets.get(container);
-    const lost = secret?.isUnset ? secret.what : hasSameHash ? null : lostVariables(config, container, image);
+    if (secret?.isUnset) return [{ container, what: secret.what, kind: "loss" }];
+    const lost = hasSameHash ? null : (lostVariables(config, container, image) ?? openedPort(config, container));
     if (lost !== null) return [{ container, what: lost, kind: "loss" }];
     if (secret !== undefined) return [{ container, what: secret.what, kind: "secret" }];
     const replaced = otherImage(container, image);

@@ -1,14 +1,15 @@
 // Finds the project that a user means, and how it was started. Compose writes the folder and the files into each container's labels.
-import { realpathSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import { notFound, orNull } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
 import { type ComposeStart, startOf } from "../../records/compose-start.ts";
 import { defaultFiles } from "../allowlists/amend.ts";
 import { variablesIn } from "../allowlists/compose-files.ts";
+import { hasOnlyWeftSettings } from "../allowlists/started.ts";
 import type { Environment } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
-import type { Invocation } from "./compose.ts";
+import { type Invocation, optionsFor } from "./compose.ts";
 import { type Container, composeLabel, type Docker, type Network, projectOf } from "./docker.ts";
 
 export interface Project {
@@ -80,4 +81,18 @@ export function invocationOf({ name, containers }: Project, givenFiles: readonly
   // --undo may have removed the override, and a user may have written one since.
   const isUsual = usual !== null && started[0] === usual[0] && started.every((one) => usual.includes(one));
   return { name, folder, envFiles, files: isUsual && !variablesIn(folder, env).COMPOSE_FILE ? usual : started };
+}
+
+/** Reports whether a file can be read, and gives the services nothing but Weft's settings. */
+export const isWeftsFile = (path: string): boolean => orNull(() => hasOnlyWeftSettings([[path, readFileSync(path)]])) === true;
+
+/** Returns the options with which the project runs, and an override that Weft has written since. Empty: the labels don't tell. */
+export function usualOptions({ name, containers }: Project): string[] {
+  const { folder, files, envFiles } = startedWith(containers.at(-1)!);
+  if (files.length === 0) return [];
+  const [main, override] = defaultFiles(folder) ?? [];
+  const isUsual = files[0] === main && files.every((one) => one === main || one === override);
+  if (!isUsual) return optionsFor({ name, folder, files, envFiles });
+  const hasOverride = files.includes(override!) ? existsSync(override!) : isWeftsFile(override!);
+  return optionsFor({ name, folder, files: hasOverride ? [main!, override!] : [main!], envFiles });
 }

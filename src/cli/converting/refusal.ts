@@ -7,7 +7,7 @@ import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { Attached } from "./attached.ts";
 import { type Container, composeLabel, nameOf, networksOf, projectOf, serviceOf } from "./docker.ts";
 import { MASQUERADE } from "./override.ts";
-import { isService, type Project, startedWith } from "./project.ts";
+import { isService, type Project, startedWith, usualOptions } from "./project.ts";
 import { driversFor, type Goal, holdersText, liveDrivers, type Scope } from "./scope.ts";
 
 /** A container that sets its own routes may answer other projects' addresses through a tunnel, where the bridge has shown its gateway. */
@@ -53,9 +53,9 @@ export function byHand(project: Project, goal: Goal): string[] {
     goal === "bridge" ? [`To go back by hand, ${TO_REMOVE} its files.`] : ["To convert it by hand, its files need these lines:", ...lines];
   return [
     ...edit,
-    "Then run this at once, as the user who starts the project, and with your usual options and variables.",
+    "Then run this at once, as the user who starts the project, and with your usual variables and profiles.",
     "It also applies whatever else has changed, and starts stopped services:",
-    `  ${recreateLine(names, program)}`,
+    `  ${recreateLine(names, [program, ...usualOptions(project)].join(" "))}`,
   ];
 }
 

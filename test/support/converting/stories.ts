@@ -328,16 +328,57 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
     const kept = await shop.kept();
     await expect.poll(async () => (await shop.type("weft policy suggest exact")).code, SOON).toBe(0);
     const said = await shop.must("sudo weft policy suggest exact --write");
-    expect(said).toMatch(/would change more than the lists:\n {2}web: its settings in the files differ/);
+    expect(said).toMatch(/would change more than the lists:\n {2}web: it publishes port 80 only on 127.0.0.1/);
     expect(said).not.toContain("To apply it, run");
-    expect(await shop.must("stat -c %U compose.override.yaml && rm compose.override.yaml")).toBe("me");
+    expect(await shop.must("stat -c %U compose.override.yaml")).toBe("me");
     const [, line] = /^To apply it, run `(.*)`$/m.exec(await shop.must("BIND=127.0.0.1 weft policy suggest exact --write"))!;
     await shop.must(`export BIND=127.0.0.1; ${line}`);
     expect(await shop.kept()).toEqual(kept);
     expect(await shop.must("docker inspect exact-worker-2")).toContain("weft.egress");
   });
 
+  it("keeps sidecars connected, and the services of profiles as they are, with the command after `suggest --write`", async () => {
+    const file = `services:
+      vpn: { image: busybox, container_name: tunnel, ports: ["8097:6379"], pull_policy: always }
+      torrent: { image: redis, network_mode: "service:vpn", profiles: [download] }
+      proxy: { image: nginx, container_name: gate, ports: ["8096:6379"] }
+      named: { image: redis, network_mode: "container:gate", depends_on: [proxy] }
+      admin: { image: nginx, profiles: [admin] }\nnetworks: { default: { driver: weft } }`;
+    await host.must("weft observe on");
+    onTestFinished(async () => void (await host.must("weft observe off")));
+    const up = "docker compose --profile '*' up -d --pull never && docker compose stop admin";
+    const shop = await start("sided", { "compose.yaml": file, ".env": "COMPOSE_PROFILES=admin\n" }, up);
+    const visits = (): Promise<string[]> => Promise.all([8096, 8097].map((port) => host.lan.visit(`http://${host.address}:${port}/`)));
+    await shop.must("docker compose up -d --force-recreate --no-deps --pull never proxy");
+    const status = async (): Promise<string> => (await shop.must("weft status")).replaceAll(/\s+/g, " ");
+    await expect.poll(status, SOON).toContain("lost the network of container gate");
+    await shop.must(/`(docker compose up -d --force-recreate --no-deps named)`/.exec(await status())![1]!);
+    await expect.poll(visits, SOON).toEqual(["hello 200", "hello 200"]);
+
+    const kept = await shop.kept();
+    await expect.poll(async () => (await shop.type("weft policy suggest sided")).code, SOON).toBe(0);
+    const [, line] = /^To apply it, run `(.*)`$/m.exec(await shop.must("weft policy suggest sided --write"))!;
+    await shop.must(line!);
+    expect(await shop.kept()).toEqual(kept);
+    expect(await shop.must("docker inspect tunnel")).toContain("weft.egress");
+    await expect.poll(visits, SOON).toEqual(["hello 200", "hello 200"]);
+    expect(await shop.must("weft policy suggest sided --write")).not.toContain("To apply it");
+  });
+
   describe("changes nothing", () => {
+    it("if an unset variable may explain a difference, and prints steps with the project's own options", async () => {
+      const file = `services: { web: { image: nginx, user: "\${WHO:-0}", ports: ["\${BIND}:8095:80"] } }\n`;
+      const up = "WHO=0:0 docker compose -f prod.yml --env-file prod.env up -d";
+      const shop = await start("unset", { "prod.yml": file, "prod.env": "BIND=127.0.0.1\n" }, up);
+      const said = await expectRefused(shop, CONVERT);
+      expect(said).toContain("variables that aren't set now: WHO.");
+      expect(said).not.toContain("docker compose");
+      await shop.write("prod.yml", `${file.replace("image:", "restart: always, image:")}networks: { default: { driver: weft } }\n`);
+      const [, steps] = /^ {2}(docker compose .* stop; .*)$/m.exec(await expectRefused(shop, `WHO=0:0 ${CONVERT}`))!;
+      await shop.must(`export WHO=0:0; ${steps}`);
+      expect([await shop.driver(), await shop.must("docker port unset-web-1")]).toEqual(["weft", "80/tcp -> 127.0.0.1:8095"]);
+    });
+
     it("if a variable differs, until the advised update", async () => {
       const shop = await small("varied", SMALL.replace("volumes", `environment: { MODE: "\${MODE:-old}" }, volumes`));
       await shop.write(".env", "MODE=new\n");
