@@ -1,39 +1,71 @@
 // Compose's YAML tags. `!override` replaces what earlier files have at its place, instead of merging with it. `!reset` removes that, and
 // its own value too.
-import { type Document, isAlias, isMap, isNode, isScalar, isSeq } from "yaml";
+import { type Document, isAlias, isMap, isNode, isScalar, isSeq, type YAMLMap } from "yaml";
 
 export const RESET = "!reset";
 const OVERRIDE = "!override";
 
 const resolved = (document: Document, node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
 
-/** Returns the node that a map has for this key, itself or from the maps that it merges with `<<`. */
+const isMergeKey = (key: unknown): boolean => isScalar(key) && (key.source ?? key.value) === "<<";
+
+/** Returns the maps that a map merges with `<<`, the strongest first. */
+function mergedInto(document: Document, map: YAMLMap): unknown[] {
+  return map.items
+    .filter(({ key }) => isMergeKey(key))
+    .map(({ value }) => resolved(document, value))
+    .flatMap((merged) => (isSeq(merged) ? merged.items : [merged]))
+    .map((one) => resolved(document, one));
+}
+
+/** Returns the node that a map has for this key, itself or from the maps that it merges. */
 export function inherited(document: Document, map: unknown, key: string): unknown {
   if (!isMap(map)) return undefined;
-  const own = map.items.find((pair) => String(isScalar(pair.key) ? pair.key.value : pair.key) === key);
-  if (own !== undefined) return resolved(document, own.value);
-  return map.items
-    .filter((pair) => isScalar(pair.key) && (pair.key.source ?? pair.key.value) === "<<")
-    .map((pair) => resolved(document, pair.value))
-    .flatMap((merged) => (isSeq(merged) ? merged.items : [merged]))
-    .map((one) => inherited(document, resolved(document, one), key))
+  if (map.has(key)) return resolved(document, map.get(key, true));
+  return mergedInto(document, map)
+    .map((one) => inherited(document, one, key))
     .find((one) => one !== undefined);
 }
 
 /** Undefined: the node has none of Compose's tags. */
 export const tagOf = (node: unknown): string | undefined => [RESET, OVERRIDE].find((tag) => isNode(node) && node.tag === tag);
 
-/** Returns a file's value without the keys that have one of these tags in `node`. As in Compose, a tag removes no item of a list. */
-function without(value: unknown, tags: readonly string[], document: Document, node: unknown = document.contents): unknown {
-  if (typeof value !== "object" || value === null || Array.isArray(value) || !isMap(node)) return value;
+/** The keys of a map that have a tag, or lead to one. */
+type Tags = ReadonlyMap<string, string | Tags>;
+
+const NO_TAGS: Tags = new Map();
+/** Each map is read once, however many aliases lead to it. */
+const known = new WeakMap<YAMLMap, Tags>();
+
+function tagsIn(document: Document, node: unknown = document.contents): Tags {
+  if (!isMap(node)) return NO_TAGS;
+  if (known.has(node)) return known.get(node)!;
+  known.set(node, NO_TAGS); // for an alias within its own anchor
+  const merged = mergedInto(document, node).toReversed();
+  const tags = new Map(merged.flatMap((one) => [...tagsIn(document, one)]));
+  for (const { key, value } of node.items) {
+    if (!isScalar(key) || isMergeKey(key)) continue;
+    const inner = resolved(document, value);
+    const found = tagOf(inner) ?? tagsIn(document, inner ?? null);
+    if (typeof found === "string" || found.size > 0) tags.set(String(key.value), found);
+    else tags.delete(String(key.value));
+  }
+  known.set(node, tags);
+  return tags;
+}
+
+/** Returns a value without the keys that have one of the `removing` tags. As in Compose, a tag removes no item of a list. */
+function without(value: unknown, tags: Tags, removing: readonly string[]): unknown {
+  if (tags.size === 0 || typeof value !== "object" || value === null || Array.isArray(value)) return value;
   const kept = Object.entries(value).flatMap(([key, inner]) => {
-    const there = inherited(document, node, key) ?? null;
-    return tags.includes(tagOf(there) ?? "") ? [] : [[key, without(inner, tags, document, there)]];
+    const found = tags.get(key) ?? NO_TAGS;
+    if (typeof found !== "string") return [[key, without(inner, found, removing)]];
+    return removing.includes(found) ? [] : [[key, inner]];
   });
   return Object.fromEntries(kept);
 }
 
 /** Returns the part of a document's value that is in force, if Compose reads the `later` documents after it. */
 export function inForce(value: unknown, document: Document, later: readonly Document[]): unknown {
-  return later.reduce((left, one) => without(left, [RESET, OVERRIDE], one), without(value, [RESET], document));
+  return later.reduce((left, one) => without(left, tagsIn(one), [RESET, OVERRIDE]), without(value, tagsIn(document), [RESET]));
 }
