@@ -20,7 +20,11 @@ export interface ProgramOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export function runProgram([program, ...argv]: readonly string[], { env, cwd, input, signal }: ProgramOptions): Promise<Outcome> {
+/** `endedBy`: the signal that has ended it. */
+function runOnce(
+  [program, ...argv]: readonly string[],
+  { env, cwd, input, signal }: ProgramOptions,
+): Promise<Outcome & { endedBy?: string | null }> {
   return new Promise((done) => {
     const child = spawn(program!, argv, { env, cwd, detached: true });
     let stdout = "";
@@ -39,9 +43,16 @@ export function runProgram([program, ...argv]: readonly string[], { env, cwd, in
     };
     const forget = onAbort(signal, end);
     child.on("error", (error) => done({ code: null, stdout, stderr: error.message }));
-    child.on("close", (code) => {
+    child.on("close", (code, endedBy) => {
       forget();
-      done({ code, stdout, stderr });
+      done({ code, stdout, stderr, endedBy });
     });
   });
+}
+
+export async function runProgram(argv: readonly string[], options: ProgramOptions): Promise<Outcome> {
+  const outcome = await runOnce(argv, options);
+  // The terminal's signals only reach a child between fork and setsid, so the program hasn't begun.
+  const isFromTerminal = outcome.endedBy === "SIGHUP" || outcome.endedBy === "SIGINT";
+  return isFromTerminal && !options.signal?.aborted ? await runOnce(argv, options) : outcome;
 }
