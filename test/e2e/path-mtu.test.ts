@@ -21,6 +21,8 @@ import {
 import { transfer } from "../support/traffic/traffic.ts";
 
 const MTU = 1388; // fits 1500 with IPv6 and UDP
+/** It leaves sandboxes more than 1280 bytes, because some kernels learn no smaller path MTU, even for IPv4. */
+const FORGED = 1400;
 const VARIANTS = [
   { family: "ipv4", transport: "udp" },
   { family: "ipv6", transport: "udp" },
@@ -90,17 +92,17 @@ describe.each(VARIANTS)("by $family, $transport", (variant) => {
     const { spi: sent } = await key(variant);
     await eventually("an answer to pings", () => fits(MTU));
     const { sequence } = await outbound();
-    await counted("path-mtu-spi", () => forge(0xdeadbeef, 1, 1280));
-    await counted("path-mtu-sequence", () => forge(sent, Number(sequence) + 1000, 1280));
+    await counted("path-mtu-spi", () => forge(0xdeadbeef, 1, FORGED));
+    await counted("path-mtu-sequence", () => forge(sent, Number(sequence) + 1000, FORGED));
     expect(await known()).toBeNull();
     expect(await fits(MTU)).toBe(true);
     await transfer(path.ends[0].sandbox, INNER[1], 2);
-    await counted("path-mtu-learned", () => forge(sent, Number(sequence), 1280));
-    expect(await known()).toBe(1280);
-    expect(await fits(inner(1280))).toBe(true);
+    await counted("path-mtu-learned", () => forge(sent, Number(sequence), FORGED));
+    expect(await known()).toBe(FORGED);
+    expect(await fits(inner(FORGED))).toBe(true);
     // The sandbox's kernel learns the MTU from the first error, and doesn't send the other packets.
-    expect(await fits(inner(1280) + 1)).toBe(false);
-    expect(await path.ends[0].sandbox.must(["ip", "route", "get", INNER[1]])).toContain(`mtu ${inner(1280)}`);
+    expect(await fits(inner(FORGED) + 1)).toBe(false);
+    expect(await path.ends[0].sandbox.must(["ip", "route", "get", INNER[1]])).toContain(`mtu ${inner(FORGED)}`);
     await transfer(path.ends[0].sandbox, INNER[1], 2);
     const stats = await path.ends[0].datapath.stats();
     expect([stats.lawDifference, (await drops(path.ends[0].datapath))["send-refused"]]).toEqual([0n, undefined]);

@@ -77,8 +77,8 @@ describe.each(FAMILIES)("by %s", (family) => {
       await forge(`UDP(sport=${sourcePort},dport=4789,len=1460)/VXLAN(vni=${ESP_VNI},flags="Instance")/${tcp}`, 1480, LEAST[family]);
     }
     await expect.poll(() => dropped("path-mtu-unproven")).toBe(before + 3n);
-    // The kernel has accepted it: its route now has the small MTU.
-    expect(await path.hosts[0].must(["ip", "route", "get", theirs])).toContain(`mtu ${LEAST[family]}`);
+    // The kernel has accepted it: its route now has the small MTU. Some kernels go no lower than 1280, even for IPv4.
+    expect(await path.hosts[0].must(["ip", "route", "get", theirs])).toMatch(new RegExp(`mtu (${LEAST[family]}|lock 1280) `));
     expect(await fits(MTU)).toBe(true);
     await transfer(path.ends[0].sandbox, INNER[1], 2);
     expect(await dropped("path-mtu-learned")).toBe(learned);
