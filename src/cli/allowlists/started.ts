@@ -1,6 +1,6 @@
 // Compares the file that `--write` amends with those that the project runs with, and finds Compose's options for them. Without these
 // options, a printed command would deploy the folder's default files, which may be those for development.
-import { existsSync, statSync } from "node:fs";
+import { type BigIntStats, existsSync, statSync } from "node:fs";
 import { basename, dirname, isAbsolute, join, relative } from "node:path";
 import { orNull } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
@@ -11,10 +11,12 @@ import { defaultFiles } from "./amend.ts";
 import { documentsOf, type Files, fieldsOf } from "./compose-files.ts";
 
 const exists = (path: string): boolean => existsSync(callersPath(path));
+const statOf = (path: string): BigIntStats | null => orNull(() => statSync(callersPath(path), { bigint: true }));
 
 /** Reports whether two paths lead to the same file or folder, which needn't exist yet. */
 export function isSamePath(a: string, b: string): boolean {
-  const [one, other] = [a, b].map((path) => orNull(() => statSync(callersPath(path), { bigint: true })));
+  const one = statOf(a);
+  const other = statOf(b);
   if (one && other) return one.dev === other.dev && one.ino === other.ino;
   return !one && !other && basename(a) === basename(b) && dirname(a) !== a && isSamePath(dirname(a), dirname(b));
 }
@@ -82,7 +84,7 @@ export interface Writing {
   read(paths: readonly string[]): Promise<Files>;
 }
 
-/** Returns the start that applies the target too. Throws if that would deploy other changes with the lists. */
+/** Adds the target to the project's files. Throws if the target has other settings, which would be deployed with the lists. */
 export async function startWith(start: ComposeStart, { project, target, isDefault, read }: Writing): Promise<ComposeStart> {
   if (isDefault && !isSamePath(".", start.folder))
     throw new UsageError(`project ${project} was started in ${start.folder}, and not with this folder's files: run this command there`);

@@ -11,7 +11,9 @@ import { differences } from "./differences.ts";
 import { type Container, composeLabel, Docker, nameOf, serviceOf } from "./docker.ts";
 import { findProject, type Project } from "./project.ts";
 
-/** Reports whether it shares something with a container by that container's name. Compose doesn't know that it depends on it. */
+const maySleep = (service: ServiceConfig): boolean => "weft.sleep" in weftSettingsOf(service);
+
+/** Reports whether a service joins a namespace with `container:NAME`. Compose sees no dependency in that form. */
 const namesContainer = ({ network_mode: network, pid, ipc }: ServiceConfig): boolean =>
   [network, pid, ipc].some((mode) => String(mode).startsWith("container:"));
 
@@ -21,7 +23,7 @@ function servicesIn(config: Config, containers: readonly Container[]): Pick<Depl
     const service = config.services[name]!;
     const members = replicas.get(name)!;
     // Weft wouldn't wake the successor of a container that sleeps.
-    const isUp = members.some(({ State }) => State.Running) || "weft.sleep" in weftSettingsOf(service);
+    const isUp = members.some(({ State }) => State.Running) || maySleep(service);
     const scale = members.length === scaleOf(service) ? null : members.length;
     return { name, isUp, scale, mayUpdate: service.pull_policy !== undefined, isLast: namesContainer(service) };
   });
@@ -34,15 +36,15 @@ function servicesIn(config: Config, containers: readonly Container[]): Pick<Depl
   return { services, isPlain };
 }
 
-/** What no command of Compose avoids. */
+/** Returns the side effects of a deploy that no option of Compose prevents. */
 function sideEffects({ others }: Project, config: Config, containers: readonly Container[]): string[] {
   return containers.flatMap((one) => {
     const service = serviceOf(one);
-    const maySleep = "weft.sleep" in weftSettingsOf(config.services[service]!);
     const hasRunningReplica = containers.some((other) => serviceOf(other) === service && other.State.Running);
+    const wouldStart = !one.State.Running && hasRunningReplica && !maySleep(config.services[service]!);
     const sidecars = others.filter(({ HostConfig, State }) => State.Running && HostConfig.NetworkMode === `container:${one.Id}`);
     return [
-      ...(!one.State.Running && hasRunningReplica && !maySleep ? [`${service}: its stopped replica ${nameOf(one)} would start`] : []),
+      ...(wouldStart ? [`${service}: its stopped replica ${nameOf(one)} would start`] : []),
       ...sidecars.map((other) => `${service}: ${nameOf(other)} shares its network, and would have none until it is recreated`),
     ];
   });

@@ -86,7 +86,7 @@ export function invocationOf({ name, containers }: Project, givenFiles: readonly
 /** Reports whether a file can be read, and gives the services nothing but Weft's settings. */
 export const isWeftsFile = (path: string): boolean => orNull(() => hasOnlyWeftSettings([[path, readFileSync(path)]])) === true;
 
-/** Returns the options with which the project runs, and an override that Weft has written since. Empty: the labels don't tell. */
+/** Returns the project's Compose options, including an override that Weft wrote after its start. Empty: its labels name no files. */
 export function usualOptions({ name, containers }: Project): string[] {
   const { folder, files, envFiles } = startedWith(containers.at(-1)!);
   if (files.length === 0) return [];

@@ -37,7 +37,7 @@ export function requireAgentSupport(name: string): void {
   );
 }
 
-/** In Bun 1.3, undici never delivers the second piece of a body. Versions that work also differ in that `isReadable` knows web streams. */
+/** On Bun 1.3, undici hangs after a body's first chunk. Old versions are recognised by an `isReadable` that ignores web streams. */
 export function requireFetchSupport(): void {
   if (RUNTIME !== "bun" || isReadable(new ReadableStream() as never) === true) return;
   throw forbidden(`a program's fetch can't read responses with bun ${process.versions.bun}: use 1.4.5 or newer, or use Node`);

@@ -264,7 +264,8 @@ export function convertingStories(suite: Suite): void {
     await shop.must(/^ {2}(docker compose start .*)$/m.exec(refusal)![1]!);
     const said = await shop.must(`${CONVERT} 2>&1`);
     const tokenOf = (name: string): Promise<string> => shop.must(`docker exec hidden-${name} cat /run/secrets/token`);
-    expect([await tokenOf("web-1"), await tokenOf("worker-2")]).toEqual(["sesame", "sesame"]);
+    expect(await tokenOf("web-1")).toBe("sesame");
+    expect(await tokenOf("worker-2")).toBe("sesame");
     // Older versions of Compose copy a secret when they create the container.
     const hasSecret = (await shop.type("docker cp hidden-idle-1:/run/secrets/token -")).code === 0;
     expect(said.includes("hidden-idle-1 is stopped, and only gets the secret token when Compose starts it")).toBe(!hasSecret);
@@ -376,7 +377,8 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
       await shop.write("prod.yml", `${file.replace("image:", "restart: always, image:")}networks: { default: { driver: weft } }\n`);
       const [, steps] = /^ {2}(docker compose .* stop; .*)$/m.exec(await expectRefused(shop, `WHO=0:0 ${CONVERT}`))!;
       await shop.must(`export WHO=0:0; ${steps}`);
-      expect([await shop.driver(), await shop.must("docker port unset-web-1")]).toEqual(["weft", "80/tcp -> 127.0.0.1:8095"]);
+      expect(await shop.driver()).toBe("weft");
+      expect(await shop.must("docker port unset-web-1")).toBe("80/tcp -> 127.0.0.1:8095");
     });
 
     it("if a variable differs, until the advised update", async () => {
@@ -413,7 +415,8 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
       expect(said).toContain("keyed: it has /home/me/vault-key at /run/secrets/key, but the files now give /root/vault-key");
       expect(said).not.toContain("docker compose");
       await vault.must(`${/^ {2}(sudo HOME=.*)$/m.exec(said)![1]} --yes`);
-      expect([await vault.driver(), await vault.must("docker exec vault-app-1 cat /data/rows")]).toEqual(["weft", "row"]);
+      expect(await vault.driver()).toBe("weft");
+      expect(await vault.must("docker exec vault-app-1 cat /data/rows")).toBe("row");
 
       await host.must("weft observe on");
       onTestFinished(async () => void (await host.must("weft observe off")));
@@ -476,7 +479,8 @@ configs: { conf: { content: "mode=\${MODE}" } }`;
       const said = await expectRefused(shop, CONVERT);
       expect(said).not.toContain("docker compose");
       await shop.must(`${/^ {2}(weft project convert .*)$/m.exec(said)![1]} --yes`);
-      expect([await shop.driver(), await shop.must("docker port developed-web-1")]).toEqual(["weft", ""]);
+      expect(await shop.driver()).toBe("weft");
+      expect(await shop.must("docker port developed-web-1")).toBe("");
     });
 
     it("if the override is edited while it asks", async () => {

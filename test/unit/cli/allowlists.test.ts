@@ -498,10 +498,8 @@ describe("suggest --write", () => {
       writeFileSync(path(), "services: { app: { networks: !override [default] } }");
       await weft(`suggest shop --write ${path()}`);
       const text = readFileSync(path(), "utf8");
-      expect([tagAt(text, "networks"), Object.keys(parse(text, { logLevel: "error" }).services.app.networks)]).toEqual([
-        "!override",
-        ["default"],
-      ]);
+      expect(tagAt(text, "networks")).toBe("!override");
+      expect(Object.keys(parse(text, { logLevel: "error" }).services.app.networks)).toEqual(["default"]);
     });
 
     it.each([
