@@ -66,6 +66,10 @@ export const OWNERS = "owners";
 export const DOOR_REPORTS = "door-reports";
 /** A host gives no container an address of a front door. Apps can only trust these addresses if all hosts have this. */
 export const DOOR_ADDRESSES = "door-addresses";
+/** A host can read networks with `weft.ports.masquerade`. */
+export const MASQUERADE = "ports-masquerade";
+/** A claim that doesn't mention that option accepts the network's value (controller/checks/network-claim.ts). Only managers need this. */
+export const MASQUERADE_CLAIMS = "masquerade-claims";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -206,7 +210,8 @@ export const FEATURES: readonly Feature[] = [
     ...{ name: "snooping", what: `networks with option ${SNOOPING}` },
     userIn: networksWith(SNOOPING),
   },
-  { name: "ports-masquerade", what: `networks with option ${PORTS_MASQUERADE}`, userIn: networksWith(PORTS_MASQUERADE) },
+  { name: MASQUERADE, what: `networks with option ${PORTS_MASQUERADE}`, userIn: networksWith(PORTS_MASQUERADE) },
+  { name: MASQUERADE_CLAIMS, what: `claims that leave out ${PORTS_MASQUERADE}`, userIn: () => null },
   {
     ...{ name: PUBLIC, what: "managers in another private network than the first one" },
     userIn: (key, value) => {

@@ -123,6 +123,8 @@ function differenceOf(context: Drivers, network: NetworkRecord, claim: NetworkCl
   for (const key of new Set([...Object.keys(network.options), ...Object.keys(claim.options)])) {
     const texts = [network.options[key], claim.options[key]] as const;
     if (key === ENCRYPTED_OPTION || isSameOption(context, key, ...texts)) continue;
+    // Converting adds it to one host's file. It only changes what a host shows to its own containers, as Docker's bridge does.
+    if (key === PORTS_MASQUERADE.key && claim.options[key] === undefined) continue;
     return texts.map((text) => (text === undefined ? `no ${key}` : `\`${key}: ${text}\``)) as [string, string];
   }
   return null;
