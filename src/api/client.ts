@@ -234,6 +234,7 @@ export class ApiClient {
     if (error.code === status.UNIMPLEMENTED) {
       return unavailable(
         `${this.#name} doesn't support this call, because its version differs from this program's: compare them with \`weft version\`, and restart the daemon`,
+        { missing: "call" },
       );
     }
     return new WeftError("INTERNAL", `${status[error.code] ?? "UNKNOWN"}: ${details}`);

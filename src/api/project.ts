@@ -1,8 +1,17 @@
 // ProjectService over the controller.
-import { forbidden } from "../base/errors.ts";
+import { forbidden, type WeftError } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
 import type { Controller } from "../controller/controller.ts";
+import type { Conversions } from "../controller/state/engines.ts";
 import type { AllHandlers } from "./server.ts";
+
+const withoutDocker = (): WeftError => forbidden("this daemon doesn't follow Docker: set docker.plugin to /run/docker/plugins/weft.sock");
+
+function conversionsOf(projects: Controller["projects"]): Conversions {
+  const conversions = projects.conversions();
+  if (conversions === undefined) throw withoutDocker();
+  return conversions;
+}
 
 export const projectHandlers = ({ projects }: Controller, { nodeName }: { readonly nodeName: string }): AllHandlers["project"] => ({
   async List() {
@@ -16,8 +25,20 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
   },
   async Describe({ name }) {
     const layout = await projects.layout(name);
-    if (layout === undefined) throw forbidden("this daemon doesn't follow Docker: set docker.plugin to /run/docker/plugins/weft.sock");
-    return { ...layout, sites: projects.sitePorts(), elsewhere: projects.namesElsewhere(name) };
+    if (layout === undefined) throw withoutDocker();
+    const conversion = projects.conversions()?.get(name) ?? null;
+    return { ...layout, sites: projects.sitePorts(), elsewhere: projects.namesElsewhere(name), conversion };
+  },
+  async GetConversion({ name }) {
+    return { conversion: conversionsOf(projects).get(name) };
+  },
+  async SetConversion({ name, conversion }) {
+    await conversionsOf(projects).set(name, conversion);
+    return {};
+  },
+  async CheckMasquerade({ project, network, forCluster }) {
+    const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster);
+    return { obstacle: obstacle ?? "" };
   },
   async Move({ name, host, force }) {
     const moved = await projects.move(name, host, force);

@@ -27,8 +27,8 @@ export interface Facts {
   readonly overlaps?: string | undefined;
   /** Addresses that this host has published, and that belong to others. `network` is a name. */
   readonly disputed?: readonly { readonly address: string; readonly network: string }[];
-  /** "simd": the CPU lacks instructions that the daemon needs (cpu.ts). */
-  readonly missing?: "daemon" | "object" | "simd";
+  /** "simd": the CPU lacks instructions that the daemon needs (cpu.ts). "call": the daemon is of a version without this call. */
+  readonly missing?: "daemon" | "object" | "simd" | "call";
 }
 
 type Message = string | Phrase;

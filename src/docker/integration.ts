@@ -34,11 +34,13 @@ import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
 import { Installations } from "./networks/installations.ts";
 import { lanRangeWarnings, learnLanRanges } from "./networks/lan-ranges.ts";
+import { masqueradeObstacle } from "./networks/masquerade.ts";
 import { bridgesOf, forgetKinds } from "./networks/network-kinds.ts";
 import { NetworkNames } from "./networks/network-names.ts";
 import { DockerNetworks } from "./networks/networks.ts";
 import { SharedNetworks } from "./networks/shared-networks.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
+import { setConversion } from "./projects/conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
@@ -311,8 +313,16 @@ export class Integration {
         if (mayWait) await docker.promptly();
         listProjects(context);
       },
-      remembersProject: (name) => bridgesOf(records, name).length > 0,
-      forgetProject: (name) => forgetKinds(records, name),
+      conversions: {
+        get: (project) => records.conversions.get(project) ?? null,
+        set: (project, conversion) => setConversion(records, project, conversion),
+        masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
+      },
+      remembersProject: (name) => bridgesOf(records, name).length > 0 || records.conversions.has(name),
+      async forgetProject(name) {
+        await forgetKinds(records, name);
+        await setConversion(records, name, null);
+      },
       sharingChanged: () => this.#shared.compare().catch(this.#failed),
     });
     // A swarm creates the network on a node with the first task there, and removes it with the last.

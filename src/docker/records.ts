@@ -138,6 +138,8 @@ const engine = z.object({ version: z.string() });
 const installation = z.object({ id: z.string().nullable(), networks: z.record(z.string(), network), containers: z.array(z.string()) });
 /** By Docker's name of a network that was a bridge (networks/network-kinds.ts). `serial` grows with each network. */
 const kind = z.object({ project: z.string(), serial: z.number() });
+/** By the name of a Compose project (projects/conversions.ts). */
+const conversion = z.object({ networks: z.array(z.string()), file: z.string(), edits: z.string() });
 /** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
 const released = z.object({ groups: z.unknown() });
 /** When this host began to refuse misspelt allowlists. */
@@ -157,6 +159,7 @@ const TABLES = {
   "failed/": failedStart,
   "connections/": connections,
   "kind/": kind,
+  "conversion/": conversion,
   "released/": released,
   "engine/docker": engine,
   "engine/installation": installation,
@@ -179,6 +182,7 @@ export class DockerRecords {
   readonly failedStarts: ReadonlyMap<string, FailedStart> = this.#tables["failed/"];
   readonly connections: ReadonlyMap<string, Connections> = this.#tables["connections/"];
   readonly kinds: ReadonlyMap<string, Row<"kind/">> = this.#tables["kind/"];
+  readonly conversions: ReadonlyMap<string, Row<"conversion/">> = this.#tables["conversion/"];
 
   /** `store` contains nothing else. */
   static async open(store: Store): Promise<DockerRecords> {

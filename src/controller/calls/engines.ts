@@ -44,10 +44,11 @@ import { hiddenRoute } from "../plan/host-conflicts.ts";
 import { sitePorts } from "../plan/own-sites.ts";
 import { settingOfSandbox } from "../plan/settings.ts";
 import type { Context } from "../state/context.ts";
-import { type ComposeLayout, type EnginePlugin, enginesOf, type NetworkHold } from "../state/engines.ts";
+import { type ComposeLayout, type Conversions, type EnginePlugin, enginesOf, type NetworkHold } from "../state/engines.ts";
 import { isClaimed } from "../state/reservations.ts";
 import { containerInNamespace, hasContainerEnded, interfaceState } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
+import { claimMasqueradeObstacle, driverMasqueradeObstacle, masqueradeObstacleOf } from "../views/masquerade-obstacles.ts";
 import { listProjects, namesElsewhere } from "../views/projects.ts";
 import { inspectSandbox } from "../views/sandboxes.ts";
 
@@ -99,6 +100,8 @@ export const PROJECTS = {
     enginesOf(context)
       .plugins.find((one) => one.layoutOfProject)
       ?.layoutOfProject?.(project),
+  /** Undefined: Docker's plugin isn't running. */
+  conversions: (context: Context): Conversions | undefined => enginesOf(context).plugins.find((one) => one.conversions)?.conversions,
   sitePorts,
   namesElsewhere,
   /** The domains that containers ask for in vain, on any host. */
@@ -111,6 +114,9 @@ export const PROJECTS = {
   keepsPolicies,
   checkNetworkClaim,
   claimNetwork,
+  claimMasqueradeObstacle,
+  driverMasqueradeObstacle,
+  masqueradeObstacleOf,
   keepNetworks,
   admit,
   noteListed,

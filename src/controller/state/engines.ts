@@ -2,6 +2,7 @@
 
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import type { ComposeStart } from "../../records/compose-start.ts";
+import type { ComposeNames } from "../../records/projects.ts";
 import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { featureState } from "./features.ts";
 
@@ -42,6 +43,22 @@ export interface LayoutNetwork extends Readonly<Record<"name" | "key" | "driver"
   readonly options: Record<string, string>;
 }
 
+/** The fields are those of Conversion in project.proto. */
+export interface Conversion {
+  readonly networks: string[];
+  readonly file: string;
+  readonly edits: string;
+}
+
+/** What `weft project convert` tells the daemon, and asks it. */
+export interface Conversions {
+  get(project: string): Conversion | null;
+  /** Null forgets it. */
+  set(project: string, conversion: Conversion | null): Promise<void>;
+  /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */
+  masqueradeObstacle(names: ComposeNames, isForCluster: boolean): Promise<string | null>;
+}
+
 /** What only the plugin of a container engine knows and does. */
 export interface EnginePlugin {
   hostWarnings(): readonly Diagnostic[];
@@ -55,6 +72,7 @@ export interface EnginePlugin {
   listProjects?(mayWait: boolean): Promise<void>;
   /** Also describes projects that use none of Weft's networks. Rejects if the engine doesn't answer. */
   layoutOfProject?(project: string): Promise<ComposeLayout>;
+  readonly conversions?: Conversions;
   /** Called when a user has created or removed a network with `--docker`. Never rejects. */
   sharingChanged?(): Promise<void>;
   /** Reports whether there is anything for `forgetProject`. */

@@ -71,6 +71,14 @@ export class DockerNetworks {
     return { SkipIPv4: skips[4], SkipIPv6: skips[6] };
   }
 
+  /** The driver that a new network with these options would keep. `name`: Docker's. */
+  driverFor(name: string, given: NetworkOptions): string {
+    const { host, records } = this.#options;
+    const options = this.#withDefaults(given);
+    const wasBridge = options.driver === undefined && records.kinds.has(name);
+    return wasBridge && hasValidOptions(host.engines, bridgeChoice(host.engines, options.rest)) ? "bridge" : this.#chosen(options).driver;
+  }
+
   create(message: CreateNetworkMessage): Promise<object> {
     return this.#queue.run(() => this.#create(message));
   }

@@ -31,6 +31,7 @@ export const refuseProtocol = (protocol: string): never =>
   refuse(`publish ${protocol.toUpperCase()} ports`, "it only relays TCP to sandboxes", "publish them on a host with the Linux daemon");
 
 const refuseExposure = (): never => refuse("route a network for other machines", "only root can change routes");
+const refuseConverting = (): never => refuse("convert Compose projects", "it doesn't follow Docker");
 const refuseEtcd = (): never => refuse("keep a cluster in etcd", "that is for managers on Linux", "leave out the store");
 /** Throws the message that says what to install, if this build lacks the TCP module. */
 function requireTcp(alternative?: string): void {
@@ -125,6 +126,9 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
       Describe: () => refuse("describe Compose projects", "it doesn't follow Docker"),
       Share: () => refuse("share Compose projects", "it doesn't follow Docker"),
       Separate: () => refuse("separate Compose projects", "it doesn't follow Docker"),
+      GetConversion: refuseConverting,
+      SetConversion: refuseConverting,
+      CheckMasquerade: refuseConverting,
     },
     node: {
       StartSession: () => refuse("serve `weft forward`", "the forwarder needs a network namespace"),

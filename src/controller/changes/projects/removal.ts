@@ -43,12 +43,13 @@ export function removeProject(context: Context, reference: string, force: boolea
     const owners = hosts.length > 0 ? [] : (cluster?.projectRows?.owners().get(name)?.services ?? []);
     const staying = owners.filter((one) => service !== undefined && one.name !== service);
     const isRemembered = service === undefined && hosts.length === 0 && isRememberedHere(context, name);
+    const isRememberedByEngine = service === undefined && enginesOf(context).plugins.some((one) => one.remembersProject?.(name));
     const whyNoManager = cluster?.whyNoManager() ?? null;
     const parts = [
       ...[...services, ...networks].map((one) => one.cluster),
       ...[...kept, ...stored].map(({ isShared }) => isShared),
       ...(staying.length < owners.length ? [true] : []),
-      ...(isRemembered ? [false] : []),
+      ...(isRemembered || isRememberedByEngine ? [false] : []),
     ];
     if (whyNoManager !== null && parts.length > 0 && parts.every(Boolean))
       throw forbidden(`${reference} can't be removed here: ${whyNoManager}`);

@@ -1,0 +1,52 @@
+// What converting tells the daemon, and asks it about a network's options. After an upgrade, the daemon may still be of a version that has
+// none of these calls. It then remembers nothing.
+import { WeftError } from "../../base/errors.ts";
+import type { CliSession } from "../session.ts";
+
+export interface Conversion {
+  /** Docker's names of the networks that converting has moved to Weft. The daemon warns if one of them is on the bridge. */
+  readonly networks: readonly string[];
+  /** The absolute path of the file that got the driver. Empty: none did. */
+  readonly file: string;
+  /** The JSON for `--undo`, up to 256 KiB, which the daemon doesn't read. It may be empty. */
+  readonly edits: string;
+}
+
+/** Rethrows all errors but that of a daemon without the call. */
+function ifOlderDaemon(error: unknown): null {
+  if (error instanceof WeftError && error.facts.missing === "call") return null;
+  throw error;
+}
+
+/** Null: this host remembers no conversion of the project. */
+export async function readConversion(session: CliSession, project: string): Promise<Conversion | null> {
+  const answer = await session.client.call("project", "GetConversion", { name: project }).catch(ifOlderDaemon);
+  return answer?.conversion ?? null;
+}
+
+/** Resolves once the record would survive a crash. Null forgets it. */
+export async function recordConversion(session: CliSession, project: string, conversion: Conversion | null): Promise<void> {
+  const message = conversion && { networks: [...conversion.networks], file: conversion.file, edits: conversion.edits };
+  await session.client.call("project", "SetConversion", { name: project, conversion: message }).catch(ifOlderDaemon);
+}
+
+/** The versions before `weft.ports.masquerade`. */
+const WITHOUT_OPTION = /^0\.[0-5]\./;
+
+/**
+ * Returns why the network can't be created with `weft.ports.masquerade`, to follow "because", and null if it can. `name`: Docker's.
+ * `isForCluster`: it gets `ipam: { driver: weft }`. Call this before the network is removed, because its other options matter.
+ */
+export async function masqueradeObstacle(
+  session: CliSession,
+  network: { readonly project: string; readonly name: string; readonly isForCluster: boolean },
+): Promise<string | null> {
+  const { client } = session;
+  const request = { project: network.project, network: network.name, forCluster: network.isForCluster };
+  const answer = await client.call("project", "CheckMasquerade", request).catch(ifOlderDaemon);
+  if (answer !== null) return answer.obstacle || null;
+  // Only a cluster could be in the way of a daemon that knows the option.
+  const { version } = await client.call("node", "Version", {});
+  const { state } = await client.call("cluster", "Status", {});
+  return state === "alone" && !WITHOUT_OPTION.test(version) ? null : "this host's daemon still runs an older Weft";
+}

@@ -1,0 +1,50 @@
+// Remembers what `weft project convert` has done to each project on this host. The command line needs that for `--undo`, and
+// lost-conversions.ts to notice a network that has returned to Docker's bridge. A record outlasts `docker compose down`.
+import { isAbsolute } from "node:path";
+import { exhausted, invalidArgument } from "../../base/errors.ts";
+import type { Conversion } from "../../controller/state/engines.ts";
+import type { DockerRecords } from "../records.ts";
+
+/** The daemon keeps all records in memory. */
+export const CONVERSION_LIMITS = { projects: 1000, networks: 256, nameBytes: 255, fileBytes: 4096, editsBytes: 256 * 1024 } as const;
+
+/** What any version of Compose allows. The name becomes a part of a key, and of commands in a warning. */
+const PROJECT_NAME = /^[\w.-]+$/;
+
+function checkSize(what: string, text: string, bytesMax: number): void {
+  const bytes = Buffer.byteLength(text);
+  if (bytes > bytesMax) throw invalidArgument(`cannot record the conversion: ${what} has ${bytes} bytes, and the limit is ${bytesMax}`);
+}
+
+function checkConversion(project: string, { networks, file, edits }: Conversion): void {
+  checkSize("the project's name", project, CONVERSION_LIMITS.nameBytes);
+  if (!PROJECT_NAME.test(project))
+    throw invalidArgument(`invalid project name ${JSON.stringify(project)}: use only letters, digits, "_", "." and "-"`);
+  if (networks.length > CONVERSION_LIMITS.networks) {
+    throw invalidArgument(
+      `cannot record the conversion: it has ${networks.length} networks, and the limit is ${CONVERSION_LIMITS.networks}`,
+    );
+  }
+  for (const name of networks) checkSize("a network's name", name, CONVERSION_LIMITS.nameBytes);
+  checkSize("the file's path", file, CONVERSION_LIMITS.fileBytes);
+  if (file !== "" && !isAbsolute(file)) throw invalidArgument(`invalid file ${JSON.stringify(file)}: use an absolute path`);
+  checkSize("the list of its edits", edits, CONVERSION_LIMITS.editsBytes);
+}
+
+/** Resolves once the record would survive a crash. Null forgets it. */
+export async function setConversion(records: DockerRecords, project: string, conversion: Conversion | null): Promise<void> {
+  const isKnown = records.conversions.has(project);
+  if (conversion === null) {
+    if (isKnown || records.hasDamaged(`conversion/${project}`)) await records.set("conversion/", project, null);
+    return;
+  }
+  checkConversion(project, conversion);
+  if (!isKnown && records.conversions.size >= CONVERSION_LIMITS.projects) {
+    const [oldest] = records.conversions.keys();
+    throw exhausted(
+      `this host remembers ${CONVERSION_LIMITS.projects} conversions, which is the limit: forget projects that are gone, as with \`weft project rm ${oldest}\``,
+    );
+  }
+  const { networks, file, edits } = conversion;
+  await records.set("conversion/", project, { networks: [...new Set(networks)], file, edits });
+}
