@@ -1,10 +1,12 @@
 // Compose files with `ipam: { driver: weft }` on the hosts of a simulated cluster. `Docker` sends the requests that dockerd does.
 import pino from "pino";
 import { beforeEach, describe, expect, it } from "vitest";
-import { FEATURES, PROJECT_NETWORKS } from "../../../../src/cluster/features.ts";
+import { FEATURES, MASQUERADE, MASQUERADE_CLAIMS, PROJECT_NETWORKS } from "../../../../src/cluster/features.ts";
 import { CLAIMS_MAX } from "../../../../src/cluster/manager/network-claims.ts";
 import { DockerIpam, GATEWAY } from "../../../../src/docker/addresses/ipam.ts";
 import { ClaimedNetworks } from "../../../../src/docker/networks/claimed-networks.ts";
+import { masqueradeObstacle } from "../../../../src/docker/networks/masquerade.ts";
+import { noteKind } from "../../../../src/docker/networks/network-kinds.ts";
 import { DockerNetworks } from "../../../../src/docker/networks/networks.ts";
 import { DockerRecords } from "../../../../src/docker/records.ts";
 import { LAPTOP_LABEL } from "../../../../src/records/laptops.ts";
@@ -35,6 +37,7 @@ class Docker {
   readonly on: ControlledHost;
   readonly #networks = new Map<string, { id: string; project: string; pools: string[] }>();
   #plugin!: { claimed: ClaimedNetworks; networks: DockerNetworks };
+  records!: DockerRecords;
   isSilent = false;
 
   constructor(on: ControlledHost) {
@@ -46,6 +49,7 @@ class Docker {
     const { controller: host, store } = this.on;
     const log = pino({ level: "silent" });
     const records = await cluster.finish(DockerRecords.open(partOf(store, "docker/")));
+    this.records = records;
     const networks = new DockerNetworks({ host, records, log, clusterPort: 7946 });
     const get = async <T>(path: string): Promise<T> => {
       if (this.isSilent) throw new Error("connection refused");
@@ -101,6 +105,13 @@ class Docker {
   async review(): Promise<void> {
     await cluster.finish(this.#plugin.claimed.review());
     await cluster.settle();
+  }
+
+  /** What converting asks about shop_default. `Options`: what it has on Docker's bridge. */
+  obstacle(isForCluster: boolean, Options: Record<string, string> = {}): Promise<string | null> {
+    const docker = { network: async (Name: string) => ({ Id: "1", Name, Driver: "bridge", Options }) };
+    const context = { host: this.on.controller, docker, networks: this.#plugin.networks };
+    return masqueradeObstacle(context, { project: "shop", composeName: "shop_default" }, isForCluster);
   }
 
   network(name = "shop_default"): NetworkRecord | undefined {
@@ -305,6 +316,67 @@ describe("in a cluster", () => {
     await cluster.settle();
     await expect(c.create()).rejects.toThrow(/on all managers: upgrade host9$/);
     expect(await b.run()).toHaveLength(1);
+  });
+});
+
+describe("weft.ports.masquerade", () => {
+  const OPTION = "weft.ports.masquerade";
+  const CONVERTED = { options: { [OPTION]: "true" } };
+
+  async function joinWithout(feature: string, role: "manager" | "worker"): Promise<void> {
+    await join(await hostAlone(FEATURES.filter(({ name }) => name !== feature)), role);
+  }
+
+  it("stays for a file that doesn't mention it, and is refused for one that turns it off", async () => {
+    expect(await a.obstacle(true)).toBeNull();
+    await a.up(CONVERTED);
+    expect(await b.obstacle(true)).toBeNull();
+    await b.up();
+    expect(b.network()!.options).toMatchObject(CONVERTED.options);
+    await expect(c.up({ options: { [OPTION]: "false" } })).rejects.toThrow(`but this file has \`${OPTION}: false\``);
+  });
+
+  it("can't be added to a network that another host has, but to one that only this host has", async () => {
+    await b.up();
+    expect(await c.obstacle(true)).toBe("the cluster's network shop_default doesn't have it");
+    await expect(c.up(CONVERTED)).rejects.toThrow(`has no ${OPTION} on host2`);
+    expect(await c.obstacle(false)).toBeNull();
+    expect(await b.obstacle(true)).toBeNull();
+    await b.down();
+    await b.up(CONVERTED);
+  });
+
+  it("is ruled out by an older host, for the cluster's networks only", async () => {
+    await joinWithout(MASQUERADE, "worker");
+    const older = "host host9 runs an older Weft";
+    expect(await b.obstacle(true)).toBe(older);
+    await expect(b.up(CONVERTED)).rejects.toThrow("which the version of Weft on host9 doesn't support");
+    expect(await a.obstacle(false), "a manager's network is an overlay").toBe(older);
+    expect(await b.obstacle(false), "a worker's is a bridge").toBeNull();
+    expect(await a.obstacle(false, { "weft.egress": "none" })).toBeNull();
+    expect(await a.obstacle(false, { "com.docker.network.bridge.name": "br-shop" })).toBeNull();
+    await cluster.finish(noteKind(a.records, { project: "shop", composeName: "shop_default" }, "bridge"));
+    expect(await a.obstacle(false), "it was a bridge before").toBeNull();
+  });
+
+  it.each([
+    ["manager", "host host9 runs an older Weft"],
+    ["worker", null],
+  ] as const)("with a %s that would refuse files without it, the obstacle is %j", async (role, obstacle) => {
+    await joinWithout(MASQUERADE_CLAIMS, role);
+    expect(await b.obstacle(true)).toBe(obstacle);
+    expect(await a.obstacle(false)).toBeNull();
+  });
+
+  it("has no obstacle without a cluster, unless other options choose a network that lacks it", async () => {
+    const alone = await hostAlone();
+    expect(await alone.obstacle(true)).toBeNull();
+    expect(await alone.obstacle(false)).toBeNull();
+    await alone.up(CONVERTED);
+    await alone.up({ ...CONVERTED, name: "shop_back", internal: true });
+    await cluster.finish(alone.on.controller.networks.create({ name: "lab" }));
+    expect(await alone.obstacle(false, { "weft.network": "lab" })).toBe("Weft's network lab doesn't have it");
+    expect(await alone.obstacle(false, { "weft.driver": "macvlan" })).toBe("macvlan networks can't have it");
   });
 });
 
