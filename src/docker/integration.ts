@@ -41,6 +41,7 @@ import { DockerNetworks } from "./networks/networks.ts";
 import { SharedNetworks } from "./networks/shared-networks.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
 import { setConversion } from "./projects/conversions.ts";
+import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
@@ -277,10 +278,25 @@ export class Integration {
     return [...reportsOf(this.context, all), ...loops, ...exitedSites(all, exitCodeOf), ...unknownOptionWarnings(this.context, all)];
   }
 
+  #hostWarnings(): Diagnostic[] {
+    const { context } = this;
+    const { docker, driver } = context;
+    const { sleeper, lateLists } = this.descriptions;
+    return [
+      ...this.#containerReports(),
+      ...[this.kept, this.#bridge, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
+      ...otherNetworkWarnings(docker.snapshot, driver, (id) => sleeper.placeholderOf(id) !== undefined),
+      ...networkWarnings(context),
+      ...(docker.snapshot?.networks ?? []).flatMap((one) => [...networkLabelWarnings(one, driver), ...networkOptionWarnings(one, driver)]),
+      ...lanRangeWarnings(context),
+      ...this.#shared.warnings.values(),
+    ];
+  }
+
   #register(): void {
     const { context } = this;
-    const { host, docker, records, driver, networkName } = context;
-    const { sleeper, lateLists } = this.descriptions;
+    const { host, docker, records, networkName } = context;
+    const { sleeper } = this.descriptions;
     host.sleep.attach("docker", sleeper);
     host.engines.holdNetworks(({ id }) => {
       const all = [...records.networks].flatMap(([other, one]) => (one.network === id && !one.isRemoved && !one.isReplaced ? other : []));
@@ -296,18 +312,7 @@ export class Integration {
         [...records.networks].find(([id, { isOwn, isRemoved }]) => isOwn && !isRemoved && networkName(id) === name)?.[1].network,
       staticAddresses: (id) => (records.knows(id) ? records.chosenOn(id) : undefined),
       networkWarning: ({ id }) => this.#shared.warnings.get(id),
-      hostWarnings: () => [
-        ...this.#containerReports(),
-        ...[this.kept, this.#bridge, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
-        ...otherNetworkWarnings(docker.snapshot, driver, (id) => sleeper.placeholderOf(id) !== undefined),
-        ...networkWarnings(context),
-        ...(docker.snapshot?.networks ?? []).flatMap((one) => [
-          ...networkLabelWarnings(one, driver),
-          ...networkOptionWarnings(one, driver),
-        ]),
-        ...lanRangeWarnings(context),
-        ...this.#shared.warnings.values(),
-      ],
+      hostWarnings: () => withLostConversions(context, this.#hostWarnings()),
       layoutOfProject: (project) => composeLayout(context, project),
       async listProjects(mayWait) {
         if (mayWait) await docker.promptly();

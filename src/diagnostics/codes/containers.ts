@@ -9,6 +9,7 @@ export const CONTAINERS = {
   "container-disconnected": ["error", "network", "Running containers lost a network, and only rejoin it when they restart."],
   "container-network-dropped": ["error", "sandbox", "A container lacks a network, which Docker dropped when one of its starts failed."],
   "container-settings-lost": ["warning", "project", "Compose has reconnected containers without their fixed addresses and aliases."],
+  "conversion-lost": ["warning", "project", "A converted project is on Docker's bridge again, although nobody ran `--undo`."],
   "sidecar-disconnected": ["error", "sandbox", "Containers share the network of one that has restarted, so they must restart too."],
   "container-hidden": ["error", "sandbox", "Weft can't see a container's network namespace."],
   "container-not-wakeable": ["error", "sandbox", "A sleeping container was removed or replaced, so clients can't wake it."],

@@ -4,6 +4,7 @@
 // ignores too, and those whose harm has an error of its own. A code that is only sometimes urgent says so where it is raised.
 
 const EXPOSE_A_SERVICE = [
+  "conversion-lost",
   "database-exposed",
   "domain-bypassed",
   "domain-not-private",

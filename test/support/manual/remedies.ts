@@ -45,6 +45,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "container-refused": "Correct the label or option that it names, and recreate the container.",
   "container-restarting": "Fix what `docker logs` shows.",
   "container-settings-lost": "[Recreate them](troubleshooting.md#a-container-has-lost-its-network-or-its-fixed-address).",
+  "conversion-lost": "[Convert it](converting.md) again, or run `--undo` to stay there.",
   "copies-differ": ONE_COPY,
   "copies-undecided": "Set [`weft.copies`](projects.md#what-counts-as-data).",
   "data-moved": "If that was a slip, [move it back](projects.md#moving-data).",
