@@ -225,6 +225,7 @@ const storedSandbox = z.object({
     wokenBy: z.string().exactOptional(),
     container: z.object({ engine: z.enum(ENGINES), id: z.string(), name: z.string() }).exactOptional(),
     lent: publishedPorts.exactOptional(),
+    isGuarded: z.boolean().exactOptional(),
   }).exactOptional(),
   foreign: z
     .array(

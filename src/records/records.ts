@@ -272,6 +272,8 @@ export interface Asleep {
   readonly container?: { readonly engine: Engine; readonly id: string; readonly name: string };
   /** That container's published ports. `isTaken`: another program has bound it since. `isOfWeft`: it wasn't `isOfDocker`. */
   readonly lent?: readonly (PublishedPort & { readonly isTaken?: true; readonly isOfWeft?: true })[];
+  /** Whether that container had inbound rules. Absent: it has lent no ports, its list was only audited, or that isn't known. */
+  readonly isGuarded?: boolean;
 }
 
 export interface Machine {

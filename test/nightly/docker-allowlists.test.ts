@@ -137,6 +137,26 @@ networks:
     await projects.must("docker-compose down", "nap");
   });
 
+  it("judges the real client that wakes a listed service at its published port, although the network masquerades", async () => {
+    const [api] = await projects.containers("blog/api");
+    const friend = await host.command("inspect", "--format", "{{.NetworkSettings.Networks.shared.IPAddress}}", api!);
+    const db = service(`ports: ["8090:80"], labels: { weft.sleep: 2s, weft.ingress: "${friend.trim()}" }`);
+    const network = 'default: { driver: weft, driver_opts: { weft.ports.masquerade: "true" } }';
+    projects.write("doze/compose.yaml", `services: { db: ${db}, other: { image: web } }\nnetworks: { ${network} }`);
+    await projects.must("docker-compose up -d", "doze");
+    const port = `${HOST_ADDRESS}:8090`;
+    const awaitSleep = (): Promise<void> => expect.poll(() => host.command("ps", "--format", "{{.Names}}"), SOON).not.toMatch(/doze.db/);
+    await awaitSleep();
+    expect(await projects.reached("blog/api", [port])).toEqual([port]);
+    for (const stranger of ["blog/admin", "doze/other"]) {
+      await awaitSleep();
+      expect(await projects.reached(stranger, [port]), stranger).toEqual([]);
+    }
+    await awaitSleep();
+    await projects.must(`curl -sf --noproxy '*' ${port}/hosts`);
+    await projects.must("docker-compose down", "doze");
+  });
+
   it("keeps the lists after kill -9, a restart and a reboot", async () => {
     await host.killWeft();
     await host.startWeft();

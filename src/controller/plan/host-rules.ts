@@ -181,6 +181,16 @@ function isUnrouted(context: Pick<PlanContext, "drivers">, network: NetworkRecor
   return stack === "interfaces" && !hasPeers && translationOf(context, network) === undefined;
 }
 
+/** The connections that wake a container lead to its service's VIP, and stay there. Its rules may have changed while it slept. */
+function judgingEndpoints(context: PartContext, sandbox: SandboxRecord, views: readonly EndpointView[]): EndpointRecord[] {
+  if (!isGuarded(context, sandbox) && sandbox.asleep?.isGuarded !== true) return [];
+  const { state } = context;
+  const service = sandbox.service === null ? undefined : state.services.get(sandbox.service.id);
+  const lendsPorts = sandbox.asleep?.lent !== undefined || (sandbox.engine !== undefined && service?.sleep !== undefined);
+  const vips = service !== undefined && lendsPorts ? state.endpointsOfService(service.id).filter((one) => !one.service?.entrance) : [];
+  return [...views.map(({ endpoint }) => endpoint), ...vips];
+}
+
 function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<HostPart, "published" | "masqueraded"> {
   const endpoints = context.state.endpointsOfSandbox(sandbox.id).map((endpoint) => viewEndpoint(context, endpoint));
   const vip = lentVip(context, sandbox);
@@ -194,7 +204,7 @@ function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<Host
         return addressesOf(endpoint).map((address) => ({ address, returns: returning.includes(address) }));
       })
       .concat(ownVips(context, vip === undefined ? [] : [vip])),
-    judging: isGuarded(context, sandbox) ? [...endpoints.map(({ endpoint }) => endpoint), ...(vip ? [vip] : [])].flatMap(addressesOf) : [],
+    judging: judgingEndpoints(context, sandbox, endpoints).flatMap(addressesOf),
     // If the sandbox has other endpoints, replies leave through the network with the default route.
     sources:
       endpoints.length > 1

@@ -7,9 +7,11 @@ import { systemClock, systemTimers, waitUntil } from "../../../base/clock.ts";
 import { unavailable } from "../../../base/errors.ts";
 import { command, type Phrase, remedy, say } from "../../../base/phrase.ts";
 import { shortId } from "../../../base/text.ts";
+import { asEnforced } from "../../../policy/audit.ts";
 import type { Asleep, Id, PublishedPort, SandboxRecord, ServiceRecord } from "../../../records/records.ts";
 import { PLACEHOLDER_LABEL } from "../../../records/traits.ts";
 import { settleRest } from "../../apply/settle.ts";
+import { isGuarded } from "../../plan/allowlists.ts";
 import { type Context, sleepWarning } from "../../state/context.ts";
 import { isName } from "../../state/names.ts";
 import { serviceOf, vipsOf } from "../../views/services.ts";
@@ -86,6 +88,12 @@ function placeOf(context: Context, placeholder: Id): SleeperPlace | null {
   return { name: former.name, networks, lent: asleep.lent ?? [], service: () => serviceOf(context, { service }), take };
 }
 
+/** The host translates a waking connection before the container and its rules are back. */
+function guardOf(context: Context, sandbox: SandboxRecord): Pick<Asleep, "isGuarded"> {
+  if (isGuarded(context, sandbox)) return { isGuarded: true };
+  return isGuarded(context, asEnforced(sandbox)) ? {} : { isGuarded: false };
+}
+
 export async function stopContainer(context: Context, sandbox: SandboxRecord, asleep: Asleep): Promise<void> {
   const { members } = context;
   const sleeper = sleeperOf(context, sandbox);
@@ -94,16 +102,14 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
     ...{ protocol, hostAddress, hostPort, port, count },
     ...(sandbox.ports.length > 0 && !isOfDocker && { isOfWeft: true as const }),
   }));
+  const lending = lent.length === 0 ? {} : { lent, ...guardOf(context, sandbox) };
   const withOwnNames = (aliases: readonly string[]): string[] => [...new Set([...aliases, sandbox.name, sandbox.hostname])].filter(isName);
   const networks = attachmentsOf(context, sandbox.id, serviceOf(context, sandbox)!.id, withOwnNames);
   const id = await createPlaceholder(context, container, networks);
   try {
     await whileHeld(context, id, async (created) => {
       members.leave(sandbox.id);
-      await sleeper.sleep(
-        await store(context, { ...created, service: sandbox.service }, { ...asleep, container, ...(lent.length > 0 && { lent }) }),
-        "stop",
-      );
+      await sleeper.sleep(await store(context, { ...created, service: sandbox.service }, { ...asleep, container, ...lending }), "stop");
     });
   } catch (error) {
     // Without an answer, the engine may still stop the container. Then only the placeholder could start it again.
