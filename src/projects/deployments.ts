@@ -5,7 +5,8 @@
 // the same service has elsewhere. Copies without differing domains can't be told from replicas.
 
 import { forbidden, type WeftError } from "../base/errors.ts";
-import { AS_USUAL, RENAME_CAUTION, recreateLine } from "../diagnostics/recreate.ts";
+import { say } from "../base/phrase.ts";
+import { newSubnetAndStart, RENAME_CAUTION } from "../diagnostics/recreate.ts";
 import type { ComposeNames } from "../records/projects.ts";
 
 /** Domains as texts, by Compose's name of their service. */
@@ -41,9 +42,9 @@ export function otherDeployment(
         ? [`serves ${theirs} on ${hosts.join(" and ")}`, ""]
         : [`is down, but keeps ${theirs}`, `. To replace the other one, delete its settings with \`weft project rm ${project}\``];
     const remedy = hasIpam
-      ? `to run it as a project of its own, run \`weft project separate ${project}\`, and then \`${recreateLine([network])}\` ${AS_USUAL}`
+      ? say`to run it as a project of its own, run \`weft project separate ${project}\`, and then ${newSubnetAndStart(network)}`
       : `give it another name, with \`name:\` or \`-p\`. ${RENAME_CAUTION}, so to keep them, give it a network of its own instead`;
-    return forbidden(`project ${project} ${state}, but this copy asks for ${own.join(" and ")}: ${remedy}${more}`);
+    return forbidden(say`project ${project} ${state}, but this copy asks for ${own.join(" and ")}: ${remedy}${more}`);
   }
   return undefined;
 }

@@ -125,7 +125,7 @@ networks:
     await must("docker-compose up -d --force-recreate");
     const { text, remedy } = await expectRemedy("net-admin-veth", status, async ({ steps }) => {
       override(`networks: { default: { ${steps[0]!.text} } }`);
-      await must(steps[1]!.text.replaceAll("docker compose", "docker-compose"));
+      await must(`${steps[1]!.text} --yes`);
     });
     expect(`${text} ${remedy}`).toMatch(/past weft.egress.*docker ps.*firewall/);
     await expectWorking();

@@ -26,6 +26,9 @@ let b: DockerHost;
 let onA: (script: string) => Promise<string>;
 let onB: typeof onA;
 
+/** Runs the `weft project apply` of a message, outside the project's folder. */
+const applyOnB = (line: string): Promise<string> => b.weft(...line.split(" ").slice(1), "--yes");
+
 /** The databases that the apps on host a reach, by both of their names. */
 async function databases(): Promise<string[]> {
   const visits = [
@@ -57,7 +60,7 @@ it("names a project that started before its host joined", async () => {
   await expectRemedy(
     "project-not-joined",
     () => statusOf(b),
-    ({ steps }) => onB(`${steps[0]!.text}; docker compose up -d --force-recreate db`),
+    ({ steps }) => applyOnB(steps[0]!.text),
   );
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
   expect(stderr).toContain("project news started before this host joined");
@@ -65,10 +68,10 @@ it("names a project that started before its host joined", async () => {
 
 it("says which network to recreate if one from before the join has the subnet of the cluster's", async () => {
   const refusal = await onB("docker compose up -d --no-deps listed 2>&1 || true");
-  const [, line] = /run `(docker compose [^`]* early_default[^`]*)`/.exec(refusal) ?? [];
+  const [, line] = /run `(weft project apply --network early_default[^`]*)`/.exec(refusal) ?? [];
   expect(line, refusal).toBeDefined();
   const early = await projectOn(b, "early", EARLY);
-  await early(line!);
+  await applyOnB(line!);
   await onB("docker compose up -d --no-deps listed; docker compose rm -sf listed; docker compose restart -t 0 db");
   await early("docker compose down -t 0");
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
@@ -162,10 +165,26 @@ it("says that two hosts' projects with the same name are one", async () => {
   await expectRemedy(
     "project-not-separated",
     () => statusOf(b),
-    ({ steps }) => both[1]!(`${steps[0]!.text}; docker compose up -d --force-recreate`),
+    ({ steps }) => applyOnB(steps[0]!.text),
   );
   expect(await b.weft("project", "ls")).toMatch(/^twin .* separate here$/m);
   await both[0]!("docker compose down -t 0");
+});
+
+it("starts a project whose subnet was refused, after the command that the refusal names", async () => {
+  const fileWith = (config: string): string =>
+    `services: { job: { image: server, hostname: job } }\nnetworks: { default: { driver: weft, ipam: { driver: weft${config} } } }`;
+  const taken = fileWith(", config: [{ subnet: 10.88.0.0/24 }]");
+  const first = await projectOn(a, "first", taken);
+  await first("docker compose up -d");
+  const refusal = await (await projectOn(b, "second", taken))("docker compose up -d 2>&1 || true");
+  const [, line] = /run `(weft project apply [^`]*)`, and start the project again/.exec(refusal) ?? [];
+  expect(line, refusal).toBeDefined();
+  const second = await projectOn(b, "second", fileWith(""));
+  await applyOnB(line!);
+  await second("docker compose up -d");
+  await expect.poll(() => visit(b, "second-job-1", "job"), SOON).toBe("job");
+  for (const on of [first, second]) await on("docker compose down -t 0");
 });
 
 it("keeps two sites with one project name away from each other's database, and leaves port 80 to a worker's own proxy", async () => {

@@ -141,7 +141,7 @@ it("leaves its ports to a proxy that is redeployed, until the user hands them ov
   await expect.poll(status, SOON).toContain("another program was using it");
   await host.must("cd proxy && docker compose up -d && docker compose down");
   await expect.poll(status, SOON).toContain("To take them now");
-  await follow(await status(), "shop");
+  await host.must(`echo y | ${/To take them now, run `(.*?)`/.exec(await status())![1]}`);
   await siteOpens();
   expect(await host.must("sudo ss -Hlntp sport = :443")).toContain('(("weft",');
 });

@@ -1,7 +1,7 @@
 // An upgrade from 0.5.0 on two hosts, and the downgrade of docs/upgrade.md. The project wiki has replicas on both hosts, its database on
 // the second, a login from another project, allowlists and a history.
 // @needs release:f0f60344
-// @reads docs/upgrade.md docs/converting.md
+// @reads docs/upgrade.md
 import { expect, it } from "vitest";
 import { exampleOf } from "../support/manual/pages.ts";
 import { VERSION } from "../support/packages/release.ts";
@@ -94,8 +94,7 @@ it("names the new features that stand in the way of a downgrade", async () => {
 it(`goes back to ${EARLIER} by the manual's steps`, async () => {
   await startWiki(wiki());
   await b.write("vpn/compose.yaml", vpn());
-  for (const { command } of exampleOf("converting.md", "Recreating a network")[0]!.steps)
-    await b.must(`cd vpn && ${command.replace("shop_", "vpn_")}`);
+  await b.must("cd vpn && weft project apply --yes");
   await expect.poll(needs, SOON).not.toMatch(/request-options|ports-masquerade/);
 
   const [install] = exampleOf("upgrade.md", `To ${EARLIER}`)[0]!.steps;

@@ -1,6 +1,7 @@
 // Compares the subnets of networks with the addresses and routes that the host itself needs. New networks avoid them.
 
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
+import { recreateCommand } from "../../diagnostics/recreate.ts";
 import { isDockersSubnet } from "../../ipam/default-pools.ts";
 import { NULL_IPAM } from "../../ipam/ipam.ts";
 import {
@@ -29,6 +30,7 @@ import { PrefixSet } from "../../net/prefix-set.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { isDoor } from "../../records/doors.ts";
 import { isOfProject } from "../../records/project-networks.ts";
+import { shownNetworkName } from "../../records/projects.ts";
 import { divisionsOf, wholeSubnets } from "../../records/ranges.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isMadeForDocker, isMesh } from "../../records/roles.ts";
@@ -251,9 +253,12 @@ export async function hidesSubnet(
   return network.ipam.some(({ subnet }) => attached.overlapping(parsePrefix(subnet)) !== undefined);
 }
 
-function remedyFor({ options, labels }: NetworkRecord): Phrase {
-  if (isOfProject({ labels })) return remedy`recreate Docker's network with another subnet, which a Compose file sets in \`ipam.config\``;
-  return options["com.docker.network.bridge.default_bridge"] === "true"
+function remedyFor(network: NetworkRecord): Phrase {
+  if (isOfProject(network)) {
+    const apply = recreateCommand([shownNetworkName(network)]);
+    return remedy`recreate Docker's network with another subnet: for Compose, set one in \`ipam.config\`, and run ${apply}`;
+  }
+  return network.options["com.docker.network.bridge.default_bridge"] === "true"
     ? remedy`set another subnet with bridge.ipv4 or bridge.ipv6`
     : remedy`remove the network and create it with another ${option("subnet")}`;
 }

@@ -1,7 +1,7 @@
 // Says where this host's project and the cluster's project of that name are apart, and where they aren't although the user may think so.
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { AS_USUAL, removalLine } from "../../diagnostics/recreate.ts";
+import { newSubnetOnThisHost } from "../../diagnostics/recreate.ts";
 import { overlap, sorted } from "../../projects/data/parts.ts";
 import { COPIES_LABEL } from "../../projects/labels.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
@@ -15,9 +15,8 @@ import { isLaptop, localNetworks, localNetworksOf, namesakeHosts, staysHere, why
 const share = (project: string): Phrase => [command(`weft project share ${project}`)];
 const separate = (project: string): Phrase => [command(`weft project separate ${project}`)];
 
-/** A plain `up` would also start the services that the user runs on other hosts. */
 const recreate = (networks: readonly NetworkRecord[]): Phrase =>
-  say`run ${command(removalLine(sorted(networks.map(shownNetworkName))))} ${AS_USUAL}, and start its services again with --force-recreate. That keeps its volumes`;
+  say`run ${newSubnetOnThisHost(sorted(networks.map(shownNetworkName)))}. That keeps its volumes`;
 
 /** The projects that have run here on a network of their own, or that do so now. */
 function localProjects(context: PlacementContext): string[] {

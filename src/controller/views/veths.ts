@@ -113,6 +113,6 @@ function withoutDockersVeth(context: ViewContext, sandbox: SandboxRecord): Phras
   const steps =
     composeNamesOf(sandbox) === null
       ? say`recreate network ${name} with ${gateway}, and then its containers`
-      : say`give network ${name} ${gateway}, and run ${recreateCommand(name)}`;
+      : say`give network ${name} ${gateway}, and run ${recreateCommand([name])}`;
   return say`${steps}. \`docker ps\` then no longer shows that network's ports, and the host's firewall applies to them, so open them there first`;
 }

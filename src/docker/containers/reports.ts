@@ -7,7 +7,7 @@ import { someOf } from "../../base/text.ts";
 import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { recreateCommand, recreateNetwork } from "../../diagnostics/recreate.ts";
+import { recreateCommand, recreateNetwork, recreateSteps } from "../../diagnostics/recreate.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
@@ -115,6 +115,13 @@ function ownNetworks(docker: DockerContext["docker"], project: string | undefine
   return networks.flatMap((one) => (isOwn(one) && !shared.includes(one.Name) ? one.Name : [])).sort();
 }
 
+/** A container that is on none of its project's `own` networks needs a change to its service, which only Compose deploys. */
+function howToApply(container: Listed, own: readonly string[]): Phrase {
+  const used = own.filter((name) => userNetworksOf(container).includes(name));
+  if (used.length > 0) return recreateCommand(used);
+  return own.length > 0 ? recreateSteps(own) : [command("docker compose up -d --force-recreate")];
+}
+
 /** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
 function whyElsewhere(docker: DockerContext["docker"], container: Listed, owner: Listed | undefined): Phrase {
   const { HostConfig, Labels } = container;
@@ -125,8 +132,7 @@ function whyElsewhere(docker: DockerContext["docker"], container: Listed, owner:
   const bridges = (docker.snapshot?.networks ?? []).flatMap(({ Name, Driver }) => (Driver === "bridge" ? Name : []));
   if (userNetworksOf(container).some((name) => own.includes(name) && bridges.includes(name)))
     return say`it isn't on a Weft network: ${remedy`run ${command(`weft project convert ${Labels?.[PROJECT_LABEL]}`)}`}`;
-  const recreate = own.length > 0 ? recreateCommand(...own) : command("docker compose up -d --force-recreate");
-  const apply = isOfCompose ? say`, then run ${recreate}` : "";
+  const apply = isOfCompose ? say`, then run ${howToApply(container, own)}` : "";
   const move = !isOfCompose
     ? say`run it with --network NAME, after ${command("docker network create -d weft NAME")}`
     : MODES.includes(mode)

@@ -8,7 +8,7 @@ const ENCRYPT = "Recreate it with [encryption](encryption.md#plain-networks).";
 const MANAGERS = "Start a manager, or [recover](high-availability.md#when-managers-are-lost).";
 const CLUSTER_PORTS = "Open [the cluster's ports](clusters.md#ports).";
 const SHARE = "[Share or separate](projects.md#projects-with-the-same-name) the project.";
-const RECREATE = "[Recreate the network](converting.md#recreating-a-network).";
+const RECREATE = "Recreate the network with the [`weft project apply`](converting.md#changing-a-network) that it names.";
 const ONE_COPY = "Back up all copies, and [choose one](projects.md#moving-data).";
 const DEPLOY = "[Let the host deploy](clusters.md#who-may-deploy), if you trust it.";
 const KEYS = "Let it [run a front door](domains.md#front-doors), if you trust it.";
@@ -142,7 +142,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "net-admin-unconfined": "See [containers with NET_ADMIN](fast-path.md#containers-with-net_admin).",
   "net-admin-veth": "See [containers with NET_ADMIN](fast-path.md#containers-with-net_admin).",
   "network-broken": "Remove the cause that it names, and restart the daemon.",
-  "network-label-idle": "Use `driver_opts` and the driver `weft`, and [recreate it](converting.md#recreating-a-network).",
+  "network-label-idle": "Use `driver_opts` and the driver `weft`, and run [`weft project apply`](converting.md#changing-a-network).",
   "network-not-created": "Create it with a free [subnet](networks.md#subnets).",
   "network-option-unknown": "Remove the option.",
   "network-unencrypted": ENCRYPT,
@@ -150,7 +150,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "no-encrypted-path": "Open UDP port 4500, or add a [relay](nat.md#relays).",
   "notify-failed": "Check that server and the setting.",
   "notify-url-readable": "Give the file mode 600.",
-  "overlay-refused": "Remove the cause that it names, and [recreate it](converting.md#recreating-a-network).",
+  "overlay-refused": "Remove the cause that it names, and run [`weft project apply --network NAME`](converting.md#changing-a-network).",
   "owner-down": "Start that host, or [move the data](projects.md#moving-data) from a backup.",
   "parent-down": "Bring the interface up, or check its cable.",
   "parent-empty": "Recreate it with the LAN's interface as `parent`.",

@@ -103,7 +103,7 @@ it("names the options that it ignores until they are gone, but not Wings' encryp
     await create({ encryption: "false" });
   });
   expect(text).toBe(`Weft ignores the unknown option "foo" of Docker's network shop`);
-  expect(steps[0]!.text).toContain("docker network rm shop");
+  expect(steps[0]!.text).toBe("weft project apply --network shop");
 });
 
 it("names a container's options that it ignores", async () => {

@@ -11,7 +11,7 @@
 import { addressInUse, forbidden, WeftError } from "../../../base/errors.ts";
 import type { Phrase } from "../../../base/phrase.ts";
 import { diagnostic, option, remedy, say } from "../../../diagnostics/diagnostic.ts";
-import { recreateCommand } from "../../../diagnostics/recreate.ts";
+import { newSubnetCommand } from "../../../diagnostics/recreate.ts";
 import type { AddressLease } from "../../../ipam/ipam.ts";
 import { canonicalAddress } from "../../../net/address.ts";
 import { bareAddress } from "../../../net/text.ts";
@@ -153,7 +153,7 @@ function howToFreeSubnet(context: Context, network: NetworkRecord): Phrase {
   const own = network.cluster ? localNetworks(context).find((one) => subnetsOverlap(one, network)) : undefined;
   if (own === undefined) return remedy`create the network again with another ${option("subnet")}`;
   const name = shownNetworkName(own);
-  return remedy`network ${name} gets a free subnet when it is recreated, unless its file sets one: run ${recreateCommand(name)}`;
+  return remedy`network ${name} gets a free subnet when it is recreated, unless its file sets one: run ${newSubnetCommand([name])}`;
 }
 
 /** Throws if this host can't have the endpoint on the network that the user asks for. */

@@ -1,8 +1,10 @@
 // Takes over networks that were created on other hosts of the cluster. The records are the same on all hosts, so a host that is cut off has
 // everything it needs; on routed networks each has its own ranges.
+
 import { alreadyExists } from "../../../base/errors.ts";
+import { say } from "../../../base/phrase.ts";
 import { shortId } from "../../../base/text.ts";
-import { AS_USUAL, recreateLine } from "../../../diagnostics/recreate.ts";
+import { newSubnetCommand } from "../../../diagnostics/recreate.ts";
 import { shownNetworkName } from "../../../records/projects.ts";
 import { noteParsed } from "../../../records/read.ts";
 import { differOnlyInPolicies, type NetworkRecord, sharedPart } from "../../../records/records.ts";
@@ -24,7 +26,7 @@ export async function takeNetwork(context: Context, row: NetworkRecord): Promise
   if (kept !== undefined) {
     const [same, lost] = kept.name === row.name ? ["name", ""] : ["subnet", ", so the cluster's published ports aren't open here"];
     throw alreadyExists(
-      `this host can't use network ${row.name} of the cluster yet${lost}: its network ${shownNetworkName(kept)} has the same ${same}. Run \`${recreateLine([shownNetworkName(kept)])}\` ${AS_USUAL}`,
+      say`this host can't use network ${row.name} of the cluster yet${lost}: its network ${shownNetworkName(kept)} has the same ${same}. Run ${newSubnetCommand([shownNetworkName(kept)])}`,
     );
   }
   await vacateVnis(context, row);

@@ -7,10 +7,10 @@
 // The overlay of a single host is encrypted too, although it has no peers. So `weft cluster init` changes nothing for its containers.
 
 import { addressInUse, alreadyExists, forbidden, hasCode, invalidArgument, unavailable, WeftError } from "../../../base/errors.ts";
-import { render } from "../../../base/phrase.ts";
+import { render, say } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ClaimsView } from "../../../cluster/view.ts";
-import { AS_USUAL, RENAME_CAUTION, recreateLine, removalLine } from "../../../diagnostics/recreate.ts";
+import { newSubnetAndStart, RENAME_CAUTION, removalLine } from "../../../diagnostics/recreate.ts";
 import { type Claimant, isProjectNetwork, type NetworkClaim, PROJECT_NETWORK_LABEL } from "../../../records/network-claims.ts";
 import type { PolicyRecord } from "../../../records/policies.ts";
 import type { ComposeNames } from "../../../records/projects.ts";
@@ -214,7 +214,7 @@ function inTermsOfCompose(
   if (overlaps !== undefined) {
     const overlap = `on ${here}, ${address} overlaps ${withComposeNames(context, overlaps)}`;
     return addressInUse(
-      `${overlap}: choose another subnet in ipam.config, or leave it out to get a free one, and run \`${recreateLine([composeName])}\` ${AS_USUAL}`,
+      say`${overlap}: choose another subnet in ipam.config, or leave it out to get a free one. Then run ${newSubnetAndStart(composeName)}`,
     );
   }
   if (error.code !== "INVALID_ARGUMENT") return error;

@@ -3,10 +3,12 @@
 // A refused label is tried again every few seconds. If a proxy had port 80, it would lose the port in `docker compose down` and `up`, or
 // after a reboot if Weft is faster. So the networks whose labels met a port in use are stored, and wait until the ports have been free for
 // a while. A new network doesn't wait, so its user has a way to hand the ports over. apply/left-ports.ts does the same for an open door.
+
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { addressInUse } from "../../../base/errors.ts";
-import { AS_USUAL, recreateLine } from "../../../diagnostics/recreate.ts";
+import { say } from "../../../base/phrase.ts";
+import { recreateCommand } from "../../../diagnostics/recreate.ts";
 import type { DoorBinding } from "../../../records/doors.ts";
 import { shownNetworkName } from "../../../records/projects.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
@@ -41,6 +43,6 @@ export async function refuseLeftPorts(context: Context, networks: readonly Netwo
   const names = networks.filter(({ id }) => waiting.includes(id)).map(shownNetworkName);
   if (free.sinceMs === null || names.length === 0) return;
   throw addressInUse(
-    `domains need ports ${place.httpPort} and ${place.httpsPort}: ${LEFT_REASON}. To take them now, run \`${recreateLine(names)}\` ${AS_USUAL}`,
+    say`domains need ports ${place.httpPort} and ${place.httpsPort}: ${LEFT_REASON}. To take them now, run ${recreateCommand(names)}`,
   );
 }

@@ -37,7 +37,7 @@ const expectSite = (a: StockMachine): Promise<void> =>
 
 async function recreate(a: StockMachine, file: string): Promise<void> {
   await a.write("compose.yaml", file);
-  for (const { command } of exampleOf("converting.md", "Recreating a network")[0]!.steps) await a.must(command);
+  await a.must("weft project apply --yes");
 }
 
 async function expectBothFamilies(a: StockMachine): Promise<void> {

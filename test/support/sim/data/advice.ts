@@ -33,7 +33,7 @@ function stepFor(host: string, command: string): string {
   if (command === "weft project rm shop") return `${MANAGER} forget`;
   if (["docker stop shop-db-1", "docker compose stop db"].includes(command)) return `${host} stop db`;
   if (command === "docker compose rm -sf db") return `${host} rm db`;
-  if (command.includes("docker network rm shop_default")) return `${host} recreate`;
+  if (command === "weft project apply --network shop_default --new-subnet") return `${host} recreate`;
   throw new Error(`the simulation can't run the advice "${command}"`);
 }
 

@@ -186,7 +186,7 @@ it("warns if Docker's choice hides part of a route, but not of the user's choice
     await controller.networks.create({ name: `n${at}`, ipam: [{ subnet }], labels: { [DOCKER_NETWORK_LABEL]: `${at}` } });
   expect(sentences(controller.warnings())).toEqual([
     expect.stringMatching(
-      /^Docker chose the subnet 192.168.80.0.20 for network n0, .* the route 192.168.0.0.16 via 192.0.2.254.*`ipam.config`$/,
+      /^Docker chose the subnet 192.168.80.0.20 for network n0, .* the route 192.168.0.0.16 via 192.0.2.254.*`ipam.config`.* --network n0`$/,
     ),
   ]);
 });

@@ -220,7 +220,7 @@ describe("in a cluster", () => {
     await expect(c.run("shop_default", "10.77.0.9")).rejects.toThrow(/10\.77\.0\.9/);
     await expect(b.create({ name: "other", config })).rejects.toThrow(/another network has the subnet 10\.77\.0\.0\/24/);
     await expect(a.up({ name: "other", config })).rejects.toThrow(
-      /overlaps .* of network shop_default: choose another subnet in ipam\.config/,
+      /overlaps .* of network shop_default: choose another subnet in ipam\.config.* `weft project apply --network other --new-subnet`, and start/,
     );
   });
 

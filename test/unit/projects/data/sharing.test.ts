@@ -10,6 +10,7 @@ async function told(steps: string, joined = "a b"): Promise<DataStory> {
   return story;
 }
 
+const APPLY = "`weft project apply --network shop_default --new-subnet`";
 const TWINS = "a up db api app, b up db api app";
 
 describe("a new namesake without a common domain", () => {
@@ -79,7 +80,7 @@ describe("a new namesake without a common domain", () => {
 
   it("gets a network of its own after `separate`", async () => {
     const story = await told(`${TWINS}, b separate`);
-    expect(story.said).toEqual([expect.stringContaining("docker network rm shop_default")]);
+    expect(story.said).toEqual([expect.stringContaining(APPLY)]);
     await expectRemedy(
       "project-not-separated",
       () => story.diagnostics("b"),
@@ -99,7 +100,9 @@ describe("a new namesake without a common domain", () => {
 
 it("lets a copy with another domain start after `separate`, also on the manager", async () => {
   const story = await told("b up db app:site");
-  await expect(story.tell("a up db app:other")).rejects.toThrow("run `weft project separate shop`, and then `docker compose");
+  await expect(story.tell("a up db app:other")).rejects.toThrow(
+    `run \`weft project separate shop\`, and then ${APPLY}, and start the project again`,
+  );
   await story.tell("a separate, a recreate, a waits");
   const served = story.at("a").on.controller.doors.servicesWithDomains();
   expect(served.map(({ domains, cluster }) => `${domains![0]!.name} ${cluster}`).sort()).toEqual([
@@ -141,7 +144,7 @@ describe("a project from before the join", () => {
 
   it("merges after `share`, once its network is recreated", async () => {
     const story = await told("a up db app:site, b up db app:site, b join, b waits, b share", "a");
-    expect([story.databases(), story.said]).toEqual(["a>a b>b", [expect.stringContaining("docker network rm shop_default")]]);
+    expect([story.databases(), story.said]).toEqual(["a>a b>b", [expect.stringContaining(APPLY)]]);
     await expectRemedy(
       "project-not-joined",
       () => story.diagnostics("b"),

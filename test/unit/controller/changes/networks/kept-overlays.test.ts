@@ -51,7 +51,7 @@ it("keeps its subnet from the ingress network, and says so", async () => {
   const [, host] = await joined({ name: "ingress", ingress: true }, { name: "wiki", labels: OF_PROJECT });
   expect([overlays(host), sentences(host.warnings())]).toEqual([
     ["wiki local 4096"],
-    [expect.stringMatching(/ports aren't open here: .*wiki has the same subnet/)],
+    [expect.stringMatching(/ports aren't open here: .*wiki has the same subnet\. Run `weft project apply --network wiki --new-subnet`/)],
   ]);
 });
 
