@@ -7,6 +7,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { pause, systemTimers } from "../base/clock.ts";
 import { ignore, type Job, job } from "../base/jobs.ts";
+import { shellWord } from "../base/shell-word.ts";
 import type { EngineAddress } from "../controller/state/leases.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { ContainerKernel } from "../netns/container-kernel.ts";
@@ -303,7 +304,7 @@ export class Integration {
       const leading = all.find((one) => !records.created.has(one));
       if (leading === undefined) return all.length === 0 ? null : { remedy: null };
       const isAway = docker.snapshot !== null && docker.snapshot.installation !== records.installation.id;
-      const remedy = `remove Docker's network first, with \`docker network rm ${networkName(leading)}\``;
+      const remedy = `remove Docker's network first, with \`docker network rm ${shellWord(networkName(leading))}\``;
       return { remedy: docker.isRunning && !isAway ? remedy : null };
     });
     host.engines.addPlugin({

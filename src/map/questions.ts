@@ -1,5 +1,7 @@
 // What users ask of the calls in a summary: what the internet has reached, what is new, and what was refused and would allow it.
+
 import { groupBy } from "../base/group-by.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { someOf } from "../base/text.ts";
 import { INNER_PORTS } from "../net/inner-ports.ts";
 import type { MapProblem } from "./line.ts";
@@ -67,7 +69,7 @@ export function remedyFor(call: Call): string {
   const [end] = [...membersOf(to), ...membersOf(from)];
   const isPolicy = rule === "" ? owner.ends.length > 0 && !allowlistsOf(owner).lists.includes(key) : rule.startsWith("policy ");
   if (rule.startsWith("policy ") && from.project !== "" && to.project !== "" && end !== undefined)
-    return `run \`weft policy allow --network ${networkOf(end)} --from ${client} --to ${server}${suffix}\``;
+    return `run \`weft policy allow --network ${shellWord(networkOf(end))} --from ${client} --to ${server}${suffix}\``;
   if (isPolicy || entry === null) return `see \`weft drops ${entryFor(owner.project === "" ? to : owner)}\``;
   return `add \`${entry}${suffix}\` to ${rule.includes(" of network ") ? rule : `${rule.startsWith("--") ? rule : key} of ${owner.name}`}`;
 }

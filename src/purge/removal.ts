@@ -8,6 +8,7 @@
 import { existsSync } from "node:fs";
 import { basename } from "node:path";
 import { forbidden } from "../base/errors.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { someOf } from "../base/text.ts";
 import { DOCKER_PLUGIN, vethsPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
@@ -63,10 +64,10 @@ function remedyFor({ Name, Labels }: NetworkAnswer, containers: readonly ListedC
       .map(({ Names: [name = ""] }) => name.slice(1));
     const stopGuests = guests.length > 0 ? `docker stop ${guests.sort().join(" ")}; ` : "";
     // Not `down`: the stopped containers pass their anonymous volumes on (diagnostics/recreate.ts).
-    return `run \`${stopGuests}docker compose --project-name ${project} stop; docker network rm ${Name}\``;
+    return `run \`${stopGuests}docker compose --project-name ${shellWord(project)} stop; docker network rm ${shellWord(Name)}\``;
   }
   if (Labels?.[CREATED_LABEL] !== undefined) return "move its containers to another network, or remove them";
-  return `stop its containers, and run \`docker network rm ${Name}\``;
+  return `stop its containers, and run \`docker network rm ${shellWord(Name)}\``;
 }
 
 /** Returns the exit code, which isn't 0 while Docker needs Weft. */

@@ -1,4 +1,5 @@
 // Warns of a Docker container's traffic that its lists, policies and faults don't see, because another network carries it.
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { tryParseAddress } from "../../net/address.ts";
@@ -21,7 +22,7 @@ const distinct = (texts: readonly string[]): string[] => [...new Set(texts)];
 
 const ONLY_WEFT = remedy`connect it only to Weft's bridge and overlay networks, and restart it`;
 const disconnect = (foreign: ForeignNetwork, name: string): Phrase =>
-  say`run ${command(`docker network disconnect ${foreign.name} ${name}`)}`;
+  say`run ${command(`docker network disconnect ${shellWord(foreign.name)} ${name}`)}`;
 
 /**
  * `views`: its endpoints, with the policies that count. `isComplete`: also names docker_gwbridge where docker/warnings.ts does, which

@@ -2,6 +2,7 @@
 // or service in a text.
 
 import { ambiguous } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { composeNamesIn, composeReference, parseComposeReference, replicaNamesOf } from "../../records/compose-references.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
 import { type ComposeNames, composeNamesOf, shownNetworkName, shownServiceName } from "../../records/projects.ts";
@@ -68,18 +69,22 @@ export function composeServiceCalled({ state, cluster }: Pick<ViewContext, "stat
 /** What Weft calls Docker's networks, and a service after that word. Its name alone might be part of a container's, or of a URL. */
 const OWN_NAMES = /(?<![\w.-])docker-[0-9a-f]{12}(?![\w-])|(?<=\bservice )\w[\w-]*(?![\w/-]|\.\w)/g;
 
-/** Replaces Weft's names in a message with Compose's, if these lead to the same objects. So the commands in it still work. */
+/** Docker allows any text as a network's name or as a label. */
+const needsQuotes = (name: string): boolean => shellWord(name) !== name;
+
+/** Replaces Weft's names in a message with Compose's, if these lead to the same objects and need no quotes. So its commands still work. */
 export function withComposeNames(context: Networks, text: string): string {
   const { state } = context;
   return text.replace(OWN_NAMES, (name) => {
     const [network, service] = [name.startsWith("docker-") ? state.networkByName(name) : undefined, state.serviceByName(name)];
     if (network !== undefined) {
       const shown = shownNetworkName(network);
+      if (needsQuotes(shown)) return name;
       const called = networkCalled(context, shown);
       return (called === undefined ? composeNetworks(context, shown).length === 1 : called === network) ? shown : name;
     }
     const shown = service === undefined ? name : shownServiceName(service);
-    return shown !== name && composeServices(context, shown).length === 1 ? shown : name;
+    return shown !== name && !needsQuotes(shown) && composeServices(context, shown).length === 1 ? shown : name;
   });
 }
 

@@ -1,5 +1,6 @@
 // What users of Compose may not expect of their projects, although it is often what they want.
 
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import { areOtherSites, type Part } from "../../projects/data/parts.ts";
@@ -55,7 +56,8 @@ function ofEvicted(context: ViewContext, network: NetworkRecord): Diagnostic[] {
       evicted.delete(id);
       return [];
     }
-    const [tell, connect] = [diagnostic("sandbox-left-out"), command(`weft network connect ${network.composeName} ${sandbox.name}`)];
+    const tell = diagnostic("sandbox-left-out");
+    const connect = command(`weft network connect ${shellWord(network.composeName!)} ${sandbox.name}`);
     return tell`sandbox ${sandbox.name} lost network ${network.composeName!} when its project went down: ${remedy`run ${connect}`}`;
   });
 }
