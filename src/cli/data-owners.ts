@@ -1,4 +1,5 @@
 // The services with data that depend on one host. Commands that take a host away warn of them.
+import { shellWord } from "../base/shell-word.ts";
 import type { CliSession } from "./session.ts";
 
 export interface OwnedData {
@@ -25,6 +26,6 @@ export async function leavingWarnings(session: CliSession): Promise<string[]> {
     const others = projectHosts.filter((one) => one !== nodeName);
     if (others.length === 0) return [];
     const loss = `${name} has its data on this host, so its project loses it on ${others.join(", ")} when this host leaves`;
-    return `${loss}. Copy the data to another host, and run \`weft project move ${name} HOST\` on a manager`;
+    return `${loss}. Copy the data to another host, and run \`weft project move ${shellWord(name)} HOST\` on a manager`;
   });
 }

@@ -1,8 +1,10 @@
 // Shows how far a host has drained, and waits for the end of `weft node update --availability drain`. The drain itself continues without
 // this command.
+
 import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.ts";
 import type { NodeDrain__Output } from "../api/generated/weft/v1/NodeDrain.ts";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { linkedController } from "../base/waiting.ts";
 import { DOOR_LABEL, HOST_DOOR } from "../records/doors.ts";
 import { dataOwnedBy } from "./data-owners.ts";
@@ -85,7 +87,7 @@ async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Outp
   if (owned.length > 0) {
     const [it, stays] = owned.length === 1 ? ["it", "stays"] : ["them", "stay"];
     session.report(
-      `warning: ${listed(owned)} ${stays} on ${name} with the data, so no host can reach ${it} while ${name} is off. To avoid that, copy the data to another host, and run \`weft project move ${owned.length === 1 ? owned[0] : "PROJECT/SERVICE"} HOST\``,
+      `warning: ${listed(owned)} ${stays} on ${name} with the data, so no host can reach ${it} while ${name} is off. To avoid that, copy the data to another host, and run \`weft project move ${owned.length === 1 ? shellWord(owned[0]!) : "PROJECT/SERVICE"} HOST\``,
     );
   }
   if (state === "drained" && !session.quiet) session.report(`${name} has drained`);

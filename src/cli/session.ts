@@ -4,7 +4,7 @@
 // applied to each object, and `table {{.A}}\t{{.B}}` prints the results as a table. `-q` only prints ids.
 import type { ApiClient, RemoteDaemon } from "../api/client.ts";
 import { WeftError } from "../base/errors.ts";
-import { printable } from "../base/text-output.ts";
+import { printable, printableInLine } from "../base/text-output.ts";
 import type { DaemonFlags } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
 import { localSocketPath } from "../config/socket.ts";
@@ -144,7 +144,7 @@ export class CliSession {
 
   printList<T extends object>(rows: readonly T[], view: ListView<T>): void {
     if (this.quiet) {
-      for (const row of rows) this.print(`${view.id(row)}\n`);
+      for (const row of rows) this.print(`${printableInLine(view.id(row))}\n`);
     } else if (this.format === "table") {
       const cells = rows.map((row) => view.cells(row));
       this.print(table(view.header, cells, this.host.columns, view.right, view.whole));

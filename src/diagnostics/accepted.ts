@@ -1,8 +1,10 @@
 // The warnings that the user of this host has accepted as deliberate. Each is for one code and one object, and stays until the user
 // restores it, also while the warning is absent: its container may be about to return.
+
 import { invalidArgument, notFound } from "../base/errors.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { someOf } from "../base/text.ts";
+import { printableInLine } from "../base/text-output.ts";
 import { CODES, command, say } from "./diagnostic.ts";
 import type { Shown } from "./shown.ts";
 
@@ -33,10 +35,12 @@ function meant<One extends Named & { readonly subject?: string }>(all: readonly 
     throw invalidArgument(say`no warning has the code "${code}": ${LIST} shows this host's codes`);
   if (alike.length === 0) throw notFound(say`this host has no ${what} ${code}: see ${LIST}`);
   const objects = [...new Set(alike.map((one) => one.object))].sort();
-  const found = alike.find((one) => one.object === object) ?? alike.find((one) => object !== "" && one.subject === object);
+  const isTyped = (name = ""): boolean => object !== "" && [name, printableInLine(name)].includes(object);
+  const found =
+    alike.find((one) => one.object === object) ?? alike.find((one) => isTyped(one.object)) ?? alike.find((one) => isTyped(one.subject));
   if (found !== undefined) return found;
   if (object === "" && objects.length === 1) return alike[0]!;
-  const names = someOf(objects.filter((one) => one !== ""));
+  const names = someOf(objects.filter((one) => one !== "").map(printableInLine));
   if (object === "") throw invalidArgument(`the ${what} ${code} exists for ${names}: name one of them after the code`);
   throw notFound(say`this host has no ${what} ${code} for ${object}, only for ${names || "the host itself"}: see ${LIST}`);
 }
@@ -87,6 +91,6 @@ export class AcceptedWarnings {
   }
 }
 
-/** The command that accepts a warning. */
+/** The command that accepts a warning. Labels may have control characters, which it spells as all output does. */
 export const acceptCommand = ({ code, object }: Named): string =>
-  object === "" ? `weft warning accept ${code}` : `weft warning accept ${code} ${shellWord(object)}`;
+  object === "" ? `weft warning accept ${code}` : `weft warning accept ${code} ${shellWord(printableInLine(object))}`;

@@ -53,6 +53,12 @@ function entryFor(party: Party): string | null {
   return name.includes(":") ? `[${name}]` : name;
 }
 
+/** Names the party by one of its containers if its own name can't be pasted. Without either, the command shows the whole host. */
+function dropsCommand(party: Party): string {
+  const name = entryFor(party) ?? membersOf(party)[0]?.name;
+  return name ? `weft drops ${shellWord(name)}` : "weft drops";
+}
+
 /** Says what would allow a refused call. The line itself stands in backticks. */
 export function remedyFor(call: Call): string {
   const { from, to, port, drops, flows, row } = call;
@@ -68,8 +74,8 @@ export function remedyFor(call: Call): string {
   const entry = isInbound ? client : server;
   const [end] = [...membersOf(to), ...membersOf(from)];
   const isPolicy = rule === "" ? owner.ends.length > 0 && !allowlistsOf(owner).lists.includes(key) : rule.startsWith("policy ");
-  if (rule.startsWith("policy ") && from.project !== "" && to.project !== "" && end !== undefined)
+  if (rule.startsWith("policy ") && from.project !== "" && to.project !== "" && end !== undefined && client !== null && server !== null)
     return `run \`weft policy allow --network ${shellWord(networkOf(end))} --from ${client} --to ${server}${suffix}\``;
-  if (isPolicy || entry === null) return `see \`weft drops ${entryFor(owner.project === "" ? to : owner)}\``;
+  if (isPolicy || entry === null) return `see \`${dropsCommand(owner.project === "" ? to : owner)}\``;
   return `add \`${entry}${suffix}\` to ${rule.includes(" of network ") ? rule : `${rule.startsWith("--") ? rule : key} of ${owner.name}`}`;
 }

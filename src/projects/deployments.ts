@@ -6,6 +6,7 @@
 
 import { forbidden, type WeftError } from "../base/errors.ts";
 import { say } from "../base/phrase.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { newSubnetAndStart, RENAME_CAUTION } from "../diagnostics/recreate.ts";
 import type { ComposeNames } from "../records/projects.ts";
 
@@ -40,9 +41,12 @@ export function otherDeployment(
     const [state, more] =
       hosts.length > 0
         ? [`serves ${theirs} on ${hosts.join(" and ")}`, ""]
-        : [`is down, but keeps ${theirs}`, `. To replace the other one, delete its settings with \`weft project rm ${project}\``];
+        : [
+            `is down, but keeps ${theirs}`,
+            `. To replace the other one, delete its settings with \`weft project rm ${shellWord(project)}\``,
+          ];
     const remedy = hasIpam
-      ? say`to run it as a project of its own, run \`weft project separate ${project}\`, and then ${newSubnetAndStart(network)}`
+      ? say`to run it as a project of its own, run \`weft project separate ${shellWord(project)}\`, and then ${newSubnetAndStart(network)}`
       : `give it another name, with \`name:\` or \`-p\`. ${RENAME_CAUTION}, so to keep them, give it a network of its own instead`;
     return forbidden(say`project ${project} ${state}, but this copy asks for ${own.join(" and ")}: ${remedy}${more}`);
   }

@@ -4,7 +4,9 @@
 //   otherwise, for a service of a Compose file                          five minutes after its last container, but not against its project
 //
 // A restricted domain may move to another service. Until then, or `weft project rm`, no shorter path or wildcard gets its visitors.
+
 import { alreadyExists, type WeftError } from "../base/errors.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { type Domain, domainsAround, domainText, isSamePlace } from "../net/domain.ts";
 import { hasPasswords, isGuarded, restrictionsOf } from "../records/domains.ts";
 import { shownServiceName } from "../records/projects.ts";
@@ -52,7 +54,7 @@ export function lastingHold({ project, record }: Kept, domain: Domain): WeftErro
   const renamed = record.composeName === undefined ? "" : ` (\`name: ${project}\` keeps the name of a moved project)`;
   const opens = isGuarded(record) ? ", after which the domain is open to everyone" : "";
   return alreadyExists(
-    `${text} is kept for service ${shownServiceName(record)}${what}: start that service again${renamed}, or delete its settings with \`weft project rm ${referenceOf(project, record)}\`${opens}`,
+    `${text} is kept for service ${shownServiceName(record)}${what}: start that service again${renamed}, or delete its settings with \`weft project rm ${shellWord(referenceOf(project, record))}\`${opens}`,
   );
 }
 
@@ -60,6 +62,6 @@ export function lastingHold({ project, record }: Kept, domain: Domain): WeftErro
 export function briefHold(holder: ServiceRecord, unusedMs: number, domain: Domain, project: string): WeftError | undefined {
   if (holder.composeName === undefined || holder.project === project || unusedMs >= GRACE_MS || !has(holder, domain)) return undefined;
   return alreadyExists(
-    `${domainText(domain)} is kept for service ${shownServiceName(holder)} for five minutes after its last container: wait, or run \`weft project rm ${shownServiceName(holder)}\``,
+    `${domainText(domain)} is kept for service ${shownServiceName(holder)} for five minutes after its last container: wait, or run \`weft project rm ${shellWord(shownServiceName(holder))}\``,
   );
 }

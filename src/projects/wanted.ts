@@ -5,7 +5,9 @@
 //   a user made the service        it gets the domains that it lacks
 //
 // Each host computes the same for the cluster, to learn which service its containers join, and why they don't. Refusals are return values.
+
 import { isDeepStrictEqual } from "node:util";
+import { shellWord } from "../base/shell-word.ts";
 import { compareText } from "../base/text.ts";
 import { accessOf, isRestricted } from "../net/access.ts";
 import { type Domain, domainSpec, domainsOver, domainText, isSamePlace } from "../net/domain.ts";
@@ -191,7 +193,7 @@ class Planner {
     this.#diverged.add(ask);
     this.#refuse(
       [ask],
-      `this host has kept a ${what} for service ${name}, but the cluster's has none, so this copy gets no visitors: add one on a manager with \`weft service update ${flag}\`, or delete this host's with \`weft project rm --force ${referenceOf(ask.project, guarded.record)}\``,
+      `this host has kept a ${what} for service ${name}, but the cluster's has none, so this copy gets no visitors: add one on a manager with \`weft service update ${flag}\`, or delete this host's with \`weft project rm --force ${shellWord(referenceOf(ask.project, guarded.record))}\``,
     );
     return false;
   }
@@ -308,7 +310,7 @@ class Planner {
         record.project !== undefined &&
         asks.every((one) => one.isStopped)
       )
-        return `${domainText(domain)} is kept for service ${shownServiceName(record)}: remove its stopped containers, and run \`weft project rm ${referenceOf(record.project, record)}\``;
+        return `${domainText(domain)} is kept for service ${shownServiceName(record)}: remove its stopped containers, and run \`weft project rm ${shellWord(referenceOf(record.project, record))}\``;
       if (isInUse || !isAmong(labelledDomains(holder.record), domain) || !holder.isChangeable) return routes(holder.record.name);
       const hold = briefHold(holder.record, holder.unusedMs, domain, ask.project);
       if (hold !== undefined && !isGuarded(holder.record)) return hold.message;
@@ -354,7 +356,7 @@ function protectedBy({ record, hosts }: LiveService, domain: Domain): string {
   const shown = shownServiceName(record);
   const remedy =
     hosts.size === 0 && record.project !== undefined
-      ? `\`weft project rm ${record.project}/${record.composeName ?? record.name}\``
+      ? `\`weft project rm ${shellWord(`${record.project}/${record.composeName ?? record.name}`)}\``
       : `\`weft service rm ${record.name}\``;
   return `${domainText(domain)} has a ${hasPasswords(record) ? "password" : "login"} on service ${shown}, and would be open to everyone on another: move the label back, or delete the settings of ${shown} with ${remedy}`;
 }

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { forbidden, type WeftError } from "../../base/errors.ts";
 import { nextGeneration } from "../../base/generation.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { mayDeploy } from "../../cluster/deploy.ts";
 import type { ProjectRows } from "../../cluster/view.ts";
 import type { Domain } from "../../net/domain.ts";
@@ -143,7 +144,7 @@ export const keptServices = (context: HasProjects): Kept[] =>
 export function damageOf(context: HasProjects, name: string): WeftError | undefined {
   if (!allProjects(context).some((one) => one.name === name && one.project === null)) return undefined;
   return forbidden(
-    `the stored settings of project ${name} are damaged, and may have had passwords or policies: restore the store from a backup, or delete them with \`weft project rm --force ${name}\``,
+    `the stored settings of project ${name} are damaged, and may have had passwords or policies: restore the store from a backup, or delete them with \`weft project rm --force ${shellWord(name)}\``,
   );
 }
 

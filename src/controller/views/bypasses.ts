@@ -80,7 +80,7 @@ function foreignWarning(context: Records, sandbox: SandboxRecord, foreign: Forei
   const separate =
     project === undefined || foreign.driver !== "bridge"
       ? remedy`connect those that it needs to a Weft network, and ${leave}`
-      : remedy`remove that network from its service in the Compose file, or move it to Weft with the steps that ${command(`weft policy suggest ${project}`)} prints`;
+      : remedy`remove that network from its service in the Compose file, or move it to Weft with the steps that ${command(`weft policy suggest ${shellWord(project)}`)} prints`;
   if (foreign.defaultRoutes.length === 0)
     return warn`container ${name} and its neighbours on Docker's network ${foreign.name} reach each other past ${someOf(rules)}: ${separate}`;
   const exit = exitOf(context, sandbox, 4)?.own;

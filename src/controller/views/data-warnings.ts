@@ -1,5 +1,6 @@
 // Reports this host's spares, and the services whose visitors or clients may reach different data.
 
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { OWNERS } from "../../cluster/features.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
@@ -37,7 +38,7 @@ const namesOf = (parts: readonly Part[]): string => someOf(parts.map(({ name }) 
 
 /** "run `weft project move shop/db b` on a manager" */
 export const moveStep = (project: string, service: string, host: string): Phrase =>
-  say`run ${command(`weft project move ${project}/${service} ${host}`)} on a manager`;
+  say`run ${command(`weft project move ${shellWord(`${project}/${service}`)} ${host}`)} on a manager`;
 
 export const dataWarnings = (context: Records): Diagnostic[] => [
   ...ofSpares(context),
@@ -58,7 +59,7 @@ function ofSpares(context: Records): Diagnostic[] {
     const what = `container ${sandbox.name} is a spare copy of ${project}/${name} with data of its own, so the name ${name}`;
     const stop = command(`docker stop ${sandbox.name}`);
     if (!here!.part.mayDeploy)
-      return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${command(`weft project separate ${project}`)}`}`;
+      return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${command(`weft project separate ${shellWord(project)}`)}`}`;
     const move = moveStep(project, name, here!.part.name);
     const toUse = say`check that it has the right data, and ${move}`;
     if (context.cluster?.node(entry.owner) === undefined)
@@ -84,7 +85,7 @@ function ofDownOwner(context: Records, { project, here, others }: Placed, entry:
     return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`restore a backup into a copy here, and ${moveStep(project, name, here.part.name)}`}`;
   if (!isDown(owner)) return undefined;
   const host = hostName(context, owner);
-  const move = command(`weft project move --force ${project}/${name} ${here.part.name}`);
+  const move = command(`weft project move --force ${shellWord(`${project}/${name}`)} ${here.part.name}`);
   return warn`${project}/${name} can't be reached, because its data is on host ${host}, which is down or unreachable: ${remedy`start that host. If it is gone for good, restore a backup into a copy here, and run ${move} on a manager`}`;
 }
 
@@ -100,7 +101,7 @@ function ofCopies(context: Records, { project, others, here }: Placed, entry: Ow
   );
   if (unruly.length > 0) {
     const warn = diagnostic("data-split", service);
-    return warn`${service} also runs on ${namesOf(unruly)}, whose version of Weft uses that copy's data, although ${hostName(context, entry.owner)} owns it: ${remedy`run ${command(`docker compose rm -sf ${name}`)} there, and upgrade Weft`}`;
+    return warn`${service} also runs on ${namesOf(unruly)}, whose version of Weft uses that copy's data, although ${hostName(context, entry.owner)} owns it: ${remedy`run ${command(`docker compose rm -sf ${shellWord(name)}`)} there, and upgrade Weft`}`;
   }
   if (!copy.hasData || copy.copies === "true" || copy.copies === undefined) return undefined;
   const path = projectsOf(context).listed?.find((one) => one.project === project && one.composeName === name)?.dataPath ?? "a volume";

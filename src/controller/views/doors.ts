@@ -1,5 +1,7 @@
 // What the front door (src/doors) needs to know about services, and what keeps it from reaching their members.
+
 import { render } from "../../base/phrase.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { listWords, someOf } from "../../base/text.ts";
 import { type Diagnostic, diagnostic, option, remedy } from "../../diagnostics/diagnostic.ts";
 import { correctedPath, type Domain, domainsOver, domainText, isPrivateName, isSamePlace, leadsToMembers } from "../../net/domain.ts";
@@ -38,7 +40,7 @@ export function closedPlaces(context: ViewContext): RefusedDomain[] {
   const held = keptServices(context).flatMap(({ project, record }): RefusedDomain[] => {
     if (services.some((one) => isSameService(one, record))) return [];
     const service = referenceOf(project, record);
-    const reason = `it was restricted on service ${service}, which has no container: start that again, give the domain to another service, or run \`weft project rm ${service}\`, after which the domain above it gets its visitors`;
+    const reason = `it was restricted on service ${service}, which has no container: start that again, give the domain to another service, or run \`weft project rm ${shellWord(service)}\`, after which the domain above it gets its visitors`;
     return leftRestricted(record, served).map((domain) => ({ domain, service, host: "", reason }));
   });
   const elsewhere = otherClaims(context).flatMap(({ project, claim: { awaited = [] }, mayDeploy, hostName }) =>

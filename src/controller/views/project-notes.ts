@@ -19,7 +19,7 @@ function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagno
   );
   if (names.length === 0) return [];
   const tell = diagnostic("sleep-outlasts-stop", "", { object: project });
-  const hold = command(`weft project stop ${project}`);
+  const hold = command(`weft project stop ${shellWord(project)}`);
   return [tell`clients can wake ${someOf(names)}, even after Docker's own stop command: ${remedy`before a backup, also run ${hold}`}`];
 }
 
@@ -42,7 +42,7 @@ function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagn
   if (hosts.length === 0) return [];
   const tell = diagnostic("project-merged", "", { object: project });
   return [
-    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, run ${command(`weft project separate ${project}`)}. If not, ${command(`weft project share ${project}`)} ends this note`}`,
+    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, run ${command(`weft project separate ${shellWord(project)}`)}. If not, ${command(`weft project share ${shellWord(project)}`)} ends this note`}`,
   ];
 }
 

@@ -1,4 +1,5 @@
 // Says where this host's project and the cluster's project of that name are apart, and where they aren't although the user may think so.
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { newSubnetOnThisHost } from "../../diagnostics/recreate.ts";
@@ -12,8 +13,8 @@ import { projectsOf, sharingOf } from "../state/projects.ts";
 import { hostName, moveStep, type Placed, placedHere } from "./data-warnings.ts";
 import { isLaptop, localNetworks, localNetworksOf, namesakeHosts, staysHere, whyClashingHere } from "./namesakes.ts";
 
-const share = (project: string): Phrase => [command(`weft project share ${project}`)];
-const separate = (project: string): Phrase => [command(`weft project separate ${project}`)];
+const share = (project: string): Phrase => [command(`weft project share ${shellWord(project)}`)];
+const separate = (project: string): Phrase => [command(`weft project separate ${shellWord(project)}`)];
 
 const recreate = (networks: readonly NetworkRecord[]): Phrase =>
   say`run ${newSubnetOnThisHost(sorted(networks.map(shownNetworkName)))}. That keeps its volumes`;
@@ -49,7 +50,7 @@ function ofLocalProject(context: PlacementContext, project: string): Diagnostic 
     const reason = whyClashingHere(context, project);
     if (choice !== undefined || reason === null || isLaptop(context, project)) return undefined;
     const hosts = someOf(namesakeHosts(context, project)) || "a former host";
-    const move = command(`weft project move ${project} ${hostName(context, context.cluster!.self!.id)}`);
+    const move = command(`weft project move ${shellWord(project)} ${hostName(context, context.cluster!.self!.id)}`);
     const hasOwner = placementOf(context, project).owners.some(({ owner }) => owner !== context.cluster!.self!.id);
     const toKeep = hasOwner ? say`. If the right data is here, take the other one down, run ${move} on a manager, and then share it` : "";
     const warn = diagnostic("project-clash", project);
@@ -138,7 +139,7 @@ export function afterChoice(context: PlacementContext, project: string): Phrase[
   const networks = localNetworksOf(context, project);
   const spares = having("spare").filter((name) => here!.part.copies.get(name)?.isRunning);
   const apart = others.filter(({ mayDeploy, own }) => mayDeploy && own.length > 0).map(({ name }) => name);
-  const stop = command(`docker compose stop ${spares.join(" ")}`);
+  const stop = command(`docker compose stop ${spares.map(shellWord).join(" ")}`);
   return [
     ...(networks.length === 0 || !context.cluster?.self
       ? []

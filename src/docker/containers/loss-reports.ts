@@ -1,5 +1,6 @@
 // Names the containers that lack a network (dropped-networks.ts) or its settings (lost-settings.ts). Compose restores both when it
 // recreates a container, and passes its volumes on. Others would lose their anonymous volumes that way, so they are connected again.
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
@@ -16,7 +17,7 @@ function recreation(containers: readonly Listed[], all: readonly Compared[]): Ph
     owner !== undefined && containers.includes(owner) && isRunning(container) && projectOf(container) === projectOf(owner);
   const sidecars = all.filter(isSidecar).map(({ container }) => container);
   const services = new Set([...containers, ...sidecars].flatMap((one) => composeServiceOf(one) ?? []).sort());
-  const line = `docker compose up -d --force-recreate --no-deps ${[...services].join(" ")}`;
+  const line = `docker compose up -d --force-recreate --no-deps ${[...services].map(shellWord).join(" ")}`;
   return say`${command(line)} in the project's folder, with your usual -f and -p options`;
 }
 

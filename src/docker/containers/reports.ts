@@ -3,6 +3,7 @@
 // Weft doesn't reconnect a running container. Docker can only disconnect and connect in two steps, and a container whose address is taken
 // by then, or a crash in between, would lose the network and its aliases for good. A restart keeps them.
 
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
@@ -34,7 +35,7 @@ export function reportsOf(context: DockerContext, all: readonly Compared[]): Dia
       const services = all.flatMap(
         ({ container }) => (names.includes(nameOf(container)) && container.Labels?.[COMPOSE_SERVICE_LABEL]) || [],
       );
-      const recreating = command(["docker compose up -d --force-recreate --no-deps", ...new Set(services)].join(" "));
+      const recreating = command(["docker compose up -d --force-recreate --no-deps", ...new Set(services.map(shellWord))].join(" "));
       const cure = isReplaced
         ? remedy`run ${recreating} in that project, with your usual -f and -p options`
         : remedy`run ${restart(names)}`;
@@ -131,7 +132,7 @@ function whyElsewhere(docker: DockerContext["docker"], container: Listed, owner:
   const own = isOfCompose ? ownNetworks(docker, Labels?.[PROJECT_LABEL]) : [];
   const bridges = (docker.snapshot?.networks ?? []).flatMap(({ Name, Driver }) => (Driver === "bridge" ? Name : []));
   if (userNetworksOf(container).some((name) => own.includes(name) && bridges.includes(name)))
-    return say`it isn't on a Weft network: ${remedy`run ${command(`weft project convert ${Labels?.[PROJECT_LABEL]}`)}`}`;
+    return say`it isn't on a Weft network: ${remedy`run ${command(`weft project convert ${shellWord(Labels![PROJECT_LABEL]!)}`)}`}`;
   const apply = isOfCompose ? say`, then run ${howToApply(container, own)}` : "";
   const move = !isOfCompose
     ? say`run it with --network NAME, after ${command("docker network create -d weft NAME")}`

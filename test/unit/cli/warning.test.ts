@@ -1,6 +1,8 @@
 // `weft warning`, and what accepting does to `weft status` and `weft doctor`.
-import { afterEach, beforeEach, expect, it } from "vitest";
+
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { openAcceptedWarnings } from "../../../src/daemon/accepted-warnings.ts";
+import { acceptCommand } from "../../../src/diagnostics/accepted.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { show } from "../../../src/diagnostics/shown.ts";
 import { cli } from "../../support/cli.ts";
@@ -78,4 +80,18 @@ it("accepts nothing if the store can't be written", async () => {
   const present = [show(diagnostic("disk-full")`no space`, { syntaxOf: () => "weft", shown: (text) => text })];
   await expect(accepted.accept({ code: "disk-full", object: "" }, present, "")).rejects.toThrow("read-only");
   expect(accepted.all).toEqual([]);
+});
+
+it("lists a warning on one line, and accepts it by the printed command, if its Compose labels have line ends", async () => {
+  await weft("network rm lan");
+  const object = "shop/w\neb";
+  const warning = diagnostic("rules-bypassed", "odd-1", { object })`another network`;
+  vi.spyOn(api.controller, "warnings").mockReturnValue([warning]);
+  expect(await weft("warning ls -q")).toBe("rules-bypassed shop/w\\neb\n");
+  const printed = acceptCommand({ code: warning.code, object });
+  expect(printed).toBe("weft warning accept rules-bypassed 'shop/w\\neb'");
+  await weft(printed.replace("weft ", "").replaceAll("'", ""));
+  expect(await warned()).toEqual([]);
+  await weft("warning restore rules-bypassed shop/w\\neb");
+  expect(await warned()).toEqual([object]);
 });

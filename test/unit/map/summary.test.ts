@@ -89,6 +89,21 @@ it.each([
   expect(ofScene(scene).calls.map(remedyFor)).toEqual([remedy]);
 });
 
+it.each(["weft.egress", "policy only-api"])("names a container whose Compose labels have line ends, if %s refuses it", (rule) => {
+  const scene = new MapScene();
+  const web = scene.end("container", "odd-1", "lab", { project: "shop", composeService: "shop/w\neb" });
+  const other = scene.end("container", "odd-2", "lab", { project: "shop", composeService: "shop/d\nb" });
+  scene.drop(web, other, 443, "policy-refused", "", rule);
+  expect(ofScene(scene).calls.map(remedyFor)).toEqual(["see `weft drops odd-1`"]);
+});
+
+it("quotes a network's name in the policy that it advises", () => {
+  const scene = new MapScene();
+  const web = scene.end("container", "web", "my net");
+  scene.drop(web, scene.end("container", "db", "my net"), 5432, "policy-refused", "", "policy only-api");
+  expect(ofScene(scene).calls.map(remedyFor)).toEqual(["run `weft policy allow --network 'my net' --from web --to db:5432`"]);
+});
+
 it("prints the summary with `weft connections --by-project`", async () => {
   const api = await serveApi();
   onTestFinished(() => api.close());

@@ -1,6 +1,8 @@
 // Stores the owners of projects' data in the cluster's rows, and changes one for `weft project move`.
+
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound, unavailable } from "../../../base/errors.ts";
+import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
 import { OWNERS } from "../../../cluster/features.ts";
 import { findNode } from "../../../cluster/find-node.ts";
@@ -104,7 +106,7 @@ function checkMove(project: string, entry: Ownership, target: Host, parts: reado
   const owner = parts.find(({ node }) => node === entry.owner);
   if (force || !owner?.copies.get(name)?.isRunning || asksForCopies(entry, entry.isReplicated)) return;
   throw forbidden(
-    `${project}/${name} still runs on ${owner.name}, where open connections would go on writing: run \`docker compose stop ${name}\` there first. If that host is gone, add --force`,
+    `${project}/${name} still runs on ${owner.name}, where open connections would go on writing: run \`docker compose stop ${shellWord(name)}\` there first. If that host is gone, add --force`,
   );
 }
 
@@ -119,5 +121,5 @@ function afterMove(project: string, entry: Ownership, target: Host, parts: reado
   );
   if (answered.length === 0) return warnings;
   const hosts = someOf(answered.map((part) => part.name).sort());
-  return [...warnings, `open connections still use the copy on ${hosts}: run \`docker compose stop ${name}\` there`];
+  return [...warnings, `open connections still use the copy on ${hosts}: run \`docker compose stop ${shellWord(name)}\` there`];
 }

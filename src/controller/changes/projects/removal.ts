@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound } from "../../../base/errors.ts";
+import { shellWord } from "../../../base/shell-word.ts";
 import { DOWN_CAUTION } from "../../../diagnostics/recreate.ts";
 import { NO_SHARING } from "../../../projects/data-records.ts";
 import { isMadeByLabels } from "../../../projects/labels.ts";
@@ -66,7 +67,7 @@ export function removeProject(context: Context, reference: string, force: boolea
     projectsOf(context).changed();
     return parts.every(may)
       ? []
-      : [`the cluster still keeps settings of ${reference}: run \`weft project rm ${reference}\` on a manager too`];
+      : [`the cluster still keeps settings of ${reference}: run \`weft project rm ${shellWord(reference)}\` on a manager too`];
   });
 }
 
