@@ -77,10 +77,24 @@ export const DISK_ERRORS: Readonly<Record<string, readonly [ErrorCode, string]>>
   EROFS: ["FORBIDDEN", "its file system is read-only: mount it writable, or remove options such as ProtectSystem= from the service"],
 };
 
+const USERS_FILE_ERRORS: typeof DISK_ERRORS = {
+  ...DISK_ERRORS,
+  EACCES: ["FORBIDDEN", "run this command with sudo"],
+  EPERM: ["FORBIDDEN", "run this command with sudo"],
+  EROFS: ["FORBIDDEN", "its file system is read-only: mount it writable"],
+};
+
 /** The error for a daemon file that can't be written or removed. `error` is Node's. */
-export function cannotWrite(path: string, error: unknown): WeftError {
+export function cannotWriteState(path: string, error: unknown): WeftError {
   const { code = "", message } = error as NodeJS.ErrnoException;
   const [kind, remedy] = DISK_ERRORS[code] ?? ["UNAVAILABLE", "check the daemon's state directory"];
+  return new WeftError(kind, `cannot write ${path}: ${message}; ${remedy}`, { cause: error });
+}
+
+/** The error for a user's file that the CLI can't write. `error` is Node's. */
+export function cannotWrite(path: string, error: unknown): WeftError {
+  const { code = "", message } = error as NodeJS.ErrnoException;
+  const [kind, remedy] = USERS_FILE_ERRORS[code] ?? ["UNAVAILABLE", "check that file and its folder"];
   return new WeftError(kind, `cannot write ${path}: ${message}; ${remedy}`, { cause: error });
 }
 

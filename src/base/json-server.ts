@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { dirname } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import type { z } from "zod";
-import { addressInUse, cannotWrite, invalidArgument } from "./errors.ts";
+import { addressInUse, cannotWriteState, invalidArgument } from "./errors.ts";
 import { makeFolders } from "./paths.ts";
 import { race } from "./waiting.ts";
 
@@ -57,7 +57,7 @@ export class JsonServer {
     if (inheritedFd === null) await makeRoom(options);
     const server = new JsonServer(options);
     await new Promise<void>((resolve, reject) => {
-      server.#server.once("error", (error) => reject(cannotWrite(path, error)));
+      server.#server.once("error", (error) => reject(cannotWriteState(path, error)));
       const before = process.umask(UMASK);
       server.#server.listen(inheritedFd === null ? { path } : { fd: inheritedFd }, resolve); // binds immediately
       process.umask(before);

@@ -4,7 +4,7 @@
 import { existsSync, unlinkSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
-import { cannotWrite, unavailable } from "../base/errors.ts";
+import { cannotWriteState, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { ConfigError, type DaemonFlags } from "../config/defaults.ts";
 import { type GvproxyFlags, type GvproxySettings, gvproxySettings } from "../config/gvproxy.ts";
@@ -77,7 +77,7 @@ function writePid(path: string): () => void {
   try {
     writeFileSync(path, String(process.pid));
   } catch (error) {
-    throw cannotWrite(path, error);
+    throw cannotWriteState(path, error);
   }
   return () => {
     if (existsSync(path)) unlinkSync(path);

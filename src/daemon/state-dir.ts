@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, statSync, utimesSync, writeFileS
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { systemClock } from "../base/clock.ts";
-import { cannotWrite, forbidden, unavailable } from "../base/errors.ts";
+import { cannotWriteState, forbidden, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
 import { statField } from "../base/proc-stat.ts";
@@ -61,7 +61,7 @@ function sign(fd: number, stateDir: string, log: Logger): number {
   try {
     signLock(stateDir);
   } catch (error) {
-    log.warn(`${cannotWrite(join(stateDir, LOCK_FILE), error).message}. No changes can be stored until this is fixed`);
+    log.warn(`${cannotWriteState(join(stateDir, LOCK_FILE), error).message}. No changes can be stored until this is fixed`);
   }
   return fd;
 }
@@ -71,7 +71,7 @@ export function requireWritable(stateDir: string): void {
   try {
     utimesSync(stateDir, new Date(), new Date());
   } catch (error) {
-    throw cannotWrite(stateDir, error);
+    throw cannotWriteState(stateDir, error);
   }
 }
 

@@ -11,7 +11,7 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { readdir, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { cannotWrite } from "../base/errors.ts";
+import { cannotWriteState } from "../base/errors.ts";
 import { makeFolders } from "../base/paths.ts";
 import { withReserve } from "../base/reserve.ts";
 import { sandboxFilesPath } from "../config/defaults.ts";
@@ -188,7 +188,7 @@ export class SandboxFiles {
       ]);
       if (contents.hosts !== null) this.#noteLarge(sandboxId, join(folder, "hosts"), isWritten);
     } catch (error) {
-      throw cannotWrite(folder, error);
+      throw cannotWriteState(folder, error);
     }
   }
 
@@ -228,7 +228,7 @@ export class SandboxFiles {
       await this.#writing.get(sandboxId)?.catch(() => {});
       await rm(folder, { recursive: true, force: true });
     } catch (error) {
-      throw cannotWrite(folder, error);
+      throw cannotWriteState(folder, error);
     }
   }
 

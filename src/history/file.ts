@@ -7,7 +7,7 @@ import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { createGzip, gunzip } from "node:zlib";
 import { z } from "zod";
-import { cannotWrite } from "../base/errors.ts";
+import { cannotWriteState } from "../base/errors.ts";
 import { type Contents, RESULTS } from "./types.ts";
 
 /** More than the limits allow, with the longest names. */
@@ -99,7 +99,7 @@ export async function writeHistory(path: string, contents: Contents): Promise<nu
     return bytes.length;
   } catch (error) {
     await rm(newPath(path), { force: true }).catch(() => {});
-    throw cannotWrite(path, error);
+    throw cannotWriteState(path, error);
   }
 }
 

@@ -15,7 +15,7 @@
 // (forwarding-record.ts).
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { cannotWrite, orNull } from "../base/errors.ts";
+import { cannotWriteState, orNull } from "../base/errors.ts";
 import { namespaceLifetime } from "../base/lifetime.ts";
 import { withReserve } from "../base/reserve.ts";
 import type { LinkInfo } from "../ports/native.ts";
@@ -304,7 +304,7 @@ export class Forwarding {
         renameSync(`${this.#file}.new`, this.#file);
       }
     } catch (error) {
-      throw cannotWrite(this.#file, error);
+      throw cannotWriteState(this.#file, error);
     }
     this.#written = text;
   }

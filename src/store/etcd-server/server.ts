@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync 
 import { join } from "node:path";
 import { z } from "zod";
 import type { Clock, Timers } from "../../base/clock.ts";
-import { cannotWrite, unavailable } from "../../base/errors.ts";
+import { cannotWriteState, unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import { bracketed } from "../../net/text.ts";
@@ -128,7 +128,7 @@ export class EtcdServer {
       writeFileSync(`${path}.new`, text, { mode: 0o600, flush: true });
       renameSync(`${path}.new`, path);
     } catch (error) {
-      throw cannotWrite(path, error);
+      throw cannotWriteState(path, error);
     }
   }
 
