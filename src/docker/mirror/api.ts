@@ -5,6 +5,8 @@ import { type Dockerd, dockerdAt } from "./dockerd.ts";
 const ANSWER_MS = 5000;
 /** The time for an answer while Docker may be waiting for one from Weft. */
 export const PROMPT_MS = 2000;
+/** The time for an answer that a user's command waits for. A busy Docker can take far longer than usual. */
+export const PATIENT_MS = 60_000;
 const ACTION_MS = 20_000;
 
 export interface DockerEvent {
@@ -22,6 +24,9 @@ export class DockerRefusal extends Error {
     this.status = status;
   }
 }
+
+/** Docker hasn't answered in time. */
+export class DockerTimeout extends Error {}
 
 export function ifUnknown(error: unknown): null {
   if (error instanceof DockerRefusal && error.status === 404) return null;
@@ -59,13 +64,13 @@ export class DockerApi {
     });
   }
 
-  async get<T>(path: string): Promise<T> {
-    return JSON.parse(await this.send("GET", path, undefined, ANSWER_MS)) as T;
+  async get<T>(path: string, timeoutMs = ANSWER_MS): Promise<T> {
+    return JSON.parse(await this.send("GET", path, undefined, timeoutMs)) as T;
   }
 
   /** Like `get`. Null: Docker has no such object. */
-  find<T>(path: string): Promise<T | null> {
-    return this.get<T>(path).catch(ifUnknown);
+  find<T>(path: string, timeoutMs = ANSWER_MS): Promise<T | null> {
+    return this.get<T>(path, timeoutMs).catch(ifUnknown);
   }
 
   /** Has Docker do something, and returns its answer. It is no error if that is done already. A refusal has Docker's own words. */
@@ -108,13 +113,16 @@ export class DockerApi {
     if (this.dockerd.isStopping()) throw new Error(`${this.name} is stopping`);
     if (this.dockerd.hasEnded()) throw new Error(`${this.name} isn't running`);
     const asking = new AbortController();
-    const lift = systemTimers.after(timeoutMs, () => asking.abort(new Error(`${this.name} hasn't answered for ${timeoutMs / 1000} s`)));
+    const lift = systemTimers.after(timeoutMs, () =>
+      asking.abort(new DockerTimeout(`${this.name} hasn't answered for ${timeoutMs / 1000} s`)),
+    );
     this.#running.add(asking);
     try {
       return await ask(asking.signal, lift);
     } catch (error) {
       asking.abort(error);
-      throw error;
+      // An answer that the time limit cuts off only fails with "aborted".
+      throw asking.signal.reason instanceof DockerTimeout ? asking.signal.reason : error;
     } finally {
       lift();
       this.#running.delete(asking);

@@ -8,7 +8,7 @@ import { systemTimers, within } from "../../base/clock.ts";
 import { type Job, job } from "../../base/jobs.ts";
 import { compareText, shortId } from "../../base/text.ts";
 import { type Connected, type Inspected, isRunning, type Listed, type NetworkAnswer, ownerOf } from "./answers.ts";
-import { DockerApi, type DockerEvent, filters, ifRefused, PROMPT_MS } from "./api.ts";
+import { DockerApi, type DockerEvent, DockerTimeout, filters, ifRefused, PATIENT_MS, PROMPT_MS } from "./api.ts";
 import type { Dockerd } from "./dockerd.ts";
 import { DockerCapabilities } from "./files/capabilities.ts";
 import { GATEWAY_BRIDGE } from "./files/container.ts";
@@ -110,9 +110,20 @@ export class DockerMirror {
     return this.current();
   }
 
+  /** The same for a user's command. If Docker is too slow for the snapshot, this asks again and waits longer. */
+  async readPatiently(): Promise<Pick<Snapshot, "containers" | "networks">> {
+    try {
+      return await this.read();
+    } catch (error) {
+      if (!(error instanceof DockerTimeout)) throw error;
+      const containers = await this.api.get<Listed[]>("/containers/json?all=1", PATIENT_MS);
+      return { containers, networks: await this.#networks(PATIENT_MS) };
+    }
+  }
+
   /** Asks Docker now. Null: it has no container with this name, or with an id that starts so. */
-  inspect(container: string): Promise<Inspected | null> {
-    return this.api.find<Inspected>(`/containers/${container}/json`);
+  inspect(container: string, timeoutMs?: number): Promise<Inspected | null> {
+    return this.api.find<Inspected>(`/containers/${container}/json`, timeoutMs);
   }
 
   /** The same for a network, with its endpoints. These include the containers that are still starting. */
@@ -186,14 +197,17 @@ export class DockerMirror {
     const isWhole = before === null || outdated.has("containers") || outdated.size > FILTER_MAX;
     const query = isWhole ? "" : `&${filters({ id: [...outdated] })}`;
     const listed = isWhole || outdated.size > 0 ? await this.api.get<Listed[]>(`/containers/json?all=1${query}`) : [];
-    // After the containers, so that it has all their networks. Docker's order is random.
-    const networks = hasNetworks
-      ? before.networks
-      : (await this.api.get<NetworkAnswer[]>("/networks")).sort((a, b) => compareText(a.Id, b.Id));
+    // After the containers, so that it has all their networks.
+    const networks = hasNetworks ? before.networks : await this.#networks();
     const ids = new Set(listed.map(({ Id }) => Id));
     for (const id of isWhole ? this.#details.keys() : []) if (!ids.has(id)) this.forget(id);
     const others = isWhole ? [] : before.containers.filter(({ Id }) => !outdated.has(Id) && !ids.has(Id));
     return { installation: networks.find(({ Name }) => Name === "none")?.Id ?? "", containers: [...listed, ...others], networks };
+  }
+
+  /** Docker's order is random. */
+  async #networks(timeoutMs?: number): Promise<NetworkAnswer[]> {
+    return (await this.api.get<NetworkAnswer[]>("/networks", timeoutMs)).sort((a, b) => compareText(a.Id, b.Id));
   }
 
   #publish(snapshot: Snapshot | null): void {

@@ -21,6 +21,7 @@ import {
   ownerAmong,
   userNetworksOf,
 } from "../mirror/answers.ts";
+import { DockerRefusal, DockerTimeout, PATIENT_MS } from "../mirror/api.ts";
 import { dataPaths } from "./data-paths.ts";
 
 /** Compose also writes its project and service into the images that it builds, but not the hash. */
@@ -29,13 +30,18 @@ const serviceOf = (one: Listed): string => (projectOf(one) ? `${projectOf(one)}/
 /** Their addresses come and go with containers and networks. */
 const TRANSIENT = /^(br-|veth|wf|weft|docker_gwbridge)/;
 
+function remedyFor(error: Error): string {
+  if (error instanceof DockerTimeout) return "Docker is busy or stuck, so try again when `docker ps` answers promptly";
+  return error instanceof DockerRefusal ? "see Docker's log" : "start Docker";
+}
+
 /** Also has the services of other projects that share a network or a namespace with this one. */
 export async function composeLayout(context: DockerContext, project: string): Promise<ComposeLayout> {
   const { docker, host, records } = context;
-  const cannotAsk = ({ message }: Error): never => {
-    throw forbidden(`cannot ask Docker for the containers of project ${project} (${message}): start Docker`);
+  const cannotAsk = (error: Error): never => {
+    throw forbidden(`cannot ask Docker for the containers of project ${project} (${error.message}): ${remedyFor(error)}`);
   };
-  const { containers, networks } = await docker.read().catch(cannotAsk);
+  const { containers, networks } = await docker.readPatiently().catch(cannotAsk);
   const all = containers.filter(({ Labels }) => !isOneOff({ labels: Labels ?? {} }));
   const own = all.filter((one) => projectOf(one) === project);
   const used = new Set(own.flatMap(userNetworksOf));
@@ -49,7 +55,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   const services: LayoutService[] = [];
   // Docker lists the newest container first.
   for (const [name, members] of replicas) {
-    const inspected = await docker.inspect(members[0]!.Id).catch(cannotAsk);
+    const inspected = await docker.inspect(members[0]!.Id, PATIENT_MS).catch(cannotAsk);
     const owner = ownerAmong(all, members[0]!);
     const { Id, Labels } = members[0]!;
     const audited = /^true$/i.test(Labels?.[AUDIT_LABEL] ?? "") && records.givenLabels(Id)?.includes(AUDIT_LABEL) === true;
