@@ -52,6 +52,11 @@ export interface EngineSleeperOptions {
   readonly absence: () => string | null;
 }
 
+interface Listed {
+  readonly Id: string;
+  readonly Names?: readonly string[] | null;
+}
+
 interface Known {
   readonly sandbox: Id;
   readonly pid: number;
@@ -142,12 +147,15 @@ export abstract class EngineSleeper implements Sleeper {
   }
 
   /** Call this from time to time. Finds sleeping containers that were removed while the engine's events weren't followed. */
-  async findRemoved(listed?: readonly { readonly Id: string }[]): Promise<void> {
+  async findRemoved(listed?: readonly Listed[]): Promise<void> {
     const { api, absence } = this.#options;
     const sleeping = this.#placeholders().map((placeholder) => this.idOf(placeholder));
     if (sleeping.length === 0 || absence() !== null) return;
-    const present = new Set((listed ?? (await api.get<{ Id: string }[]>("/containers/json?all=true"))).map(({ Id }) => Id));
+    const all = listed ?? (await api.get<Listed[]>("/containers/json?all=true"));
+    const present = new Set(all.map(({ Id }) => Id));
     for (const container of sleeping) if (!present.has(container)) await this.removed(container, true);
+    // It may have been created again meanwhile, also on another kind of network.
+    for (const name of all.flatMap(({ Names }) => Names ?? [])) this.replaced(name.replace(/^\//, ""));
   }
 
   #placeholders(): SandboxRecord[] {
