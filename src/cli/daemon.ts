@@ -26,6 +26,7 @@ interface Flags {
   readonly uninstall?: boolean;
   readonly purge?: boolean;
   readonly removal?: DaemonFlags["removal"];
+  readonly releasePort?: string[];
   readonly yes?: boolean;
   readonly rootless?: boolean;
   readonly portable?: boolean;
@@ -115,8 +116,10 @@ export function register(program: Command, host: CliRun): void {
         session.reportWarnings(loaded.warnings.map(({ phrase }) => render(phrase)));
         return session.print(describeSettings(loaded));
       }
-      if (flags.removal !== undefined) {
-        session.host.exitCode = await host.purgeDaemon({ ...daemon, removal: flags.removal }, (line) => session.print(`${line}\n`));
+      const { removal, releasePort: releasedPorts } = flags;
+      if (removal !== undefined || releasedPorts !== undefined) {
+        const step = removal === undefined ? { releasedPorts: releasedPorts! } : { removal };
+        session.host.exitCode = await host.purgeDaemon({ ...daemon, ...step }, (line) => session.print(`${line}\n`));
         return;
       }
       if (flags.purge) return purge(session, host, daemon, flags.yes);
@@ -148,6 +151,11 @@ export function register(program: Command, host: CliRun): void {
     .option("--install", "install or upgrade this version as a systemd service, with Docker's driver, then exit")
     .option("--uninstall", "remove that service, then exit; its state stays, unless you add --purge")
     .option("--purge", "remove all networks, sandboxes and state from this host, then exit; stop the daemon first")
+    .option(
+      "--release-port <port>",
+      "while the daemon is down, stop forwarding a published port, such as 8080:80, then exit; repeatable",
+      collect,
+    )
     .addOption(new Option("--removal <step>", "for the scripts of packages").choices(["check", "finish"]).hideHelp())
     .option("-y, --yes", "with --purge: don't ask for confirmation")
     .option("--settings", "list all settings with their effective values, then exit");

@@ -34,6 +34,8 @@ export function readBuild(): Build {
 export interface DaemonFlags {
   /** Instead of a purge, a step of the package's removal (purge/removal.ts). */
   readonly removal?: "check" | "finish";
+  /** Instead of a purge, the ports to release (purge/published-ports.ts). */
+  readonly releasedPorts?: readonly string[];
   readonly config?: string;
   readonly settings: Readonly<Record<string, unknown>>;
   /** Stops the daemon that uses the state directory, and replaces it. */

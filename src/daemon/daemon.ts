@@ -15,6 +15,7 @@ import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import { checkPrivileges } from "../netns/host.ts";
 import { native } from "../ports/native.ts";
 import { requireAddon } from "../ports/port.ts";
+import { releasePorts } from "../purge/published-ports.ts";
 import { purge } from "../purge/purge.ts";
 import { checkRemoval, finishRemoval, requireNoContainers } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
@@ -41,6 +42,7 @@ export async function purgeDaemon(flags: DaemonFlags, say: (line: string) => voi
   const { stateDir, socket, docker } = loadConfig(flags.config, flags.settings, process.env);
   checkPrivileges();
   requireAddon();
+  if (flags.releasedPorts !== undefined) return await releasePorts(flags.releasedPorts, native(), say);
   if (flags.removal === "check") return await checkRemoval({ stateDir, docker }, say);
   if (flags.removal === "finish") return await finishRemoval({ stateDir, docker }, native(), say);
   if (SERVES_HOST) await requireNoContainers({ stateDir, docker });
