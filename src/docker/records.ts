@@ -139,7 +139,7 @@ const installation = z.object({ id: z.string().nullable(), networks: z.record(z.
 /** By Docker's name of a network that was a bridge (networks/network-kinds.ts). `serial` grows with each network. */
 const kind = z.object({ project: z.string(), serial: z.number() });
 /** By the name of a Compose project (projects/conversions.ts). */
-const conversion = z.object({ networks: z.array(z.string()), file: z.string(), edits: z.string() });
+const conversion = z.object({ networks: z.array(z.string()), file: z.string(), edits: z.string(), composeVersion: z.string() });
 /** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
 const released = z.object({ groups: z.unknown() });
 /** When this host began to refuse misspelt allowlists. */

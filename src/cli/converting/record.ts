@@ -10,6 +10,8 @@ export interface Conversion {
   readonly file: string;
   /** The JSON for `--undo`, up to 256 KiB, which the daemon doesn't read. It may be empty. */
   readonly edits: string;
+  /** The oldest version of Compose among the replaced containers. Empty: it is unknown. */
+  readonly composeVersion: string;
 }
 
 /** Rethrows all errors but that of a daemon without the call. */
@@ -26,7 +28,7 @@ export async function readConversion(session: CliSession, project: string): Prom
 
 /** Resolves once the record would survive a crash. Null forgets it. */
 export async function recordConversion(session: CliSession, project: string, conversion: Conversion | null): Promise<void> {
-  const message = conversion && { networks: [...conversion.networks], file: conversion.file, edits: conversion.edits };
+  const message = conversion && { ...conversion, networks: [...conversion.networks] };
   await session.client.call("project", "SetConversion", { name: project, conversion: message }).catch(ifOlderDaemon);
 }
 

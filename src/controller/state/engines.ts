@@ -48,6 +48,7 @@ export interface Conversion {
   readonly networks: string[];
   readonly file: string;
   readonly edits: string;
+  readonly composeVersion: string;
 }
 
 /** What `weft project convert` tells the daemon, and asks it. */

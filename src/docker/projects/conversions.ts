@@ -16,7 +16,7 @@ function checkSize(what: string, text: string, bytesMax: number): void {
   if (bytes > bytesMax) throw invalidArgument(`cannot record the conversion: ${what} has ${bytes} bytes, and the limit is ${bytesMax}`);
 }
 
-function checkConversion(project: string, { networks, file, edits }: Conversion): void {
+function checkConversion(project: string, { networks, file, edits, composeVersion }: Conversion): void {
   checkSize("the project's name", project, CONVERSION_LIMITS.nameBytes);
   if (!PROJECT_NAME.test(project))
     throw invalidArgument(`invalid project name ${JSON.stringify(project)}: use only letters, digits, "_", "." and "-"`);
@@ -28,6 +28,7 @@ function checkConversion(project: string, { networks, file, edits }: Conversion)
   for (const name of networks) checkSize("a network's name", name, CONVERSION_LIMITS.nameBytes);
   checkSize("the file's path", file, CONVERSION_LIMITS.fileBytes);
   if (file !== "" && !isAbsolute(file)) throw invalidArgument(`invalid file ${JSON.stringify(file)}: use an absolute path`);
+  checkSize("its version of Compose", composeVersion, CONVERSION_LIMITS.nameBytes);
   checkSize("the list of its edits", edits, CONVERSION_LIMITS.editsBytes);
 }
 
@@ -45,6 +46,6 @@ export async function setConversion(records: DockerRecords, project: string, con
       `this host remembers ${CONVERSION_LIMITS.projects} conversions, which is the limit: forget projects that are gone, as with \`weft project rm ${oldest}\``,
     );
   }
-  const { networks, file, edits } = conversion;
-  await records.set("conversion/", project, { networks: [...new Set(networks)], file, edits });
+  const { networks, file, edits, composeVersion } = conversion;
+  await records.set("conversion/", project, { networks: [...new Set(networks)], file, edits, composeVersion });
 }

@@ -9,7 +9,7 @@ import type { CliSession } from "../../../../src/cli/session.ts";
 import type { Conversion } from "../../../../src/controller/state/engines.ts";
 import { type ServedApi, serveApi } from "../../../support/fakes/api.ts";
 
-const CONVERSION = { networks: ["wiki_default"], file: "/srv/wiki/compose.yaml", edits: "é".repeat(128 * 1024) };
+const CONVERSION = { networks: ["wiki_default"], file: "/srv/wiki/compose.yaml", edits: "é".repeat(128 * 1024), composeVersion: "2.26.1" };
 const NETWORK = { project: "wiki", name: "wiki_default", isForCluster: false };
 
 let api: ServedApi;
@@ -51,7 +51,7 @@ it("passes a conversion and an obstacle unchanged", async () => {
   await recordConversion(session, "wiki", CONVERSION);
   expect(await readConversion(session, "wiki")).toEqual(CONVERSION);
   expect((await api.client.call("project", "Describe", { name: "wiki" })).conversion).toEqual(CONVERSION);
-  const empty = { networks: [], file: "", edits: "" };
+  const empty = { networks: [], file: "", edits: "", composeVersion: "" };
   await recordConversion(session, "wiki", empty);
   expect(await readConversion(session, "wiki")).toEqual(empty);
   await recordConversion(session, "wiki", null);

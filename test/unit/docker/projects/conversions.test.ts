@@ -8,7 +8,12 @@ import { bench, known, plugin, replaceController, start, useDocker } from "../..
 
 useDocker();
 
-const CONVERSION: Conversion = { networks: ["wiki_default"], file: "/srv/wiki/compose.override.yaml", edits: '{"created":true}' };
+const CONVERSION: Conversion = {
+  networks: ["wiki_default"],
+  file: "/srv/wiki/compose.override.yaml",
+  edits: '{"created":true}',
+  composeVersion: "2.26.1",
+};
 const OF_WIKI = { "com.docker.compose.project": "wiki" };
 const NETWORK = { Id: "c".repeat(64), Name: "wiki_default", Driver: "bridge", Labels: OF_WIKI };
 
