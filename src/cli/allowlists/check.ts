@@ -189,7 +189,14 @@ export class Judge {
     const [end, peer] = direction === "egress" ? [flow.client, flow.server] : [flow.server, flow.client];
     const service = this.#project.serviceAt(end);
     const lists = service && this.#lists.get(service);
-    if (service === undefined || lists === undefined || (direction === "ingress" && peer.kind === "host")) return null;
+    if (service === undefined || lists === undefined) return null;
+    if (direction === "ingress" && peer.kind === "host") {
+      if (this.#hidesClients(service, lists))
+        this.undecided.add(
+          `can't tell whether weft.ingress allows the clients of ${service.name} on port ${flow.row.port}, because weft.ports.masquerade has shown those on other networks as the host: try the list with weft.audit`,
+        );
+      return null;
+    }
     const shared = this.#project.serviceAt(peer)?.networks.filter((name) => service.networks.includes(name)) ?? [];
     const own = this.#weftNetworks(service);
     const carrying = own.filter(({ name, internal }) => (shared.length > 0 ? shared.includes(name) : peer.kind === "service" || !internal));
@@ -211,6 +218,14 @@ export class Judge {
     if (!(onlyEnforced && service.audited) && refuses(lists)) return `weft.${direction} of ${service.name}${why}`;
     const network = carrying.find(refuses);
     return network === undefined ? null : `weft.${direction} of network ${network.name}`;
+  }
+
+  /** Reports whether the service gets its first `weft.ingress`, which will see containers that its history has as the host. */
+  #hidesClients(service: Service, lists: Lists): boolean {
+    const present = this.#project.layout.networks.filter(({ name, driver }) => driver === "weft" && service.networks.includes(name));
+    const hadList = service.lists.some(({ key }) => key === "weft.ingress") || present.some(({ options }) => "weft.ingress" in options);
+    const getsList = [lists, ...this.#weftNetworks(service)].some(({ ingress }) => ingress !== undefined);
+    return service.hasPorts && getsList && !hadList && present.some(({ options }) => options["weft.ports.masquerade"] === "true");
   }
 
   #hasPublicPrefix(allowed: readonly Allowed[], { row }: Flow): boolean {
