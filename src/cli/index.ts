@@ -72,7 +72,10 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       load: () => import("./domain.ts"),
     },
     service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
-    project: { summary: "Manage Compose projects: convert, ls, move, share, separate, stop, rm", load: () => import("./project.ts") },
+    project: {
+      summary: "Manage Compose projects: convert, apply, ls, move, share, separate, stop, rm",
+      load: () => import("./project.ts"),
+    },
   },
   "Clusters and other hosts:": {
     cluster: {

@@ -101,7 +101,7 @@ const document = ({ network, networkDisplayName, name, createdAt, closes, subjec
 
 export function register(program: Command, host: CliRun): void {
   const policy = addGroup(program, "policy", "Manage allowlists and policies, which control the traffic of sandboxes");
-  registerAllowlists(policy, host, async (...given) => (await import("./converting/deployment.ts")).examineDeployment(...given));
+  registerAllowlists(policy, host);
   registerAllow(policy, host);
   registerApply(policy, host);
   addCommand<{ network?: string }>(policy, host, {

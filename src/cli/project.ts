@@ -5,7 +5,7 @@ import type { Project__Output } from "../api/generated/weft/v1/Project.ts";
 import { forbidden, notFound } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { addCommand, addGroup } from "./command.ts";
-import { registerConvert } from "./converting/command.ts";
+import { registerApply, registerConvert } from "./converting/command.ts";
 import type { CliRun } from "./session.ts";
 
 const row = (project: Project__Output) => ({
@@ -64,6 +64,7 @@ export function register(program: Command, host: CliRun): void {
     },
   }).alias("list");
   registerConvert(project, host);
+  registerApply(project, host);
   addCommand<{ force?: boolean }>(project, host, {
     usage: "move <project[/service]> <host>",
     summary: "Make another host the owner of a service with data. Copy the data yourself",

@@ -23,7 +23,7 @@ export const applyCommandLine = (networks: readonly string[]): string =>
   ["weft project apply", ...networks.map((name) => `--network ${shellWord(name)}`)].join(" ");
 
 /** Follows the steps in a message. The daemon doesn't know how the user runs Compose, and the first step stops all profiles. */
-export const AS_USUAL = "in the project's folder, with your usual -f and -p options, and with your --profile options for `up`";
+const AS_USUAL = "in the project's folder, with your usual -f and -p options, and with your --profile options for `up`";
 
 /** All steps as a part of a message. Unlike `weft project apply`, they also deploy changes to services. */
 export const recreateSteps = (networks: readonly string[]): Phrase => say`${command(recreateLine(networks))} ${AS_USUAL}`;

@@ -1,6 +1,9 @@
 // The command line that applies suggested allowlists. It follows how the project runs: with which Compose, profiles, name and hosts.
+import { SERVES_HOST } from "../../base/platform.ts";
 import { recreateLine, removalLine } from "../../diagnostics/recreate.ts";
+import { deployLines } from "../compose/commands.ts";
 import { GATEWAY } from "./bypasses.ts";
+import type { Deployment } from "./deployment.ts";
 import { type Network, type Service, shortName } from "./project.ts";
 
 /** What a suggestion (override.ts) changes. */
@@ -13,33 +16,12 @@ export interface Changed {
   readonly ownPart: readonly Service[] | null;
 }
 
-interface DeployedService {
-  readonly name: string;
-  readonly isUp: boolean;
-  /** It has a `pull_policy`, so `up` may pull or build another image. */
-  readonly mayUpdate: boolean;
-  /** The number of its containers. Null: it is that of the files. */
-  readonly scale: number | null;
-  /** It must be recreated after the others, because it has `network_mode: container:NAME` or the like. */
-  readonly isLast: boolean;
-}
-
-/** How the project's containers compare with its files, apart from Weft's settings. */
-export interface Deployment {
-  /** What a deploy would change, such as "web: it runs with another value of MODE". */
-  readonly differences: readonly string[];
-  /** There are no others. */
-  readonly isCertain: boolean;
-  /** Those that have containers. */
-  readonly services: readonly DeployedService[];
-  /** A plain `up` would start, pull and remove nothing else. */
-  readonly isPlain: boolean;
-}
-
 /** What only the project's folder and files tell. */
 export interface Usage {
   /** The services with containers that belong to a profile. A plain `up` leaves them out. */
   readonly profiled: readonly Service[];
+  /** What goes before Compose's name, see shell-variables.ts. */
+  readonly prefix: readonly string[];
   /** The options that choose the project and its files, such as `-p shop`. */
   readonly options: readonly string[];
   /** Null: Docker or Compose can't be asked. */
@@ -57,12 +39,13 @@ const recreated = ({ networks, gateways }: Changed): Network[] =>
 export const movedNetworks = (suggestion: Changed): string[] => recreated(suggestion).map(({ name }) => name);
 
 /**
- * Reports whether `weft project convert` is the way to apply it. That only recreates networks for another driver. With Compose 1, it can't
- * tell new lists from other changes.
+ * Returns the command of `weft project` that recreates the networks. Null: none needs that, or neither command can do it. Weft's container
+ * has no Compose, and Compose 1 can't tell new lists from other changes.
  */
-export function canConvert(suggestion: Changed): boolean {
+export function recreatingCommand(suggestion: Changed): "convert" | "apply" | null {
   const networks = recreated(suggestion);
-  return networks.length > 0 && networks.every(({ driver }) => driver !== "weft") && !isOfFirstCompose(suggestion);
+  if (networks.length === 0 || isOfFirstCompose(suggestion) || SERVES_HOST) return null;
+  return networks.every(({ driver }) => driver !== "weft") ? "convert" : "apply";
 }
 
 const namesOf = (services: readonly Service[]): string => services.map(({ name }) => shortName(name)).join(" ");
@@ -70,26 +53,17 @@ const namesOf = (services: readonly Service[]): string => services.map(({ name }
 /** The commands that keep each service's image, its number of replicas, and whether it runs. */
 function exactLines(compose: string, suggestion: Changed, { services }: Deployment): string[] {
   const moved = movedNetworks(suggestion);
-  const lines = moved.length > 0 ? [removalLine(moved, compose)] : [];
+  if (moved.length > 0) return [removalLine(moved, compose), ...deployLines(compose, services, true)];
   // In a project on several hosts, a stopped service may be a spare, which is left alone.
-  const states = suggestion.ownPart === null || moved.length > 0 ? [true, false] : [true];
-  for (const isLast of [false, true]) {
-    for (const isUp of states) {
-      const some = services.filter((one) => one.isLast === isLast && one.isUp === isUp);
-      const flags = [isUp ? "-d" : "--no-start", ...(isLast || moved.length > 0 ? ["--force-recreate"] : []), "--no-deps"];
-      if (some.some(({ mayUpdate }) => mayUpdate)) flags.push("--no-build --pull never");
-      const scales = some.flatMap(({ name, scale }) => (scale === null ? [] : `--scale ${name}=${scale}`));
-      if (some.length > 0) lines.push([compose, "up", ...flags, ...scales, ...some.map(({ name }) => name)].join(" "));
-    }
-  }
-  return lines;
+  return deployLines(compose, suggestion.ownPart === null ? services : services.filter(({ isUp }) => isUp), false);
 }
 
-const UNKNOWN_USAGE: Usage = { profiled: [], options: [], deployment: null };
+const UNKNOWN_USAGE: Usage = { profiled: [], prefix: [], options: [], deployment: null };
 
-export function applyLine(suggestion: Changed, { profiled, options, deployment }: Usage = UNKNOWN_USAGE): string {
+/** The Compose commands that apply it. */
+export function applyLine(suggestion: Changed, { profiled, prefix, options, deployment }: Usage = UNKNOWN_USAGE): string {
   const program = isOfFirstCompose(suggestion) ? "docker-compose" : "docker compose";
-  const compose = [program, ...options].join(" ");
+  const compose = deployment?.commandLine ?? [...prefix, program, ...options].join(" ");
   if (deployment?.isPlain === false) return exactLines(compose, suggestion, deployment).join("; ");
   const moved = movedNetworks(suggestion);
   const whole = moved.length > 0 ? recreateLine(moved, compose) : `${compose} up -d`;

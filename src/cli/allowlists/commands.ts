@@ -10,7 +10,6 @@ import type { CliRun, CliSession } from "../session.ts";
 import { roughly } from "../text.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { endText, type Flow, isLookup, OTHER_LOOKUPS, Project, shortName } from "./project.ts";
-import type { ExamineDeployment } from "./write.ts";
 
 const SINCE = ["--since <duration>", "only use the connections of this period, such as 7d (default: the whole history)"] as const;
 
@@ -40,7 +39,7 @@ async function remoteData(client: CliSession["client"], project: string): Promis
   return owners.filter((one) => usesRemoteData(one, nodeName)).map(({ service }) => `${project}/${service}`);
 }
 
-function registerSuggest(parent: Command, host: CliRun, examine: ExamineDeployment): void {
+function registerSuggest(parent: Command, host: CliRun): void {
   addCommand<{ since?: string; write?: string | true; labels?: true }>(parent, host, {
     usage: "suggest <project>",
     summary: "Write or amend a Compose project's allowlists, from what each service has connected to",
@@ -52,9 +51,10 @@ function registerSuggest(parent: Command, host: CliRun, examine: ExamineDeployme
     async run(session, [name], { since, write, labels = false }) {
       // These have large libraries.
       const { overrideText, suggest } = await import("./override.ts");
+      const { destinationOf } = await import("./destination.ts");
       const writing = await import("./write.ts");
       const project = await load(session, name!, since);
-      const destination = write === undefined ? null : await writing.destinationOf(project, write, session.host);
+      const destination = write === undefined ? null : await destinationOf(project, write, session.host);
       const suggestion = suggest(project, destination?.changes ?? noChanges(), labels);
       const { suggested, skipped, warnings, steps } = suggestion;
       if (suggested.length === 0)
@@ -66,14 +66,17 @@ function registerSuggest(parent: Command, host: CliRun, examine: ExamineDeployme
         Notes: notes,
       }));
       const Override = overrideText(name!, suggestion, project.layout.start, labels);
-      const writer = { env: session.host.env, examine };
-      const text = destination === null ? Override : await writing.write(project, destination, suggestion, Override, writer);
+      const text = destination === null ? Override : await writing.write(project, destination, suggestion, Override, session.host.env);
       const fields = { Project: name, Services, Skipped: skipped, Warnings: warnings, Steps: steps, Override };
       session.printObject(fields, () => text);
-      if (!session.host.stdoutIsTerminal || destination !== null) session.reportWarnings([...skipped, ...warnings]);
+      if (!session.host.stdoutIsTerminal || destination !== null)
+        session.reportWarnings([...skipped, ...warnings, ...(destination?.warnings ?? [])]);
     },
   })
-    .option("-w, --write [file]", "add the lists to this Compose file (default: the override in the current folder)")
+    .option(
+      "-w, --write [file]",
+      "add the lists to this Compose file (default: the override, or the file in which converting has set the driver)",
+    )
     .option("--labels", "write new lists as labels, to paste into a panel")
     .option(...SINCE);
 }
@@ -111,7 +114,7 @@ function registerCheck(parent: Command, host: CliRun): void {
       let read = { changes: noChanges(), warnings: [] as string[] };
       if (file !== undefined) {
         const [{ filesAt }, { listsIn }] = await Promise.all([import("../policy-files.ts"), import("./compose-files.ts")]);
-        read = listsIn(await filesAt(file, session.host), session.host.env);
+        read = await listsIn(await filesAt(file, session.host), session.host.env);
       }
       const project = await load(session, name!, since);
       const judge = new Judge(project, read.changes);
@@ -171,7 +174,7 @@ function registerCheck(parent: Command, host: CliRun): void {
     .option(...SINCE);
 }
 
-export function registerAllowlists(parent: Command, host: CliRun, examine: ExamineDeployment): void {
-  registerSuggest(parent, host, examine);
+export function registerAllowlists(parent: Command, host: CliRun): void {
+  registerSuggest(parent, host);
   registerCheck(parent, host);
 }

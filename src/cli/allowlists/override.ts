@@ -9,7 +9,9 @@ import { relative } from "node:path";
 import { shellWord } from "../../base/shell-word.ts";
 import { allowlistWords } from "../../policy/words.ts";
 import type { ComposeStart } from "../../records/compose-start.ts";
-import { applyLine, type Changed, canConvert, isOfFirstCompose } from "./apply.ts";
+import { optionsFor } from "../compose/commands.ts";
+import { compareVersions } from "../compose/versions.ts";
+import { applyLine, type Changed, isOfFirstCompose, recreatingCommand } from "./apply.ts";
 import { GATEWAY, lackingGateway, type Placed } from "./bypasses.ts";
 import { type Changes, Judge, noChanges } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
@@ -34,9 +36,12 @@ export interface Suggestion extends Changed {
 
 const willBeWeft = ({ driver, key, shared }: Network): boolean => driver === "weft" || (driver === "bridge" && key !== "" && !shared);
 
-/** Earlier versions refuse a file with `driver_opts` under a service's network. Debian 13 has 2.26. */
-const hasDriverOptions = ({ composeVersion }: Service): boolean =>
-  composeVersion.replace(/^v/, "").localeCompare("2.27.1", "en", { numeric: true }) >= 0;
+/**
+ * Earlier versions refuse or ignore `driver_opts` under a service's network, and Debian 13 has 2.26. Converting may have used a newer one
+ * than the user deploys with.
+ */
+const hasDriverOptions = ({ layout }: Project, { composeVersion }: Service): boolean =>
+  [composeVersion, layout.conversion?.composeVersion || composeVersion].every((one) => compareVersions(one, "2.27.1") >= 0);
 
 /** Why Weft can't restrict the service. Null: it can. */
 function obstacle({ networkMode, sharesWith }: Service, networks: readonly Network[]): string | null {
@@ -53,20 +58,22 @@ function obstacle({ networkMode, sharesWith }: Service, networks: readonly Netwo
 /** No list applies between the neighbours on a bridge, such as a reverse proxy's. The subnet stays, because applications may trust it. */
 function movingSteps({ layout }: Project, { name, project, pools, internal, ipv6, options }: Network): string[] {
   const users = layout.services.filter(({ networks }) => networks.includes(name)).map((one) => one.name);
-  const stopping = users.map((one) => (one.includes("/") ? `docker compose -p ${one.split("/")[0]} stop` : `docker stop ${one}`));
+  const stopping = users.map((one) =>
+    one.includes("/") ? `docker compose -p ${shellWord(one.split("/")[0]!)} stop` : `docker stop ${shellWord(one)}`,
+  );
   const flags = [
     ...pools.map(({ subnet, ipRange }) => `--subnet ${subnet}${ipRange && ` --ip-range ${ipRange}`}`),
     ...Object.entries(options).flatMap(([key, value]) => (key.endsWith(".mtu") ? `-o ${key}=${value}` : [])),
     ...(internal ? ["--internal"] : []),
     ...(ipv6 ? ["--ipv6"] : []),
   ];
-  const creating = `  docker network create -d weft ${flags.join(" ")} ${name}`;
+  const creating = `  docker network create -d weft ${flags.join(" ")} ${shellWord(name)}`;
   return [
     `No list applies between the containers on Docker's network ${name}. To change that, move it to Weft:`,
     ...Array.from(new Set(stopping), (line) => `  ${line}`),
-    `  docker network rm ${name}`,
+    `  docker network rm ${shellWord(name)}`,
     project === "" ? creating : `Set \`driver: weft\` for it in the file of project ${project}, and start that project first.`,
-    "Recreate these containers with `docker compose up -d --force-recreate` in each project, and ask again.",
+    "Recreate these containers with `docker compose up -d --force-recreate` and each project's usual options, and ask again.",
   ];
 }
 
@@ -111,7 +118,7 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
       continue;
     }
     const { entries, added, notes } = entriesOf(project, service, judge, written, words);
-    const first = hasDriverOptions(service) && !asLabels ? (own.find(({ internal }) => !internal) ?? own[0]) : undefined;
+    const first = hasDriverOptions(project, service) && !asLabels ? (own.find(({ internal }) => !internal) ?? own[0]) : undefined;
     const open = networks.filter((one) => !willBeWeft(one)).map(({ name }) => `it can reach all neighbours on Docker's network ${name}`);
     if (service.audited) open.push("its lists aren't enforced until you remove weft.audit");
     const placed = written.placed(service);
@@ -126,7 +133,9 @@ export function suggest(project: Project, files: Changes, asLabels: boolean): Su
   for (const name of new Set([...recorded, ...Object.keys(project.layout.elsewhere)])) {
     if (!name.startsWith(`${project.name}/`) || project.services.some((one) => one.name === name)) continue;
     // Without --no-deps, Compose would stop the services that it depends on, if their file has changed.
-    const creating = `docker compose up --no-start --no-deps ${shortName(name)}`;
+    const { start } = project.layout;
+    const options = start?.files.length && needsOptions(start) ? optionsFor({ ...start, name: project.name }, {}) : [];
+    const creating = ["docker compose", ...options, "up --no-start --no-deps", shellWord(shortName(name))].join(" ");
     const why =
       project.whereElse(name) ?? `it has no container now: after you have applied the other lists, run \`${creating}\`, and ask again`;
     skipped.push(`${shortName(name)} gets no list, because ${why}`);
@@ -181,7 +190,7 @@ function networkLines(network: Network, isWhole: boolean, needsGateway: boolean)
 }
 
 const FOR_PANEL = [
-  "Paste the labels and the driver into your stack's file. Stop the stack, and deploy it again.",
+  "Paste the labels and the driver into your stack's file. Take the stack down (Portainer: Stop, Komodo: Destroy), and deploy it again.",
   "Panels remove the containers for that, so first move any data in anonymous volumes to named ones.",
 ];
 
@@ -197,13 +206,16 @@ function applyingLines(project: string, suggestion: Suggestion, start: ComposeSt
     return [`In the project's folder, run \`weft policy suggest ${project} --write ${file}\`, and then the command that it prints.`];
   }
   const writing = `\`weft policy suggest ${project} --write\`, and then the command that it prints.`;
-  const advice = canConvert(suggestion)
-    ? [
-        `In the project's folder, run \`weft project convert\` first. Then run ${writing}`,
-        "If you save this text instead, apply it at once:",
-      ]
-    : [`In the project's folder, run ${writing} Usually that is:`];
-  return [...advice, `  ${applyLine(suggestion)}`];
+  const command = recreatingCommand(suggestion);
+  const line = command === null ? applyLine(suggestion) : `weft project apply ${project}`;
+  const advice =
+    command === "convert"
+      ? [
+          `In the project's folder, run \`weft project convert\` first. Then run ${writing}`,
+          "If you save this text instead, apply it at once:",
+        ]
+      : [`In the project's folder, run ${writing} Usually that is:`];
+  return [...advice, `  ${line}`];
 }
 
 /** `start`: how the project was started. Null: that is unknown. */

@@ -1,14 +1,16 @@
 // What `weft policy suggest --write` prints: the new entries, the notes that a printed override has as comments, and how to apply the file.
-import { basename, dirname, resolve } from "node:path";
 import { allowlistWords } from "../../policy/words.ts";
-import type { ComposeStart } from "../../records/compose-start.ts";
-import { callersPath } from "../callers-files.ts";
-import { defaultFiles } from "./amend.ts";
-import { applyLine, canConvert, movedNetworks, type Usage } from "./apply.ts";
-import { type Files, namingIn } from "./compose-files.ts";
+import { optionsFor } from "../compose/commands.ts";
+import { defaultFiles } from "../compose/files.ts";
+import type { Invocation } from "../compose/invocation.ts";
+import { shellPrefix } from "../compose/shell-variables.ts";
+import { documentsOf, fieldsOf, lastValue } from "../compose/without-compose.ts";
+import type { Environment } from "../docker-programs.ts";
+import { applyLine, movedNetworks, recreatingCommand, type Usage } from "./apply.ts";
+import type { Deployment } from "./deployment.ts";
+import type { Destination } from "./destination.ts";
 import type { Suggested, Suggestion } from "./override.ts";
 import { type Project, shortName } from "./project.ts";
-import { composeOptions } from "./started.ts";
 
 /** Compose reads the file from now on. If it finds a changed network, even `run` stops the services that it needs, and then fails. */
 const PENDING = [
@@ -16,22 +18,29 @@ const PENDING = [
   "can stop your services, also those of cron jobs and update scripts. Don't use `down`: anonymous volumes would start empty.",
 ];
 
-export interface Applying extends Usage {
-  /** The options name all files that the project runs with. */
-  readonly isComplete: boolean;
+export interface Outcome {
+  readonly project: Project;
+  readonly destination: Destination;
+  /** With the written file. */
+  readonly invocation: Invocation;
+  readonly isChanged: boolean;
+  readonly suggestion: Suggestion;
+  readonly deployment: Deployment | null;
+  readonly env: Environment;
 }
 
-/** `start`: with the written file. Null: it is unknown how the project was started. */
-export function usageOf(project: Project, file: string, files: Files, start: ComposeStart | null): Omit<Applying, "deployment"> {
-  // Without `name:` or -p, Compose names a project after its folder. The commands would then start a second project.
-  const { name = basename(resolve(callersPath(start?.folder ?? dirname(file)))), profiled } = namingIn(files);
+function usageOf({ project, destination: { target, files, isKnown }, invocation, deployment, env }: Outcome): Usage {
+  const documents = documentsOf(files);
+  const hasProfile = (name: string): boolean =>
+    Object.keys(fieldsOf(lastValue(documents, ["services", shortName(name), "profiles"]))).length > 0;
+  const options = optionsFor(invocation, env);
   // Without the placeholder, the command would succeed with the wrong files.
-  const guessed = defaultFiles(dirname(file))?.includes(file) ? [] : ["-f YOUR_FILES"];
-  const options = start === null ? guessed : composeOptions(start);
+  const guessed = defaultFiles(invocation.folder)?.includes(target.path) ? [] : ["-f YOUR_FILES"];
   return {
-    profiled: project.services.filter((one) => profiled.includes(shortName(one.name))),
-    options: [...(name === project.name ? [] : [`-p ${project.name}`]), ...options],
-    isComplete: start !== null,
+    profiled: project.services.filter(({ name }) => hasProfile(name)),
+    prefix: shellPrefix(invocation, env),
+    options: isKnown ? options : [...options.filter((one) => one.startsWith("-p ")), ...guessed],
+    deployment,
   };
 }
 
@@ -41,12 +50,14 @@ function isPending({ service, entries }: Suggested): boolean {
   return present.some((one) => !entries.includes(one)) || entries.some((one) => !present.includes(one));
 }
 
-function applyingLines(project: string, suggestion: Suggestion, usage: Applying): string[] {
-  const { deployment, isComplete, options } = usage;
-  // Converting does its own checks.
-  if (canConvert(suggestion)) {
-    const files = isComplete ? options.filter((one) => one.startsWith("-f ")) : [];
-    return [`To apply it, run \`${["weft project convert", project, ...files].join(" ")}\``];
+function applyingLines(outcome: Outcome): string[] {
+  const { project, destination, invocation, suggestion, deployment } = outcome;
+  const usage = usageOf(outcome);
+  const command = recreatingCommand(suggestion);
+  // Both commands do their own checks, and find default files themselves.
+  if (command !== null) {
+    const files = destination.isKnown && invocation.chosenBy === "option" ? usage.options.filter((one) => one.startsWith("-f ")) : [];
+    return [`To apply it, run \`${["weft project", command, project.name, ...files].join(" ")}\``];
   }
   if (deployment !== null && deployment.differences.length > 0) {
     return [
@@ -58,11 +69,14 @@ function applyingLines(project: string, suggestion: Suggestion, usage: Applying)
   const lines = [`To apply it, run \`${applyLine(suggestion, usage)}\``];
   if (!deployment?.isCertain)
     lines.unshift("The next command also deploys any other changes. Run it as the user who starts the project, with your usual variables.");
-  if (!isComplete) lines.unshift(`Weft can't tell which files project ${project} runs with, so add your usual -f and --env-file options.`);
+  if (!destination.isKnown)
+    lines.unshift(`Weft can't tell which files project ${project.name} runs with, so add your usual -f and --env-file options.`);
   return lines;
 }
 
-export function summary(project: string, file: string, isChanged: boolean, suggestion: Suggestion, usage: Applying): string {
+export function summary(outcome: Outcome): string {
+  const { destination, invocation, isChanged, suggestion } = outcome;
+  const { path: file, list } = destination.target;
   const lines = suggestion.suggested.flatMap(({ service, entries, added, notes, isNew }) => [
     `${shortName(service.name)}: ${isNew ? entries.join(", ") : `added ${added.join(", ") || "nothing"}`}`,
     ...notes.map((note) => `  ${note}`),
@@ -70,11 +84,17 @@ export function summary(project: string, file: string, isChanged: boolean, sugge
   lines.push(...suggestion.steps);
   if (isChanged) {
     lines.push(`Wrote ${file}. Read the lists before you apply them: they also allow what an intruder did.`);
-    lines.push(`If you start the project with -f, ${file} must be among those files, or the lists have no effect.`);
+    if (list !== undefined) lines.push(`Added it to COMPOSE_FILE in ${list.envFile}.`);
+    if (file !== invocation.files[0]) {
+      lines.push(`If you start the project with -f, ${file} must be among those files, or the lists have no effect.`);
+      lines.push("If an update removes or renames a service, do the same there, or Compose refuses the project.");
+    }
+    if (destination.sharedWith.length > 0)
+      lines.push(`These projects read that file too, and get the same lists at their next deploy: ${destination.sharedWith.join(", ")}.`);
     lines.push(`Add later entries to ${file} too, and not to another Compose file.`);
   } else lines.push(`${file} needs no change.`);
   const isMoving = movedNetworks(suggestion).length > 0;
   if (isMoving) lines.push(...PENDING);
-  if (isMoving || isChanged || suggestion.suggested.some(isPending)) lines.push(...applyingLines(project, suggestion, usage));
+  if (isMoving || isChanged || suggestion.suggested.some(isPending)) lines.push(...applyingLines(outcome));
   return `${lines.join("\n")}\n`;
 }

@@ -1,59 +1,64 @@
-// `weft policy suggest --write`: chooses the files to read, amends one, and says how to apply it.
-import { existsSync } from "node:fs";
+// `weft policy suggest --write`: amends the destination's file, and says how to apply it.
+import { isDeepStrictEqual } from "node:util";
+import { WeftError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
-import type { ComposeStart } from "../../records/compose-start.ts";
-import { callersPath } from "../callers-files.ts";
+import { unescaped } from "../compose/config.ts";
+import { type Amendment, amendment, judged, writeDraft } from "../compose/drafts.ts";
+import type { Setting } from "../compose/editing/set.ts";
+import { exists } from "../compose/files.ts";
+import { documentsOf, lastValue, valueAt } from "../compose/without-compose.ts";
 import type { Environment } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
-import { filesAt } from "../policy-files.ts";
-import type { CliHost } from "../session.ts";
-import { amended, defaultFiles, pathsFor } from "./amend.ts";
-import type { Deployment } from "./apply.ts";
-import type { Changes } from "./check.ts";
-import { changesIn, type Files } from "./compose-files.ts";
-import { replaceFile } from "./editing.ts";
+import { settingsFor } from "./amend.ts";
+import { examineDeployment } from "./deployment.ts";
+import type { Destination } from "./destination.ts";
 import type { Suggestion } from "./override.ts";
 import type { Project } from "./project.ts";
-import { startWith, visibleStart } from "./started.ts";
-import { summary, usageOf } from "./summary.ts";
+import { summary } from "./summary.ts";
 
-/** The file that gets the lists. */
-export interface Destination {
-  readonly target: string;
-  /** All files to read, the later overriding the earlier. */
-  readonly files: Files;
-  /** What these have for Weft. */
-  readonly changes: Changes;
-  /** How to start the project with the target. Null: it is unknown which files it runs with. */
-  readonly start: ComposeStart | null;
-}
-
-/** `given` true: the override in the current folder. */
-export async function destinationOf(project: Project, given: string | true, host: CliHost): Promise<Destination> {
-  const last = given === true && defaultFiles(".") === null ? visibleStart(project.layout.start, ".")?.files.at(-1) : undefined;
-  if (last !== undefined)
-    throw new UsageError(`this folder has no default Compose file: run \`weft policy suggest ${project.name} --write ${shellWord(last)}\``);
-  const { target, paths } = pathsFor(given, host.env);
-  const read = (some: readonly string[]): Promise<Files> => filesAt(some, host);
-  const running = visibleStart(project.layout.start, target);
-  const start = running && (await startWith(running, { project: project.name, target, isDefault: given === true, read }));
-  const files = await read(start?.files.filter((path) => existsSync(callersPath(path))) ?? paths);
-  return { target, files, changes: changesIn(files, host.env).changes, start };
-}
-
-/** Null: Docker or Compose can't be asked. */
-export type ExamineDeployment = (project: string, start: ComposeStart, env: Environment) => Promise<Deployment | null>;
-
-export interface Writer {
-  readonly env: Environment;
-  readonly examine: ExamineDeployment;
+/** Returns a setting that wouldn't take effect. Throws if Compose objects to the draft. */
+async function idleSetting(
+  { resolved, files, target }: Destination,
+  draft: Amendment,
+  settings: readonly Setting[],
+): Promise<Setting | undefined> {
+  if (resolved === null) {
+    const at = files.findIndex(([name]) => name === target.path);
+    if (at === -1 || at === files.length - 1) return undefined;
+    const documents = documentsOf(files.with(at, [target.path, Buffer.from(draft.texts[target.path]!)]));
+    return settings.find(([path, value]) => !isDeepStrictEqual(lastValue(documents, path), value));
+  }
+  const config = await judged(resolved, draft).catch((error) => {
+    throw error instanceof WeftError ? new UsageError(`Weft can't amend ${target.path}: ${error.message}`) : error;
+  });
+  // A list with variables has another text once Compose has resolved it.
+  const hasEffect = ([path, value]: Setting): boolean =>
+    typeof value !== "string" ||
+    [unescaped(value), value].includes(String(valueAt(config, path))) ||
+    valueAt(config, path) !== valueAt(resolved.config, path);
+  return settings.find((one) => !hasEffect(one));
 }
 
 /** Returns what to print. `override`: the suggestion as a file of its own. */
-export async function write(project: Project, to: Destination, suggestion: Suggestion, override: string, by: Writer): Promise<string> {
-  const { target, files, start } = to;
-  const text = await amended(target, files, suggestion, override, by.env);
-  if (text !== null) replaceFile(target, text, files[0]![0]);
-  const deployment = start && (await by.examine(project.name, start, by.env));
-  return summary(project.name, target, text !== null, suggestion, { ...usageOf(project, target, files, start), deployment });
+export async function write(
+  project: Project,
+  to: Destination,
+  suggestion: Suggestion,
+  override: string,
+  env: Environment,
+): Promise<string> {
+  const { target, invocation } = to;
+  const settings = settingsFor(to, suggestion, override);
+  if (settings.length > 0) {
+    const draft = amendment(invocation.folder, target, settings);
+    const [idle] = (await idleSetting(to, draft, settings)) ?? [];
+    if (idle !== undefined)
+      throw new UsageError(
+        `a later file overrides ${idle.join(".")} in ${target.path}: use --write ${shellWord(invocation.files.at(-1)!)}`,
+      );
+    writeDraft(draft);
+  }
+  const written = { ...invocation, files: target.files.filter(exists) };
+  const deployment = to.isKnown && to.resolved !== null ? await examineDeployment(written, env) : null;
+  return summary({ project, destination: to, invocation: written, isChanged: settings.length > 0, suggestion, deployment, env });
 }

@@ -1,17 +1,21 @@
 // Carries out a plan, checks the result, and goes back if that fails or the user interrupts it.
 import { rmSync } from "node:fs";
 import { forbidden } from "../../base/errors.ts";
-import { linkedController, onAbort } from "../../base/waiting.ts";
+import { onAbort } from "../../base/waiting.ts";
+import { nameOf } from "../compose/docker.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import type { CliSession } from "../session.ts";
 import { check, type Fault } from "./check.ts";
 import { newProblems, problems, refusals } from "./daemon.ts";
-import { nameOf } from "./docker.ts";
-import { type Side, writePlan } from "./plan.ts";
+import { writePlan } from "./plan.ts";
+import { type Patience, patiently } from "./questions.ts";
+import { recordConversion } from "./record.ts";
 import { HOOK_FAILURE, type Job, recreate, start, startGuests, stoppedWarnings } from "./recreate.ts";
 import { subnetChanges } from "./subnets.ts";
 
 const LOG_LINES = 8;
+const STILL_WAITING =
+  "Its files still have the new settings. Correct them and run this command again, or take them out: a deploy would now apply them unchecked.";
 
 /** Going back removes the container with its log. */
 async function described({ text, container }: Fault, env: Environment): Promise<string[]> {
@@ -21,29 +25,35 @@ async function described({ text, container }: Fault, env: Environment): Promise<
   return [text, ...log.map((line) => `  ${nameOf(container)} | ${line}`)];
 }
 
-function limited(limitMs: number, interrupted: AbortSignal | undefined): AbortSignal {
-  const controller = linkedController(interrupted);
-  setTimeout(() => controller.abort(), limitMs).unref();
-  return controller.signal;
+/** While the networks change, the daemon is told of none, so that it doesn't take a bridge for an accident. */
+async function recreateAndRecord(session: CliSession, job: Job): Promise<void> {
+  const { plan, side, compose } = job;
+  const { name } = compose.invocation;
+  // The way back must also work if the daemon has stopped meanwhile.
+  const tolerated = (error: unknown): Promise<void> => (side === "from" ? Promise.resolve() : Promise.reject(error));
+  if (plan.from.conversion !== null) await recordConversion(session, name, { ...plan.from.conversion, networks: [] }).catch(tolerated);
+  await recreate(job);
+  await recordConversion(session, name, plan[side].conversion).catch(tolerated);
 }
 
-/** Returns what has failed. `interrupted` only ends the waiting, never a step. */
-async function attempt(job: Job, side: Side, env: Environment, limitMs: number, interrupted?: AbortSignal): Promise<string[]> {
+/** Returns what has failed. An interruption only ends the waiting, never a step. */
+async function attempt(session: CliSession, job: Job, patience: Patience): Promise<string[]> {
+  const { env } = session.host;
+  const { interrupted } = patience;
   try {
-    await recreate(job, side);
+    await recreateAndRecord(session, job);
     if (interrupted?.aborted) return ["it was interrupted"];
     // Each has the whole time, because Compose may spend it on a chain of health checks that all pass.
-    const errors = await start(job, limited(limitMs, interrupted));
-    if (side === "to" && errors.some((one) => HOOK_FAILURE.test(one))) return errors;
+    const errors = await patiently(patience, (signal) => start(job, signal));
+    if (job.side === "to" && errors.some((one) => HOOK_FAILURE.test(one))) return errors;
     job.progress("Checking the result");
-    const limit = limited(limitMs, interrupted);
-    const faults = await check(job, env, limit);
+    const beganMs = Date.now();
+    const faults = await patiently(patience, (signal) => check(job, env, signal));
     if (faults.length === 0) return [];
     if (interrupted?.aborted) return ["it was interrupted"];
     const lines = (await Promise.all(faults.map((one) => described(one, env)))).flat();
-    if (limit.aborted)
-      return [...lines, `Weft has waited for ${Math.round(limitMs / 1000)} s, including any start_period. For longer, use --timeout.`];
-    return [...lines, ...errors];
+    if (faults.some(({ isFinal }) => isFinal)) return [...lines, ...errors];
+    return [...lines, `Weft has waited for ${Math.round((Date.now() - beganMs) / 1000)} s. For longer, use --timeout.`];
   } catch (error) {
     return [(error as Error).message];
   }
@@ -62,35 +72,36 @@ export interface Applied {
 }
 
 /** `path`: the plan's file. Throws if the project isn't in the wanted state afterwards. */
-export async function apply(session: CliSession, job: Job, side: Side, path: string, limitMs: number): Promise<Applied> {
+export async function apply(session: CliSession, job: Job, path: string, patience: Patience): Promise<Applied> {
   const { docker, plan, compose } = job;
-  const { env } = session.host;
   const knownProblems = await problems(session);
   outliveTerminal();
   const interrupted = session.host.interrupted();
   void onAbort(interrupted, () => job.progress("Interrupted: going back after this step"));
   writePlan(path, plan);
 
-  const failures = await attempt(job, side, env, limitMs, interrupted);
+  const failures = await attempt(session, job, { ...patience, interrupted });
   const warnings = await newProblems(session, knownProblems, job);
   const changedSubnets = await subnetChanges(docker, plan, failures.length > 0).catch(() => []);
   if (failures.length > 0) {
     const causes = [...(await refusals(session, job)), ...changedSubnets];
     const what = [...failures, ...causes, ...warnings.map((one) => `warning: ${one}`)].map((line) => `  ${line}`);
     job.progress(`That has failed: ${failures[0]}\nRestoring the previous state`);
-    const left = await attempt(job, "from", env, limitMs);
+    const left = await attempt(session, { ...job, side: "from" }, patience);
     const { name } = compose.invocation;
     if (left.length === 0) {
       what.push(...(await startGuests(job)).map((one) => `  warning: ${one}`));
       rmSync(path);
       what.push(...(await stoppedWarnings(job)).map((one) => `  warning: ${one}`));
+      if (plan.from.previous !== null) what.push(STILL_WAITING);
       throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
     }
-    const again = "Fix the cause. Then run this command again: with --undo for Docker's bridge, or without it for Weft.";
+    const choice = plan.goal === "files" ? "" : ": with --undo for Docker's bridge, or without it for Weft";
+    const again = `Fix the cause. Then run this command again${choice}.`;
     const lines = [
       `project ${name} has failed:`,
       ...what,
-      "After going back to the previous driver, this fails:",
+      "After going back to the previous settings, this fails:",
       ...left.map((line) => `  ${line}`),
       again,
     ];

@@ -3,8 +3,8 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { orNull } from "../../base/errors.ts";
+import type { Invocation } from "../compose/invocation.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
-import type { Invocation } from "./compose.ts";
 
 export interface Attached {
   readonly pid: number;
@@ -24,7 +24,11 @@ function optionsOf(argv: readonly string[]): string[] | null {
 }
 
 /** Reports whether this command line runs the project in the foreground. Null: only its folder would tell, which is unknown. */
-export function runsProject(argv: readonly string[], cwd: string | null, { name, folder, files }: Invocation): boolean | null {
+export function runsProject(
+  argv: readonly string[],
+  cwd: string | null,
+  { name, folder, files }: Pick<Invocation, "name" | "folder" | "files">,
+): boolean | null {
   const options = optionsOf(argv);
   if (options === null) return false;
   const given = (...flags: string[]): string | undefined => options.find((_, at) => flags.includes(options[at - 1] ?? ""));

@@ -1,7 +1,7 @@
 // Waits until a project works as it did before: what ran runs, what was healthy is healthy, and ports that answered answer.
 import { setTimeout as sleep } from "node:timers/promises";
+import { type Container, networksOf } from "../compose/docker.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
-import { type Container, networksOf } from "./docker.ts";
 import type { Before } from "./plan.ts";
 import { answers, hostPortOf } from "./ports.ts";
 import { type Job, networksWithoutName, replicas } from "./recreate.ts";

@@ -1,31 +1,35 @@
-// The course of `weft project convert`: find the project, make a plan, ask, apply it, and say what has come of it.
+// The course of `weft project convert` and `apply`: find the project, make a plan, ask, carry it out, and say what has come of it.
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { createServer, type Server } from "node:net";
-import { forbidden, unavailable } from "../../base/errors.ts";
+import { forbidden, notFound, unavailable } from "../../base/errors.ts";
 import { SERVES_HOST } from "../../base/platform.ts";
 import { printable } from "../../base/text-output.ts";
+import { PROJECT_LABEL } from "../../records/projects.ts";
+import { Docker } from "../compose/docker.ts";
+import { findProject, type Project, startedWith } from "../compose/project.ts";
 import { ReportedError } from "../errors.ts";
 import type { CliSession } from "../session.ts";
 import { apply } from "./apply.ts";
 import { startPeriodMs } from "./check.ts";
-import { askDaemon } from "./daemon.ts";
-import { Docker } from "./docker.ts";
+import { askDaemon, isDown, watchNetworks } from "./daemon.ts";
+import { sharingProjects } from "./file-notes.ts";
 import { planPath, readPlan } from "./plan.ts";
-import { prepare, requireUnchanged, resume } from "./prepare.ts";
-import { otherHostsLines, previewOf, previewText, strandedLines } from "./preview.ts";
-import { findProject, invocationOf } from "./project.ts";
+import { prepare } from "./prepare.ts";
+import { previewOf, previewText } from "./preview.ts";
+import { terminalOf } from "./questions.ts";
+import { masqueradeObstacle, recordConversion } from "./record.ts";
 import type { Job } from "./recreate.ts";
-import { doneText, unchangedText } from "./results.ts";
-import type { Goal } from "./scope.ts";
+import type { Request } from "./request.ts";
+import { doneLines, unchangedText } from "./results.ts";
+import { requireUnchanged, resume } from "./resume.ts";
 import { endSleep } from "./sleepers.ts";
+import type { Wish } from "./wish.ts";
+import { withoutDaemon } from "./without-daemon.ts";
 
-export interface Wish {
-  /** Undefined: the one in the current folder. */
+export interface Order extends Wish {
+  /** Undefined: the one of `networks`, or else that in the current folder. */
   readonly project: string | undefined;
-  readonly goal: Goal;
-  /** Empty: those that it was started with. */
-  readonly files: readonly string[];
   readonly mustAsk: boolean;
   readonly isDryRun: boolean;
   /** How long the containers may take to work again. */
@@ -36,71 +40,103 @@ export interface Wish {
 async function lock(project: string): Promise<Server> {
   const server = createServer((client) => client.destroy()).listen(`\0weft/convert/${project}`.slice(0, 100));
   await once(server, "listening").catch(() => {
-    throw forbidden(`another command is converting project ${project}: wait until it has ended`);
+    throw forbidden(`another command is changing the networks of project ${project}: wait until it has ended`);
   });
   return server;
 }
 
-async function convertLocked(session: CliSession, wish: Wish, docker: Docker, name: string): Promise<void> {
-  const { env, stderr } = session.host;
-  const { goal } = wish;
+async function requestFor(session: CliSession, order: Order, docker: Docker, project: Project): Promise<Request> {
+  const { env } = session.host;
+  const facts = await askDaemon(session, project.name).catch(async (error) => {
+    throw order.goal === "bridge" && (await isDown(session)) ? withoutDaemon({ project, wish: order, env }, error) : error;
+  });
+  return {
+    docker,
+    project,
+    wish: order,
+    facts,
+    env,
+    ask: order.mustAsk ? terminalOf(session) : null,
+    masqueradeObstacle: ({ name, to }) => masqueradeObstacle(session, { project: project.name, name, isForCluster: to.ipam === "weft" }),
+  };
+}
+
+async function convertLocked(session: CliSession, order: Order, docker: Docker, name: string): Promise<void> {
+  const { goal } = order;
   const project = await findProject(docker, name);
-  const invocation = invocationOf(project, wish.files, env);
-  // Going back needs the daemon too: its rules would keep the project's ports.
-  const facts = await askDaemon(session, name);
-  const request = { docker, project, invocation, goal, facts, env };
-  const path = planPath(invocation.folder, name);
+  const request = await requestFor(session, order, docker, project);
+  const path = planPath(startedWith(project.containers.at(-1)!).folder, name);
   const interrupted = readPlan(path);
   const resumed = interrupted && (await resume(request, interrupted, path));
-  if (interrupted !== null && resumed === null && !wish.isDryRun) rmSync(path);
+  if (interrupted !== null && resumed === null && !order.isDryRun) rmSync(path);
   const prepared = resumed ?? (await prepare(request));
   const { compose, config, profiles, plan } = prepared;
-  const side = (plan.goal === "bridge") === (goal === "bridge") ? "to" : "from";
-  const preview = previewOf(prepared, side, facts);
+  const side = goal === "files" || (plan.goal === "bridge") === (goal === "bridge") ? "to" : "from";
+  const preview = previewOf(prepared, side, request);
   const print = (Changed: boolean, text: string): void =>
     session.quiet ? session.print(`${name}\n`) : session.printObject({ ...preview, Changed }, () => text);
 
-  if (plan.networks.length === 0) return print(false, unchangedText(prepared, request));
-  if (wish.isDryRun) return print(false, `${previewText(preview)}\n`);
-  if (wish.mustAsk && !(await session.confirmed(previewText(preview)))) {
-    session.report("project convert has been cancelled, and nothing was changed: -y skips the question");
+  if (plan.networks.length === 0 && preview.Files.length === 0) {
+    // The project has got its networks in another way, and the user wants it to keep them.
+    if (goal === "bridge" && !order.isDryRun) await recordConversion(session, name, null);
+    else if (goal !== "files" && !order.isDryRun) await watchNetworks(session, project, name);
+    return print(false, await unchangedText(prepared, request));
+  }
+  if (order.isDryRun) return print(false, `${previewText(preview)}\n`);
+  if (order.mustAsk && !(await session.confirmed(previewText(preview)))) {
+    session.report(`project ${goal === "files" ? "apply" : "convert"} has been cancelled, and nothing was changed: -y skips the question`);
     throw new ReportedError();
   }
-  if (wish.mustAsk) await requireUnchanged({ ...request, project: await findProject(docker, name) }, plan);
+  if (order.mustAsk) await requireUnchanged({ ...request, project: await findProject(docker, name) }, prepared);
   // A closed stdout ends the process, so nothing goes there until the project is up again.
   const progress = (text: string): void => {
-    if (!session.quiet) stderr.write(`${printable(text)}\n`);
+    if (!session.quiet) session.host.stderr.write(`${printable(text)}\n`);
   };
-  if (!wish.mustAsk) progress(previewText(preview));
+  if (!order.mustAsk) progress(previewText(preview));
   const job: Job = {
     docker,
     compose,
     plan,
+    side,
     config,
     profiles,
     progress,
     // A client may just have woken one. And without the daemon, the way back must still work.
     endSleep: (containers) => endSleep(session, docker, containers).catch(() => {}),
   };
-  const { changedSubnets, warnings } = await apply(session, job, side, path, wish.timeoutMs + startPeriodMs(project.containers));
-  const held = (prepared.scope?.held ?? []).map((one) => `The network ${one.name} has kept its driver, because other containers use it.`);
-  const elsewhere = goal === "bridge" ? otherHostsLines(name, facts) : [];
-  const remarks = [...changedSubnets, ...held, ...elsewhere, ...strandedLines(prepared)].map((line) => `${line}\n`);
-  print(true, `${remarks.join("")}${doneText(preview, goal, facts)}`);
+  const patience = { limitMs: order.timeoutMs + startPeriodMs(project.containers), ask: terminalOf(session) };
+  for (const other of goal === "bridge" ? sharingProjects(prepared, request) : []) await watchNetworks(session, project, other);
+  const { changedSubnets, warnings } = await apply(session, job, path, patience);
+  print(true, `${[...changedSubnets, ...doneLines(prepared, side, request, preview)].join("\n")}\n`);
   session.reportWarnings(warnings);
 }
 
-export async function convert(session: CliSession, wish: Wish): Promise<void> {
+async function projectWithNetwork(docker: Docker, name: string): Promise<string> {
+  const network = (await docker.networks()).find(({ Name }) => Name === name);
+  if (network === undefined) throw notFound(`Docker has no network ${name}: \`docker network ls\` shows their names`);
+  const project = network.Labels?.[PROJECT_LABEL];
+  if (project !== undefined) return project;
+  throw forbidden(
+    `no Compose project has created the network ${name}: stop its containers, remove it with \`docker network rm\`, create it again, and recreate them`,
+  );
+}
+
+export async function convert(session: CliSession, order: Order): Promise<void> {
   if (SERVES_HOST) {
+    const edit =
+      order.goal === "files"
+        ? "recreate the network by hand."
+        : "convert the project by hand. Add `default: { driver: weft }` under `networks:`, or remove it to go back.";
     throw unavailable(
-      "Weft's container has no Compose, so convert the project by hand. Add `default: { driver: weft }` under `networks:`, or remove it to go back. Then run `docker compose --profile '*' stop`, `docker network rm NETWORK` for the project's network, and `docker compose up -d --force-recreate`. Don't use `down`, after which anonymous volumes start empty",
+      `Weft's container has no Compose, so ${edit} Run \`docker compose --profile '*' stop\`, \`docker network rm NETWORK\` for the project's network, and \`docker compose up -d --force-recreate\`. Don't use \`down\`, after which anonymous volumes start empty`,
     );
   }
   const docker = await Docker.find(session.host.env);
-  const { name } = await findProject(docker, wish.project);
+  const [network] = order.networks;
+  const { name } = await findProject(docker, order.project ?? (network && (await projectWithNetwork(docker, network))));
   const server = await lock(name);
   try {
-    await convertLocked(session, wish, docker, name);
+    await convertLocked(session, order, docker, name);
   } finally {
     server.close();
   }

@@ -1,11 +1,15 @@
 // What converting asks Weft's daemon.
 import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
 import type { Service__Output } from "../../api/generated/weft/v1/Service.ts";
+import { hasCode } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { someOf } from "../../base/text.ts";
 import { tryParseAuth } from "../../net/access.ts";
+import { PROJECT_LABEL } from "../../records/projects.ts";
+import type { Project } from "../compose/project.ts";
 import { usesRemoteData } from "../remote-data.ts";
 import type { CliSession } from "../session.ts";
+import { type Conversion, readConversion, recordConversion } from "./record.ts";
 import type { Job } from "./recreate.ts";
 import { findSleepers, type Sleepers } from "./sleepers.ts";
 
@@ -27,6 +31,7 @@ export interface DaemonFacts {
   readonly remoteData: readonly { readonly service: string; readonly host: string }[];
   /** This host has data for which no other host's copy answers. */
   readonly ownsData: boolean;
+  readonly conversion: Conversion | null;
 }
 
 /** The domains of the other services that ask one of `logins`. */
@@ -60,7 +65,30 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
     hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
     remoteData: owners.filter((one) => usesRemoteData(one, nodeName)),
     ownsData: owners.some(({ host, copies }) => host === nodeName && copies.length === 0),
+    conversion: await readConversion(session, project),
   };
+}
+
+/** Has the daemon warn if one of a project's present Weft networks returns to the bridge. `networks`: all of this host. */
+export async function watchNetworks(session: CliSession, { networks }: Pick<Project, "networks">, project: string): Promise<void> {
+  const own = networks.filter(({ Driver, Labels }) => Driver === "weft" && Labels?.[PROJECT_LABEL] === project).map(({ Name }) => Name);
+  if (own.length === 0) return;
+  const known = await readConversion(session, project);
+  await recordConversion(session, project, {
+    file: "",
+    edits: "",
+    composeVersion: "",
+    ...known,
+    networks: [...new Set([...(known?.networks ?? []), ...own])],
+  });
+}
+
+/** Reports whether the daemon answers no call at all. */
+export function isDown({ client }: CliSession): Promise<boolean> {
+  return client.call("node", "Version", {}).then(
+    () => false,
+    (error) => hasCode(error, "UNAVAILABLE"),
+  );
 }
 
 /** The problems that `weft status` shows. They only add to a result, so a daemon that is down has none. */

@@ -1,10 +1,12 @@
 // Everything that a conversion needs, to finish or to go back. It is a file in the project's folder while the conversion runs, because
 // after an interruption nothing else tells which containers were running.
+import { createHash } from "node:crypto";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { cannotWrite, forbidden } from "../../base/errors.ts";
-import { type Container, type Endpoint, nameOf, replicaOf, serviceOf, sharesNamespace } from "./docker.ts";
+import { apartFromWeft, type Config } from "../compose/config.ts";
+import { type Container, type Endpoint, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
 import { answeringPorts } from "./ports.ts";
 
 const drivers = z.object({ driver: z.string(), ipam: z.string() });
@@ -25,27 +27,70 @@ const before = z.object({
   endpoints,
 });
 
-const plan = z.object({
-  format: z.literal(1),
-  goal: z.enum(["weft", "cluster", "bridge"]),
-  /** The project's files. The last one is amended. */
-  files: z.array(z.string()).min(1),
-  /** That file's text: as it was, for the new drivers, and for the old ones. Null: it doesn't exist. */
-  texts: z.object({ found: z.string().nullable(), to: z.string().nullable(), from: z.string().nullable() }),
+/** The texts of files by their paths. Null: the file doesn't exist. */
+const texts = z.record(z.string(), z.string().nullable());
+
+/** The files and the daemon's record in the new state, or in the previous one. */
+const side = z.object({
+  files: z.array(z.string()).min(1).readonly(),
+  /** Those that change. */
+  texts,
+  /** The text of one more file, see previous.ts. */
+  previous: z.string().nullable(),
+  conversion: z
+    .object({ networks: z.array(z.string()).readonly(), file: z.string(), edits: z.string(), composeVersion: z.string() })
+    .nullable(),
+});
+
+/** See NetworkChange in scope.ts. */
+const network = z.object({
+  id: z.string(),
+  key: z.string(),
+  name: z.string(),
+  from: drivers,
+  to: drivers,
+  subnets: z.array(z.string()),
+  keptSubnets: z.array(z.string()).optional(),
+  changes: z.array(z.string()).default([]),
+});
+
+const common = z.object({
+  goal: z.enum(["weft", "cluster", "bridge", "files"]),
   /** A hash of the settings that must stay the same. */
   digest: z.string(),
-  networks: z.array(
-    z.object({ id: z.string(), key: z.string(), name: z.string(), from: drivers, to: drivers, subnets: z.array(z.string()) }),
-  ),
+  networks: z.array(network),
   containers: z.array(before),
   /** Stopped containers of others, with their endpoints on these networks. Those that sleep are started afterwards. */
   guests: z.array(z.object({ id: z.string(), name: z.string(), endpoints, isAsleep: z.boolean().default(false) })),
 });
 
+/** `found`: the changing files as they were. */
+const plan = common.extend({ format: z.literal(2), found: texts, to: side, from: side });
+
+/** Version 0.6.0 only changes the last file. */
+const firstFormat = common
+  .extend({
+    format: z.literal(1),
+    files: z.array(z.string()).min(1),
+    texts: z.object({ found: z.string().nullable(), to: z.string().nullable(), from: z.string().nullable() }),
+  })
+  .transform(({ files, texts: all, ...rest }): Plan => {
+    const last = files.at(-1)!;
+    const sideWith = (text: string | null): Plan["to"] => ({
+      files: text === null ? files.slice(0, -1) : files,
+      texts: { [last]: text },
+      previous: null,
+      conversion: null,
+    });
+    return { ...rest, format: 2, found: { [last]: all.found }, to: sideWith(all.to), from: sideWith(all.from) };
+  });
+
 export type Plan = z.infer<typeof plan>;
 export type Before = z.infer<typeof before>;
 /** The new state of a plan, or the previous one. */
 export type Side = "to" | "from";
+
+export const digestOf = (config: Config): string => createHash("sha256").update(apartFromWeft(config)).digest("hex");
 
 export const servicesOf = (containers: readonly Before[]): string[] => [...new Set(containers.map(({ service }) => service))].sort();
 
@@ -98,7 +143,7 @@ export const planPath = (folder: string, project: string): string => join(folder
 /** Null: no conversion was interrupted. */
 export function readPlan(path: string): Plan | null {
   try {
-    return plan.parse(JSON.parse(readFileSync(path, "utf8")));
+    return z.union([plan, firstFormat]).parse(JSON.parse(readFileSync(path, "utf8")));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT") return null;
@@ -107,7 +152,7 @@ export function readPlan(path: string): Plan | null {
   }
 }
 
-/** Only its owner can read it, because the override may have secrets. */
+/** Only its owner can read it, because the files may have secrets. */
 export function writePlan(path: string, written: Plan): void {
   const next = `${path}.new`;
   try {

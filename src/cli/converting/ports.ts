@@ -1,7 +1,7 @@
 // Finds out which published TCP ports answer. It connects, but sends nothing, so it needn't know the protocol.
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
-import type { Container } from "./docker.ts";
+import type { Container } from "../compose/docker.ts";
 
 /** A published port, in the terms that stay the same when Docker chooses another number for the host. */
 export interface Port {

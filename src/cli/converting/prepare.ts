@@ -1,40 +1,27 @@
-// Makes the plan of a conversion, or takes up an interrupted one. It changes nothing, and throws if it can't be sure of the result.
-import { createHash } from "node:crypto";
-import { accessSync, constants, existsSync } from "node:fs";
+// Makes the plan for recreating a project's networks. It changes nothing, and throws if it can't be sure of the result.
+import { accessSync, constants } from "node:fs";
 import { dirname } from "node:path";
-import { forbidden, orNull, WeftError } from "../../base/errors.ts";
-import type { Environment } from "../docker-programs.ts";
+import { orNull, WeftError } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
+import { type Compose, ComposeError, type Resolved } from "../compose/compose.ts";
+import { type Config, networksIn, weftSettingsOf } from "../compose/config.ts";
+import { differences } from "../compose/differences/differences.ts";
+import { needsCompose } from "../compose/differences/secrets.ts";
+import { type Container, composeLabel, nameOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
+import { exists, readText, realPath } from "../compose/files.ts";
+import { invocationFor, panelOf, resolveProject } from "../compose/project.ts";
+import { compareVersions } from "../compose/versions.ts";
 import { UsageError } from "../errors.ts";
 import { attachedCompose } from "./attached.ts";
-import { Compose, type Invocation } from "./compose.ts";
-import { apartFromWeft, type Config, networkKeysOf, networksIn, weftSettingsOf } from "./config.ts";
-import type { DaemonFacts } from "./daemon.ts";
+import { type FileChange, fileChange } from "./change.ts";
 import { differenceRefusal } from "./difference-advice.ts";
-import { differences, otherImage } from "./differences.ts";
-import { type Container, composeLabel, type Docker, nameOf, replicaOf, serviceOf, sharesNamespace } from "./docker.ts";
-import { COPIES, type Draft, draft, MASQUERADE, readOverride, type Setting } from "./override.ts";
-import { beforeOf, endpointsIn, type Plan, servicesOf } from "./plan.ts";
-import { type Project, panelOf } from "./project.ts";
-import { lostVolume } from "./recreate.ts";
-import { attachedRefusal, byHand, heldLines, inPanel, needsMasquerade, refusal } from "./refusal.ts";
-import { type Goal, type Scope, scopeOf } from "./scope.ts";
-import { changedSecrets, needsCompose } from "./secrets.ts";
+import { beforeOf, digestOf, endpointsIn, type Plan } from "./plan.ts";
+import { previousSettings } from "./previous.ts";
+import type { Conversion } from "./record.ts";
+import { attachedRefusal, byHand, heldLines, inPanel, onAllHosts, refusal } from "./refusal.ts";
+import type { Request } from "./request.ts";
+import { type Scope, scopeOf } from "./scope.ts";
 import { isAsleep } from "./sleepers.ts";
-
-export interface Request {
-  readonly docker: Docker;
-  readonly project: Project;
-  readonly invocation: Invocation;
-  readonly goal: Goal;
-  readonly facts: DaemonFacts;
-  readonly env: Environment;
-}
-
-/** The project's files as they are now. */
-interface Files extends Draft {
-  readonly compose: Compose;
-  readonly profiles: readonly string[];
-}
 
 export interface Prepared {
   readonly compose: Compose;
@@ -44,62 +31,85 @@ export interface Prepared {
   readonly plan: Plan;
   /** Null: the plan is that of an interrupted run. */
   readonly scope: Scope | null;
-  /** What the last file gets besides the drivers. */
-  readonly settings: readonly Setting[];
+  /** Null: likewise, or the files stay as they are. */
+  readonly change: FileChange | null;
 }
 
-const digestOf = (config: Config): string => createHash("sha256").update(apartFromWeft(config)).digest("hex");
+const AFTER_COMPOSE_ERROR = "Correct the files, or run this command as the user who starts the project, with the same variables.";
 
-async function readFiles({ project, env }: Request, invocation: Invocation): Promise<Files> {
-  const { folder, files, envFiles } = invocation;
-  const missing = [folder, files[0] ?? "its Compose file", ...files.slice(0, -1), ...envFiles].find((path) => !existsSync(path));
-  if (missing !== undefined) throw forbidden(`it was started with ${missing}, which isn't there, or needs sudo`);
-  const compose = await Compose.find(invocation, composeLabel(project.containers.at(-1)!, "version"), env);
-  const target = files.at(-1)!;
-  if (orNull(() => [folder, dirname(target)].map((path) => accessSync(path, constants.W_OK))) === null)
-    throw forbidden(`you can't write to ${dirname(target)}: run this command with sudo`);
-  const text = readOverride(target);
-  const services = [...new Set(project.containers.map(serviceOf))];
-  return { compose, text, ...(await compose.config(text === null ? files.slice(0, -1) : files, services)) };
+/** Turns an error into a refusal. */
+function refused(request: Request, error: unknown): never {
+  if (!(error instanceof WeftError || error instanceof UsageError)) throw error;
+  // The steps by hand would fail in the same way.
+  const advice = error instanceof ComposeError ? [AFTER_COMPOSE_ERROR] : byHand(request);
+  throw refusal(request.project, [error.message], advice);
 }
 
-function furtherSettings({ goal, facts }: Request, { config }: Files, { networks, containers }: Scope): Setting[] {
-  const masquerades = networks
-    .filter(({ name, from, to }) => from.driver === "bridge" && to.driver === "weft" && needsMasquerade(name, containers))
-    .filter(({ key }) => networksIn(config).get(key)?.driver_opts?.[MASQUERADE] === undefined)
-    .map(({ key }): Setting => [["networks", key, "driver_opts", MASQUERADE], "true"]);
-  const owned = (goal === "cluster" ? facts.withData : []).filter((name) => {
-    const service = config.services[name];
-    const spans = service !== undefined && networkKeysOf(service).some((key) => networks.some((one) => one.key === key));
-    return spans && service.labels?.[COPIES] === undefined;
-  });
-  return [...masquerades, ...owned.sort().map((name): Setting => [["services", name, "labels", COPIES], "false"])];
+async function readFiles({ project, wish, env }: Request): Promise<Resolved> {
+  const invocation = invocationFor(project, wish.files, env);
+  const { files } = invocation;
+  const isLastNew = wish.files.length > 1 && wish.goal !== "files" && !exists(files.at(-1)!);
+  return await resolveProject(project, { ...invocation, files: isLastNew ? files.slice(0, -1) : files }, env);
+}
+
+function requireWritable({ project }: Request, folders: readonly string[]): void {
+  const closed = folders.find((path) => orNull(() => accessSync(path, constants.W_OK)) === null);
+  if (closed !== undefined) throw refusal(project, [`you can't write to ${closed}`], ["Run this command with sudo."]);
 }
 
 /** Compose can only start all replicas of a service, so Docker would have to start the running ones. */
-function requireStartable({ project, facts }: Request, { compose, config }: Files, { containers }: Scope): void {
+async function requireStartable({ project, facts }: Request, { compose, config }: Resolved, { containers }: Scope): Promise<void> {
   const isUp = (one: Container): boolean => one.State.Running || isAsleep(facts.sleepers, one);
   const running = containers.filter(isUp).map(serviceOf);
   const stopped = containers.filter((one) => !isUp(one) && running.includes(serviceOf(one)) && needsCompose(config, serviceOf(one)));
   if (stopped.length === 0) return;
-  const services = [...new Set(stopped.map(serviceOf))].join(" ");
+  const services = [...new Set(stopped.map(serviceOf))].map(shellWord).join(" ");
   const why = `only Compose gives ${services} its secrets, configs or hooks, and it would also start ${stopped.map(nameOf).join(", ")}`;
-  const starting = `  ${compose.commandLine} start ${services}`;
+  const starting = `  ${await compose.commandLine()} start ${services}`;
   throw refusal(project, [why], ["Remove the stopped replicas, or start them, and run this command again:", starting]);
 }
 
-async function freshPlan(request: Request, files: Files, scope: Scope): Promise<Prepared> {
-  const { project, goal, facts } = request;
-  const { compose, profiles, config } = files;
-  const services = [...new Set(project.containers.map(serviceOf))];
-  const settings = furtherSettings(request, files, scope);
-  const to = await draft(compose, services, files, new Map(scope.networks.map((one) => [one.key, one.to])), settings);
-  const from = await draft(compose, services, files, new Map(scope.networks.map((one) => [one.key, one.from])));
+async function requireAbleCompose(request: Request, compose: Compose, { containers }: Scope): Promise<void> {
+  const { docker, project } = request;
+  if (!compose.isFirst || containers.length === 0) return;
+  if ((await docker.image(containers[0]!.Image))?.ContainerConfig === undefined) {
+    const why = `Compose ${compose.version} can only replace containers of this Docker after \`down\`, which empties anonymous volumes`;
+    throw refusal(project, [why], ["Install the current Compose, remove `docker-compose`, and run this command again."]);
+  }
+  // It would give a VPN's sidecar a network of its own, past the tunnel.
+  const sidecar = containers.find(sharesNamespace);
+  if (sidecar === undefined) return;
+  const why = `${serviceOf(sidecar)} shares a namespace with another container, which Compose ${compose.version} forgets while that is stopped`;
+  throw refusal(project, [why], byHand(request));
+}
+
+/** What the daemon is to remember afterwards. */
+function conversionAfter({ project, wish, facts }: Request, { networks, held }: Scope, change: FileChange | null): Conversion | null {
+  const before = facts.conversion;
+  const names = (driver: string): string[] => networks.flatMap(({ name, to }) => (to.driver === driver ? name : []));
+  const stays = (name: string): boolean =>
+    wish.goal === "bridge" ? held.some((one) => one.name === name) : !names("bridge").includes(name);
+  const staying = (before?.networks ?? []).filter(stays);
+  const converted = [...new Set([...staying, ...(wish.goal === "files" ? [] : names("weft"))])];
+  if (converted.length === 0) return null;
+  const { target, written = [] } = change?.amendment ?? {};
+  const file = written.some(({ path }) => path.at(-1) === "driver") ? target!.path : (before?.file ?? "");
+  const edits = change === null ? (before?.edits ?? "") : JSON.stringify(change.edits);
+  const versions = [before?.composeVersion ?? "", ...project.containers.map((one) => composeLabel(one, "version"))];
+  const [composeVersion = ""] = versions.filter((one) => one !== "").sort(compareVersions);
+  return { networks: converted, file, edits, composeVersion };
+}
+
+async function planOf(request: Request, resolved: Resolved, scope: Scope, change: FileChange | null): Promise<Plan> {
+  const { docker, project, facts, wish } = request;
+  const { compose, config } = resolved;
+  const { files } = compose.invocation;
+  const isEnforced = wish.goal !== "bridge";
   const closesPorts = scope.networks.some(({ key }) => networksIn(config).get(key)?.driver_opts?.["weft.ingress"] !== undefined);
   const containers = scope.containers.map((one) => {
-    const effective = goal === "bridge" ? {} : weftSettingsOf(config.services[serviceOf(one)]!);
+    const effective = isEnforced ? weftSettingsOf(config.services[serviceOf(one)]!) : {};
     return beforeOf(one, {
-      mayClose: "weft.ingress" in effective || (closesPorts && goal !== "bridge"),
+      mayClose: "weft.ingress" in effective || (closesPorts && isEnforced) || scope.networks.some(({ closes }) => closes),
       maySleep: "weft.sleep" in effective,
       isAsleep: isAsleep(facts.sleepers, one),
     });
@@ -108,96 +118,60 @@ async function freshPlan(request: Request, files: Files, scope: Scope): Promise<
     const endpoints = Object.entries(endpointsIn(one)).filter(([name]) => scope.networks.some((network) => network.name === name));
     return { id: one.Id, name: nameOf(one), endpoints: Object.fromEntries(endpoints), isAsleep: isAsleep(facts.sleepers, one) };
   });
-  const plan: Plan = {
-    format: 1,
-    goal,
-    files: [...compose.invocation.files],
-    texts: { found: files.text, to: to.text, from: from.text },
+  const texts = change?.texts ?? {};
+  // In reverse, so that COMPOSE_FILE never names a file that is gone.
+  const found = Object.fromEntries(
+    Object.keys(texts)
+      .toReversed()
+      .map((path) => [path, readText(path)]),
+  );
+  return {
+    format: 2,
+    goal: wish.goal,
+    found,
+    to: { files: change?.files ?? files, texts, previous: null, conversion: conversionAfter(request, scope, change) },
+    from: { files, texts: found, previous: await previousSettings(docker, project, resolved, scope), conversion: facts.conversion },
     digest: digestOf(config),
-    networks: [...scope.networks],
+    networks: scope.networks.filter(({ isKept }) => !isKept),
     containers: await Promise.all(containers),
     guests,
   };
-  return { compose, profiles, config: to.config, plan, scope, settings };
 }
 
-/** Turns an error into a refusal that has the steps by hand. */
-function refused({ project, goal }: Request, error: unknown): never {
-  if (!(error instanceof WeftError || error instanceof UsageError)) throw error;
-  throw refusal(project, [error.message], byHand(project, goal));
-}
-
-/** The plan has no networks if there is nothing to change. */
+/** The plan has neither networks nor texts if there is nothing to change. */
 export async function prepare(request: Request): Promise<Prepared> {
-  const { docker, project, goal, invocation } = request;
+  const { docker, project, wish, facts, env } = request;
+  const fail = (error: unknown): never => refused(request, error);
   const panel = panelOf(project);
-  if (panel === "Coolify" && goal !== "bridge")
+  if (panel === "Coolify" && wish.goal !== "bridge")
     throw refusal(project, ["Coolify manages its networks, and warns of outages with others"], []);
-  if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(project, goal));
-  const files = await readFiles(request, invocation).catch((error) => refused(request, error));
-  const { compose, profiles, config } = files;
-  const scope = scopeOf(project, config, goal, request.facts.sleepers);
-  const held = scope.held.flatMap((one) => heldLines(project.name, goal, one));
+  if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(request));
+  const resolved = await readFiles(request).catch(fail);
+  const { compose, profiles, config } = resolved;
+  const scope = scopeOf(project, config, wish, facts);
+  const held = scope.held.flatMap((one) => heldLines(request, one));
+  if (scope.abandoned.length > 0) {
+    const why = `its containers are on ${scope.abandoned.join(" and ")}, but the files now give them another network, and Weft couldn't go back`;
+    throw refusal(project, [why], byHand({ ...request, wish: { ...wish, goal: "files", networks: scope.abandoned } }));
+  }
   if (scope.obstacles.length > 0) throw refusal(project, scope.obstacles, held);
   if (scope.networks.length === 0 && held.length > 0) throw refusal(project, ["other containers are using its network"], held);
+  const shared = scope.networks.filter(({ from, to, changes }) => from.ipam === "weft" && to.ipam === "weft" && changes.length > 0);
+  if (shared.length > 0 && facts.hosts.length > 0) throw onAllHosts(request, await compose.commandLine(), shared);
 
-  const [first] = scope.containers;
-  const attached = first === undefined ? null : await attachedCompose(invocation, request.env);
-  if (attached !== null) throw attachedRefusal(project, goal, attached);
-  if (compose.isFirst && first !== undefined && (await docker.image(first.Image))?.ContainerConfig === undefined) {
-    const why = `Compose ${compose.version} can only replace containers of this Docker after \`down\`, which empties anonymous volumes`;
-    throw refusal(project, [why], ["Install the current Compose, run `docker compose up -d`, and convert again."]);
-  }
-  // It would give a VPN's sidecar a network of its own, past the tunnel.
-  const sidecar = compose.isFirst ? scope.containers.find(sharesNamespace) : undefined;
-  if (sidecar !== undefined) {
-    const why = `${serviceOf(sidecar)} shares a namespace with another container, which Compose ${compose.version} forgets while that is stopped`;
-    throw refusal(project, [why], byHand(project, goal));
-  }
-  const sources = files.text === null ? invocation.files.slice(0, -1) : invocation.files;
-  const compared = { compose, sources, profiles, config, containers: scope.containers, home: request.env.HOME };
-  const found = await differences(docker, compared).catch((error) => refused(request, error));
-  if (found.length > 0) throw await differenceRefusal({ project, goal, compose, config, scope, found });
-  requireStartable(request, files, scope);
-  return await freshPlan(request, files, scope).catch((error) => refused(request, error));
-}
-
-/** Says what has happened since the plan was made, apart from its own steps. Null: nothing. */
-async function changeSince({ docker, project }: Request, plan: Plan, files: Files): Promise<string | null> {
-  if (digestOf(files.config) !== plan.digest || !Object.values(plan.texts).includes(files.text))
-    return "its files or variables have changed";
-  for (const before of plan.containers) {
-    const now = project.containers.find((one) => replicaOf(one) === before.replica);
-    if (now === undefined) return `${before.name} has been removed`;
-    const change = lostVolume(before, now) ?? otherImage(now, await docker.image(now.Config.Image));
-    if (change !== null) return change;
-  }
-  const planned = project.containers.filter((one) => plan.containers.some(({ replica }) => replica === replicaOf(one)));
-  const [secret] = (await changedSecrets(docker, files.compose, files.config, planned)).values();
-  return secret?.what ?? null;
-}
-
-/** The user may take long to answer, and may even edit the override meanwhile. `request` has the project as it is now. */
-export async function requireUnchanged(request: Request, plan: Plan): Promise<void> {
-  const change = await changeSince(request, plan, await readFiles(request, { ...request.invocation, files: plan.files }));
-  if (change !== null) throw refusal(request.project, [`since the question, ${change}`], ["Run this command again."]);
-}
-
-/** `path`: the plan's file. Null: the plan is outdated, and everything that it had stopped runs again. */
-export async function resume(request: Request, plan: Plan, path: string): Promise<Prepared | null> {
-  const { project, invocation, goal } = request;
-  const files = await readFiles(request, { ...invocation, files: plan.files });
-  const change = await changeSince(request, plan, files);
-  const isUp = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && one.State.Running);
-  const down = plan.containers.filter(({ state, replica }) => state !== "stopped" && !isUp(replica));
-  const wantsMore = goal === "cluster" && plan.goal !== "cluster";
-  if (down.length === 0 && (change !== null || wantsMore)) return null;
-  if (change === null) return { compose: files.compose, profiles: files.profiles, config: files.config, plan, scope: null, settings: [] };
-  const line = `${files.compose.commandLine} up -d --force-recreate --no-deps ${servicesOf(down).join(" ")}`;
-  const advice = [
-    "Undo that change, and run this command again. Or start what was running, as your usual user and with your usual variables:",
-    `  ${line}`,
-    `  rm ${path}`,
-  ];
-  throw refusal(project, [`its conversion was interrupted, and since then ${change}`], advice);
+  if (scope.networks.length > 0) requireWritable(request, [compose.invocation.folder]);
+  const attached = scope.containers.length === 0 ? null : await attachedCompose(compose.invocation, env);
+  if (attached !== null) throw attachedRefusal(request, attached);
+  await requireAbleCompose(request, compose, scope);
+  const compared = { resolved, containers: scope.containers, home: env.HOME, mayChangeAddresses: wish.goal === "files" };
+  const found = await differences(docker, compared).catch(fail);
+  if (found.length > 0) throw await differenceRefusal({ request, resolved, scope, found });
+  await requireStartable(request, resolved, scope);
+  const change = wish.goal === "files" || scope.networks.length === 0 ? null : await fileChange(request, resolved, scope, fail);
+  requireWritable(
+    request,
+    Object.keys(change?.texts ?? {}).map((path) => dirname(realPath(path))),
+  );
+  const plan = await planOf(request, resolved, scope, change).catch(fail);
+  return { compose, profiles, config: change?.config ?? config, plan, scope, change };
 }

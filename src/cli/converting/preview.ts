@@ -1,20 +1,26 @@
 // What a conversion will do, for the user to confirm.
-import { basename } from "node:path";
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
-import { type Drivers, isWeftKey, networksIn, weftSettingsOf } from "./config.ts";
+import { type Drivers, isWeftKey, networksIn, unescaped, weftSettingsOf } from "../compose/config.ts";
+import { runningWeftSettings } from "../compose/differences/waiting.ts";
+import { nameOf, serviceOf } from "../compose/docker.ts";
 import type { DaemonFacts } from "./daemon.ts";
-import { nameOf } from "./docker.ts";
-import { COPIES, MASQUERADE } from "./override.ts";
+import { MASQUERADE } from "./drivers/settings.ts";
+import { clientNotes, closingNotes, fileNotes } from "./file-notes.ts";
 import { type Side, servicesOf } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { heldLines, recreatingLines } from "./refusal.ts";
+import type { Request } from "./request.ts";
 
 /** Also the result, for --format. */
 export interface Preview {
   readonly Project: string;
-  /** The file that changes. Empty: none does. */
+  /** The first of `Files`. Empty: there is none. */
   readonly File: string;
-  readonly Networks: readonly { readonly Name: string; readonly From: string; readonly To: string }[];
+  /** The files that change. */
+  readonly Files: readonly string[];
+  /** `From` and `To` are the drivers, and `Changes` the other settings. */
+  readonly Networks: readonly { readonly Name: string; readonly From: string; readonly To: string; readonly Changes: readonly string[] }[];
   /** The services whose containers are recreated. */
   readonly Services: readonly string[];
   /** Those among them that stay stopped. */
@@ -25,11 +31,6 @@ export interface Preview {
 }
 
 const driversText = ({ driver, ipam }: Drivers): string => (ipam === "weft" ? `${driver} for the cluster` : driver);
-
-const WHY_SET: Readonly<Record<string, string>> = {
-  [MASQUERADE]: "so that other projects still reach the ports of a container that may route through a VPN",
-  [COPIES]: "so that its data has one owner",
-};
 
 /** What labels and options provide, if the daemon doesn't list it. */
 const PROVIDED: Readonly<Record<string, string>> = {
@@ -67,10 +68,13 @@ function ending(prepared: Prepared, { domains, loginFor, balancedPorts, policies
 }
 
 /** Says which stopped containers of others need more than `docker start` afterwards. */
-export function strandedLines({ scope }: Prepared): string[] {
+export function strandedLines({ scope }: Prepared, { env }: Request): string[] {
   if (scope === null || scope.stranded.length === 0) return [];
   const names = scope.stranded.map(nameOf).join(", ");
-  return [`These containers refer to the old network or container by id, so recreate them: ${names}`, ...recreatingLines(scope.stranded)];
+  return [
+    `These containers refer to the old network or container by id, so recreate them: ${names}`,
+    ...recreatingLines(scope.stranded, env),
+  ];
 }
 
 /** On a cluster's network, each host has a gateway address of its own. */
@@ -90,66 +94,81 @@ export function otherHostsLines(project: string, { hosts, remoteData, ownsData, 
       `This host's containers lose ${service}, whose data is on ${host}. If you start ${service} here, it doesn't have that data.`,
   );
   if (hosts.length === 0 || (remoteData.length > 0 && !ownsData)) return lostHere;
-  const stopping = `docker compose stop${maySleep ? ` && weft project stop ${project}` : ""}`;
+  const stopping = `docker compose -p ${shellWord(project)} stop${maySleep ? ` && weft project stop ${shellWord(project)}` : ""}`;
   const lostThere =
     `The project also has containers on ${someOf(hosts)}, which lose those on this host, including any database. ` +
     `Visitors still reach them. Unless they can do without this host, run \`${stopping}\` there.`;
   return [...lostHere, lostThere];
 }
 
-function notes(prepared: Prepared): string[] {
-  const { compose, plan, scope, settings } = prepared;
+function notes(prepared: Prepared, request: Request): string[] {
+  const { config, plan, scope, change } = prepared;
   if (scope === null) return ["An earlier run was interrupted. This one finishes the job."];
-  const isAdded = (key: string, owner: string): boolean => settings.some(([path]) => path.at(-1) === key && path[1] === owner);
+  const isAdded = (key: string, owner: string): boolean =>
+    change?.amendment?.written.some(({ path }) => path.at(-1) === key && path[1] === owner) === true;
+  const isFirstTime = plan.networks.some(({ from, to }) => from.driver === "bridge" && to.driver === "weft");
+  const isNew = (key: string, owner: string): boolean =>
+    scope.containers.some(
+      (one) => serviceOf(one) === owner && runningWeftSettings(one)[key] !== unescaped(weftSettingsOf(config.services[owner]!)[key]!),
+    );
   const waiting = weftKeys(prepared).flatMap(([owner, all]) => {
-    const keys = all.filter((key) => key !== MASQUERADE && !isAdded(key, owner));
+    const keys = all.filter((key) => key !== MASQUERADE && !isAdded(key, owner) && (isFirstTime || isNew(key, owner)));
     return keys.length > 0 ? `${owner} (${keys.join(", ")})` : [];
   });
-  const isFirstTime = plan.networks.some(({ from }) => from.driver === "bridge");
-  const file = basename(plan.files.at(-1)!);
   return [
-    ...settings.map(
-      ([path, value]) =>
-        `The ${path[0] === "networks" ? "network" : "service"} ${path[1]} gets ${path.at(-1)}: "${value}", ${WHY_SET[path.at(-1)!]}.`,
-    ),
-    ...(isFirstTime && plan.goal !== "bridge" && waiting.length > 0
-      ? [`Weft's settings in the files take effect: ${waiting.join("; ")}.`]
-      : []),
+    ...fileNotes(prepared, request),
+    ...clientNotes(prepared),
+    ...closingNotes(prepared),
+    ...(plan.goal !== "bridge" && waiting.length > 0 ? [`Weft's settings in the files take effect: ${waiting.join("; ")}.`] : []),
     ...clusterNotes(prepared),
-    ...scope.held.flatMap((one) => heldLines(compose.invocation.name, plan.goal, one)),
+    ...scope.held.flatMap((one) => heldLines(request, one)),
     ...scope.external.map((name) => `The network ${name} keeps its driver, because this project hasn't created it.`),
     ...(plan.guests.length > 0 ? [`These stopped containers are reconnected: ${plan.guests.map(({ name }) => name).join(", ")}.`] : []),
-    ...strandedLines(prepared),
-    ...(plan.texts.found === null && plan.texts.to !== null ? [`If a script starts the project with -f, it must also name ${file}.`] : []),
+    ...strandedLines(prepared, request),
   ];
 }
 
-export function previewOf(prepared: Prepared, side: Side, facts: DaemonFacts): Preview {
-  const { compose, plan } = prepared;
+export function previewOf(prepared: Prepared, side: Side, request: Request): Preview {
+  const { plan } = prepared;
+  const { project, facts } = request;
   const other = side === "to" ? "from" : "to";
   const running = servicesOf(plan.containers.filter(({ state }) => state !== "stopped"));
-  const leavesWeft = plan.networks.some((one) => one[other].driver === "weft" && one[side].driver === "bridge");
+  const leavesWeft = plan.networks.some((one) => one[other].driver === "weft" && one[side].driver !== "weft");
+  const files = Object.keys(plan.to.texts).filter((path) => side === "from" || plan.to.texts[path] !== plan.found[path]);
   return {
-    Project: compose.invocation.name,
-    File: plan.texts.to === plan.texts.found && side === "to" ? "" : plan.files.at(-1)!,
-    Networks: plan.networks.map((one) => ({ Name: one.name, From: driversText(one[other]), To: driversText(one[side]) })),
+    Project: project.name,
+    File: files[0] ?? "",
+    Files: files,
+    Networks: plan.networks.map((one) => ({
+      Name: one.name,
+      From: driversText(one[other]),
+      To: driversText(one[side]),
+      Changes: side === "to" ? one.changes : [],
+    })),
     Services: servicesOf(plan.containers),
     Stopped: servicesOf(plan.containers).filter((name) => !running.includes(name)),
     Ending: leavesWeft ? ending(prepared, facts) : [],
-    Notes: [...notes(prepared), ...(leavesWeft ? otherHostsLines(compose.invocation.name, facts) : [])],
+    Notes: [...notes(prepared, request), ...(leavesWeft ? otherHostsLines(project.name, facts) : [])],
   };
 }
 
-export function previewText({ Project, File, Networks, Services, Stopped, Ending, Notes }: Preview): string {
+function networkLines({ Name, From, To, Changes }: Preview["Networks"][number]): string[] {
+  const all = [...(From === To ? [] : [`${From} -> ${To}`]), ...Changes];
+  return (all.length > 0 ? all : ["recreated"]).map((one) => `  network     ${Name}: ${one}`);
+}
+
+export function previewText({ Project, Files, Networks, Services, Stopped, Ending, Notes }: Preview): string {
   const stopped = Stopped.length > 0 ? ` (${Stopped.join(", ")} won't be started)` : "";
   const lines = [
     `Project ${Project}:`,
-    ...Networks.map(({ Name, From, To }) => `  network     ${Name}: ${From} -> ${To}`),
-    ...(File === "" ? [] : [`  file        ${File}`]),
+    ...Networks.flatMap(networkLines),
+    ...Files.map((path) => `  file        ${path}`),
     ...(Services.length === 0 ? [] : [`  recreated   ${Services.join(", ")}${stopped}`]),
     ...Notes,
     ...(Ending.length > 0 ? ["With Weft's networks, this ends:", ...Ending.map((one) => `  ${one}`)] : []),
-    "These services are down for a moment. All volumes stay, but files outside volumes are lost, as at any update.",
+    Services.length === 0
+      ? "No container is restarted."
+      : "These services are down for a moment. All volumes stay, but files outside volumes are lost, as at any update.",
   ];
   return lines.join("\n");
 }

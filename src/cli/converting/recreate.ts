@@ -1,23 +1,26 @@
 // Brings a project to one side of its plan: the new drivers, or the previous ones. Each step looks at what is there, so the same steps
 // also finish an interrupted run, and go back from any point. src/diagnostics/recreate.ts says why no shorter way is safe.
 //
-// The file changes while the networks are gone. So no other Compose command ever finds a driver there that differs from the network's.
+// The files change while the networks are gone. So no other Compose command ever finds a driver there that differs from the network's.
 import { forbidden } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
-import type { Compose } from "./compose.ts";
-import { type Config, sameDrivers, scaleOf } from "./config.ts";
-import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, sharesNamespace } from "./docker.ts";
-import { readOverride, writeOverride } from "./override.ts";
+import type { Compose } from "../compose/compose.ts";
+import { type Config, scaleOf } from "../compose/config.ts";
+import { missingSecrets, needsCompose } from "../compose/differences/secrets.ts";
+import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, sharesNamespace } from "../compose/docker.ts";
+import { writeDraft } from "../compose/drafts.ts";
+import { exists } from "../compose/files.ts";
+import { isService } from "../compose/project.ts";
+import { stagesOf } from "../compose/stages.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
-import { isService } from "./project.ts";
-import { liveDrivers } from "./scope.ts";
-import { missingSecrets, needsCompose } from "./secrets.ts";
 import { restoreSubnets } from "./subnets.ts";
 
 export interface Job {
   readonly docker: Docker;
   readonly compose: Compose;
   readonly plan: Plan;
+  /** The state to reach. */
+  readonly side: Side;
   /** For the services' scales. */
   readonly config: Config;
   /** Compose's options that activate the services' profiles. */
@@ -55,10 +58,16 @@ export function networksWithoutName({ service, endpoints }: Before, now: Contain
   return networksOf(now).filter((network) => hasName(endpoints[network]) && !hasName(now.NetworkSettings.Networks?.[network]));
 }
 
-function compose({ compose, profiles }: Job, argv: readonly string[], signal?: AbortSignal): Promise<string> {
-  const { files } = compose.invocation;
-  return compose.run(readOverride(files.at(-1)!) === null ? files.slice(0, -1) : files, [...profiles, ...argv], signal);
+function compose({ compose, profiles, plan, side }: Job, argv: readonly string[], signal?: AbortSignal): Promise<string> {
+  const { files, previous } = plan[side];
+  return compose.run([...files, ...(previous === null ? [] : [{ text: previous }])], [...profiles, ...argv], signal);
 }
+
+/** Splits containers into the groups of stages.ts. */
+const inStages = ({ config, plan }: Job, containers: readonly Before[]): Before[][] =>
+  stagesOf(config, plan.containers)
+    .map((services) => containers.filter(({ service }) => services.includes(service)))
+    .filter((some) => some.length > 0);
 
 /** Runs `up` for exactly these containers. */
 function up(job: Job, containers: readonly Before[], flags: readonly string[], signal?: AbortSignal): Promise<string> {
@@ -80,12 +89,29 @@ async function removeDuplicates({ docker, compose, plan }: Job): Promise<void> {
   }
 }
 
+/** Compose gives a new container its usual name. But backup jobs, proxies and sidecars may know it by one from `docker rename`. */
+async function restoreNames({ docker, compose }: Job, containers: readonly Before[]): Promise<void> {
+  const all = await replicas(docker, compose.invocation.name);
+  for (const { replica, name } of containers) {
+    const now = all.get(replica)?.[0];
+    if (now !== undefined && nameOf(now) !== name && !TEMPORARY.test(name))
+      await docker.call("POST", `/containers/${now.Id}/rename?name=${name}`);
+  }
+}
+
+async function create(job: Job): Promise<void> {
+  for (const some of inStages(job, job.plan.containers)) {
+    await up(job, some, ["--no-start", "--force-recreate"]);
+    await restoreNames(job, some);
+  }
+}
+
 async function connect(docker: Docker, Container: string, network: string, EndpointConfig: Endpoint): Promise<void> {
-  await docker.call("POST", `/networks/${network}/connect`, { Container, EndpointConfig });
+  await docker.call("POST", `/networks/${encodeURIComponent(network)}/connect`, { Container, EndpointConfig });
 }
 
 async function disconnect(docker: Docker, Container: string, network: string): Promise<void> {
-  await docker.call("POST", `/networks/${network}/disconnect`, { Container, Force: true });
+  await docker.call("POST", `/networks/${encodeURIComponent(network)}/disconnect`, { Container, Force: true });
 }
 
 /** A stopped container remembers its network by an id that no longer exists. */
@@ -118,13 +144,12 @@ async function complete({ docker, compose, plan }: Job): Promise<void> {
 }
 
 /** Leaves the containers stopped. It recreates nothing if nothing has changed yet, because files outside volumes would be lost. */
-export async function recreate(job: Job, side: Side): Promise<void> {
-  const { docker, plan, progress } = job;
-  const { name: project, files } = job.compose.invocation;
+export async function recreate(job: Job): Promise<void> {
+  const { docker, plan, side, progress } = job;
+  const { name: project } = job.compose.invocation;
   await removeDuplicates(job);
   const live = await docker.networks();
-  const planned = plan.networks.map((one) => ({ drivers: one[side], now: live.find(({ Name }) => Name === one.name) }));
-  const wrong = planned.flatMap(({ drivers, now }) => (now === undefined || sameDrivers(liveDrivers(now), drivers) ? [] : now));
+  const wrong = live.filter(({ Id, Name }) => plan.networks.some(({ id, name }) => name === Name && (side === "to" || id !== Id)));
   const present = [...(await replicas(docker, project)).values()].flat();
   const ids = [...present, ...live].map(({ Id }) => Id);
   const isUntouched = side === "from" && [...plan.containers, ...plan.networks].every(({ id }) => id === "" || ids.includes(id));
@@ -134,7 +159,8 @@ export async function recreate(job: Job, side: Side): Promise<void> {
     const isMoved = (one: Container): boolean => plan.networks.some(({ name }) => networksOf(one).includes(name));
     const attached = (await docker.containers()).filter(isMoved);
     await job.endSleep(attached);
-    await compose(job, ["stop", ...services]);
+    // The files aren't in the wanted state yet.
+    await job.compose.run(plan[side].files.filter(exists), [...job.profiles, "stop", ...services]);
     // Some may have fallen asleep meanwhile.
     await job.endSleep(attached);
   }
@@ -142,12 +168,11 @@ export async function recreate(job: Job, side: Side): Promise<void> {
     progress(`Removing the network ${Name}`);
     await docker.call("DELETE", `/networks/${Id}`);
   }
-  writeOverride(files.at(-1)!, plan.texts[side], files[0]!);
+  writeDraft(plan[side]);
   if (isUntouched || services.length === 0) return;
   progress("Recreating the containers");
-  const create = (): Promise<string> => up(job, plan.containers, ["--no-start", "--force-recreate"]);
-  await create();
-  if (await restoreSubnets(docker, plan)) await create();
+  await create(job);
+  if (await restoreSubnets(docker, plan, side)) await create(job);
   await reconnectGuests(job);
   await complete(job);
 }
@@ -177,10 +202,10 @@ export async function start(job: Job, signal: AbortSignal): Promise<string[]> {
     up(job, some, ["--detach", "--no-recreate"], limit).catch((error: Error) => errors.add(error.message));
   // Compose keeps the order of depends_on, but can't leave out single replicas.
   const whole = running.filter(({ service }) => !plan.containers.some((one) => one.service === service && one.state === "stopped"));
-  if (whole.length > 0) await byCompose(whole, signal);
+  for (const some of inStages(job, whole)) await byCompose(some, signal);
   // It also gives up on a service whose dependency is unhealthy, although both may have run like that.
   const all = await replicas(docker, job.compose.invocation.name);
-  for (const [service, members] of groupBy(running, (one) => one.service)) {
+  for (const [service, members] of groupBy(inStages(job, running).flat(), (one) => one.service)) {
     // Docker 29 would start a container without its network after a failed start.
     const left = members.flatMap(({ replica }) => all.get(replica)?.[0] ?? []).filter(({ State }) => !State.Running && State.Error === "");
     if (left.length === 0) continue;

@@ -1,114 +1,151 @@
-// Why converting has changed nothing, and what the user can do instead.
-import { forbidden, type WeftError } from "../../base/errors.ts";
+// Why a project has stayed as it is, and what the user can do instead.
+import { forbidden, orNull, type WeftError } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
-import { recreateLine } from "../../diagnostics/recreate.ts";
-import { givesNetAdmin } from "../../net/capabilities.ts";
+import { shellWord } from "../../base/shell-word.ts";
+import { someOf } from "../../base/text.ts";
+import { recreateLine, removalLine } from "../../diagnostics/recreate.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
+import { optionsFor } from "../compose/commands.ts";
+import { type Container, composeLabel, type Network, nameOf, networksOf, projectOf, serviceOf } from "../compose/docker.ts";
+import { isSamePath } from "../compose/files.ts";
+import { hasOldNames, invocationFor, isService, type Project, startedWith } from "../compose/project.ts";
+import { shellPrefix } from "../compose/shell-variables.ts";
+import { filesIn, hasOnlyWeftSettings } from "../compose/without-compose.ts";
+import type { Environment } from "../docker-programs.ts";
 import type { Attached } from "./attached.ts";
-import { type Container, composeLabel, nameOf, networksOf, projectOf, serviceOf } from "./docker.ts";
-import { MASQUERADE } from "./override.ts";
-import { isService, type Project, startedWith, usualOptions } from "./project.ts";
-import { driversFor, type Goal, holdersText, liveDrivers, type Scope } from "./scope.ts";
+import { MASQUERADE } from "./drivers/settings.ts";
+import type { Request } from "./request.ts";
+import { driversFor, holdersText, liveDrivers, type NetworkChange, type Scope } from "./scope.ts";
+import { commandFor } from "./wish.ts";
 
-/** A container that sets its own routes may answer other projects' addresses through a tunnel, where the bridge has shown its gateway. */
-export function needsMasquerade(network: string, containers: readonly Container[]): boolean {
-  return containers.some((one) => {
-    const { Privileged, CapAdd, PortBindings } = one.HostConfig;
-    const setsRoutes = Privileged || (CapAdd ?? []).some(givesNetAdmin);
-    return setsRoutes && Object.keys(PortBindings ?? {}).length > 0 && networksOf(one).includes(network);
+export type Refused = Pick<Request, "project" | "wish" | "env">;
+
+const wordsOf = (names: readonly string[]): string => [...new Set(names)].map(shellWord).join(" ");
+
+/** The networks that would change, from Docker's answers alone, because the files may be out of reach. */
+export function changingNetworks({ project, wish }: Refused): Network[] {
+  return project.networks.filter((one) => {
+    const isShared = project.others.some((other) => projectOf(other) !== project.name && networksOf(other).includes(one.Name));
+    if (one.Labels?.[PROJECT_LABEL] !== project.name || isShared) return false;
+    if (wish.goal === "files") return wish.networks.length === 0 || wish.networks.includes(one.Name);
+    const from = liveDrivers(one);
+    const to = driversFor(wish.goal, from);
+    return to.driver !== from.driver || to.ipam !== from.ipam;
   });
 }
 
-/** The lines for the project's file, from its networks alone, because the files may be out of reach. Also returns their names. */
-function linesToAdd({ name: project, containers, others, networks }: Project, goal: Goal): { lines: string[]; names: string[] } {
-  const changed = networks.filter((one) => {
-    const isShared = others.some((other) => projectOf(other) !== project && networksOf(other).includes(one.Name));
-    const from = liveDrivers(one);
-    const to = driversFor(goal, from);
-    return one.Labels?.[PROJECT_LABEL] === project && !isShared && (to.driver !== from.driver || to.ipam !== from.ipam);
-  });
-  const lines = changed.map(({ Name, Labels }) => {
+export const keyOf = ({ Labels }: Network): string => Labels?.["com.docker.compose.network"] ?? "default";
+
+function linesToAdd(refused: Refused): string[] {
+  const lines = changingNetworks(refused).map((one) => {
     const settings = [
       "driver: weft",
-      ...(goal === "cluster" ? ["ipam: { driver: weft }"] : []),
-      ...(needsMasquerade(Name, containers) ? [`driver_opts: { ${MASQUERADE}: "true" }`] : []),
+      ...(refused.wish.goal === "cluster" ? ["ipam: { driver: weft }"] : []),
+      ...(one.Driver === "bridge" && !one.Internal ? [`driver_opts: { ${MASQUERADE}: "true" }`] : []),
     ];
-    return `    ${Labels?.["com.docker.compose.network"]}: { ${settings.join(", ")} }`;
+    return `    ${keyOf(one)}: { ${settings.join(", ")} }`;
   });
-  return { lines: ["  networks:", ...lines], names: changed.map(({ Name }) => Name) };
+  return ["  networks:", ...lines];
 }
 
-const FLAGS: Readonly<Record<Goal, string>> = { weft: "", cluster: " --cluster", bridge: " --undo" };
-export const convertLine = (project: string, goal: Goal): string => `weft project convert ${project}${FLAGS[goal]}`;
-const quoted = (path: string): string => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);
+/** The program with the project's options, if Compose couldn't be asked. It leaves out an override that would deploy other settings. */
+export function composeLine({ project, wish, env }: Refused): string {
+  const newest = project.containers.at(-1)!;
+  const started = { ...startedWith(newest), name: project.name };
+  const isInUse = (path: string): boolean =>
+    wish.files.length > 0 ||
+    started.files.some((one) => isSamePath(one, path)) ||
+    orNull(() => hasOnlyWeftSettings(filesIn([path]))) === true;
+  const invocation = orNull(() => invocationFor(project, wish.files, env)) ?? started;
+  const isFirst = composeLabel(newest, "version").startsWith("1.");
+  const chosen = { ...invocation, files: invocation.files.filter(isInUse), hasOldNames: !isFirst && hasOldNames(project.containers) };
+  const prefix = shellPrefix(chosen, { ...env, PWD: chosen.folder });
+  return [...prefix, isFirst ? "docker-compose" : "docker compose", ...optionsFor(chosen, env)].join(" ");
+}
 
 const TO_REMOVE = "remove `driver: weft` and `ipam: { driver: weft }` from";
 
 /** The steps of docs/converting.md. */
-export function byHand(project: Project, goal: Goal): string[] {
-  const { lines, names } = linesToAdd(project, goal);
+export function byHand(refused: Refused): string[] {
+  const names = changingNetworks(refused).map(({ Name }) => Name);
   if (names.length === 0) return [];
-  const program = composeLabel(project.containers.at(-1)!, "version").startsWith("1.") ? "docker-compose" : "docker compose";
+  const { goal } = refused.wish;
   const edit =
-    goal === "bridge" ? [`To go back by hand, ${TO_REMOVE} its files.`] : ["To convert it by hand, its files need these lines:", ...lines];
+    goal === "bridge"
+      ? [`To go back by hand, ${TO_REMOVE} its files.`]
+      : ["To convert it by hand, its files need these lines:", ...linesToAdd(refused)];
   return [
-    ...edit,
-    "Then run this at once, as the user who starts the project, and with your usual variables and profiles.",
+    ...(goal === "files" ? [] : edit),
+    `${goal === "files" ? "To do it by hand, run this" : "Then run this at once,"} as the user who starts the project, and with your usual variables and profiles.`,
     "It also applies whatever else has changed, and starts stopped services:",
-    `  ${recreateLine(names, [program, ...usualOptions(project)].join(" "))}`,
+    `  ${recreateLine(names, composeLine(refused))}`,
   ];
 }
 
-export function inPanel(project: Project, goal: Goal): string[] {
-  const { lines, names } = linesToAdd(project, goal);
+/** Some panels' Stop only stops the containers, and Compose would then keep them without their aliases. */
+export function inPanel(refused: Refused): string[] {
+  const { project, wish } = refused;
+  const names = changingNetworks(refused).map(({ Name }) => Name);
   if (names.length === 0) return ["It has no network of its own to change."];
   const edit =
-    goal === "bridge" ? [`In the panel, ${TO_REMOVE} the stack's file.`] : ["In the panel, add these lines to the stack's file:", ...lines];
+    wish.goal === "bridge"
+      ? [`In the panel, ${TO_REMOVE} the stack's file.`]
+      : ["In the panel, add these lines to the stack's file:", ...linesToAdd(refused)];
   const anonymous = project.containers.filter(({ Mounts }) => Mounts?.some(({ Name = "" }) => /^[0-9a-f]{64}$/.test(Name)));
   const caution = `That empties the anonymous volumes of ${anonymous.map(nameOf).join(", ")}, so first move their data to named ones.`;
-  return [...edit, "Then stop the stack, and deploy it again.", ...(anonymous.length > 0 ? [caution] : [])];
-}
-
-/** How to make these containers match their files, without starting or stopping anything else. */
-export function updateLines(program: string, containers: readonly Container[]): string[] {
-  const names = (some: readonly Container[]): string => [...new Set(some.map(serviceOf))].join(" ");
-  const running = containers.filter(({ State }) => State.Running);
-  const stopped = containers.filter((one) => !running.some((other) => serviceOf(other) === serviceOf(one)));
   return [
-    ...(running.length > 0 ? [`  ${program} up -d --force-recreate --no-deps ${names(running)}`] : []),
-    ...(stopped.length > 0 ? [`  ${program} up --no-start --force-recreate --no-deps ${names(stopped)}`] : []),
+    ...(wish.goal === "files" ? [] : edit),
+    "Take the stack down in the panel, so that its containers and networks are removed, and deploy it again.",
+    "In Portainer, that is Stop. In Komodo, it is Destroy.",
+    ...(anonymous.length > 0 ? [caution] : []),
   ];
 }
 
 /** How to recreate and start containers of other projects. */
-export function recreatingLines(containers: readonly Container[]): string[] {
+export function recreatingLines(containers: readonly Container[], env: Environment): string[] {
   return [...groupBy(containers, projectOf)].map(([name, some]) => {
     if (name === "") return `  # remove ${some.map(nameOf).join(", ")}, and create it again with its volumes`;
-    const { folder, files, envFiles } = startedWith(some.at(-1)!);
-    const options = [...files.map((one) => `-f ${quoted(one)}`), ...envFiles.map((one) => `--env-file ${quoted(one)}`)];
-    const services = [...new Set(some.map(serviceOf))].join(" ");
-    return `  docker compose -p ${name} --project-directory ${quoted(folder)} ${options.join(" ")} up -d --force-recreate --no-deps ${services}`;
+    const options = optionsFor({ ...startedWith(some.at(-1)!), name, hasOldNames: hasOldNames(some) }, env);
+    const services = wordsOf(some.map(serviceOf));
+    return `  ${["docker compose", ...options].join(" ")} up -d --force-recreate --no-deps ${services}  # as its user, with its variables`;
   });
 }
 
 /** Says who keeps a network as it is, and how to change that. */
-export function heldLines(project: string, goal: Goal, { id, name, by }: Scope["held"][number]): string[] {
-  const first = `The network ${name} is in use by ${holdersText(by, project)}.`;
+export function heldLines({ project, wish, env }: Refused, { id, name, by }: Scope["held"][number]): string[] {
+  const first = `The network ${name} is in use by ${holdersText(by, project.name)}.`;
   if (by.some(({ State }) => !State.Running)) return [`${first} Start one of this project's services on it, and run this command again.`];
-  if (by.every((one) => isService(one, project)))
-    return [`${first} The files no longer have that service: put it back, or run \`docker rm -f ${by.map(nameOf).join(" ")}\`.`];
+  if (by.every((one) => isService(one, project.name)))
+    return [`${first} The files no longer have that service: put it back, or run \`docker rm -f ${wordsOf(by.map(nameOf))}\`.`];
   const stranded = by.filter(({ HostConfig }) => HostConfig.NetworkMode === id);
   const others = by.filter((one) => !stranded.includes(one));
   return [
     `${first} To change it too, run:`,
-    `  docker stop ${by.map(nameOf).join(" ")}`,
-    `  ${convertLine(project, goal)}`,
-    ...(others.length > 0 ? [`  docker start ${others.map(nameOf).join(" ")}`] : []),
-    ...recreatingLines(stranded),
+    `  docker stop ${wordsOf(by.map(nameOf))}`,
+    `  ${commandFor(project.name, wish)}`,
+    ...(others.length > 0 ? [`  docker start ${wordsOf(others.map(nameOf))}`] : []),
+    ...recreatingLines(stranded, env),
   ];
 }
 
-export function attachedRefusal(project: Project, goal: Goal, { pid, unit, isCertain }: Attached): WeftError {
+/** The cluster keeps a network's settings while any host has it. */
+export function onAllHosts({ project, facts }: Request, compose: string, networks: readonly NetworkChange[]): WeftError {
+  const names = networks.map(({ name }) => name);
+  const running = project.containers.filter(({ State }) => State.Running).map(serviceOf);
+  return refusal(
+    project,
+    [`all hosts need the same settings for ${someOf(names)}, and the project also has containers on ${someOf(facts.hosts)}`],
+    [
+      "Change the files on all of them. Then run this on each host, with the options that the project has there:",
+      `  ${removalLine(names, compose)}`,
+      "When all are done, start each host's own services. On this one, run:",
+      `  ${compose} up -d --force-recreate --no-deps ${wordsOf(running)}`,
+    ],
+  );
+}
+
+export function attachedRefusal(refused: Refused, { pid, unit, isCertain }: Attached): WeftError {
+  const { project, wish } = refused;
   if (!isCertain)
     return refusal(
       project,
@@ -117,7 +154,9 @@ export function attachedRefusal(project: Project, goal: Goal, { pid, unit, isCer
     );
   const why = `${unit ?? `process ${pid}`} runs \`docker compose up\` for it in the foreground, and would interfere`;
   const stopping = unit === null ? "End that with Ctrl-C" : `Stop ${unit}`;
-  const edit = goal === "bridge" ? [`${TO_REMOVE} its files.`] : ["add these lines to its file:", ...linesToAdd(project, goal).lines];
+  const edits = { bridge: [`${TO_REMOVE} its files.`], files: ["just start it again."] };
+  const edit =
+    wish.goal === "bridge" || wish.goal === "files" ? edits[wish.goal] : ["add these lines to its file:", ...linesToAdd(refused)];
   return refusal(
     project,
     [why],

@@ -1,51 +1,73 @@
-// What `weft project convert` says at its end, if nothing has failed.
-import { AS_USUAL, recreateLine } from "../../diagnostics/recreate.ts";
-import { dockerName, isWeftKey, networksIn } from "./config.ts";
-import type { DaemonFacts } from "./daemon.ts";
-import { type Labels, networksOf } from "./docker.ts";
-import type { Prepared, Request } from "./prepare.ts";
-import type { Preview } from "./preview.ts";
-import type { Project } from "./project.ts";
-import type { Goal } from "./scope.ts";
+// What `weft project convert` and `apply` say at their end, if nothing has failed.
+import { shellWord } from "../../base/shell-word.ts";
+import { dockerName, networksIn } from "../compose/config.ts";
+import { networkChanges } from "../compose/differences/networks.ts";
+import { networksOf } from "../compose/docker.ts";
+import { clientNotes, closingNotes, folderNotes, lastingNotes, lostSettingNotes, sharingNotes } from "./file-notes.ts";
+import type { Side } from "./plan.ts";
+import type { Prepared } from "./prepare.ts";
+import { otherHostsLines, type Preview, strandedLines } from "./preview.ts";
+import type { Request } from "./request.ts";
+import { commandFor } from "./wish.ts";
 
-/** Docker's names of the project's Weft networks whose options differ from the files. */
-function withOtherOptions({ config }: Prepared, { name: project, networks }: Project): string[] {
-  const weftOptions = (options: Labels | null | undefined): string =>
-    String(
-      Object.entries(options ?? {})
-        .filter(([key]) => isWeftKey(key))
-        .sort(),
-    );
-  return [...networksIn(config)].flatMap(([key, defined]) => {
-    const live = networks.find(({ Name }) => Name === dockerName(project, key, defined));
-    return live?.Driver === "weft" && !defined.external && weftOptions(live.Options) !== weftOptions(defined.driver_opts) ? live.Name : [];
+/** Reports whether the files have other settings for one of the project's Weft networks. */
+function hasNewSettings({ config }: Prepared, { project }: Request): boolean {
+  return [...networksIn(config)].some(([key, defined]) => {
+    const live = project.networks.find(({ Name }) => Name === dockerName(project.name, key, defined));
+    return live?.Driver === "weft" && !defined.external && networkChanges(defined, live).length > 0;
   });
 }
 
-function whyUnchanged(prepared: Prepared, { project, goal }: Request): string {
-  if (goal === "bridge") return "has no Weft network of its own.";
-  const outdated = withOtherOptions(prepared, project);
-  const line = recreateLine(outdated, prepared.compose.program);
-  if (outdated.length > 0) return `is already converted. To apply its new driver_opts, run \`${line}\` ${AS_USUAL}.`;
+async function whyUnchanged(prepared: Prepared, request: Request): Promise<string> {
+  const { project, wish } = request;
+  const labels = `\`${await prepared.compose.commandLine()} up -d\` applies new labels.`;
+  if (wish.goal === "bridge") return "has no Weft network of its own.";
+  if (wish.goal === "files") return `has no changed network settings, but --network NAME recreates a network anyway. ${labels}`;
+  if (hasNewSettings(prepared, request))
+    return `is already converted. To apply its new network settings, run \`${commandFor(project.name, { ...wish, goal: "files" })}\`.`;
   const used = project.networks.filter(({ Name }) => project.containers.some((one) => networksOf(one).includes(Name)));
-  if (used.some(({ Driver }) => Driver === "weft")) return "is already converted. `docker compose up -d` applies new labels.";
+  if (used.some(({ Driver }) => Driver === "weft")) return `is already converted. ${labels}`;
   return `has no bridge of its own to convert. Its containers use ${used.map(({ Name }) => Name).join(", ")}.`;
 }
 
-export function unchangedText(prepared: Prepared, request: Request): string {
+export async function unchangedText(prepared: Prepared, request: Request): Promise<string> {
   const external = (prepared.scope?.external ?? []).map(
     (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/own-proxy.md has the steps for it.\n`,
   );
-  return `Project ${request.project.name} ${whyUnchanged(prepared, request)}\n${external.join("")}`;
+  return `Project ${request.project.name} ${await whyUnchanged(prepared, request)}\n${[...external, ...folderNotes(prepared, request).map((line) => `${line}\n`)].join("")}`;
 }
 
-export function doneText({ Project, Networks, Ending }: Preview, goal: Goal, { remoteData }: DaemonFacts): string {
-  const labels = Ending.length > 0 ? " `weft status` names any of Weft's labels that now have no effect." : "";
-  const state = remoteData.length > 0 ? `without ${remoteData.map(({ service }) => service).join(", ")}` : "and works";
-  if (goal === "bridge") return `Project ${Project} is on Docker's bridge again, ${state}.${labels}\n`;
-  const lines = [`Project ${Project} runs on Weft, and works as before. \`weft project convert --undo\` goes back.`];
-  if (goal === "cluster" && !Networks.some(({ To }) => To.endsWith("cluster")))
-    lines.push("That was the interrupted conversion. Run this command again for --cluster.");
-  if (goal === "weft") lines.push(`Now you can add a domain, or lock it down with \`weft policy suggest ${Project} --write\`.`);
-  return `${lines.join("\n")}\n`;
+function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: Request, { Ending }: Preview): string[] {
+  const { goal } = prepared.plan;
+  const name = project.name;
+  if (goal !== wish.goal && (wish.goal === "cluster" || [goal, wish.goal].includes("files")))
+    return [`The interrupted command for project ${name} is ${side === "to" ? "finished" : "undone"}. Now run this command again.`];
+  if (prepared.plan.networks.length === 0)
+    return [`The files of project ${name} have the drivers of its networks again. Nothing was restarted.`];
+  const differences = [...clientNotes(prepared), ...closingNotes(prepared)];
+  const works = differences.length > 0 ? "and works, with that difference" : "and works as before";
+  if (wish.goal === "files") return [...differences, `Project ${name} runs with the network settings of its files, ${works}.`];
+  if (wish.goal === "bridge") {
+    const labels = Ending.length > 0 ? " `weft status` names any of Weft's labels that now have no effect." : "";
+    const state = facts.remoteData.length > 0 ? `without ${facts.remoteData.map(({ service }) => service).join(", ")}` : "and works";
+    return [...otherHostsLines(name, facts), `Project ${name} is on Docker's bridge again, ${state}.${labels}`];
+  }
+  return [
+    ...differences,
+    `Project ${name} runs on Weft, ${works}. \`weft project convert --undo\` goes back.`,
+    ...lastingNotes(prepared),
+    ...(wish.goal === "weft" ? [`Now you can add a domain, or lock it down with \`weft policy suggest ${shellWord(name)} --write\`.`] : []),
+  ];
+}
+
+export function doneLines(prepared: Prepared, side: Side, request: Request, preview: Preview): string[] {
+  const held = (prepared.scope?.held ?? []).map((one) => `The network ${one.name} has stayed as it was, because other containers use it.`);
+  const outcome = outcomeLines(prepared, side, request, preview);
+  return [
+    ...held,
+    ...strandedLines(prepared, request),
+    ...outcome,
+    ...lostSettingNotes(prepared, request),
+    ...sharingNotes(prepared, request),
+  ];
 }

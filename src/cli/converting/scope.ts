@@ -1,14 +1,24 @@
 // Decides which of a project's networks change, which containers that takes with it, and what stands in the way. It reads nothing itself.
-import { someOf } from "../../base/text.ts";
-import { canonicalAddress } from "../../net/address.ts";
-import { bareAddress } from "../../net/text.ts";
+import { shellWord } from "../../base/shell-word.ts";
+import { isIpv6 } from "../../net/text.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
-import { BRIDGE, type Config, type Drivers, dockerName, driversOf, type NetworkConfig, networksIn, sameDrivers } from "./config.ts";
-import { type Container, type Network, nameOf, networksOf, projectOf, serviceOf, subnetsOf } from "./docker.ts";
-import type { Project } from "./project.ts";
-import { isAsleep, type Sleepers } from "./sleepers.ts";
-
-export type Goal = "weft" | "cluster" | "bridge";
+import {
+  BRIDGE,
+  type Config,
+  type Drivers,
+  dockerName,
+  driversOf,
+  type NetworkConfig,
+  networksIn,
+  sameDrivers,
+} from "../compose/config.ts";
+import { lackingNetworks } from "../compose/differences/endpoints.ts";
+import { addressChanges, isSameSubnet, networkChanges } from "../compose/differences/networks.ts";
+import { type Container, type Network, nameOf, networksOf, projectOf, serviceOf, subnetsOf } from "../compose/docker.ts";
+import type { Project } from "../compose/project.ts";
+import type { DaemonFacts } from "./daemon.ts";
+import { isAsleep } from "./sleepers.ts";
+import { commandFor, type Goal, plainWish, type Wish } from "./wish.ts";
 
 export interface NetworkChange {
   /** Empty: no container has needed it yet. */
@@ -21,6 +31,14 @@ export interface NetworkChange {
   readonly to: Drivers;
   /** Empty: Docker doesn't manage them. */
   readonly subnets: string[];
+  /** Those among them that the new network gets too. */
+  readonly keptSubnets: string[];
+  /** Its other settings that `weft project apply` changes. */
+  readonly changes: string[];
+  /** It becomes internal, so its containers' ports may close. */
+  readonly closes: boolean;
+  /** Docker's network is right already, so only the files change. */
+  readonly isKept?: boolean;
 }
 
 export interface Scope {
@@ -35,13 +53,15 @@ export interface Scope {
   readonly external: readonly string[];
   /** Other containers that name one of these networks or containers by its id. Only recreating them changes that. */
   readonly stranded: readonly Container[];
+  /** The networks that the files have replaced with others, as by a new `name:`. */
+  readonly abandoned: readonly string[];
   readonly obstacles: readonly string[];
 }
 
 export const liveDrivers = ({ Driver, IPAM }: Network): Drivers => ({ driver: Driver, ipam: IPAM.Driver || BRIDGE.ipam });
 
 /** Other drivers, such as macvlan, and other IPAM plugins stay. */
-export function driversFor(goal: Goal, from: Drivers): Drivers {
+export function driversFor(goal: Exclude<Goal, "files">, from: Drivers): Drivers {
   if (!["bridge", "weft"].includes(from.driver)) return from;
   if (goal === "bridge") return { driver: "bridge", ipam: from.ipam === "weft" ? BRIDGE.ipam : from.ipam };
   return { driver: "weft", ipam: goal === "cluster" && from.ipam === BRIDGE.ipam ? "weft" : from.ipam };
@@ -67,19 +87,53 @@ function withDependents(all: readonly Container[], first: readonly Container[]):
   return next.length === first.length ? next : withDependents(all, next);
 }
 
-const sameSubnet = (a: string, b: string): boolean => canonicalAddress(bareAddress(a)) === canonicalAddress(bareAddress(b));
-
-/** Compose before 2.31 never applies a network's new definition, so it may have waited in the file for years. */
-function definitionDiffers({ internal = false, ipam }: NetworkConfig, live: Network): string | null {
-  if (internal !== live.Internal) return `\`internal\` of the network ${live.Name} differs from the files: make them match first`;
-  const lacking = (ipam?.config ?? []).find(
-    ({ subnet }) => subnet !== undefined && !subnetsOf(live).some((one) => sameSubnet(one, subnet)),
-  );
-  if (lacking === undefined) return null;
-  return `the network ${live.Name} has ${someOf(subnetsOf(live))}, but the files say ${lacking.subnet}: make them match first`;
+/** The subnets that the files neither replace nor switch off. */
+function subnetsToKeep(
+  { ipam, enable_ipv4: hasIpv4 = true, enable_ipv6: hasIpv6 = false }: NetworkConfig,
+  subnets: readonly string[],
+): string[] {
+  const declared = (ipam?.config ?? []).flatMap(({ subnet }) => subnet ?? []);
+  return subnets.filter((one) => {
+    const sameFamily = declared.filter((other) => isIpv6(other) === isIpv6(one));
+    return sameFamily.length > 0 ? sameFamily.some((other) => isSameSubnet(other, one)) : isIpv6(one) ? hasIpv6 : hasIpv4;
+  });
 }
 
-export function scopeOf(project: Project, config: Config, goal: Goal, sleepers: Sleepers): Scope {
+function changeOf(project: Project, key: string, defined: NetworkConfig, wish: Wish): NetworkChange {
+  const name = dockerName(project.name, key, defined);
+  const live = project.networks.find(({ Name }) => Name === name);
+  const inFiles = driversOf(defined);
+  const from = live === undefined ? inFiles : liveDrivers(live);
+  const subnets = live !== undefined && from.ipam === BRIDGE.ipam ? subnetsOf(live) : [];
+  const known = { id: live?.Id ?? "", key, name, from, subnets };
+  if (wish.goal !== "files") {
+    // The files may already have the `ipam` line.
+    const to = driversFor(wish.goal === "weft" && inFiles.ipam === "weft" ? "cluster" : wish.goal, from);
+    return { ...known, to, keptSubnets: subnets, changes: [], closes: false };
+  }
+  const isRenumbered = wish.mayRenumber && (wish.networks.length === 0 || wish.networks.includes(name));
+  return {
+    ...known,
+    to: inFiles,
+    keptSubnets: isRenumbered ? [] : subnetsToKeep(defined, subnets),
+    changes: live === undefined ? [] : networkChanges(defined, live),
+    closes: defined.internal === true && live?.Internal === false,
+  };
+}
+
+/** Compose may have kept a container when it changed the network's driver, and then it has lost its aliases. */
+const hasLostName = (one: Container, network: string): boolean =>
+  one.NetworkSettings.Networks?.[network]?.Aliases?.includes(serviceOf(one)) !== true;
+
+function abandonedNetworks({ name: project, networks }: Project, config: Config, containers: readonly Container[]): string[] {
+  const defined = [...networksIn(config)].map(([key, one]) => dockerName(project, key, one));
+  const used = containers.filter((one) => lackingNetworks(config, one).length > 0).flatMap(networksOf);
+  return networks.flatMap(({ Name, Labels }) =>
+    Labels?.[PROJECT_LABEL] === project && used.includes(Name) && !defined.includes(Name) ? Name : [],
+  );
+}
+
+export function scopeOf(project: Project, config: Config, wish: Wish, facts: Pick<DaemonFacts, "sleepers" | "conversion">): Scope {
   const networks: NetworkChange[] = [];
   const held: Scope["held"][number][] = [];
   const external: string[] = [];
@@ -90,31 +144,44 @@ export function scopeOf(project: Project, config: Config, goal: Goal, sleepers: 
   const on = (some: readonly Container[], name: string): Container[] => some.filter((one) => networksOf(one).includes(name));
 
   for (const [key, defined] of networksIn(config)) {
-    const name = dockerName(project.name, key, defined);
-    const live = project.networks.find(({ Name }) => Name === name);
+    const change = changeOf(project, key, defined, wish);
+    const { id, name, from, to } = change;
+    const live = project.networks.find(({ Id }) => Id === id);
     const inFiles = driversOf(defined);
-    const from = live === undefined ? inFiles : liveDrivers(live);
-    // The files may already have the `ipam` line.
-    const to = driversFor(goal === "weft" && inFiles.ipam === "weft" ? "cluster" : goal, from);
     const isOwn = !defined.external && (live === undefined || live.Labels?.[PROJECT_LABEL] === project.name);
-    if (sameDrivers(from, to) && (!isOwn || sameDrivers(inFiles, to))) continue;
     if (!isOwn) {
-      if (on(own, name).length > 0 && from.driver !== to.driver) external.push(name);
+      if (wish.goal !== "files" && on(own, name).length > 0 && from.driver !== to.driver) external.push(name);
       continue;
     }
-    if (!["bridge", "weft"].includes(inFiles.driver) || !["bridge", "weft"].includes(from.driver)) continue;
+    const isNamed = wish.networks.includes(name) || (wish.mayRenumber && wish.networks.length === 0 && live !== undefined);
+    const isDamaged =
+      facts.conversion?.networks.includes(name) && from.driver === "bridge" && on(own, name).some((one) => hasLostName(one, name));
+    if (sameDrivers(from, to) && sameDrivers(inFiles, to) && change.changes.length === 0 && !isNamed && !isDamaged) continue;
+    if (wish.goal !== "files" && ![inFiles, from].every(({ driver }) => ["bridge", "weft"].includes(driver))) continue;
+    if (wish.goal !== "files" && live !== undefined && sameDrivers(from, to) && !isDamaged) {
+      networks.push({ ...change, isKept: true });
+      continue;
+    }
     // Compose only creates a network for a container of its own.
     const by = on(others, name).filter(({ State }) => State.Running || on(own, name).length === 0);
-    const subnets = live !== undefined && from.ipam === BRIDGE.ipam ? subnetsOf(live) : [];
-    if (by.length > 0) held.push({ id: live?.Id ?? "", name, by });
-    else networks.push({ id: live?.Id ?? "", key, name, from, to, subnets });
-    if (by.length > 0 && !sameDrivers(inFiles, from))
+    if (by.length > 0) held.push({ id, name, by });
+    else networks.push(change);
+    if (by.length > 0 && (!sameDrivers(inFiles, from) || change.changes.length > 0))
       obstacles.push(`the files already change the network ${name}, which is in use by ${holdersText(by, project.name)}`);
-    const differs = by.length === 0 && live !== undefined && definitionDiffers(defined, live);
-    if (differs) obstacles.push(differs);
+    // Compose before 2.31 never applies a network's new definition, so it may have waited in the file for years.
+    const waiting = wish.goal !== "files" && by.length === 0 && live !== undefined ? addressChanges(defined, live) : [];
+    if (waiting.length > 0) {
+      const applying = commandFor(project.name, { ...plainWish("files"), files: wish.files });
+      obstacles.push(
+        `the files have other settings for the network ${name} (${waiting.join("; ")}): make them match, or run \`${applying}\` first`,
+      );
+    }
   }
+  for (const name of wish.networks.filter((one) => ![...networks, ...held].some((other) => other.name === one)))
+    obstacles.push(`its files define no network ${name} of its own: \`docker network ls\` shows Docker's names`);
 
-  const isMoved = (one: Container): boolean => networks.some(({ name }) => networksOf(one).includes(name));
+  const recreated = networks.filter(({ isKept }) => !isKept);
+  const isMoved = (one: Container): boolean => recreated.some(({ name }) => networksOf(one).includes(name));
   const containers = withDependents(own, own.filter(isMoved));
   const sidecars = others.filter((one) => containers.some(({ Id }) => one.HostConfig.NetworkMode === `container:${Id}`));
   const running = sidecars.filter(({ State }) => State.Running);
@@ -123,9 +190,9 @@ export function scopeOf(project: Project, config: Config, goal: Goal, sleepers: 
       `its network namespace is shared with ${holdersText(running, project.name)}: stop that first, and recreate it afterwards`,
     );
   for (const one of containers)
-    if (one.State.Status === "paused" && !isAsleep(sleepers, one))
-      obstacles.push(`${nameOf(one)} is paused: run \`docker unpause ${nameOf(one)}\``);
-  const stranded = others.filter((one) => sidecars.includes(one) || networks.some(({ id }) => id === one.HostConfig.NetworkMode));
+    if (one.State.Status === "paused" && !isAsleep(facts.sleepers, one))
+      obstacles.push(`${nameOf(one)} is paused: run \`docker unpause ${shellWord(nameOf(one))}\``);
+  const stranded = others.filter((one) => sidecars.includes(one) || recreated.some(({ id }) => id === one.HostConfig.NetworkMode));
   const guests = others.filter((one) => isMoved(one) && !stranded.includes(one));
-  return { networks, containers, guests, held, external, stranded, obstacles };
+  return { networks, containers, guests, held, external, stranded, abandoned: abandonedNetworks(project, config, own), obstacles };
 }

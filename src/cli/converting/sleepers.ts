@@ -1,7 +1,7 @@
 // The containers that Weft has put to sleep. They count as running, because nothing would wake their successors.
 import { PLACEHOLDER_LABEL } from "../../records/traits.ts";
+import { type Container, type Docker, nameOf } from "../compose/docker.ts";
 import type { CliSession } from "../session.ts";
-import { type Container, type Docker, nameOf } from "./docker.ts";
 
 /** On this host, by the container's id if it is stopped, and by its name if it is paused. The values are the ids of their sandboxes. */
 export type Sleepers = ReadonlyMap<string, string>;

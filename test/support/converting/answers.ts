@@ -1,5 +1,5 @@
 // Docker's answers about the project `shop`, for the unit tests of converting.
-import type { Container, Network } from "../../../src/cli/converting/docker.ts";
+import type { Container, Network } from "../../../src/cli/compose/docker.ts";
 
 export interface Traits {
   readonly project?: string;

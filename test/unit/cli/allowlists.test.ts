@@ -423,7 +423,8 @@ describe("suggest --write", () => {
 
   it.each(['{ v: "1.10", n: 7 }', "[v=1.10]"])("keeps the types of the labels %s, which it copies from an anchor", async (labels) => {
     const { text } = await write(`x-base: &base { labels: ${labels} }\nservices: { app: { <<: *base }, db: {} }`);
-    expect(parse(text, { merge: true }).services.app.labels).toMatchObject({ v: "1.10", ...(labels.includes("n:") && { n: 7 }) });
+    const copied = parse(text, { merge: true }).services.app.labels;
+    expect(copied).toMatchObject(labels.startsWith("[") ? ["v=1.10", expect.stringContaining("weft.egress=")] : { v: "1.10", n: 7 });
   });
 
   it("keeps a file's comments if it has nothing else", async () => {
@@ -451,9 +452,9 @@ describe("suggest --write", () => {
       networks[0] = network("shop_default", "default", { driver: "weft" });
       const { text, stdout } = await write("networks: { default: { driver: weft } }", "name: shop\nservices: { app: {}, db: {} }");
       expect(parse(text).networks.default).toEqual({ driver: "weft", driver_opts: GATEWAY });
-      expect(stdout).toContain("docker network rm shop_default; docker compose up -d --force-recreate`");
+      expect(stdout).toContain("To apply it, run `weft project apply shop`");
       networks[0] = network("shop_default", "default", { driver: "weft", options: GATEWAY });
-      expect((await write(text)).stdout).not.toMatch(/network rm|gets weft.gateway/);
+      expect((await write(text)).stdout).not.toMatch(/project apply|gets weft.gateway/);
       expect(parse((await weft("suggest shop")).stdout).networks.default.driver_opts).toEqual(GATEWAY);
     });
 
@@ -630,6 +631,18 @@ describe("check", () => {
     expect(await weft(`check shop -f ${file}`)).toMatchObject({
       code: 0,
       stderr: expect.stringContaining("can't tell whether weft.ingress allows the public clients of shop/app on port 80"),
+    });
+  });
+
+  it("can't judge a first weft.ingress for the clients that weft.ports.masquerade has shown as the host", async () => {
+    const file = fileWith('db: { labels: { weft.ingress: "app:5432" } }');
+    services[1] = service("shop/db", { hasPorts: true });
+    networks[0] = network("shop_default", "default", { driver: "weft" });
+    expect((await weft("check shop -f -", file)).stdout).toContain("The lists allow every");
+    networks[0] = network("shop_default", "default", { driver: "weft", options: { "weft.ports.masquerade": "true" } });
+    expect(await weft("check shop -f -", file)).toMatchObject({
+      stdout: expect.stringContaining("can't tell whether the lists allow everything"),
+      stderr: expect.stringContaining("has shown those on other networks as the host"),
     });
   });
 

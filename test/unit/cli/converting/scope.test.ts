@@ -1,9 +1,10 @@
 // What a conversion touches. test/support/converting has the whole command with real Dockers.
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../../../src/cli/converting/config.ts";
-import { type Container, type Network, nameOf } from "../../../../src/cli/converting/docker.ts";
+import type { Config } from "../../../../src/cli/compose/config.ts";
+import { type Container, type Network, nameOf } from "../../../../src/cli/compose/docker.ts";
 import { byHand } from "../../../../src/cli/converting/refusal.ts";
-import { type Goal, type Scope, scopeOf } from "../../../../src/cli/converting/scope.ts";
+import { type Scope, scopeOf } from "../../../../src/cli/converting/scope.ts";
+import { type Goal, plainWish } from "../../../../src/cli/converting/wish.ts";
 import { container, network } from "../../../support/converting/answers.ts";
 
 interface Scene {
@@ -16,7 +17,10 @@ interface Scene {
 
 function scope({ containers = [container("web")], others = [], networks = [network("default")], config, goal = "weft" }: Scene): Scope {
   const services = { web: {}, app: {}, home: {}, backup: {} };
-  return scopeOf({ name: "shop", containers, others, networks }, { services, ...config }, goal, new Map());
+  return scopeOf({ name: "shop", containers, others, networks }, { services, ...config }, plainWish(goal), {
+    sleepers: new Map(),
+    conversion: null,
+  });
 }
 
 const changes = (scene: Scene): string[] => scope(scene).networks.map(({ name, to }) => `${name} ${to.driver} ${to.ipam}`);
@@ -66,19 +70,32 @@ it("recreates the containers on these networks and those that lean on them, but 
 
 it.each<[Scene, string]>([
   [{ containers: [container("web", { status: "paused" })] }, "docker unpause shop-web-1"],
-  [{ networks: [network("default", { Internal: true })] }, "`internal` of the network shop_default differs"],
-  [{ config: { networks: { default: { ipam: { config: [{ subnet: "10.0.0.0/24" }] } } } } }, "the files say 10.0.0.0/24"],
+  [
+    { networks: [network("default", { Internal: true })] },
+    "shop_default (internal: true -> false): make them match, or run `weft project apply shop`",
+  ],
+  [{ config: { networks: { default: { ipam: { config: [{ subnet: "10.0.0.0/24" }] } } } } }, "172.18.0.0/16 -> 10.0.0.0/24"],
   [{ others: [container("app", { project: "wiki" })], config: ON_WEFT.config }, "in use by the project wiki"],
   [{ others: [container("app", { project: "wiki", networks: [], host: { NetworkMode: "container:id-shop-web" } })] }, "the project wiki"],
 ])("finds obstacle %#", (scene, text) => expect(scope(scene).obstacles).toEqual([expect.stringContaining(text)]));
 
-it("prints the lines for a VPN container with ports, and none for a network that another project uses", () => {
-  const vpn = container("web", { host: { CapAdd: ["CAP_NET_ADMIN"], PortBindings: { "80/tcp": [] } } });
+it.each<[object, string[], string[]]>([
+  [{ driver_opts: { "weft.gateway": "true" } }, ["weft.gateway: not set -> true"], ["172.18.0.0/16"]],
+  [{ ipam: { config: [{ subnet: "10.0.0.0/24" }] } }, ["subnet: 172.18.0.0/16 -> 10.0.0.0/24"], []],
+  [{ enable_ipv6: true, labels: { a: "$$b" } }, ["enable_ipv6: false -> true", "the label a: not set -> $b"], ["172.18.0.0/16"]],
+])("applies %j, and keeps the subnets that it doesn't replace", (settings, changes, keptSubnets) => {
+  expect(scope({ ...ON_WEFT, goal: "files" }).networks).toEqual([]);
+  const config = { networks: { default: { driver: "weft", ...settings } } };
+  expect(scope({ ...ON_WEFT, config, goal: "files" }).networks).toMatchObject([{ changes, keptSubnets }]);
+});
+
+it("prints the lines for its own bridge, and none for a network that another project uses", () => {
   const others = [container("app", { project: "wiki", networks: ["shop_proxy"] })];
-  const lines = byHand({ name: "shop", containers: [vpn], others, networks: [network("default"), network("proxy")] }, "weft");
+  const project = { name: "shop", containers: [container("web")], others, networks: [network("default"), network("proxy")] };
+  const lines = byHand({ project, wish: plainWish("weft"), env: {} });
   expect(lines.filter((line) => line.startsWith(" "))).toEqual([
     "  networks:",
     '    default: { driver: weft, driver_opts: { weft.ports.masquerade: "true" } }',
-    "  docker compose --profile '*' stop; docker network rm shop_default; docker compose up -d --force-recreate",
+    "  docker compose -p shop --profile '*' stop; docker network rm shop_default; docker compose -p shop up -d --force-recreate",
   ]);
 });

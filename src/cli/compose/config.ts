@@ -1,7 +1,13 @@
 // What `docker compose config` prints. Compose 1 leaves out more defaults than later versions, and has volumes in their short form.
 import type { Labels } from "./docker.ts";
 
-type Volume = { readonly type: string; readonly source?: string; readonly target: string };
+interface Volume {
+  readonly type: string;
+  readonly source?: string;
+  readonly target: string;
+  readonly read_only?: boolean;
+  readonly volume?: { readonly subpath?: string };
+}
 
 type SecretReference = string | { readonly source: string; readonly target?: string };
 
@@ -13,15 +19,31 @@ export interface SecretConfig {
   readonly environment?: string;
 }
 
+/** A service's settings on one network. */
+export interface EndpointConfig {
+  readonly driver_opts?: Labels;
+  readonly aliases?: readonly string[];
+  readonly ipv4_address?: string;
+  readonly ipv6_address?: string;
+}
+
+export interface PortConfig {
+  readonly target: number;
+  readonly published?: string | number;
+  readonly protocol?: string;
+  readonly host_ip?: string;
+}
+
 export interface ServiceConfig {
   readonly labels?: Labels;
   readonly environment?: Readonly<Record<string, string | null>>;
-  readonly networks?: Readonly<Record<string, { readonly driver_opts?: Labels } | null>>;
+  readonly image?: string;
+  readonly networks?: Readonly<Record<string, EndpointConfig | null>>;
   readonly network_mode?: string;
   readonly volumes?: readonly (Volume | string)[];
   readonly secrets?: readonly SecretReference[];
   readonly configs?: readonly SecretReference[];
-  readonly ports?: readonly (string | { readonly target: number; readonly protocol?: string; readonly host_ip?: string })[];
+  readonly ports?: readonly (string | PortConfig)[];
   readonly volumes_from?: readonly string[];
   readonly depends_on?: Readonly<Record<string, unknown>>;
   readonly scale?: number;
@@ -29,13 +51,24 @@ export interface ServiceConfig {
   readonly [key: string]: unknown;
 }
 
+export interface PoolConfig {
+  readonly subnet?: string;
+  readonly gateway?: string;
+  readonly ip_range?: string;
+  readonly aux_addresses?: Labels;
+}
+
 export interface NetworkConfig {
   readonly name?: string;
   readonly external?: unknown;
   readonly internal?: boolean;
+  readonly attachable?: boolean;
+  readonly enable_ipv4?: boolean;
+  readonly enable_ipv6?: boolean;
   readonly driver?: string;
   readonly driver_opts?: Labels;
-  readonly ipam?: { readonly driver?: string; readonly config?: readonly { readonly subnet?: string }[] };
+  readonly labels?: Labels;
+  readonly ipam?: { readonly driver?: string; readonly config?: readonly PoolConfig[] };
 }
 
 export interface Config {
@@ -48,6 +81,7 @@ export interface Config {
 
 /** `config` doubles each dollar sign. */
 export const unescaped = (value: string): string => value.replaceAll("$$", "$");
+export const escaped = (value: string): string => value.replaceAll("$", "$$$$");
 
 export interface Drivers {
   readonly driver: string;
@@ -77,7 +111,7 @@ export function networksIn(config: Config): Map<string, NetworkConfig> {
 
 /** Docker's name of a network or volume. */
 export const dockerName = (project: string, key: string, defined?: Pick<NetworkConfig, "name" | "external"> | null): string =>
-  defined?.name ?? (defined?.external ? key : `${project}_${key}`);
+  unescaped(defined?.name ?? (defined?.external ? key : `${project}_${key}`));
 
 export function volumesOf({ volumes = [] }: ServiceConfig): Volume[] {
   return volumes.map((one) => {
@@ -96,11 +130,14 @@ export function weftSettingsOf({ labels, networks = {} }: ServiceConfig): Labels
   return Object.fromEntries(places.flatMap((place) => Object.entries(place ?? {})).filter(([key]) => isWeftKey(key)));
 }
 
+/** Weft may add a file to this list in .env, which many projects also pass to their containers. */
+export const FILE_LIST = "COMPOSE_FILE";
+
 /** Removes Weft's keys, and the maps that only they have filled. */
 function stripped(value: unknown): unknown {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
   const entries = Object.entries(value)
-    .filter(([key]) => !isWeftKey(key))
+    .filter(([key]) => !isWeftKey(key) && key !== FILE_LIST)
     .map(([key, inner]) => [key, stripped(inner)] as const)
     .filter(([key, inner]) => inner !== null || !["labels", "driver_opts", "ipam", "networks"].includes(key));
   return entries.length === 0 ? null : Object.fromEntries(entries);

@@ -3,9 +3,9 @@
 // Compose mounts those with `file:`. It copies those with `content:` or `environment:` into the container, from version 2.37.3 only when it
 // starts the container. One that Docker's API has started would lack them.
 import { posix } from "node:path";
-import type { Compose } from "./compose.ts";
-import { type Config, type SecretConfig, unescaped } from "./config.ts";
-import { type Container, type Docker, serviceOf } from "./docker.ts";
+import type { Compose } from "../compose.ts";
+import { type Config, type SecretConfig, unescaped } from "../config.ts";
+import { type Container, type Docker, serviceOf } from "../docker.ts";
 
 export interface Secret extends SecretConfig {
   /** Its key in the files. */

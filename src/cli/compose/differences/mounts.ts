@@ -1,15 +1,11 @@
 // Finds mounts that a new container wouldn't get, so that its app would start without its data.
 import { posix } from "node:path";
-import { type Config, dockerName, unescaped, volumesOf } from "./config.ts";
-import { type Container, type Image, serviceOf } from "./docker.ts";
+import { type Config, dockerName, unescaped, volumesOf } from "../config.ts";
+import { type Container, type Image, serviceOf } from "../docker.ts";
+import type { Finding } from "./finding.ts";
 import { secretsOf } from "./secrets.ts";
 
-export interface LostMount {
-  /** Follows the service's name and a colon. */
-  readonly what: string;
-  /** The home folder with which the files would give the container's mount. Undefined: none would. */
-  readonly home?: string | undefined;
-}
+type LostMount = Omit<Finding, "kind">;
 
 /** A volume's `name:` isn't hashed, and Compose only passes an anonymous volume on if the image or the file still asks for it. */
 export function lostVolume(project: string, config: Config, container: Container, image: Image | null): LostMount | null {
@@ -59,4 +55,11 @@ export function lostBindMount(config: Config, container: Container, { home, hasS
       return { what: `it has ${used} at ${Destination}, but the files now give ${inFiles}`, home: homeIn(used, inFiles, home) };
   }
   return null;
+}
+
+/** Finds the secrets and configs with `file:` that the container doesn't have. */
+export function newSecretMounts(config: Config, container: Container): Finding[] {
+  return secretsOf(config, serviceOf(container))
+    .filter(({ file, path }) => file !== undefined && !container.Mounts?.some(({ Destination }) => Destination === path))
+    .map(({ title, path }) => ({ kind: "settings", what: `the files give it ${title} at ${path}, which it doesn't have` }));
 }

@@ -1,41 +1,13 @@
-// Compose's YAML tags. `!override` replaces what earlier files have at its place, instead of merging with it. `!reset` removes that, and
-// its own value too.
-import { type Document, isAlias, isMap, isNode, isScalar, isSeq, type YAMLMap } from "yaml";
-
-export const RESET = "!reset";
-const OVERRIDE = "!override";
-
-const resolved = (document: Document, node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
-
-const isMergeKey = (key: unknown): boolean => isScalar(key) && (key.source ?? key.value) === "<<";
-
-/** Returns the maps that a map merges with `<<`, the strongest first. */
-function mergedInto(document: Document, map: YAMLMap): unknown[] {
-  return map.items
-    .filter(({ key }) => isMergeKey(key))
-    .map(({ value }) => resolved(document, value))
-    .flatMap((merged) => (isSeq(merged) ? merged.items : [merged]))
-    .map((one) => resolved(document, one));
-}
-
-/** Returns the node that a map has for this key, itself or from the maps that it merges. */
-export function inherited(document: Document, map: unknown, key: string): unknown {
-  if (!isMap(map)) return undefined;
-  if (map.has(key)) return resolved(document, map.get(key, true));
-  return mergedInto(document, map)
-    .map((one) => inherited(document, one, key))
-    .find((one) => one !== undefined);
-}
-
-/** Undefined: the node has none of Compose's tags. */
-export const tagOf = (node: unknown): string | undefined => [RESET, OVERRIDE].find((tag) => isNode(node) && node.tag === tag);
+// What Compose's tags `!reset` and `!override` remove from earlier files. Only without-compose.ts needs this.
+import { type Document, isMap, isScalar } from "yaml";
+import { isMergeKey, mergedInto, OVERRIDE, RESET, resolved, tagOf } from "./editing/nodes.ts";
 
 /** The keys of a map that have a tag, or lead to one. */
 type Tags = ReadonlyMap<string, string | Tags>;
 
 const NO_TAGS: Tags = new Map();
 /** Each map is read once, however many aliases lead to it. */
-const known = new WeakMap<YAMLMap, Tags>();
+const known = new WeakMap<object, Tags>();
 
 function tagsIn(document: Document, node: unknown = document.contents): Tags {
   if (!isMap(node)) return NO_TAGS;

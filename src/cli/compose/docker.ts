@@ -1,4 +1,4 @@
-// Docker's API, as the user's own `docker` command reaches it. So converting can do nothing that the user couldn't do by hand.
+// Docker's API, as the user's own `docker` command reaches it. So Weft can do nothing that the user couldn't do by hand.
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { unavailable, WeftError } from "../../base/errors.ts";
@@ -12,14 +12,32 @@ export type Bindings = Readonly<Record<string, readonly { readonly HostIp: strin
 export interface Endpoint {
   readonly Aliases?: readonly string[] | null;
   readonly Links?: readonly string[] | null;
-  readonly IPAMConfig?: object | null;
+  readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null;
   readonly DriverOpts?: Labels | null;
   readonly GwPriority?: number;
   readonly MacAddress?: string;
   readonly IPAddress?: string;
 }
 
-/** What converting reads of `docker inspect`. Durations are in nanoseconds. */
+/** Durations are in nanoseconds. */
+export interface HealthCheck {
+  readonly Test?: readonly string[];
+  readonly Interval?: number;
+  readonly Timeout?: number;
+  readonly StartPeriod?: number;
+  readonly StartInterval?: number;
+  readonly Retries?: number;
+}
+
+export interface Mount {
+  readonly Type: string;
+  readonly Name?: string;
+  readonly Source?: string;
+  readonly Destination: string;
+  readonly RW?: boolean;
+}
+
+/** What Weft reads of `docker inspect`. */
 export interface Container {
   readonly Id: string;
   readonly Name: string;
@@ -29,7 +47,8 @@ export interface Container {
     readonly Image: string;
     readonly Env: readonly string[] | null;
     readonly Labels: Labels | null;
-    readonly Healthcheck?: { readonly Test?: readonly string[]; readonly Interval?: number; readonly StartPeriod?: number } | null;
+    readonly Healthcheck?: HealthCheck | null;
+    readonly [key: string]: unknown;
   };
   readonly State: {
     /** created, running, paused, restarting, exited, removing or dead. */
@@ -49,11 +68,17 @@ export interface Container {
     readonly Privileged: boolean;
     readonly CapAdd: readonly string[] | null;
     readonly PortBindings: Bindings | null;
+    readonly [key: string]: unknown;
   };
-  readonly Mounts:
-    | readonly { readonly Type: string; readonly Name?: string; readonly Source?: string; readonly Destination: string }[]
-    | null;
+  readonly Mounts: readonly Mount[] | null;
   readonly NetworkSettings: { readonly Ports: Bindings | null; readonly Networks: Readonly<Record<string, Endpoint>> | null };
+}
+
+export interface Pool {
+  readonly Subnet?: string;
+  readonly Gateway?: string;
+  readonly IPRange?: string;
+  readonly AuxiliaryAddresses?: Labels | null;
 }
 
 export interface Network {
@@ -66,12 +91,12 @@ export interface Network {
   readonly EnableIPv6?: boolean;
   readonly Options?: Labels | null;
   readonly Labels: Labels | null;
-  readonly IPAM: { readonly Driver: string; readonly Config: readonly { readonly Subnet?: string }[] | null };
+  readonly IPAM: { readonly Driver: string; readonly Config: readonly Pool[] | null };
 }
 
 export interface Image {
   readonly Id: string;
-  readonly Config?: { readonly Labels?: Labels | null; readonly Volumes?: object | null; readonly Env?: readonly string[] | null } | null;
+  readonly Config?: (Partial<Container["Config"]> & { readonly Volumes?: object | null }) | null;
   /** Compose 1 needs this field, which newer Dockers omit. */
   readonly ContainerConfig?: object;
 }

@@ -1,0 +1,98 @@
+// Reads and replaces a project's files, byte for byte. All paths are the user's, also if Weft runs as a container.
+import {
+  type BigIntStats,
+  chmodSync,
+  chownSync,
+  existsSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import { cannotWrite, forbidden, orNull } from "../../base/errors.ts";
+import { HOST_ROOT } from "../../base/platform.ts";
+import { callersPath, HAS_CALLER } from "../callers-files.ts";
+
+/** In Compose's order. */
+const MAIN_FILES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const OVERRIDES = ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
+
+export const exists = (path: string): boolean => existsSync(callersPath(path));
+const statOf = (path: string): BigIntStats | null => orNull(() => statSync(callersPath(path), { bigint: true }));
+
+/** The files that Compose reads in a folder. The override needn't exist. Null: there is no main file. */
+export function defaultFiles(folder: string): [main: string, override: string] | null {
+  const first = (names: readonly string[]): string | undefined => names.find((name) => exists(join(folder, name)));
+  const main = first(MAIN_FILES);
+  return main === undefined ? null : [join(folder, main), join(folder, first(OVERRIDES) ?? main.replace(".", ".override."))];
+}
+
+export const isDefaultOverride = (folder: string, path: string): boolean => OVERRIDES.some((name) => join(folder, name) === path);
+
+/** Reports whether two paths lead to the same file or folder, which needn't exist yet. */
+export function isSamePath(a: string, b: string): boolean {
+  const one = statOf(a);
+  const other = statOf(b);
+  if (one && other) return one.dev === other.dev && one.ino === other.ino;
+  return !one && !other && basename(a) === basename(b) && dirname(a) !== a && isSamePath(dirname(a), dirname(b));
+}
+
+export const areSamePaths = (a: readonly string[], b: readonly string[]): boolean =>
+  a.length === b.length && a.every((one, at) => isSamePath(one, b[at]!));
+
+/** Reports whether nobody has permission to write the file, as with those that NixOS or a generator owns. */
+export const isReadOnly = (path: string): boolean => (Number(statOf(path)?.mode ?? 0o200) & 0o222) === 0;
+
+/** Returns the absolute path on the host. */
+export const absolutePath = (path: string): string => (HAS_CALLER ? callersPath(path).slice(HOST_ROOT.length) : resolve(path));
+
+/** Returns the path without symbolic links, as this process opens it. */
+export function realPath(path: string): string {
+  // `callersPath` follows the host's links, and realpath would lead into the container.
+  return exists(path) && !HAS_CALLER ? realpathSync(path) : callersPath(path);
+}
+
+/** Null: the file doesn't exist. */
+export function readBytes(path: string): Buffer | null {
+  try {
+    return readFileSync(callersPath(path));
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === "ENOENT") return null;
+    throw forbidden(`cannot read ${path}: ${code === "EACCES" ? "run this command with sudo" : message}`);
+  }
+}
+
+/** Returns the exact text, so that it can be restored. Null: the file doesn't exist. */
+export function readText(path: string): string | null {
+  const bytes = readBytes(path);
+  if (bytes !== null && !Buffer.from(bytes.toString()).equals(bytes)) throw forbidden(`${path} is not UTF-8: save it as UTF-8`);
+  return bytes?.toString() ?? null;
+}
+
+/**
+ * A full disk or a crash leaves the old file. `text` null: removes it. `like`: a file whose owner a new one gets, so that it stays the
+ * user's after sudo.
+ */
+export function writeText(given: string, text: string | null, like: string): void {
+  if (text === readText(given)) return;
+  const path = realPath(given);
+  const old = existsSync(path) ? statSync(path) : undefined;
+  const next = join(dirname(path), `.${basename(path)}.new`);
+  try {
+    // With sudo, a link of that name could otherwise lead to any file.
+    rmSync(text === null ? path : next, { force: true });
+    if (text === null) return;
+    writeFileSync(next, text, { flag: "wx", mode: old?.mode, flush: true });
+    if (old) chmodSync(next, old.mode);
+    const { uid, gid } = old ?? statSync(callersPath(like));
+    orNull(() => chownSync(next, uid, gid));
+    renameSync(next, path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EACCES") throw forbidden(`you can't write ${given}: run this command with sudo`);
+    throw cannotWrite(given, error);
+  }
+}

@@ -1,0 +1,28 @@
+// Orders services that name another's container, as with `network_mode: container:vpn`. Compose sees no dependency in that form. If it
+// recreates both at once, the sidecar may get the container that is about to be removed, and then never starts.
+import { groupBy } from "../../base/group-by.ts";
+import type { Config, ServiceConfig } from "./config.ts";
+
+/** The names after this prefix in a service's namespaces and `volumes_from`. */
+function referencesOf({ network_mode: network, pid, ipc, volumes_from: lenders = [] }: ServiceConfig, prefix: string): string[] {
+  return [network, pid, ipc, ...lenders].flatMap((one) => (String(one).startsWith(prefix) ? String(one).split(":")[1]! : []));
+}
+
+/** Returns the services of these containers in groups. Compose must create and start one group after the other. */
+export function stagesOf(config: Config, containers: readonly { readonly name: string; readonly service: string }[]): string[][] {
+  const services = [...new Set(containers.map(({ service }) => service))].sort();
+  const known = new Map<string, number>();
+  const stageOf = (name: string): number => {
+    const service = config.services[name];
+    if (service === undefined || known.has(name)) return known.get(name) ?? 0;
+    known.set(name, 0); // for a service that names its own dependent
+    const named = referencesOf(service, "container:").flatMap((one) => containers.find((other) => other.name === one)?.service ?? []);
+    const awaited = [...Object.keys(service.depends_on ?? {}), ...referencesOf(service, "service:")];
+    known.set(name, Math.max(0, ...named.map((one) => stageOf(one) + 1), ...awaited.map(stageOf)));
+    return known.get(name)!;
+  };
+  // Those that name a container come first, so that a circle never puts them beside it.
+  for (const name of services.filter((one) => referencesOf(config.services[one] ?? {}, "container:").length > 0)) stageOf(name);
+  const inOrder = services.toSorted((a, b) => stageOf(a) - stageOf(b));
+  return [...groupBy(inOrder, stageOf).values()];
+}

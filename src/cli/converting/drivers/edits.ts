@@ -1,0 +1,50 @@
+// What converting has written into each file, so that --undo takes away exactly that. The daemon keeps it with the conversion, because a
+// file of its own would dirty a checkout, and a comment would break JSON.
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { orNull } from "../../../base/errors.ts";
+import type { Amendment } from "../../compose/drafts.ts";
+import { isSamePath, readText } from "../../compose/files.ts";
+
+const fileEdits = z.object({
+  path: z.string(),
+  /** That of the text which the splices have left. Empty: they don't lead back to the user's text. */
+  hash: z.string(),
+  splices: z.array(z.object({ offset: z.number(), removed: z.string(), inserted: z.string() })).readonly(),
+  written: z
+    .array(z.object({ path: z.array(z.string()).readonly(), value: z.unknown(), replaced: z.string().nullable(), keptDepth: z.number() }))
+    .readonly(),
+  /** Converting has created the file. */
+  isNew: z.boolean(),
+  /** It has also added the file to COMPOSE_FILE. */
+  isListed: z.boolean(),
+});
+
+export type FileEdits = z.infer<typeof fileEdits>;
+
+export const hashOf = (text: string): string => createHash("sha256").update(text).digest("hex");
+
+/** Without them, --undo still finds Weft's drivers in the files. */
+export const parseEdits = (json: string | undefined): FileEdits[] => orNull(() => z.array(fileEdits).parse(JSON.parse(json ?? ""))) ?? [];
+
+/** Returns the edits after another one, such as that of --cluster. `base`: the text to which it was made, if the file has another. */
+export function withAmendment(all: readonly FileEdits[], { target, texts, splices, written }: Amendment, base?: string): FileEdits[] {
+  const { path, list } = target;
+  const found = readText(path);
+  const earlier = all.find((one) => found !== null && isSamePath(one.path, path));
+  const leadsBack = base === undefined && (earlier === undefined || earlier.hash === hashOf(found!));
+  const latest: FileEdits = {
+    path,
+    hash: leadsBack ? hashOf(texts[path]!) : "",
+    splices: leadsBack ? [...(earlier?.splices ?? []), ...splices] : [],
+    written: [...(earlier?.written ?? []), ...written],
+    isNew: earlier?.isNew ?? found === null,
+    isListed: list !== undefined || earlier?.isListed === true,
+  };
+  return [...all.filter((one) => !isSamePath(one.path, path)), latest];
+}
+
+/** Leaves out the edits that a file no longer has, as after an update has replaced it. */
+export function stillPresent(all: readonly FileEdits[], has: (path: string, setting: readonly string[]) => unknown): FileEdits[] {
+  return all.filter(({ path, written }) => written.some((one) => has(path, one.path) === one.value));
+}

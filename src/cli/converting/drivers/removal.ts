@@ -1,0 +1,64 @@
+// The drafts that take Weft's drivers out of a project's files again.
+import { basename } from "node:path";
+import { orNull } from "../../../base/errors.ts";
+import { BRIDGE, type Config } from "../../compose/config.ts";
+import type { Draft } from "../../compose/drafts.ts";
+import { withoutSettings } from "../../compose/editing/remove.ts";
+import type { Setting, Written } from "../../compose/editing/set.ts";
+import { reverted } from "../../compose/editing/splices.ts";
+import { withoutEntry } from "../../compose/file-list.ts";
+import { isSamePath, readText } from "../../compose/files.ts";
+import type { Invocation } from "../../compose/invocation.ts";
+import { PLACEHOLDER } from "../../compose/targets.ts";
+import { documentsOf } from "../../compose/without-compose.ts";
+import { type FileEdits, hashOf } from "./edits.ts";
+import { driverSettings, masqueradeSetting, ownerSetting, type WantedDrivers } from "./settings.ts";
+
+export interface Removal {
+  readonly invocation: Invocation;
+  readonly config: Config;
+  readonly wanted: WantedDrivers;
+  readonly edits: readonly FileEdits[];
+}
+
+/** The settings that may be in a file without a record: drivers that the user has written, and all that version 0.6.0 has. */
+function unrecorded({ config, wanted, edits }: Removal): Setting[] {
+  const drivers = driverSettings(config, wanted).flatMap(([path, value]): Setting[] => (value === "weft" ? [] : [[path, "weft"]]));
+  if (edits.length > 0) return drivers;
+  const leavesCluster = drivers.some(([path]) => path.includes("ipam"));
+  const bridges = [...wanted].flatMap(([key, { driver }]) => (driver === BRIDGE.driver ? key : []));
+  return [...drivers, ...bridges.map(masqueradeSetting), ...(leavesCluster ? Object.keys(config.services).map(ownerSetting) : [])];
+}
+
+const isEmpty = (text: string): boolean => documentsOf([["", Buffer.from(text)]]).every(({ root }) => JSON.stringify(root) === "{}");
+
+/** A file that nobody else has edited gets its old bytes. Any other only loses Weft's lines. */
+function textWithout(path: string, old: string, removal: Removal, keptDepth: number): string {
+  const own = removal.edits.find((one) => isSamePath(one.path, path));
+  const leaving = own?.written.filter(({ path: [section, key] }) => section !== "networks" || removal.wanted.has(key!)) ?? [];
+  const isUntouched = own?.hash === hashOf(old) && leaving.length === own.written.length;
+  const name = basename(path);
+  const before = isUntouched ? reverted(old, own.splices) : withoutSettings(name, old, leaving as Written[]);
+  const others = unrecorded(removal).map(([at, value]): Written => ({ path: at, value, replaced: null, keptDepth }));
+  const text = withoutSettings(name, before, others);
+  if (text === old || !isEmpty(text) || (isUntouched && !own.isNew && text === before)) return text;
+  // A unit or a script may name the file by now, so it stays.
+  return text.trim() === "" || text.includes("{") ? PLACEHOLDER : `${text.replace(/^\.\.\.\s*$/m, "").trimEnd()}\nservices: {}\n`;
+}
+
+/** `paths`: the files that may change. `keptDepth`: 2 keeps the key of a network that no other file defines. */
+export function withoutDrivers(removal: Removal, paths: readonly string[], keptDepth: number): Draft {
+  const { folder, files, chosenBy } = removal.invocation;
+  const texts: Record<string, string> = {};
+  for (const path of paths) {
+    // A file that Weft can't edit may not have its lines at all. If it has, Compose's judgement finds the driver there.
+    const text = orNull(() => textWithout(path, readText(path)!, removal, keptDepth));
+    if (text !== null && text !== readText(path)) texts[path] = text;
+  }
+  const listed = files.find(
+    (path) => texts[path] === PLACEHOLDER && removal.edits.some((one) => one.isListed && isSamePath(one.path, path)),
+  );
+  if (listed === undefined || typeof chosenBy === "string") return { files, texts };
+  texts[chosenBy.envFile!] = withoutEntry(readText(chosenBy.envFile!)!, chosenBy, folder, listed);
+  return { files: files.filter((path) => path !== listed), texts };
+}

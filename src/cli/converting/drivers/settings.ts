@@ -1,0 +1,30 @@
+// The settings that converting writes into a project's files.
+import { type Config, type Drivers, driversOf, networksIn, sameDrivers } from "../../compose/config.ts";
+import type { Setting } from "../../compose/editing/set.ts";
+
+export const MASQUERADE = "weft.ports.masquerade";
+export const COPIES = "weft.copies";
+
+/** The drivers that networks are to get, by their keys in the files. */
+export type WantedDrivers = ReadonlyMap<string, Drivers>;
+
+export const masqueradeSetting = (key: string): Setting => [["networks", key, "driver_opts", MASQUERADE], "true"];
+export const ownerSetting = (service: string): Setting => [["services", service, "labels", COPIES], "false"];
+
+/** The settings that give networks these drivers. */
+export function driverSettings(config: Config, wanted: WantedDrivers): Setting[] {
+  return [...wanted].flatMap(([key, { driver, ipam }]) => {
+    const now = driversOf(networksIn(config).get(key));
+    const settings: Setting[] = [];
+    if (now.driver !== driver) settings.push([["networks", key, "driver"], driver]);
+    if (now.ipam !== ipam) settings.push([["networks", key, "ipam", "driver"], ipam]);
+    return settings;
+  });
+}
+
+/** Reports whether a draft has the wanted drivers, and leaves those of all other networks as they are. */
+export function hasDrivers(draft: Config, before: Config, wanted: WantedDrivers): boolean {
+  return [...networksIn(before)].every(([key, old]) =>
+    sameDrivers(driversOf(networksIn(draft).get(key)), wanted.get(key) ?? driversOf(old)),
+  );
+}

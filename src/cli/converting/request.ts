@@ -1,0 +1,20 @@
+// What a plan is made from.
+import type { Docker } from "../compose/docker.ts";
+import type { Project } from "../compose/project.ts";
+import type { Environment } from "../docker-programs.ts";
+import type { DaemonFacts } from "./daemon.ts";
+import type { Ask } from "./questions.ts";
+import type { NetworkChange } from "./scope.ts";
+import type { Wish } from "./wish.ts";
+
+export interface Request {
+  readonly docker: Docker;
+  readonly project: Project;
+  readonly wish: Wish;
+  readonly facts: DaemonFacts;
+  readonly env: Environment;
+  /** Null: the plan must do without answers. */
+  readonly ask: Ask | null;
+  /** Says why the network can't have `weft.ports.masquerade`. Null: it can. */
+  masqueradeObstacle(network: NetworkChange): Promise<string | null>;
+}

@@ -1,0 +1,70 @@
+// Takes up a plan that was made earlier: by a run that was interrupted, or before the user was asked.
+import { shellWord } from "../../base/shell-word.ts";
+import { deployedServices, deployLines } from "../compose/commands.ts";
+import type { Resolved } from "../compose/compose.ts";
+import { otherImage } from "../compose/differences/differences.ts";
+import { changedSecrets } from "../compose/differences/secrets.ts";
+import { replicaOf } from "../compose/docker.ts";
+import { exists, readText } from "../compose/files.ts";
+import { invocationFor, resolveProject } from "../compose/project.ts";
+import { digestOf, type Plan, servicesOf } from "./plan.ts";
+import type { Prepared } from "./prepare.ts";
+import { lostVolume } from "./recreate.ts";
+import { refusal } from "./refusal.ts";
+import type { Request } from "./request.ts";
+
+/** The files may be in either state of the plan. */
+function readFiles({ project, env }: Request, { to, from }: Plan): Promise<Resolved> {
+  const files = [...new Set([...from.files, ...to.files])].filter((path) => exists(path) || !(path in to.texts));
+  return resolveProject(project, invocationFor(project, files, env), env);
+}
+
+/** Says what has happened since the plan was made, apart from its own steps. Null: nothing. */
+async function changeSince({ docker, project }: Request, plan: Plan, { compose, config }: Resolved): Promise<string | null> {
+  const isKnown = (path: string): boolean => [plan.found, plan.to.texts, plan.from.texts].some((texts) => texts[path] === readText(path));
+  if (digestOf(config) !== plan.digest || !Object.keys(plan.found).every(isKnown)) return "its files or variables have changed";
+  for (const before of plan.containers) {
+    const now = project.containers.find((one) => replicaOf(one) === before.replica);
+    if (now === undefined) return `${before.name} has been removed`;
+    const change = lostVolume(before, now) ?? (await otherImage(docker, now));
+    if (change !== null) return change;
+  }
+  const planned = project.containers.filter((one) => plan.containers.some(({ replica }) => replica === replicaOf(one)));
+  const [secret] = (await changedSecrets(docker, compose, config, planned)).values();
+  return secret?.what ?? null;
+}
+
+/** The user may take long to answer, and may even edit the files meanwhile. `request` has the project as it is now. */
+export async function requireUnchanged(request: Request, { plan, compose }: Prepared): Promise<void> {
+  const { project, wish, env } = request;
+  const hasNewFile = wish.files.length === 0 && invocationFor(project, [], env).files.length > compose.invocation.files.length;
+  const change = hasNewFile ? "its files or variables have changed" : await changeSince(request, plan, await readFiles(request, plan));
+  if (change !== null) throw refusal(project, [`since the question, ${change}`], ["Run this command again."]);
+}
+
+/** `path`: the plan's file. Null: the plan is outdated, and everything that it had stopped runs again. */
+export async function resume(request: Request, plan: Plan, path: string): Promise<Prepared | null> {
+  const { project, wish } = request;
+  const resolved = await readFiles(request, plan);
+  const { compose, profiles, config } = resolved;
+  const change = await changeSince(request, plan, resolved);
+  const isUp = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && one.State.Running);
+  const down = plan.containers.filter(({ state, replica }) => state !== "stopped" && !isUp(replica));
+  const wantsMore = wish.goal === "cluster" && plan.goal !== "cluster";
+  if (down.length === 0 && (change !== null || wantsMore)) return null;
+  if (change === null) return { compose, profiles, config, plan, scope: null, change: null };
+  const known = deployedServices(
+    config,
+    project.containers.filter((one) => down.some(({ replica }) => replica === replicaOf(one))),
+  );
+  const services = servicesOf(down).map((name) => ({
+    ...(known.find((one) => one.name === name) ?? { name, mayUpdate: true, scale: null, stage: 0 }),
+    isUp: true,
+  }));
+  const advice = [
+    "Undo that change, and run this command again. Or start what was running, as your usual user and with your usual variables:",
+    ...deployLines(await compose.commandLine(), services, true).map((line) => `  ${line}`),
+    `  rm ${shellWord(path)}`,
+  ];
+  throw refusal(project, [`its conversion was interrupted, and since then ${change}`], advice);
+}
