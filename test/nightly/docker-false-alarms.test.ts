@@ -111,11 +111,11 @@ networks:
     const applying = /^To apply it, run `(.*)`$/m.exec(await must("weft policy suggest media --write"))![1]!;
     const checked = await projects.try("docker-compose config | weft policy check media -f -", "media");
     expect(checked).toMatchObject({ code: 0, stderr: expect.not.stringContaining("bypass") });
-    await must(applying.replaceAll("docker compose", "docker-compose"));
+    await must(`${applying} --yes`);
     await expectWorking();
     expect(await projects.reached("media/2048", ["evil.test"])).toEqual([]);
     expect(await ofVeths()).toEqual([]);
-    await must(`rm compose.override.yaml; ${applying.replaceAll("docker compose", "docker-compose")}`);
+    await must(`rm compose.override.yaml; ${applying} --yes`);
   });
 
   it("gets an error once it has a list, and the remedy keeps its address and its sidecar's network", async () => {

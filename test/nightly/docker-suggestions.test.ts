@@ -68,7 +68,8 @@ describe.each(["newest", "debian12"] as const)("with the %s Docker", { timeout: 
   it("prints an override that Compose accepts, and that keeps what has worked", async () => {
     const override = await must("weft policy suggest shop >compose.override.yaml && cat compose.override.yaml");
     expect(override.includes("labels:")).toBe(edition === "debian12");
-    applying = /^# {3}(docker.compose --profile .*)$/m.exec(override)![1]!;
+    const [, line] = /^# {3}(docker-compose --profile .*|weft project apply shop)$/m.exec(override)!;
+    applying = `echo y | { ${line}; }`;
     const { services, networks } = parse(await must("docker-compose config"));
     expect(networks).toMatchObject({ default: { driver: "weft" }, back: { driver: "weft", internal: true } });
     expect(networks.back.driver_opts).toEqual({ "com.docker.network.driver.mtu": "1400" });

@@ -102,7 +102,7 @@ it("keeps all that when a second host joins", async () => {
   await expectLimitedSite();
 });
 
-it("spans the cluster after --cluster, which keeps the lists in the override", async () => {
+it("spans the cluster after --cluster, which keeps the lists", async () => {
   await inShop(a, `echo y | ${CONVERT} --cluster && weft service inspect shop/web`);
   await expectRowsAfter("ipam");
   await expectLimitedSite();
@@ -117,7 +117,7 @@ it("warns against a second database when the only host of the site is drained", 
 });
 
 it("runs a second web on the other host, with the first one's database", async () => {
-  for (const name of ["compose.yaml", "compose.override.yaml"]) await b.write(`shop/${name}`, await a.must(`cat shop/${name}`));
+  for (const name of (await inShop(a, "ls compose*.yaml")).split("\n")) await b.write(`shop/${name}`, await a.must(`cat shop/${name}`));
   await inShop(b, START_ON_B);
   expect(await b.must("docker ps -a --format '{{.Names}}'")).toBe("shop-web-1");
   await expectRowsAfter("second host", b);
@@ -131,7 +131,7 @@ it("runs a second web on the other host, with the first one's database", async (
 it("advises no second database there when the lists change", async () => {
   await b.must("weft observe on");
   await b.write("shop/compose.override.yaml", "networks: { default: { ipam: { driver: weft } } }");
-  await inShop(b, "sed -i /weft.egress/d compose.yaml");
+  await b.write("shop/compose.yaml", ON_WEFT.replace(/.*weft.egress.*\n/, ""));
   const applying = /^To apply it, run `(.*)`$/m.exec(await inShop(b, "weft policy suggest shop --write"))![1]!;
   expect(applying).toBe(START_ON_B);
   await inShop(b, applying);

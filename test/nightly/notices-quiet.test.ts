@@ -85,7 +85,7 @@ describe("locking down", () => {
   it("writes lists that pass the check, and applies them with the printed command", () =>
     inEach(async (project) => {
       const said = await server.run(project, `weft policy suggest ${project} --write`);
-      await server.run(project, `weft policy check ${project} -f compose.override.yaml`);
+      await server.run(project, `weft policy check ${project} -f ${/^Wrote (\S+)\. /m.exec(said)![1]}`);
       await server.run(project, `echo y | ${/^To apply it, run `(.*)`$/m.exec(said)![1]}`);
     }));
 

@@ -22,7 +22,8 @@ const dockerLines = (script = ""): string =>
 
 export async function convertAndUndo({ sh, compose }: CorpusHost, one: Case, isRefused = false): Promise<void> {
   const drivers = (): Promise<string> => sh("docker network ls -f label=com.docker.compose.project=case --format '{{.Driver}}' | sort -u");
-  await sh(`echo ${Buffer.from(composeFile(one, "bridge")).toString("base64")} | base64 -d > docker-compose.yml`);
+  const file = Buffer.from(composeFile(one, "bridge")).toString("base64");
+  await sh(`echo ${file} | base64 -d > docker-compose.yml`);
   await sh(dockerLines(one.before));
   try {
     await sh(`${compose} up -d`);
@@ -35,6 +36,7 @@ export async function convertAndUndo({ sh, compose }: CorpusHost, one: Case, isR
     await sh("weft project convert --yes");
     expect([await drivers(), await keptOf(sh, "case")]).toEqual(["weft", kept]);
     await sh("weft project convert --yes --undo");
+    expect(await sh("base64 -w 0 docker-compose.yml")).toBe(file);
     expect([await drivers(), await keptOf(sh, "case")]).toEqual(["bridge", kept]);
   } finally {
     await sh(`${compose} down -t 0; rm -f docker-compose.override.yml .weft-convert-case.json`);

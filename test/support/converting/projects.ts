@@ -1,6 +1,7 @@
 // Compose projects on a stock machine, and what Docker says of them, for the tests of `weft project convert`.
-
-import type { Lab } from "../hosts.ts";
+import { afterAll, afterEach, beforeAll, expect, vi } from "vitest";
+import { shellWord } from "../../../src/base/shell-word.ts";
+import { Lab } from "../hosts.ts";
 import { StockLan } from "../stock/stock-lan.ts";
 import { StockMachine } from "../stock/stock-machine.ts";
 import type { Suite } from "../stock/stock-systems.ts";
@@ -109,3 +110,60 @@ export class StockProject {
 }
 
 const FILES = "find . -maxdepth 1 -type f | sort | xargs sha256sum";
+
+/** Runs its first argument in a terminal, and gives the next of the others as the answer to each question. */
+const IN_TERMINAL = `import os, pty, re, sys
+answers = sys.argv[2:]
+pid, terminal = pty.fork()
+if pid == 0: os.execvp("sh", ["sh", "-c", "stty cols 500; " + sys.argv[1]])
+while True:
+    try: text = os.read(terminal, 4096)
+    except OSError: break
+    os.write(1, text.replace(b"\\r", b""))
+    if re.search(rb"\\[[yY]/[nN]\\] $", text) and answers: os.write(terminal, answers.pop(0).encode() + b"\\n")
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))`;
+
+export const inTerminal = (line: string, ...answers: string[]): string =>
+  ["python3", "-c", IN_TERMINAL, line, ...answers].map(shellWord).join(" ");
+
+export interface Projects {
+  readonly host: StockMachine;
+  /** Starts a project that is removed after the test. */
+  start(name: string, files: Record<string, string>, up?: string): Promise<StockProject>;
+}
+
+/** Sets up a machine for the tests of a file. */
+export function useProjects(suite: Suite): Projects {
+  vi.setConfig({ testTimeout: 400_000, hookTimeout: 600_000 });
+  const lab = new Lab();
+  const started: StockProject[] = [];
+  let host: StockMachine;
+  beforeAll(async () => {
+    host = await serverWithWeft(lab, suite);
+  });
+  afterEach(async () => {
+    for (const one of started.splice(0).reverse()) await one.remove();
+  });
+  afterAll(() => lab.dispose());
+  return {
+    get host() {
+      return host;
+    },
+    start(name, files, up) {
+      started.push(new StockProject(host, name));
+      return StockProject.start(host, name, files, up);
+    },
+  };
+}
+
+/** Returns what the command has said. */
+export async function expectRefused(project: StockProject, line: string): Promise<string> {
+  const before = await project.fingerprint();
+  const { code, output } = await project.type(line);
+  expect(code, output).toBe(1);
+  expect(await project.fingerprint(), output).toBe(before);
+  return output;
+}
+
+/** The indented commands in a message. */
+export const commandsIn = (said: string): string[] => said.match(/(?<=^ {2})(sudo|docker|weft|\w+=\S+) .*/gm) ?? [];

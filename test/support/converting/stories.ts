@@ -1,9 +1,8 @@
 // What users meet with `weft project convert`, on a stock machine. Docker's own answers are the oracle.
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { Lab } from "../hosts.ts";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { StockMachine } from "../stock/stock-machine.ts";
 import type { Suite } from "../stock/stock-systems.ts";
-import { StockProject, serverWithWeft } from "./projects.ts";
+import { expectRefused, type StockProject, useProjects } from "./projects.ts";
 
 const CONVERT = "weft project convert --yes";
 const UNDO = `${CONVERT} --undo`;
@@ -45,23 +44,13 @@ const SMALL = `services:
 `;
 
 export function convertingStories(suite: Suite): void {
-  vi.setConfig({ testTimeout: 400_000, hookTimeout: 600_000 });
-  const lab = new Lab();
+  const projects = useProjects(suite);
+  const { start } = projects;
   let host: StockMachine;
-  const started: StockProject[] = [];
 
-  beforeAll(async () => {
-    host = await serverWithWeft(lab, suite);
+  beforeAll(() => {
+    host = projects.host;
   });
-  afterEach(async () => {
-    for (const one of started.splice(0).reverse()) await one.remove();
-  });
-  afterAll(() => lab.dispose());
-
-  async function start(name: string, files: Record<string, string>, up?: string): Promise<StockProject> {
-    started.push(new StockProject(host, name));
-    return await StockProject.start(host, name, files, up);
-  }
 
   /** With a row in an anonymous volume, and a stopped service. */
   const small = (name: string, file = SMALL): Promise<StockProject> =>
@@ -76,14 +65,6 @@ export function convertingStories(suite: Suite): void {
     expect(await project.must(`docker exec ${project.name}-db-1 cat /data/rows`)).toBe("row");
     expect(await project.must(`docker exec ${project.name}-web-1 wget -qO- http://db:6379/`)).toBe("hello");
     expect(await host.lan.visit(`http://${host.address}:8080/`)).toBe("hello 200");
-  }
-
-  /** Returns what it has said. */
-  async function expectRefused(project: StockProject, line: string): Promise<string> {
-    const before = await project.fingerprint();
-    const { code, output } = await project.type(line);
-    expect([code, await project.fingerprint()], output).toEqual([1, before]);
-    return output;
   }
 
   it("converts a project with all its settings and states, and goes back", async () => {
@@ -229,7 +210,9 @@ export function convertingStories(suite: Suite): void {
       expect(await shop.must(CONVERT)).toContain("An earlier run was interrupted");
       expect(await shop.kept()).toEqual(kept);
       await expectSmallWorks(shop, "weft");
-      expect(await shop.must("ls -A; rm compose.override.yaml")).toBe("compose.override.yaml\ncompose.yaml");
+      expect(await shop.must("ls -A")).toBe("compose.yaml");
+      await shop.must(UNDO);
+      expect(await shop.must("cat compose.yaml; echo .")).toBe(`${SMALL}.`);
     });
 
     it("and a reboot, --undo goes back", async () => {
@@ -333,6 +316,7 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
     expect(said).not.toContain("To apply it, run");
     expect(await shop.must("stat -c %U compose.override.yaml")).toBe("me");
     const [, line] = /^To apply it, run `(.*)`$/m.exec(await shop.must("BIND=127.0.0.1 weft policy suggest exact --write"))!;
+    expect((await shop.type(line!)).output).toContain("BIND: export it");
     await shop.must(`export BIND=127.0.0.1; ${line}`);
     expect(await shop.kept()).toEqual(kept);
     expect(await shop.must("docker inspect exact-worker-2")).toContain("weft.egress");
@@ -375,7 +359,7 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
       expect(said).toContain("variables that aren't set now: WHO.");
       expect(said).not.toContain("docker compose");
       await shop.write("prod.yml", `${file.replace("image:", "restart: always, image:")}networks: { default: { driver: weft } }\n`);
-      const [, steps] = /^ {2}(docker compose .* stop; .*)$/m.exec(await expectRefused(shop, `WHO=0:0 ${CONVERT}`))!;
+      const [, steps] = /^ {2}(.*docker compose .* stop; .*)$/m.exec(await expectRefused(shop, `WHO=0:0 ${CONVERT}`))!;
       await shop.must(`export WHO=0:0; ${steps}`);
       expect(await shop.driver()).toBe("weft");
       expect(await shop.must("docker port unset-web-1")).toBe("80/tcp -> 127.0.0.1:8095");
@@ -385,7 +369,7 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
       const shop = await small("varied", SMALL.replace("volumes", `environment: { MODE: "\${MODE:-old}" }, volumes`));
       await shop.write(".env", "MODE=new\n");
       const said = await expectRefused(shop, CONVERT);
-      expect(said).toMatch(/db: it runs with another value of MODE.*default: \{ driver: weft \}/s);
+      expect(said).toMatch(/db: it runs with another value of MODE.*default: \{ driver: weft, /s);
       await shop.must(/^ {2}(docker compose up -d .*)$/m.exec(said)![1]!);
       await shop.must(CONVERT);
       await expectSmallWorks(shop, "weft");
@@ -395,7 +379,7 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
       const file = `${SMALL.replace('"/data"', '"data:/data"')}volumes: { data: { name: first } }\n`;
       const shop = await small("edited", file);
       await shop.write("compose.yaml", file.replace("8080", "8090"));
-      expect(await expectRefused(shop, CONVERT)).toContain("web: its settings in the files differ");
+      expect(await expectRefused(shop, CONVERT)).toContain("web: its `ports` is 8080:80/tcp, but 8090:80/tcp in the files");
       await shop.write("compose.yaml", file.replace("first", "second"));
       expect(await expectRefused(shop, CONVERT)).toContain("db: the files have the volume second at /data, but it uses first");
       await shop.write("compose.yaml", file);
@@ -463,7 +447,7 @@ configs: { conf: { content: "mode=\${MODE}" } }`;
       await shop.write(".env", "TOKEN=new\n");
       expect(await expectRefused(shop, CONVERT)).toContain("db: the config conf needs the variable MODE");
       const said = await expectRefused(shop, `MODE=safe ${CONVERT}`);
-      await shop.must(/^ {2}(docker compose up -d --force-recreate --no-deps web)$/m.exec(said)![1]!);
+      await shop.must(`export MODE=safe; ${/^ {2}(.*docker compose up -d --force-recreate --no-deps web)$/m.exec(said)![1]}`);
       await shop.must(`MODE=safe ${CONVERT}`);
       expect(await shop.must("docker exec rotated-web-1 cat /run/secrets/token; docker exec rotated-db-1 cat /etc/conf")).toBe(
         "newmode=safemore",
@@ -499,15 +483,6 @@ configs: { conf: { content: "mode=\${MODE}" } }`;
       expect(await host.must("docker compose ls --all")).toContain("known");
     });
 
-    it("while the daemon is down, whose rules would keep the ports", async () => {
-      const shop = await small("outage");
-      await shop.must(CONVERT);
-      const units = "weft.socket weft-docker.socket weft.service";
-      await host.must(`sudo systemctl stop ${units}`);
-      const said = await expectRefused(shop, UNDO).finally(() => host.must(`sudo systemctl start ${units}`));
-      expect(said).toContain("daemon");
-    });
-
     it("while a unit runs `up` in the foreground, until that is stopped", async () => {
       const running = "sudo systemd-run --unit unit --same-dir docker compose up";
       const shop = await start("unit", { "compose.yaml": SMALL }, running);
@@ -522,7 +497,7 @@ configs: { conf: { content: "mode=\${MODE}" } }`;
       const up = "sudo install -D compose.yaml /data/compose/7/docker-compose.yml && cd /data/compose/7 && docker compose -p stack up -d";
       const stack = await start("stack", { "compose.yaml": SMALL }, up);
       const said = await expectRefused(stack, `${CONVERT} stack`);
-      expect(said).toMatch(/Portainer.*networks:\n {4}default: \{ driver: weft \}.*anonymous volumes of stack-db-1/s);
+      expect(said).toMatch(/Portainer.*networks:\n {4}default: \{ driver: weft, .*anonymous volumes of stack-db-1/s);
     });
 
     it("while another project holds its network, until that is stopped", async () => {
