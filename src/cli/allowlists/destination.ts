@@ -34,6 +34,8 @@ import { type Project, shortName } from "./project.ts";
 
 export interface Destination {
   readonly target: Target;
+  /** The override, in case the main file was chosen and can't take the lists, as for an included or anchored service. */
+  readonly fallback: Target | undefined;
   /** The files that exist. */
   readonly invocation: Invocation;
   /** Null: there is no Compose, or it can't load the files. */
@@ -109,12 +111,18 @@ function withNamedFile(name: string, start: ComposeStart, path: string): Invocat
 const hasLists = (path: string): boolean => orNull(() => JSON.stringify(documentsOf(filesIn([path]))).includes("weft.egress")) !== false;
 
 /** The override, unless the project's starts may not read it: then the file that converting has chosen, or would choose. */
-async function usualTarget(project: Project, invocation: Invocation, needsOverride: boolean, env: Environment): Promise<Target> {
+async function usualTarget(
+  project: Project,
+  invocation: Invocation,
+  needsOverride: boolean,
+  env: Environment,
+): Promise<Pick<Destination, "target" | "fallback">> {
   const { choices, startedBy } = await targetsOf(invocation, { env, needsOverride, isMainShared: false, startedBy: null });
   const override = choices.find(({ path }) => invocation.chosenBy === "default" && path !== invocation.files[0]);
   const converted = choices.find(({ path }) => isSamePath(path, project.layout.conversion?.file ?? ""));
   const target = override !== undefined && (converted === undefined || hasLists(override.path)) ? override : (converted ?? choices[0]);
-  if (target !== undefined && (target === override || !target.isTracked)) return target;
+  if (target !== undefined && (target === override || !target.isTracked))
+    return { target, fallback: target === override ? undefined : override };
   const path = target?.path ?? invocation.files[0]!;
   const why = startedBy === null ? "" : `, because ${startedBy} starts the project without an override`;
   throw new UsageError(
@@ -162,7 +170,8 @@ export async function destinationOf(project: Project, given: string | true, host
     throw new UsageError(
       `project ${name} runs with ${start.files.join(" and ")}, so applying ${last} would also deploy its other settings: run ${writeLine(name, start.files.at(-1)!)}, or deploy ${last} first`,
     );
-  const target = path === null ? await usualTarget(project, invocation, needsLast, env) : await targetAt(path, invocation, env);
+  const { target, fallback } =
+    path === null ? await usualTarget(project, invocation, needsLast, env) : { target: await targetAt(path, invocation, env) };
   const sharedWith = start === null ? [] : await othersReading(name, target, env);
   if (path === null && sharedWith.length > 0)
     throw new UsageError(
@@ -171,5 +180,5 @@ export async function destinationOf(project: Project, given: string | true, host
   const interpolated = (text: string): string =>
     withVariables(text, () => variablesIn(variableFiles(invocation.folder, invocation.envFiles), env));
   const { changes } = resolved === null ? changesIn(documentsOf(files), interpolated) : changesOfConfig(resolved.config);
-  return { target, invocation, resolved, files, changes, isKnown: start !== null, sharedWith, warnings };
+  return { target, fallback, invocation, resolved, files, changes, isKnown: start !== null, sharedWith, warnings };
 }

@@ -39,7 +39,18 @@ async function idleSetting(
   return settings.find((one) => !hasEffect(one));
 }
 
-/** Returns what to print. `override`: the suggestion as a file of its own. */
+/** Null: the files need no change. `override`: the suggestion as a file of its own. */
+async function draftFor(to: Destination, suggestion: Suggestion, override: string): Promise<Amendment | null> {
+  const { target, invocation } = to;
+  const settings = settingsFor(to, suggestion, override);
+  if (settings.length === 0) return null;
+  const draft = amendment(invocation.folder, target, settings);
+  const [idle] = (await idleSetting(to, draft, settings)) ?? [];
+  if (idle === undefined) return draft;
+  throw new UsageError(`a later file overrides ${idle.join(".")} in ${target.path}: use --write ${shellWord(invocation.files.at(-1)!)}`);
+}
+
+/** Returns what to print. */
 export async function write(
   project: Project,
   to: Destination,
@@ -47,18 +58,15 @@ export async function write(
   override: string,
   env: Environment,
 ): Promise<string> {
-  const { target, invocation } = to;
-  const settings = settingsFor(to, suggestion, override);
-  if (settings.length > 0) {
-    const draft = amendment(invocation.folder, target, settings);
-    const [idle] = (await idleSetting(to, draft, settings)) ?? [];
-    if (idle !== undefined)
-      throw new UsageError(
-        `a later file overrides ${idle.join(".")} in ${target.path}: use --write ${shellWord(invocation.files.at(-1)!)}`,
-      );
-    writeDraft(draft);
-  }
-  const written = { ...invocation, files: target.files.filter(exists) };
-  const deployment = to.isKnown && to.resolved !== null ? await examineDeployment(written, env) : null;
-  return summary({ project, destination: to, invocation: written, isChanged: settings.length > 0, suggestion, deployment, env });
+  const { fallback } = to;
+  const draft = await draftFor(to, suggestion, override).catch((error) =>
+    fallback === undefined || !(error instanceof UsageError)
+      ? Promise.reject(error)
+      : draftFor({ ...to, target: fallback }, suggestion, override),
+  );
+  if (draft !== null) writeDraft(draft);
+  const destination = { ...to, target: draft?.target ?? to.target };
+  const invocation = { ...to.invocation, files: destination.target.files.filter(exists) };
+  const deployment = to.isKnown && to.resolved !== null ? await examineDeployment(invocation, env) : null;
+  return summary({ project, destination, invocation, isChanged: draft !== null, suggestion, deployment, env });
 }
