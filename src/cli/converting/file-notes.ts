@@ -85,11 +85,10 @@ export function fileNotes(prepared: Prepared, request: Request): string[] {
   ];
 }
 
-/** Names the networks that become internal, and thereby close published ports. */
+/** Names the changes that may close published ports. */
 export function closingNotes({ scope }: Prepared): string[] {
-  const closing = scope?.networks.filter(({ closes }) => closes) ?? [];
-  return closing.map(
-    ({ name }) => `Containers that only have ${name} lose their published ports and the internet, because it is internal.`,
+  return (scope?.networks ?? []).flatMap(({ name, portChanges }) =>
+    portChanges.map((one) => `Published ports on ${name} may close with this change, so Weft doesn't check them (${one}).`),
   );
 }
 

@@ -109,7 +109,8 @@ async function planOf(request: Request, resolved: Resolved, scope: Scope, change
   const containers = scope.containers.map((one) => {
     const effective = isEnforced ? weftSettingsOf(config.services[serviceOf(one)]!) : {};
     return beforeOf(one, {
-      mayClose: "weft.ingress" in effective || (closesPorts && isEnforced) || scope.networks.some(({ closes }) => closes),
+      mayClose:
+        "weft.ingress" in effective || (closesPorts && isEnforced) || scope.networks.some(({ portChanges }) => portChanges.length > 0),
       maySleep: "weft.sleep" in effective,
       isAsleep: isAsleep(facts.sleepers, one),
     });

@@ -103,11 +103,12 @@ export function inPanel(refused: Refused): string[] {
 
 /** How to recreate and start containers of other projects. */
 export function recreatingLines(containers: readonly Container[], env: Environment): string[] {
-  return [...groupBy(containers, projectOf)].map(([name, some]) => {
+  return [...groupBy(containers, projectOf)].flatMap(([name, some]) => {
     if (name === "") return `  # remove ${some.map(nameOf).join(", ")}, and create it again with its volumes`;
     const options = optionsFor({ ...startedWith(some.at(-1)!), name, hasOldNames: hasOldNames(some) }, env);
     const services = wordsOf(some.map(serviceOf));
-    return `  ${["docker compose", ...options].join(" ")} up -d --force-recreate --no-deps ${services}  # as its user, with its variables`;
+    const line = `${["docker compose", ...options].join(" ")} up -d --force-recreate --no-deps ${services}`;
+    return ["  # as the user who starts that project, and with its variables:", `  ${line}`];
   });
 }
 

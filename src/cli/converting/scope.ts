@@ -35,8 +35,8 @@ export interface NetworkChange {
   readonly keptSubnets: string[];
   /** Its other settings that `weft project apply` changes. */
   readonly changes: string[];
-  /** It becomes internal, so its containers' ports may close. */
-  readonly closes: boolean;
+  /** Those among them that may close published ports at some of the host's addresses. */
+  readonly portChanges: string[];
   /** Docker's network is right already, so only the files change. */
   readonly isKept?: boolean;
 }
@@ -99,6 +99,9 @@ function subnetsToKeep(
   });
 }
 
+/** The lines of `networkChanges` after which a port may be closed on purpose. */
+const MOVES_PORTS = /^(internal: false|enable_ipv[46]: true|com\.docker\.network\.bridge\.(gateway_mode_ipv[46]|host_binding_ipv4):)/;
+
 function changeOf(project: Project, key: string, defined: NetworkConfig, wish: Wish): NetworkChange {
   const name = dockerName(project.name, key, defined);
   const live = project.networks.find(({ Name }) => Name === name);
@@ -109,15 +112,16 @@ function changeOf(project: Project, key: string, defined: NetworkConfig, wish: W
   if (wish.goal !== "files") {
     // The files may already have the `ipam` line.
     const to = driversFor(wish.goal === "weft" && inFiles.ipam === "weft" ? "cluster" : wish.goal, from);
-    return { ...known, to, keptSubnets: subnets, changes: [], closes: false };
+    return { ...known, to, keptSubnets: subnets, changes: [], portChanges: [] };
   }
+  const changes = live === undefined ? [] : networkChanges(defined, live);
   const isRenumbered = wish.mayRenumber && (wish.networks.length === 0 || wish.networks.includes(name));
   return {
     ...known,
     to: inFiles,
     keptSubnets: isRenumbered ? [] : subnetsToKeep(defined, subnets),
-    changes: live === undefined ? [] : networkChanges(defined, live),
-    closes: defined.internal === true && live?.Internal === false,
+    changes,
+    portChanges: changes.filter((one) => MOVES_PORTS.test(one)),
   };
 }
 

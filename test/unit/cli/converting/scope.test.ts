@@ -89,6 +89,15 @@ it.each<[object, string[], string[]]>([
   expect(scope({ ...ON_WEFT, config, goal: "files" }).networks).toMatchObject([{ changes, keptSubnets }]);
 });
 
+it("expects ports to close only for the settings that move them", () => {
+  const options = { "com.docker.network.bridge.gateway_mode_ipv6": "routed", "com.docker.network.driver.mtu": "1400" };
+  const config = { networks: { default: { driver: "weft", enable_ipv6: true, internal: true, driver_opts: options } } };
+  expect(scope({ ...ON_WEFT, config, goal: "files" }).networks[0]!.portChanges).toEqual([
+    "internal: false -> true",
+    "com.docker.network.bridge.gateway_mode_ipv6: not set -> routed",
+  ]);
+});
+
 it("prints the lines for its own bridge, and none for a network that another project uses", () => {
   const others = [container("app", { project: "wiki", networks: ["shop_proxy"] })];
   const project = { name: "shop", containers: [container("web")], others, networks: [network("default"), network("proxy")] };
