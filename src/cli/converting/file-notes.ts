@@ -104,6 +104,8 @@ export function clientNotes({ config, plan, scope, change }: Prepared): string[]
     if (!isNew || internal || options?.[MASQUERADE] !== undefined || !hasPorts) return [];
     const difference = `On ${name}, containers of other networks that call a published port keep their address, instead of showing as the gateway`;
     const remedy = `add ${MASQUERADE}: "true" to its driver_opts, and run \`weft project apply\``;
-    return [`${difference}${obstacle === undefined ? `. For an app that trusts its gateway, ${remedy}` : `, because ${obstacle}`}.`];
+    return [
+      `${difference}${obstacle === undefined ? `. For an app that trusts its gateway, ${remedy}` : `. ${MASQUERADE} would change that, but ${obstacle}`}.`,
+    ];
   });
 }
