@@ -29,30 +29,32 @@ const AS_USUAL = "in the project's folder, with your usual -f and -p options, an
 export const recreateSteps = (networks: readonly string[]): Phrase => say`${command(recreateLine(networks))} ${AS_USUAL}`;
 
 /** What recreates these networks on this host, as a part of a message. */
-export const recreateCommand = (networks: readonly string[]): Phrase =>
-  SERVES_HOST ? recreateSteps(networks) : [command(applyCommandLine(networks))];
+export const recreateCommand = (networks: readonly string[], isInContainer = SERVES_HOST): Phrase =>
+  isInContainer ? recreateSteps(networks) : [command(applyCommandLine(networks))];
 
 /** The same for networks that need another subnet, as when they enter or leave the cluster. */
-export const newSubnetCommand = (networks: readonly string[]): Phrase =>
-  SERVES_HOST ? recreateSteps(networks) : [command(`${applyCommandLine(networks)} --new-subnet`)];
+export const newSubnetCommand = (networks: readonly string[], isInContainer = SERVES_HOST): Phrase =>
+  isInContainer ? recreateSteps(networks) : [command(`${applyCommandLine(networks)} --new-subnet`)];
 
 /** The same after Weft has refused a container's start. `weft project apply` leaves stopped services stopped. */
-export const newSubnetAndStart = (network: string): Phrase =>
-  say`${newSubnetCommand([network])}${SERVES_HOST ? "" : ", and start the project again"}`;
+export const newSubnetAndStart = (network: string, isInContainer = SERVES_HOST): Phrase =>
+  say`${newSubnetCommand([network], isInContainer)}${isInContainer ? "" : ", and start the project again"}`;
 
 /** The same for a project whose services may be spread over hosts. A plain `up` would also start those that run elsewhere. */
-export function newSubnetOnThisHost(networks: readonly string[]): Phrase {
-  if (!SERVES_HOST) return newSubnetCommand(networks);
+export function newSubnetOnThisHost(networks: readonly string[], isInContainer = SERVES_HOST): Phrase {
+  if (!isInContainer) return newSubnetCommand(networks, isInContainer);
   return say`${command(removalLine(networks))} ${AS_USUAL}, and start its services again with --force-recreate`;
 }
 
 /** For a network that may not be a project's. */
-export const recreateNetwork = (network: string): Phrase => say`recreate that network: for Compose, run ${recreateCommand([network])}`;
+export const recreateNetwork = (network: string, isInContainer = SERVES_HOST): Phrase =>
+  say`recreate that network: for Compose, run ${recreateCommand([network], isInContainer)}`;
 
 /** Follows advice to remove a network with `docker network rm` and to create it again, after Weft has refused a container's start. */
-export const FOR_A_PROJECT = SERVES_HOST
-  ? "For a project, run `docker compose stop` before, and `docker compose up -d --force-recreate` afterwards, both with your usual options"
-  : "For a Compose project, `weft project apply --network NAME` does both. Then start the project again";
+export const forAProject = (isInContainer = SERVES_HOST): string =>
+  isInContainer
+    ? "For a project, run `docker compose stop` before, and `docker compose up -d --force-recreate` afterwards, both with your usual options"
+    : "For a Compose project, `weft project apply --network NAME` does both. Then start the project again";
 
 /** Follows advice that needs `docker compose down`. */
 export const DOWN_CAUTION = "After `down`, anonymous volumes start empty, so back up their data first";

@@ -11,7 +11,7 @@ import { forbidden, invalidArgument, notFound, unavailable } from "../../base/er
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { shortId } from "../../base/text.ts";
 import { DRIVER_OPTION, limitIn, NETWORK_OPTION } from "../../controller/views/engine-options.ts";
-import { FOR_A_PROJECT } from "../../diagnostics/recreate.ts";
+import { forAProject } from "../../diagnostics/recreate.ts";
 import { formatAddress, isSameAddress, parseAddress } from "../../net/address.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -134,7 +134,7 @@ export class ClaimedNetworks {
     }
     if (id === undefined) {
       throw notFound(
-        `the IPAM driver weft has no network for these addresses: remove the Docker network, and create it with \`driver: weft\`, or with the subnet of a Weft network. ${FOR_A_PROJECT}`,
+        `the IPAM driver weft has no network for these addresses: remove the Docker network, and create it with \`driver: weft\`, or with the subnet of a Weft network. ${forAProject()}`,
       );
     }
     const network = this.#networkOf(id) ?? (await this.#queue.run(() => this.#claimWithOthers(id)));

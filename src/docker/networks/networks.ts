@@ -17,7 +17,7 @@ import { SerialQueue } from "../../base/serial-queue.ts";
 import { shortId } from "../../base/text.ts";
 import type { CreateNetworkRequest } from "../../controller/types.ts";
 import { limitIn } from "../../controller/views/engine-options.ts";
-import { FOR_A_PROJECT } from "../../diagnostics/recreate.ts";
+import { forAProject } from "../../diagnostics/recreate.ts";
 import { addressBits } from "../../net/address.ts";
 import { formatPrefix, parsePrefix, prefixesOverlap, subPrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
@@ -367,5 +367,5 @@ function rangeOfSandboxes(subnet: string): string {
 
 const unknownNetwork = (id: string): WeftError =>
   forbidden(
-    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove the Docker network with \`docker network rm\`, and create it again with its containers. ${FOR_A_PROJECT}`,
+    `Weft has no network for Docker's network ${shortId(id)}, perhaps because it or Weft's state directory was removed: remove the Docker network with \`docker network rm\`, and create it again with its containers. ${forAProject()}`,
   );

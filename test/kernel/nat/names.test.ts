@@ -39,6 +39,7 @@ it("no other file writes rules", () => {
     "nat/host-nat.ts",
     "nat/nft-in-image.ts",
     "nat/nft.ts",
+    "purge/published-ports.ts", // It only deletes elements.
     "purge/purge.ts",
   ]);
 });

@@ -1,6 +1,6 @@
 // The exact text that the editor writes and removes. test/property/compose-editing.test.ts checks the meaning for generated files.
 import { describe, expect, it, vi } from "vitest";
-import * as yaml from "../../../../src/base/yaml.ts";
+import { Parser } from "yaml";
 import { withoutSettings } from "../../../../src/cli/compose/editing/remove.ts";
 import { type Setting, type Written, withSettings } from "../../../../src/cli/compose/editing/set.ts";
 import { ownValue } from "../../../../src/cli/compose/editing/source.ts";
@@ -89,7 +89,7 @@ describe("withSettings", () => {
     const names = Array.from({ length: 50 }, (_, at) => `s${at}`);
     const old = `x: &x { networks: [a] }\nservices:\n${names.map((name) => `  ${name}:\n    <<: *x\n`).join("")}`;
     const settings = names.map((name): Setting => [["services", name, "networks", "a", "k"], "v"]);
-    const parsing = vi.spyOn(yaml, "yamlDocuments");
+    const parsing = vi.spyOn(Parser.prototype, "parse");
     edited(old, ...settings);
     expect(parsing.mock.calls.length).toBe(6);
     parsing.mockRestore();
