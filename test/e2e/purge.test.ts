@@ -35,6 +35,8 @@ async function settle(name: string): Promise<{ daemon: Daemon; before: string; o
   await host.must(["nft", "add", "table", "inet", "other"]);
   await host.ip("link add up0 type veth peer name up1\nlink set up0 up\nlink set up1 up");
   await furnish(lab, host);
+  // The kernel reports a link's carrier up to a second later.
+  for (const link of ["up0", "up1"]) await expect.poll(() => host.must(["ip", "link", "show", link])).toContain("state UP");
   const [before, outerBefore] = [await picture(host), await picture(outer)];
   const daemon = await Daemon.start(lab, host);
   await daemon.must("network", "create", "--subnet", "10.83.0.0/24", "--ipv6", "--subnet", "fd83::/64", "net");
