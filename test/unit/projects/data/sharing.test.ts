@@ -144,7 +144,8 @@ describe("a project from before the join", () => {
 
   it("merges after `share`, once its network is recreated", async () => {
     const story = await told("a up db app:site, b up db app:site, b join, b waits, b share", "a");
-    expect([story.databases(), story.said]).toEqual(["a>a b>b", [expect.stringContaining(APPLY)]]);
+    expect(story.databases()).toBe("a>a b>b");
+    expect(story.said).toEqual([expect.stringContaining(APPLY)]);
     await expectRemedy(
       "project-not-joined",
       () => story.diagnostics("b"),
