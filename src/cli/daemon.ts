@@ -117,6 +117,8 @@ export function register(program: Command, host: CliRun): void {
         return session.print(describeSettings(loaded));
       }
       const { removal, releasePort: releasedPorts } = flags;
+      if (releasedPorts !== undefined && (flags.portable || flags.purge || flags.replace))
+        throw new UsageError("--release-port can't be combined with --portable, --purge or --replace: run it by itself");
       if (removal !== undefined || releasedPorts !== undefined) {
         const step = removal === undefined ? { releasedPorts: releasedPorts! } : { removal };
         session.host.exitCode = await host.purgeDaemon({ ...daemon, ...step }, (line) => session.print(`${line}\n`));

@@ -2,6 +2,7 @@
 import { expect, it } from "vitest";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import { keysFor } from "../../../src/purge/published-ports.ts";
+import { cli } from "../../support/cli.ts";
 
 const LISTING = `table inet weft {
 	map weft_at4 {
@@ -20,3 +21,8 @@ it.each([
   ["9005:9005/udp", ["udp . 0.0.0.0/0 . 9000-9010"]],
   ["80:8080", []],
 ])("%s is %j", (port, keys) => expect(keysFor(LISTING, [parsePortSpec(port)])).toEqual(keys));
+
+it.each(["--portable", "--purge", "--replace"])("refuses %s, which it wouldn't carry out", async (flag) => {
+  const result = await cli(["daemon", "--release-port", "8080:80", flag], {});
+  expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining("--release-port can't be combined") });
+});
