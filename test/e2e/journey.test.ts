@@ -224,7 +224,8 @@ describe("README.md's Compose file", () => {
   it("keeps a password through `docker compose down` and `up`", async () => {
     await host.must("echo secret > password && weft service update --password-add ann=@password shop/web");
     await host.must("cd shop && docker compose down");
-    expect(await host.must("weft project ls")).toMatch(/^shop +dormant +web +1 password$/m);
+    // Compose doesn't wait until the daemon has read Docker's list again.
+    await expect.poll(() => host.must("weft project ls"), WAITING).toMatch(/^shop +dormant +web +1 password$/m);
     await host.must("cd shop && docker compose up -d");
     await expectSite(lan);
   });

@@ -33,8 +33,10 @@ describe("a cluster of portable hosts", () => {
     expect(await client.resolve("two", "AAAA")).toEqual([expect.stringMatching(/^fd/)]);
     await expect.poll(async () => (await c.service.inspect({ service: "web" })).service!.members).toHaveLength(2);
     const [vip] = await client.resolve("web");
-    const answers = await Promise.all(Array.from({ length: 40 }, () => client.ask(vip!, 7, "hello")));
-    expect(new Set(answers)).toEqual(new Set(["hello one", "hello two"]));
+    const answers = async (): Promise<Set<unknown>> =>
+      new Set(await Promise.all(Array.from({ length: 40 }, () => client.ask(vip!, 7, "hello"))));
+    // A host lists another host's member before its engine has it as a backend.
+    await expect.poll(answers).toEqual(new Set(["hello one", "hello two"]));
     const { associations } = await c.key.associations();
     expect(associations.some(({ packets }) => Number(packets) >= 10)).toBe("encrypted" in options);
     for (const one of [a, b, c]) expect(await warningsOf(one)).toEqual([]);
