@@ -79,7 +79,7 @@ export interface ProjectParts {
   readonly zones: readonly Zone[];
   readonly own: readonly ProjectZone[];
   readonly linkAliases: readonly string[];
-  /** The names with which Docker would lead to a spare copy of a service (src/projects/data/roles.ts), in lower case. */
+  /** The names with which Docker would lead to a spare copy of a service (src/projects/data/answering.ts), in lower case. */
   readonly withheld?: ReadonlySet<string>;
 }
 

@@ -69,7 +69,7 @@ const ownership = row({
   domains: names,
   /** The services that have these domains. */
   sites: names.exactOptional(),
-  /** The hosts that have had a copy, each with the last `arrival` (data/parts.ts) that was considered. */
+  /** The hosts that have had a copy, each with the last `arrival` (data/hosts.ts) that was considered. */
   had: z.array(row({ node: z.string(), arrival: z.string() })),
   /** The hosts that have used the owner's copy without having one. */
   clients: names.exactOptional(),

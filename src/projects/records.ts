@@ -54,7 +54,7 @@ const serviceClaim = row({
 /** What the containers of one service of a Compose file ask for on one host, or a container outside of Compose. */
 export type ServiceClaim = Readonly<z.infer<typeof serviceClaim>>;
 
-/** A host's role for a service with data (data/parts.ts). `since`: when its running copy started. */
+/** A host's role for a service with data (data/hosts.ts). `since`: when its running copy started. */
 const copy = row({ name: text, role: text, since: time.exactOptional() });
 
 /** A restricted domain in the label of a container that may not run. */

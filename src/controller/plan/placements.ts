@@ -6,10 +6,11 @@ import { groupBy } from "../../base/group-by.ts";
 import { isAdmitted, mayDeploy } from "../../cluster/deploy.ts";
 import { OWNERS } from "../../cluster/features.ts";
 import { type EndpointRow, isOfHost, type NodeRow } from "../../cluster/rows.ts";
+import { answersForOthers, type Role, type Roles } from "../../projects/data/answering.ts";
+import { type Host, type ProjectOnHost, projectOnHost } from "../../projects/data/hosts.ts";
 import { describeOwn, type OwnContainers } from "../../projects/data/own-claim.ts";
-import { answersForOthers, nextOwners } from "../../projects/data/owners.ts";
-import { type Host, type Part, partOf } from "../../projects/data/parts.ts";
-import { claimedRoles, type Role, type Roles, rolesOf } from "../../projects/data/roles.ts";
+import { nextOwners } from "../../projects/data/without-id/owners.ts";
+import { claimedRoles, rolesOf } from "../../projects/data/without-id/roles.ts";
 import type { Owners, Ownership } from "../../projects/data-records.ts";
 import { CLAIM_LIMITS, type Claim } from "../../projects/records.ts";
 import { replicaNamesOf } from "../../records/compose-references.ts";
@@ -23,14 +24,14 @@ import { otherClaims, projectRows, projectsOf, sharingOf } from "../state/projec
 export type PlacementContext = Pick<ViewContext, "state" | "cluster" | "features">;
 
 export interface OwnPlacement extends Roles {
-  readonly part: Part;
+  readonly part: ProjectOnHost;
   /** For this host's claim. */
   readonly claimed: Pick<Claim, "copies" | "data">;
 }
 
 export interface Placement {
   readonly owners: readonly Ownership[];
-  readonly others: readonly Part[];
+  readonly others: readonly ProjectOnHost[];
   /** Null: this host has no container of the project on the cluster's networks. */
   readonly here: OwnPlacement | null;
 }
@@ -111,10 +112,10 @@ export function computePlacement(context: PlacementContext, project: string, now
   const survey = surveyOf(context);
   const others = (survey.claims.get(project) ?? []).flatMap(({ claim }) => {
     const other = cluster.node(claim.node!);
-    return other === undefined || claim.names.length === 0 ? [] : partOf(hostFor(context, project, other), claim);
+    return other === undefined || claim.names.length === 0 ? [] : projectOnHost(hostFor(context, project, other), claim);
   });
   const before = survey.rows.get(project)?.services ?? [];
-  const ownersWith = (parts: readonly Part[]): Ownership[] =>
+  const ownersWith = (parts: readonly ProjectOnHost[]): Ownership[] =>
     nextOwners({
       before,
       parts,
@@ -128,7 +129,7 @@ export function computePlacement(context: PlacementContext, project: string, now
 
   const { data, sharing } = describeOwn(containers);
   const host = hostFor(context, project, node);
-  const self = partOf(host, { names: [], services: [], ...containers.before, data });
+  const self = projectOnHost(host, { names: [], services: [], ...containers.before, data });
   const owners = ownersWith([self, ...others]);
   const recorded = before.flatMap(({ name, had }) => (had.some((one) => one.node === node.id) ? name : []));
   const facts = { self, others, owners, sharing, recorded, isComplete: containers.listed !== null };
@@ -136,7 +137,7 @@ export function computePlacement(context: PlacementContext, project: string, now
   const startedAt = new Map(Array.from(containers.running, ([name, one]) => [name, one.startedAt]));
   const copies = claimedRoles(facts, roles, startedAt).slice(0, CLAIM_LIMITS.services);
   const claimed = { data: { ...data, own: [...roles.contested] }, ...(copies.length > 0 && { copies }) };
-  return { owners, others, here: { ...roles, claimed, part: partOf(host, { names: [], services: [], ...claimed }) } };
+  return { owners, others, here: { ...roles, claimed, part: projectOnHost(host, { names: [], services: [], ...claimed }) } };
 }
 
 /** A network that another project's container is on also outlasts `down`, so it says nothing. */

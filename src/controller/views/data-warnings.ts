@@ -5,8 +5,8 @@ import { someOf } from "../../base/text.ts";
 import { OWNERS } from "../../cluster/features.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { answersForOthers } from "../../projects/data/owners.ts";
-import { holdsName, overlap, type Part } from "../../projects/data/parts.ts";
+import { answersForOthers } from "../../projects/data/answering.ts";
+import { holdsName, overlap, type ProjectOnHost } from "../../projects/data/hosts.ts";
 import type { Ownership } from "../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../projects/labels.ts";
 import { hostFor, type OwnPlacement, type Placement, placedProjects, placementOf, roleHere, sharedContainers } from "../plan/placements.ts";
@@ -34,7 +34,7 @@ export const placedHere = (context: Records): Placed[] =>
   });
 
 export const hostName = ({ cluster }: Pick<Records, "cluster">, node: string): string => cluster?.node(node)?.name ?? "a former host";
-const namesOf = (parts: readonly Part[]): string => someOf(parts.map(({ name }) => name).sort());
+const namesOf = (parts: readonly ProjectOnHost[]): string => someOf(parts.map(({ name }) => name).sort());
 
 /** "run `weft project move shop/db b` on a manager" */
 export const moveStep = (project: string, service: string, host: string): Phrase =>
@@ -131,7 +131,7 @@ function upgradeFirst(context: Records, project: string): string {
 }
 
 /** On an outdated host, a service whose labels ask for load balancing has no role. */
-const isInUse = ({ copies }: Part, name: string): boolean =>
+const isInUse = ({ copies }: ProjectOnHost, name: string): boolean =>
   copies.has(name) && (holdsName(copies.get(name)!.role) || !copies.get(name)!.role);
 
 const hasDomain = (context: Records, project: string, name: string): boolean =>

@@ -1,6 +1,8 @@
 // Compares this host's project with the cluster's project of the same name, for networks that stay on this host.
-import { namesakeOf, outlineOf, whyClashing } from "../../projects/data/clash.ts";
-import { sorted } from "../../projects/data/parts.ts";
+
+import { sorted } from "../../projects/data/hosts.ts";
+import { outlineOf } from "../../projects/data/outline.ts";
+import { namesakeOf, whyClashing } from "../../projects/data/without-id/clash.ts";
 import type { Outline } from "../../projects/data-records.ts";
 import { PROJECT_NETWORK_LABEL } from "../../records/network-claims.ts";
 import type { NetworkRecord } from "../../records/records.ts";

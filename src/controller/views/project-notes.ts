@@ -3,7 +3,7 @@
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { areOtherSites, type Part } from "../../projects/data/parts.ts";
+import { areOtherSites, type ProjectOnHost } from "../../projects/data/hosts.ts";
 import type { Claim } from "../../projects/records.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { placementOf } from "../plan/placements.ts";
@@ -28,7 +28,7 @@ function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagn
   const { here, owners, others } = placementOf(context, project);
   // Hosts that have kept their data apart get other messages.
   if (here === null || here.sharing.choice !== undefined || here.contested.length > 0) return [];
-  const ownsData = ({ node }: Part): boolean => owners.some(({ owner }) => owner === node);
+  const ownsData = ({ node }: ProjectOnHost): boolean => owners.some(({ owner }) => owner === node);
   const hosts = otherClaims(context).flatMap((other) => {
     const { node, names, networks, services } = other.claim;
     const part = others.find((one) => one.node === node);

@@ -1,8 +1,8 @@
 // What users see of projects: where they run, and what they keep.
 
 import { compareText, someOf } from "../../base/text.ts";
-import { answersForOthers } from "../../projects/data/owners.ts";
-import type { Part } from "../../projects/data/parts.ts";
+import { answersForOthers } from "../../projects/data/answering.ts";
+import type { ProjectOnHost } from "../../projects/data/hosts.ts";
 import { isSameService } from "../../projects/holds.ts";
 import { isMadeByLabels } from "../../projects/labels.ts";
 import { type Claim, hasStarted } from "../../projects/records.ts";
@@ -78,7 +78,7 @@ function dataOwners(context: Records, project: string): DataOwner[] {
     const copies = rest.filter((part) => answersForOthers(entry, name, part.node, part));
     const separate = rest.filter((part) => !copies.includes(part) && !part.uses.includes(name));
     const spares = rest.filter((part) => !copies.includes(part) && !separate.includes(part));
-    const namesOf = (some: readonly Part[]): string[] => sorted(some.map((part) => part.name));
+    const namesOf = (some: readonly ProjectOnHost[]): string[] => sorted(some.map((part) => part.name));
     const host = context.cluster?.node(owner)?.name ?? "";
     return { service: name, host, copies: namesOf(copies), spares: namesOf(spares), separate: namesOf(separate) };
   });

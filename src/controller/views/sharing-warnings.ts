@@ -3,7 +3,7 @@ import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { newSubnetOnThisHost } from "../../diagnostics/recreate.ts";
-import { overlap, sorted } from "../../projects/data/parts.ts";
+import { overlap, sorted } from "../../projects/data/hosts.ts";
 import { COPIES_LABEL } from "../../projects/labels.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
 import { shownNetworkName } from "../../records/projects.ts";

@@ -6,7 +6,7 @@ import type { ListedContainer } from "../claim.ts";
 import type { ClaimedData, ListedCopy, Sharing } from "../data-records.ts";
 import { copiesAskedBy, type Labels } from "../labels.ts";
 import { CLAIM_LIMITS, type Claim } from "../records.ts";
-import { domainsIn, sorted } from "./parts.ts";
+import { domainsIn, sorted } from "./hosts.ts";
 
 export interface OwnContainers {
   /** Those that run on the cluster's networks, by their service. */

@@ -1,9 +1,9 @@
 // Prepares the start of a Compose container on the cluster's networks, so that its role is known from its first packet on. Refuses a second
-// deployment that has the name of another project there, and other domains (src/projects/deployments.ts).
+// deployment that has the name of another project there, and other domains (src/projects/data/without-id/deployments.ts).
 
 import { domainText } from "../../../net/domain.ts";
 import { labelledOrMistake } from "../../../projects/access.ts";
-import { type Deployment, otherDeployment } from "../../../projects/deployments.ts";
+import { type Deployment, otherDeployment } from "../../../projects/data/without-id/deployments.ts";
 import { GRACE_MS } from "../../../projects/holds.ts";
 import { DOMAIN_LABEL, type Labels, labelledDomains } from "../../../projects/labels.ts";
 import { isGuarded } from "../../../records/domains.ts";

@@ -7,8 +7,8 @@ import { someOf } from "../../../base/text.ts";
 import { OWNERS } from "../../../cluster/features.ts";
 import { findNode } from "../../../cluster/find-node.ts";
 import type { ProjectRows } from "../../../cluster/view.ts";
-import { movedTo } from "../../../projects/data/owners.ts";
-import { asksForCopies, defers, type Host, holdsName, type Part } from "../../../projects/data/parts.ts";
+import { asksForCopies, defers, type Host, holdsName, type ProjectOnHost } from "../../../projects/data/hosts.ts";
+import { movedTo } from "../../../projects/data/moves.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
 import { computePlacement, hostFor, mayStoreOwners, placedProjects } from "../../plan/placements.ts";
@@ -98,7 +98,7 @@ function findTarget(context: Context, project: string, reference: string): Host 
   throw forbidden(`host ${node.name} may not deploy, so it can't own data: run \`weft node update --deploy on ${node.name}\` first`);
 }
 
-function checkMove(project: string, entry: Ownership, target: Host, parts: readonly Part[], force: boolean): void {
+function checkMove(project: string, entry: Ownership, target: Host, parts: readonly ProjectOnHost[], force: boolean): void {
   const { name } = entry;
   const successor = parts.find(({ node }) => node === target.node);
   if (successor?.isOutdated && defers(successor.copies.get(name)?.role))
@@ -110,7 +110,7 @@ function checkMove(project: string, entry: Ownership, target: Host, parts: reado
   );
 }
 
-function afterMove(project: string, entry: Ownership, target: Host, parts: readonly Part[]): string[] {
+function afterMove(project: string, entry: Ownership, target: Host, parts: readonly ProjectOnHost[]): string[] {
   const { name } = entry;
   const copy = parts.find(({ node }) => node === target.node)?.copies.get(name);
   const warnings = copy?.isRunning ? [] : [`${project}/${name} doesn't run on ${target.name}: start it there, with its data`];

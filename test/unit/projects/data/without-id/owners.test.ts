@@ -1,7 +1,7 @@
 // Which host owns `db` in a project without an id. These rules are those of version 0.6.0, and don't change.
 import { describe, expect, it } from "vitest";
-import { nextOwners, type OwnerFacts } from "../../../../../src/projects/data/owners.ts";
-import type { Part } from "../../../../../src/projects/data/parts.ts";
+import type { ProjectOnHost } from "../../../../../src/projects/data/hosts.ts";
+import { nextOwners, type OwnerFacts } from "../../../../../src/projects/data/without-id/owners.ts";
 import type { Ownership } from "../../../../../src/projects/data-records.ts";
 import { APP, DB, dbOn, laptop, SHOP, STAGING, server } from "../../../../support/projects/without-id.ts";
 
@@ -30,7 +30,7 @@ const WAS_REPLICA = { ...DB, past: "replica" };
 const WAS_DOWN = { ...DB, past: "down" };
 
 describe("the first owner", () => {
-  it.each<[string, Part[], string | undefined]>([
+  it.each<[string, ProjectOnHost[], string | undefined]>([
     ["a service without data has none", [server("a", { db: APP })], undefined],
     ["the label gives one to a service without data", [server("a", { db: { ...APP, copies: "false" } })], "a"],
     ["a laptop's data has none", [laptop({ db: DB })], undefined],
@@ -60,7 +60,7 @@ describe("the first owner", () => {
 describe("replicas from before the upgrade", () => {
   const onShop = server("a", { db: WAS_REPLICA }, { domains: SHOP });
 
-  it.each<[string, Part[], true | undefined]>([
+  it.each<[string, ProjectOnHost[], true | undefined]>([
     ["two copies that ran are replicas", [server("a", { db: RAN }), server("b", { db: RAN })], true],
     ["so are two that were down", [server("a", { db: WAS_DOWN }), server("b", { db: WAS_DOWN })], true],
     ["one that ran and one that was down aren't", [server("a", { db: RAN }), server("b", { db: WAS_DOWN })], undefined],
@@ -74,7 +74,7 @@ describe("replicas from before the upgrade", () => {
   const ran = dbOn("a", { past: "ran" });
   const late = server("b", { db: RAN });
 
-  it.each<[string, Ownership, Part, true | undefined]>([
+  it.each<[string, Ownership, ProjectOnHost, true | undefined]>([
     ["a replica whose host is upgraded late is recognised", dbOn("a"), server("b", { db: WAS_REPLICA }), true],
     ["so is a copy that ran, if the owner's ran too", ran, late, true],
     ["it isn't while its host is outdated", ran, { ...late, isOutdated: true }, undefined],

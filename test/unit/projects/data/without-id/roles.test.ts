@@ -1,7 +1,8 @@
 // The role of a host's copy in a project without an id. These rules are those of version 0.6.0, and don't change.
 // Unless a row says otherwise, host a owns `db`, and host b has just started `db` and `app`.
 import { describe, expect, it } from "vitest";
-import { type Role, type RoleFacts, rolesOf } from "../../../../../src/projects/data/roles.ts";
+import type { Role } from "../../../../../src/projects/data/answering.ts";
+import { type RoleFacts, rolesOf } from "../../../../../src/projects/data/without-id/roles.ts";
 import { NO_SHARING, type Sharing } from "../../../../../src/projects/data-records.ts";
 import { APP, DB, dbOn, laptop, SHOP, STAGING, server } from "../../../../support/projects/without-id.ts";
 

@@ -1,15 +1,15 @@
-// Computes the next row of a project's owners from the last one and the hosts' parts.
+// Computes the next row of owners for a project without an id. These are the rules of version 0.6.0, and they get no further cases.
 //
 // The leading manager stores the result. Every host computes it too, so a container that starts has its role before the row has changed.
 // Time, crashes and drains aren't inputs. The owner only changes when its user has removed the container there, and then brings the project
-// up on another host, or by `movedTo`.
-import { compareText } from "../../base/text.ts";
-import type { Nature, Ownership } from "../data-records.ts";
-import { areOtherSites, asksForCopies, type Copy, defers, type Part, sorted } from "./parts.ts";
+// up on another host, or by `weft project move`.
+import { compareText } from "../../../base/text.ts";
+import type { Nature, Ownership } from "../../data-records.ts";
+import { areOtherSites, defers, type ProjectOnHost, type ServiceCopy, sorted } from "../hosts.ts";
 
 export interface OwnerFacts {
   readonly before: readonly Ownership[];
-  readonly parts: readonly Part[];
+  readonly parts: readonly ProjectOnHost[];
   /** Whether a manager can store a change of the owner, and the parts are known to be all. */
   readonly mayMove: boolean;
   /** Reports whether a host is still in the cluster. */
@@ -20,8 +20,8 @@ export interface OwnerFacts {
 }
 
 interface Holder {
-  readonly part: Part;
-  readonly copy: Copy;
+  readonly part: ProjectOnHost;
+  readonly copy: ServiceCopy;
 }
 
 const needsOwner = ({ hasData, copies }: Nature): boolean => hasData === true || copies === "false";
@@ -44,10 +44,10 @@ export function nextOwners(facts: OwnerFacts): Ownership[] {
   });
 }
 
-const ranBefore = ({ past }: Pick<Copy, "past">): boolean => past === "ran" || past === "replica";
+const ranBefore = ({ past }: Pick<ServiceCopy, "past">): boolean => past === "ran" || past === "replica";
 
 /** Reports whether two copies are known to have answered side by side, or may have because both were down at the upgrade. */
-const wereReplicas = (one: Pick<Copy, "past">, other: Pick<Copy, "past">): boolean =>
+const wereReplicas = (one: Pick<ServiceCopy, "past">, other: Pick<ServiceCopy, "past">): boolean =>
   (ranBefore(one) && ranBefore(other)) || (one.past === "down" && other.past === "down");
 
 /** The order is the same for all services, so of two hosts that start at once, one gets everything. */
@@ -72,7 +72,7 @@ function first(name: string, holders: readonly Holder[]): Ownership {
 }
 
 /** Reports whether the host has other domains, or the site's app without its domain. Outdated hosts list domains only after a start. */
-const isOtherDeployment = ({ domains, copies, isOutdated }: Part, { sites = [], domains: served }: Ownership): boolean =>
+const isOtherDeployment = ({ domains, copies, isOutdated }: ProjectOnHost, { sites = [], domains: served }: Ownership): boolean =>
   areOtherSites(domains, served) || (domains.length === 0 && !isOutdated && sites.some((name) => copies.has(name)));
 
 /** Each copy is considered once, when it appears. So a spare doesn't take over when the owner's container is removed later. */
@@ -102,11 +102,11 @@ function afterArrivals(facts: OwnerFacts, last: Ownership, holders: readonly Hol
 }
 
 /** `down` leaves orphans and the services of other profiles. It shows in that the owner has also lost an app that `up` starts elsewhere. */
-const hasOnlyLeftovers = (ownersPart: Part, { apps = [] }: Ownership, { copies }: Part): boolean =>
+const hasOnlyLeftovers = (ownersPart: ProjectOnHost, { apps = [] }: Ownership, { copies }: ProjectOnHost): boolean =>
   apps.some((name) => copies.has(name) && !ownersPart.copies.has(name));
 
 /** Reports whether a host that has used the owner's copy has merely come up first after `down` everywhere, with a plain `up`. */
-function isRestart({ before, isMember }: OwnerFacts, { owner, clients = [] }: Ownership, part: Part): boolean {
+function isRestart({ before, isMember }: OwnerFacts, { owner, clients = [] }: Ownership, part: ProjectOnHost): boolean {
   const hasApps = [...part.copies.keys()].some((name) => !before.some((entry) => entry.name === name));
   return clients.includes(part.node) && hasApps && !part.isOutdated && isMember(owner);
 }
@@ -114,13 +114,14 @@ function isRestart({ before, isMember }: OwnerFacts, { owner, clients = [] }: Ow
 /** Takes over what the parts say now. What is unknown stays as it was. */
 function refreshed({ before, parts, isMember }: OwnerFacts, entry: Ownership, holders: readonly Holder[]): Ownership {
   const { hasData = entry.hasData, copies = entry.copies } = holders.find(({ part }) => part.node === entry.owner)?.copy ?? {};
-  const dependsOnIt = ({ mayDeploy, uses, copies }: Part): boolean => mayDeploy && uses.includes(entry.name) && !copies.has(entry.name);
+  const dependsOnIt = ({ mayDeploy, uses, copies }: ProjectOnHost): boolean =>
+    mayDeploy && uses.includes(entry.name) && !copies.has(entry.name);
   const users = parts.filter((part) => part.node === entry.owner || dependsOnIt(part));
   const domains = sorted(users.flatMap((part) => part.domains));
   const sites = sorted(users.flatMap((part) => part.sites));
   const clients = sorted([...(entry.clients ?? []), ...parts.filter(dependsOnIt).map(({ node }) => node)]).filter(isMember);
   const ownersServices = holders.find(({ part }) => part.node === entry.owner)?.part.copies ?? [];
-  const isApp = ([name, copy]: [string, Copy]): boolean => !needsOwner(copy) && !before.some((one) => one.name === name);
+  const isApp = ([name, copy]: [string, ServiceCopy]): boolean => !needsOwner(copy) && !before.some((one) => one.name === name);
   const apps = sorted([...(entry.apps ?? []), ...[...ownersServices].filter(isApp).map(([name]) => name)]);
   const arrivals = new Map(entry.had.flatMap(({ node }) => (node === entry.owner || isMember(node) ? [[node, ""]] : [])));
   for (const { part, copy } of holders) arrivals.set(part.node, copy.arrival);
@@ -134,29 +135,4 @@ function refreshed({ before, parts, isMember }: OwnerFacts, entry: Ownership, ho
     ...(apps.length > 0 && { apps }),
     had: sorted(arrivals.keys()).map((node) => ({ node, arrival: arrivals.get(node)! })),
   };
-}
-
-/** The entry after `weft project move`. Until the new owner has a container, no other host takes it away again. */
-export function movedTo({ isReplicated: _, apps: _apps, ...entry }: Ownership, node: string, hasCopy: boolean, now: string): Ownership {
-  return {
-    ...entry,
-    owner: node,
-    had: entry.had.filter((one) => hasCopy || one.node !== node),
-    moved: { from: entry.owner, at: now, isChosen: true },
-  };
-}
-
-/** Reports whether a host's copy answers beside the owner's. Both have to ask for that. */
-export function isWantedCopy(entry: Ownership, { copies, mayDeploy, domains }: Part): boolean {
-  const copy = copies.get(entry.name);
-  if (copy === undefined || !asksForCopies(entry, entry.isReplicated)) return false;
-  // A laptop needs labels, and the managers keep it out of projects with domains.
-  return mayDeploy ? asksForCopies(copy, entry.isReplicated) : asksForCopies(copy) && domains.length === 0;
-}
-
-/** Reports whether the service's name leads other hosts to this host's containers. `part`: undefined if its claim hasn't arrived. */
-export function answersForOthers(entry: Ownership | undefined, service: string, node: string, part: Part | undefined): boolean {
-  if (entry?.owner === node) return true;
-  if (part?.own.includes(service) || part?.copies.get(service)?.role === "second") return false;
-  return entry === undefined || (part !== undefined && isWantedCopy(entry, part));
 }

@@ -1,7 +1,7 @@
-// A host's part of a project on the cluster's networks, read from its claim in the same form for all versions of Weft.
+// What one host runs of a project on the cluster's networks, read from its claim in the same form for all versions of Weft.
 //
 // Version 0.5.0 only publishes a role for each service with a volume, and obeys the roles of other hosts. So later versions publish them
-// too (roles.ts). They also stand in for the row of owners while a manager is too old to keep it.
+// too. They also stand in for the row of owners while a manager is too old to keep it.
 //
 //   sole, lent   it has the only copy; other hosts depend on it      second    its copy mustn't answer
 //   replica      its copy answers, and so does another               remote    it uses another host's copy
@@ -17,7 +17,7 @@ export interface Host {
   readonly mayDeploy: boolean;
 }
 
-export interface Copy extends ListedCopy {
+export interface ServiceCopy extends ListedCopy {
   readonly role: string | undefined;
   /** Only known for services with a role. */
   readonly isRunning: boolean;
@@ -25,12 +25,12 @@ export interface Copy extends ListedCopy {
   readonly arrival: string;
 }
 
-export interface Part extends Host {
+export interface ProjectOnHost extends Host {
   /** Whether the host's version doesn't know owners. */
   readonly isOutdated: boolean;
   readonly upAt: string;
   /** The services that have containers on the cluster's networks there, whether these run or not. */
-  readonly copies: ReadonlyMap<string, Copy>;
+  readonly copies: ReadonlyMap<string, ServiceCopy>;
   /** Its other services with data. */
   readonly local: readonly ListedCopy[];
   /** The services for which it uses another host's copy. */
@@ -60,9 +60,9 @@ export function asksForCopies({ copies, hasData }: Nature, isReplicated = false)
 export const domainsIn = ({ data, services }: Pick<Claim, "services" | "data">): readonly string[] =>
   data?.domains ?? sorted(services.flatMap(({ domains }) => domains?.map(domainText) ?? []));
 
-export function partOf(host: Host, claim: Pick<Claim, "names" | "services" | "copies" | "data">): Part {
+export function projectOnHost(host: Host, claim: Pick<Claim, "names" | "services" | "copies" | "data">): ProjectOnHost {
   const { data, copies: roles = [] } = claim;
-  const copies = new Map<string, Copy>();
+  const copies = new Map<string, ServiceCopy>();
   for (const listed of data?.services ?? claim.names.map((name) => outdatedCopy(claim, name))) {
     if (listed.isLocal) continue;
     const { role, since } = roles.find(({ name }) => name === listed.name) ?? {};

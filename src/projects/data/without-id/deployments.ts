@@ -4,11 +4,11 @@
 // containers share visitors and find each other's database. A copy is refused if one of its services has domains, and none of those that
 // the same service has elsewhere. Copies without differing domains can't be told from replicas.
 
-import { forbidden, type WeftError } from "../base/errors.ts";
-import { say } from "../base/phrase.ts";
-import { shellWord } from "../base/shell-word.ts";
-import { newSubnetAndStart, RENAME_CAUTION } from "../diagnostics/recreate.ts";
-import type { ComposeNames } from "../records/projects.ts";
+import { forbidden, type WeftError } from "../../../base/errors.ts";
+import { say } from "../../../base/phrase.ts";
+import { shellWord } from "../../../base/shell-word.ts";
+import { newSubnetAndStart, RENAME_CAUTION } from "../../../diagnostics/recreate.ts";
+import type { ComposeNames } from "../../../records/projects.ts";
 
 /** Domains as texts, by Compose's name of their service. */
 export type DomainsByService = Readonly<Record<string, readonly string[]>>;

@@ -1,40 +1,24 @@
-// Decides what this host's copy of each service is, given the project's owners.
-//
-//   owner     it has the service's name and visitors           spare     it runs, but the owner's copy answers, also on this host
-//   copy      it answers beside the owner's, as labels ask     own       it may be another deployment's, so it only answers on this host
-//   pending   neither answers here until Docker has listed the project's containers
+// Decides the role of this host's copy of each service (../answering.ts), for a project without an id. These are the rules of version
+// 0.6.0, and they get no further cases.
 //
 // Compose names a project after its folder, so the name alone doesn't make a copy a spare. That takes evidence that both hosts mean the
 // same deployment. The host remembers both outcomes, so its containers don't change their database when the evidence comes and goes.
 
-import type { Ownership, Sharing } from "../data-records.ts";
-import type { Claim } from "../records.ts";
+import type { Ownership, Sharing } from "../../data-records.ts";
+import type { Claim } from "../../records.ts";
+import { isWantedCopy, type Role, type Roles } from "../answering.ts";
+import { asksForCopies, defers, holdsName, overlap, type ProjectOnHost, type ServiceCopy, sorted } from "../hosts.ts";
 import { namesakeOf, whyClashing } from "./clash.ts";
-import { isWantedCopy } from "./owners.ts";
-import { asksForCopies, type Copy, defers, holdsName, overlap, type Part, sorted } from "./parts.ts";
-
-export type Role = "owner" | "copy" | "spare" | "own" | "pending";
 
 export interface RoleFacts {
-  readonly self: Part;
-  readonly others: readonly Part[];
+  readonly self: ProjectOnHost;
+  readonly others: readonly ProjectOnHost[];
   readonly owners: readonly Ownership[];
   readonly sharing: Sharing;
   /** Whether `self` has all of the project's containers on this host. */
   readonly isComplete: boolean;
   /** The services for which the stored row knows that this host has had a copy. */
   readonly recorded: readonly string[];
-}
-
-export interface Roles {
-  /** For the services that have an owner, and for which this host has a container or keeps to its own. */
-  readonly roles: ReadonlyMap<string, Role>;
-  /** The services whose names only lead to this host's containers here. */
-  readonly keptHere: readonly string[];
-  /** Those of them that other hosts have too, and mustn't reach here. */
-  readonly contested: readonly string[];
-  /** What this host has to remember from now on. */
-  readonly sharing: Sharing;
 }
 
 export function rolesOf(facts: RoleFacts): Roles {
@@ -113,7 +97,7 @@ function isOtherProject({ self, others, owners, sharing, recorded, isComplete }:
 }
 
 /** Hosts that may not deploy could have members of services before the upgrade. */
-const wasBalanced = (copy: Copy): boolean => copy.past === "ran" && copy.hasData !== false && asksForCopies(copy);
+const wasBalanced = (copy: ServiceCopy): boolean => copy.past === "ran" && copy.hasData !== false && asksForCopies(copy);
 
 /** Reports whether the project already depends on one copy across hosts, and this host has nothing that tells it from them. */
 function joinsSplitProject({ self, others }: RoleFacts, entry: Ownership): boolean {
@@ -134,7 +118,7 @@ function borrowed(facts: RoleFacts): string[] {
   return foreign.filter((name) => !self.copies.has(name));
 }
 
-/** The roles for this host's claim, in the words of version 0.5.0 (parts.ts). `startedAt`: of the services that run here. */
+/** The roles for this host's claim, in the words of version 0.5.0 (../hosts.ts). `startedAt`: of the services that run here. */
 export function claimedRoles(
   { self, others, owners }: RoleFacts,
   { roles, sharing }: Roles,

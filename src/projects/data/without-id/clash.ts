@@ -1,23 +1,9 @@
 // Tells whether a project that has run on this host alone may merge with the cluster's project of that name.
-import type { ListedContainer } from "../claim.ts";
-import type { Outline, Ownership } from "../data-records.ts";
-import { areOtherSites, overlap, type Part, sorted } from "./parts.ts";
-
-/** Data that the label `weft.copies` calls replicated doesn't count, on either side. */
-export const outlineOf = (containers: readonly ListedContainer[]): Outline => ({
-  names: sorted(containers.map(({ composeName }) => composeName)),
-  data: sorted(containers.flatMap(({ composeName, dataPath, copies }) => (dataPath !== undefined && copies !== "true" ? composeName : []))),
-  domains: sorted(containers.flatMap(({ domains = [] }) => domains)),
-});
-
-export const united = (one: Outline, other: Outline | undefined): Outline => ({
-  names: sorted([...one.names, ...(other?.names ?? [])]),
-  data: sorted([...one.data, ...(other?.data ?? [])]),
-  domains: sorted([...one.domains, ...(other?.domains ?? [])]),
-});
+import type { Outline, Ownership } from "../../data-records.ts";
+import { areOtherSites, overlap, type ProjectOnHost, sorted } from "../hosts.ts";
 
 /** What the project has on the other hosts that may deploy, including data that has no container at the moment. */
-export function namesakeOf(self: string, others: readonly Part[], owners: readonly Ownership[]): Outline {
+export function namesakeOf(self: string, others: readonly ProjectOnHost[], owners: readonly Ownership[]): Outline {
   const servers = others.filter(({ mayDeploy }) => mayDeploy);
   const foreign = owners.filter(({ owner }) => owner !== self);
   return {
