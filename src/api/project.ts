@@ -40,6 +40,12 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster);
     return { obstacle: obstacle ?? "" };
   },
+  async CheckId({ name }) {
+    return projects.checkId(name);
+  },
+  async PreviewData(request) {
+    return { ...projects.previewData(request), host: nodeName };
+  },
   async Move({ name, host, force }) {
     const moved = await projects.move(name, host, force);
     return { services: [...moved.services], host: moved.host, warnings: [...moved.warnings] };

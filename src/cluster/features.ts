@@ -62,6 +62,8 @@ export const KNOWN_CLIENTS = "known-clients";
 export const EXPIRY = "expiry";
 /** Services with data have an owner (src/projects/data). Only managers need this. */
 export const OWNERS = "owners";
+/** Projects have ids, and hosts remember their owners (src/projects/data). Only managers need this. */
+export const PROJECT_IDS = "project-ids";
 /** Hosts report their allowlists and ACME orders (src/doors/cluster/host-reports.ts). Only managers and front doors need this. */
 export const DOOR_REPORTS = "door-reports";
 /** A host gives no container an address of a front door. Apps can only trust these addresses if all hosts have this. */
@@ -142,6 +144,7 @@ export const FEATURES: readonly Feature[] = [
   },
   { name: EXPIRY, what: "removal of short-lived hosts", userIn: () => null },
   { name: OWNERS, what: "owners of projects' data", userIn: () => null },
+  { name: PROJECT_IDS, what: "ids of projects", userIn: () => null },
   { name: DOOR_REPORTS, what: "private names in allowlists", userIn: () => null },
   { name: DOOR_ADDRESSES, what: "fixed addresses of front doors", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },

@@ -56,15 +56,16 @@ import { createRangeRoutes } from "./upkeep/ranges.ts";
 import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { isContainerStarting } from "./views/containers.ts";
-import { dataNotes, dataWarnings } from "./views/data-warnings.ts";
 import { declaredNames } from "./views/declared-names.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { withAllEndpoints } from "./views/networks.ts";
 import { oneOffWarnings } from "./views/one-offs.ts";
+import { dataNotes, dataWarnings } from "./views/project-data/data-warnings.ts";
+import { idDiagnostics } from "./views/project-data/id-warnings.ts";
+import { sharingNotes, sharingWarnings } from "./views/project-data/sharing-warnings.ts";
 import { projectNotes } from "./views/project-notes.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { countObjects } from "./views/sandboxes.ts";
-import { sharingNotes, sharingWarnings } from "./views/sharing-warnings.ts";
 
 export type { ControllerLog, ControllerOptions } from "./state/context.ts";
 export type { RestoreReport } from "./upkeep/restore.ts";
@@ -279,6 +280,7 @@ export class CnmController {
       ...pluginWarnings(this.#context),
       ...dataWarnings(this.#context),
       ...sharingWarnings(this.#context),
+      ...idDiagnostics(this.#context).filter(({ severity }) => severity !== "note"),
       ...allLabelWarnings(this.#context),
       ...oneOffWarnings(this.#context),
       ...(keys?.warnings ?? []),
@@ -302,6 +304,13 @@ export class CnmController {
 
   /** What may look like a fault to the administrator, but needs no action. */
   notes(): readonly Diagnostic[] {
-    return [...routeNotes(this.#context), ...projectNotes(this.#context), ...dataNotes(this.#context), ...sharingNotes(this.#context)];
+    const idNotes = idDiagnostics(this.#context).filter(({ severity }) => severity === "note");
+    return [
+      ...routeNotes(this.#context),
+      ...projectNotes(this.#context),
+      ...idNotes,
+      ...dataNotes(this.#context),
+      ...sharingNotes(this.#context),
+    ];
   }
 }

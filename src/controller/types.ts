@@ -564,6 +564,8 @@ export interface ProjectView {
   readonly ownServices: number;
   readonly problem: string | null;
   readonly owners: readonly DataOwner[];
+  /** Of the cluster's project. Empty: it has none. */
+  readonly id: string;
   /** On this host. Empty: nobody has chosen, and it isn't separate. */
   readonly sharing: "shared" | "separate" | "";
 }

@@ -42,6 +42,7 @@ import { DockerNetworks } from "./networks/networks.ts";
 import { SharedNetworks } from "./networks/shared-networks.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
 import { setConversion } from "./projects/conversions.ts";
+import { plannedDataPaths } from "./projects/data-paths.ts";
 import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
@@ -315,6 +316,7 @@ export class Integration {
       networkWarning: ({ id }) => this.#shared.warnings.get(id),
       hostWarnings: () => withLostConversions(context, this.#hostWarnings()),
       layoutOfProject: (project) => composeLayout(context, project),
+      plannedDataPaths: (services) => plannedDataPaths(docker.dockerd, services),
       async listProjects(mayWait) {
         if (mayWait) await docker.promptly();
         listProjects(context);

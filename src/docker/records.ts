@@ -24,11 +24,12 @@ const network = z.object({
   leavesByLan: z.boolean().exactOptional(),
   /** Those of its pools that Docker got before Weft knew the network. */
   pools: z.array(openPool).exactOptional(),
-  /** Set if it leads to its project's overlay (claimed-networks.ts): its `driver_opts`, and its names after the first claim. */
+  /** Set if it leads to its project's overlay (claimed-networks.ts): its `driver_opts`, and after the first claim its names and id. */
   claim: z
     .object({
       options: z.record(z.string(), z.string()),
       names: z.object({ project: z.string(), composeName: z.string() }).exactOptional(),
+      projectId: z.string().exactOptional(),
     })
     .exactOptional(),
   /** Set if it is a bridge because the default overlay was refused: the reason, with its remedy. */

@@ -31,8 +31,13 @@ export interface ListedContainer extends ComposeNames {
   readonly dataPath?: string;
   /** See `copiesAskedBy`. Absent: it hasn't started yet, so its labels may be its image's. */
   readonly copies?: string;
-  /** The names and paths in its label `weft.domain`. */
+  /** The names of its Compose files, if it has the label `weft.copies`. The last one that has the label decides. */
+  readonly copiesFiles?: readonly string[];
+  /** The names and paths in its label `weft.domain`. Absent: that can't be read. */
   readonly domains?: readonly string[];
+  readonly hasReadOnlyMount?: boolean;
+  /** The values of the label `weft-project-id` on its project's networks. */
+  readonly projectIds?: readonly string[];
 }
 
 export interface Containers {

@@ -1,6 +1,6 @@
 // What is stored about the data of projects on the cluster's networks. docs/projects.md has the rules.
 //
-//   owner/NAME     a row of the cluster: which host owns each service with data. Only managers write it, and only a user deletes it
+//   owner/NAME     a row of the cluster: the project's id, and the host that owns each service with data. Only managers write it
 //   sharing/NAME   a host's own record: what it has to remember about the project through `docker compose down`
 //   claims         have the field `data`, with what a host's containers look like now (records.ts)
 //
@@ -38,6 +38,9 @@ const listedCopy = row({
   past: past.exactOptional(),
   /** Set if it isn't on a network of the cluster, so that each host can only use its own. */
   isLocal: z.literal(true).exactOptional(),
+  /** The names and paths in its label `weft.domain`. Absent: they are unknown, or the label can't be read. */
+  domains: names.exactOptional(),
+  hasReadOnlyMount: z.literal(true).exactOptional(),
 });
 export type ListedCopy = Readonly<z.infer<typeof listedCopy>>;
 
@@ -52,16 +55,38 @@ export const claimedData = row({
   domains: names,
   /** The services that other hosts have too, but that this host keeps to itself. */
   own: names,
+  /** The kind of its `Membership` (data/membership.ts). Absent: no id applies. */
+  membership: z.string().exactOptional(),
+  /** The project's id, if the host is a member. */
+  id: z.string().exactOptional(),
+  /** Set after `weft project separate`. */
+  isSeparate: z.literal(true).exactOptional(),
 });
 export type ClaimedData = Readonly<z.infer<typeof claimedData>>;
 
-const ownership = row({
+/** Who owns a service's data, and when that was decided (data/moves.ts). */
+const decision = {
   /** Compose's name of the service. */
   name: z.string(),
   /** The host's id. Empty: it is unknown, because only spares were left when the row was first written. */
   owner: z.string(),
+  /** When the service got its first owner, or when `weft project move` last changed it. Absent: before version 0.7. */
+  since: z.string().exactOptional(),
+  /** The last change of the owner. `isChosen`: by `weft project move`. */
+  moved: row({ from: z.string(), at: z.string(), isChosen: z.literal(true).exactOptional() }).exactOptional(),
+};
+export const ownerDecision = row(decision);
+export type OwnerDecision = Readonly<z.infer<typeof ownerDecision>>;
+
+/** Names and paths, by Compose's name of their service. */
+const domainsByService = z.record(z.string(), names.readonly());
+export type DomainsByService = Readonly<z.infer<typeof domainsByService>>;
+
+const ownership = row({
+  ...decision,
   /** As on the owner. */
   ...nature,
+  // Only the rules for projects without an id read the other fields.
   past: past.exactOptional(),
   /** Set if several copies answered before the upgrade. They go on until a user chooses one. */
   isReplicated: z.literal(true).exactOptional(),
@@ -75,12 +100,15 @@ const ownership = row({
   clients: names.exactOptional(),
   /** The services without data that the owner has had beside this one. */
   apps: names.exactOptional(),
-  /** The last change of the owner. `isChosen`: by `weft project move`. */
-  moved: row({ from: z.string(), at: z.string(), isChosen: z.literal(true).exactOptional() }).exactOptional(),
 });
 export type Ownership = Readonly<z.infer<typeof ownership>>;
 
-const owners = row({ services: z.array(ownership) });
+const owners = row({
+  services: z.array(ownership),
+  id: z.string().exactOptional(),
+  /** What the hosts that own data have run, so that a staging copy is also recognised while they are down. */
+  domains: domainsByService.exactOptional(),
+});
 export type Owners = Readonly<z.infer<typeof owners>>;
 
 /** What a deployment has, as far as it matters for telling it from another one with its name. */
@@ -103,6 +131,14 @@ const sharing = row({
   past: z.array(row({ name: z.string(), how: past })).default([]),
   /** Set if it was down when this host was upgraded, until its next start. */
   wasDown: z.literal(true).exactOptional(),
+  /** The label `weft-project-id` of its networks here. */
+  id: z.string().exactOptional(),
+  /** The id that the cluster's project had when this host last ran as a part of it. Empty: it had none. Absent: this host never has. */
+  joined: z.string().exactOptional(),
+  /** The domains with which it did so, or which `weft project share` has accepted. */
+  domains: domainsByService.exactOptional(),
+  /** The owners that this host has last seen. `node`: its own id, which is different in each cluster. */
+  seen: row({ node: z.string(), owners: z.array(ownerDecision) }).exactOptional(),
 });
 export type Sharing = Readonly<z.infer<typeof sharing>>;
 

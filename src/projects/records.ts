@@ -8,7 +8,7 @@
 import { z } from "zod";
 import { domainFields, readBy, readPolicies, readRecord, row } from "../records/read.ts";
 import type { ServiceRecord } from "../records/records.ts";
-import { claimedData } from "./data-records.ts";
+import { claimedData, ownerDecision } from "./data-records.ts";
 
 export const PROJECT_PREFIX = "project/";
 export const CLAIM_PREFIX = "claim/";
@@ -89,10 +89,12 @@ const claim = row({
   data: claimedData.exactOptional(),
   /** Doors keep these closed until a service has them. A project that has never started has a claim with nothing else. */
   awaited: z.array(awaitedPlace).max(CLAIM_LIMITS.services).exactOptional(),
+  /** The owners that this host knows to be newer than the cluster's row, as after a restore (data/moves.ts). It needs no container. */
+  newerOwners: z.array(ownerDecision).max(CLAIM_LIMITS.services).exactOptional(),
 });
 export type Claim = Readonly<z.infer<typeof claim>>;
 
-/** Reports whether the claim has more than `awaited`. */
+/** Reports whether the claim has more than `awaited` and `newerOwners`. */
 export const hasStarted = ({ names, networks, services }: Claim): boolean => names.length + networks.length + services.length > 0;
 
 const keptNetwork = row({

@@ -9,6 +9,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { shellWord } from "../base/shell-word.ts";
 import { compareText } from "../base/text.ts";
+import { RENAME_CAUTION } from "../diagnostics/recreate.ts";
 import { accessOf, isRestricted } from "../net/access.ts";
 import { type Domain, domainSpec, domainsOver, domainText, isSamePlace } from "../net/domain.ts";
 import { hasPasswords, isGuarded, isNamesake } from "../records/domains.ts";
@@ -176,7 +177,7 @@ class Planner {
       this.#diverged.add(ask);
       this.#refuse(
         [ask],
-        `service ${name} serves ${theirs.join(" and ")} on ${hosts.join(" and ")}, but this copy asks for ${own.join(" and ")}, so it gets no visitors: deploy the same file there, or give this copy another name, with \`name:\` or \`-p\``,
+        `service ${name} serves ${theirs.join(" and ")} on ${hosts.join(" and ")}, but this copy asks for ${own.join(" and ")}, so it gets no visitors: deploy the same file there, or give this copy another name, with \`name:\` or \`-p\`. ${RENAME_CAUTION}`,
       );
       return false;
     });

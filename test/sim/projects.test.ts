@@ -160,8 +160,15 @@ class Story {
     const [name, run] = on.host.process.isAlive ? this.dice.pick(steps) : (["power on", () => this.powerOn(server)] as const);
     this.told.push(`${on.host.name}: ${name}`);
     await run();
-    await this.cluster.settle();
+    await this.#settle();
     this.check();
+  }
+
+  /** A disk may stall for longer than the hosts otherwise need (sim-process.ts). */
+  async #settle(): Promise<void> {
+    const startMs = this.cluster.world.time.nowMs;
+    await this.cluster.settle();
+    if (this.running.some(({ on }) => on.host.store.stalledUntilMs > startMs)) await this.#settle();
   }
 
   check(): void {

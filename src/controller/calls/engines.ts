@@ -49,6 +49,8 @@ import { isClaimed } from "../state/reservations.ts";
 import { containerInNamespace, hasContainerEnded, interfaceState } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
 import { claimMasqueradeObstacle, driverMasqueradeObstacle, masqueradeObstacleOf } from "../views/masquerade-obstacles.ts";
+import { checkId } from "../views/project-data/id-check.ts";
+import { previewData } from "../views/project-data/preview.ts";
 import { listProjects, namesElsewhere } from "../views/projects.ts";
 import { inspectSandbox } from "../views/sandboxes.ts";
 
@@ -95,6 +97,8 @@ export const PROJECTS = {
   remove: removeProject,
   move: moveData,
   choose: chooseSharing,
+  checkId,
+  previewData,
   /** Undefined: no engine's plugin is running. */
   layout: (context: Context, project: string): Promise<ComposeLayout> | undefined =>
     enginesOf(context)

@@ -18,7 +18,7 @@ import { routeOrder } from "./interfaces.ts";
 import { leaseForNames } from "./lan-names.ts";
 import { linkedSandboxes, linkNames } from "./links.ts";
 import { isEncrypted } from "./peers.ts";
-import { answersHere, roleHere } from "./placements.ts";
+import { answersHere, isForeignService } from "./placements.ts";
 import { hasEnded } from "./programs.ts";
 import { siteAddresses } from "./site-callers.ts";
 import { spareContainers, withheldNames } from "./spares.ts";
@@ -74,8 +74,7 @@ export function nameRecords(
         const service = state.services.get(endpoint.service?.id ?? "");
         if (service === undefined || endpoint.service?.entrance || pending.has(service.id)) return [];
         const names = composeNamesIn(service);
-        // Its members have another deployment's data.
-        if (service.cluster && names !== null && roleHere(context, names) === "own") return [];
+        if (service.cluster && names !== null && isForeignService(context, names)) return [];
         const serving = state
           .membersOfService(service.id)
           .filter((sandbox) => !pending.has(sandbox.id) && members.state(sandbox, service.health) === "serving")

@@ -4,15 +4,14 @@
 
 import { groupBy } from "../../base/group-by.ts";
 import { isAdmitted, mayDeploy } from "../../cluster/deploy.ts";
-import { OWNERS } from "../../cluster/features.ts";
+import { OWNERS, PROJECT_IDS } from "../../cluster/features.ts";
 import { type EndpointRow, isOfHost, type NodeRow } from "../../cluster/rows.ts";
-import { answersForOthers, type Role, type Roles } from "../../projects/data/answering.ts";
-import { type Host, type ProjectOnHost, projectOnHost } from "../../projects/data/hosts.ts";
-import { describeOwn, type OwnContainers } from "../../projects/data/own-claim.ts";
-import { nextOwners } from "../../projects/data/without-id/owners.ts";
-import { claimedRoles, rolesOf } from "../../projects/data/without-id/roles.ts";
-import type { Owners, Ownership } from "../../projects/data-records.ts";
-import { CLAIM_LIMITS, type Claim } from "../../projects/records.ts";
+import { answersForOthers, type Role } from "../../projects/data/answering.ts";
+import { type Host, projectOnHost } from "../../projects/data/hosts.ts";
+import type { OwnContainers } from "../../projects/data/own-claim.ts";
+import { type Placement, type PlacementFacts, placementFrom } from "../../projects/data/placement.ts";
+import type { OwnerDecision, Owners } from "../../projects/data-records.ts";
+import type { Claim } from "../../projects/records.ts";
 import { replicaNamesOf } from "../../records/compose-references.ts";
 import { DOOR } from "../../records/doors.ts";
 import type { ComposeNames } from "../../records/projects.ts";
@@ -22,19 +21,6 @@ import { featureState } from "../state/features.ts";
 import { otherClaims, projectRows, projectsOf, sharingOf } from "../state/projects.ts";
 
 export type PlacementContext = Pick<ViewContext, "state" | "cluster" | "features">;
-
-export interface OwnPlacement extends Roles {
-  readonly part: ProjectOnHost;
-  /** For this host's claim. */
-  readonly claimed: Pick<Claim, "copies" | "data">;
-}
-
-export interface Placement {
-  readonly owners: readonly Ownership[];
-  readonly others: readonly ProjectOnHost[];
-  /** Null: this host has no container of the project on the cluster's networks. */
-  readonly here: OwnPlacement | null;
-}
 
 export interface SharedContainer extends ComposeNames {
   readonly sandbox: SandboxRecord;
@@ -97,47 +83,58 @@ export function placementOf(context: PlacementContext, project: string): Placeme
 export function hostFor({ cluster }: Pick<ViewContext, "cluster">, project: string, node: NodeRow): Host {
   const serves = (): boolean =>
     cluster?.services()?.some(({ service }) => service.project === project && isAdmitted(node, service)) ?? false;
-  return { node: node.id, name: node.name, number: node.number, mayDeploy: mayDeploy(node) || serves() };
+  const ignoresIds = !node.features?.includes(PROJECT_IDS);
+  return { node: node.id, name: node.name, number: node.number, mayDeploy: mayDeploy(node) || serves(), ignoresIds };
 }
 
 /** Reports whether a manager answers, and all of them keep the row of owners. */
 export const mayStoreOwners = (context: Pick<ViewContext, "cluster">): boolean =>
   context.cluster?.isConnected === true && projectRows(context)?.lackingManagers(OWNERS).length === 0;
 
-/** `now`: the time of a move that this finds. */
-export function computePlacement(context: PlacementContext, project: string, now: string): Placement {
+/** Reports whether all managers know the ids of projects. */
+export const managersKnowIds = (context: Pick<ViewContext, "cluster">): boolean =>
+  projectRows(context)?.lackingManagers(PROJECT_IDS).length === 0;
+
+/** The owners that this host remembers. A laptop's don't count, and neither do any while a manager doesn't record the times. */
+export function ownersSeenHere(context: PlacementContext, project: string): readonly OwnerDecision[] {
+  const { seen } = sharingOf(context, project);
+  const node = context.cluster?.node(context.cluster.self?.id ?? "");
+  return node !== undefined && seen?.node === node.id && hostFor(context, project, node).mayDeploy && managersKnowIds(context)
+    ? seen.owners
+    : [];
+}
+
+/** Null: this host isn't in a cluster. `now`: the time of a move that this finds. */
+export function placementFacts(context: PlacementContext, project: string, now: string): PlacementFacts | null {
   const { cluster } = context;
   const node = cluster?.node(cluster.self?.id ?? "");
-  if (cluster === undefined || node === undefined) return NOWHERE;
+  if (cluster === undefined || node === undefined) return null;
   const survey = surveyOf(context);
-  const others = (survey.claims.get(project) ?? []).flatMap(({ claim }) => {
+  const claims = (survey.claims.get(project) ?? []).flatMap(({ claim }) => {
     const other = cluster.node(claim.node!);
-    return other === undefined || claim.names.length === 0 ? [] : projectOnHost(hostFor(context, project, other), claim);
+    return other === undefined ? [] : { claim, host: hostFor(context, project, other) };
   });
-  const before = survey.rows.get(project)?.services ?? [];
-  const ownersWith = (parts: readonly ProjectOnHost[]): Ownership[] =>
-    nextOwners({
-      before,
-      parts,
-      mayMove: mayStoreOwners(context) && !cluster.projectRows!.hasUnreadableClaim(project),
-      isMember: (id) => cluster.node(id) !== undefined,
-      hasNetwork: (id) => hasIdleNetwork(cluster, project, id),
-      now,
-    });
-  const containers = ownContainers(context, project, survey.containers.get(project) ?? []);
-  if (containers === null) return { owners: ownersWith(others), others, here: null };
+  const mayHaveId = managersKnowIds(context);
+  const reported = claims.flatMap(({ claim, host }) => (mayHaveId && host.mayDeploy ? (claim.newerOwners ?? []) : []));
+  return {
+    row: survey.rows.get(project),
+    seen: [...ownersSeenHere(context, project), ...reported],
+    mayHaveId,
+    host: hostFor(context, project, node),
+    others: claims.flatMap(({ claim, host }) => (claim.names.length === 0 ? [] : projectOnHost(host, claim))),
+    containers: ownContainers(context, project, survey.containers.get(project) ?? []),
+    listed: projectsOf(context).listed?.filter((one) => one.project === project) ?? [],
+    sharing: sharingOf(context, project),
+    mayMove: mayStoreOwners(context) && !cluster.projectRows!.hasUnreadableClaim(project),
+    isMember: (id) => cluster.node(id) !== undefined,
+    hasNetwork: (id) => hasIdleNetwork(cluster, project, id),
+    now,
+  };
+}
 
-  const { data, sharing } = describeOwn(containers);
-  const host = hostFor(context, project, node);
-  const self = projectOnHost(host, { names: [], services: [], ...containers.before, data });
-  const owners = ownersWith([self, ...others]);
-  const recorded = before.flatMap(({ name, had }) => (had.some((one) => one.node === node.id) ? name : []));
-  const facts = { self, others, owners, sharing, recorded, isComplete: containers.listed !== null };
-  const roles = rolesOf(facts);
-  const startedAt = new Map(Array.from(containers.running, ([name, one]) => [name, one.startedAt]));
-  const copies = claimedRoles(facts, roles, startedAt).slice(0, CLAIM_LIMITS.services);
-  const claimed = { data: { ...data, own: [...roles.contested] }, ...(copies.length > 0 && { copies }) };
-  return { owners, others, here: { ...roles, claimed, part: projectOnHost(host, { names: [], services: [], ...claimed }) } };
+export function computePlacement(context: PlacementContext, project: string, now: string): Placement {
+  const facts = placementFacts(context, project, now);
+  return facts === null ? NOWHERE : placementFrom(facts);
 }
 
 /** A network that another project's container is on also outlasts `down`, so it says nothing. */
@@ -177,6 +174,14 @@ function ownContainers(context: PlacementContext, project: string, shared: reado
 export const roleHere = (context: PlacementContext, { project, composeName }: ComposeNames): Role | undefined =>
   placementOf(context, project).here?.roles.get(composeName);
 
+/** Reports whether the name of the cluster's service mustn't lead this host's clients to it, because it has another deployment's data. */
+export const isForeignService = (context: PlacementContext, names: ComposeNames): boolean =>
+  roleHere(context, names) === "own" || placementOf(context, names.project).here?.part.isKeptApart === true;
+
+/** Reports whether an id keeps this host's containers of the service from asking the cluster for domains and options. */
+export const isKeptApart = (context: PlacementContext, names: ComposeNames): boolean =>
+  roleHere(context, names) === "own" && placementOf(context, names.project).membership !== undefined;
+
 /** Reports whether no name leads to this host's containers of the service, not even here. */
 export function isNameless(context: PlacementContext, names: ComposeNames): boolean {
   const role = roleHere(context, names);
@@ -197,7 +202,7 @@ export function answersHere(context: PlacementContext, row: EndpointRow): boolea
   const { project, composeName } = { ...row, ...row.withheld };
   if (project === undefined || composeName === undefined) return true;
   const { owners, others, here } = placementOf(context, project);
-  if (here?.sharing.choice === "separate" || here?.keptHere.includes(composeName)) return false;
+  if (here?.sharing.choice === "separate" || here?.part.isKeptApart || here?.keptHere.includes(composeName)) return false;
   const entry = owners.find(({ name }) => name === composeName);
   const part = others.find(({ node }) => node === row.node);
   // The managers don't count a laptop's container as the project's, but it has the same aliases.
@@ -210,5 +215,5 @@ export function answersHere(context: PlacementContext, row: EndpointRow): boolea
 export const unpublishedContainers = (context: PlacementContext): SandboxRecord[] =>
   [...surveyOf(context).containers.values()].flat().flatMap((one) => {
     const isOnLaptop = roleHere(context, one) === "own" && !placementOf(context, one.project).here!.part.mayDeploy;
-    return isOnLaptop || isNameless(context, one) ? one.sandbox : [];
+    return isOnLaptop || isKeptApart(context, one) || isNameless(context, one) ? one.sandbox : [];
   });

@@ -10,7 +10,7 @@ import { sharesDockersRange } from "../../records/docker-ranges.ts";
 import { loginsOf } from "../../records/domains.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { policyOf } from "../../records/roles.ts";
-import { isOfCluster } from "../plan/placements.ts";
+import { isKeptApart, isOfCluster } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import { keptServices, otherClaims, projectRows, projectsOf } from "../state/projects.ts";
@@ -76,7 +76,9 @@ export function ownAsk(context: Records, services: readonly LiveService[], proje
 export function factsOf(context: Records): Facts {
   const services = liveServices(context);
   const own = [...projectsOf(context).claims].flatMap(([project, claim]) =>
-    claim.services.map((one) => ownAsk(context, services, project, one)),
+    claim.services
+      .map((one) => ownAsk(context, services, project, one))
+      .filter(({ isShared, composeName }) => !(isShared && composeName !== undefined && isKeptApart(context, { project, composeName }))),
   );
   const others = otherClaims(context).flatMap(({ claim, ...whose }) =>
     claim.services.map((one): Ask => {
@@ -102,7 +104,7 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
   const networks = claim.networks.filter((id) => isOfCluster(context, id));
   const isInCluster = networks.length + shared.length > 0;
   const awaited = awaitedPlaces(claim).filter(({ isShared }) => isInCluster || isShared);
-  return !isInCluster && awaited.length === 0
+  return !isInCluster && awaited.length === 0 && claim.newerOwners === undefined
     ? null
     : {
         names: networks.length === 0 ? [] : claim.names,
@@ -112,6 +114,7 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
         ...(claim.copies && { copies: claim.copies }),
         ...(claim.data && { data: claim.data }),
         ...(awaited.length > 0 && { awaited }),
+        ...(claim.newerOwners && { newerOwners: claim.newerOwners }),
       };
 }
 

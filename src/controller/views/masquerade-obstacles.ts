@@ -8,7 +8,7 @@ import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { ComposeNames } from "../../records/projects.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
-import { staysHere } from "./namesakes.ts";
+import { staysHere } from "./project-data/namesakes.ts";
 
 function olderHosts(names: readonly string[]): string | null {
   if (names.length === 0) return null;

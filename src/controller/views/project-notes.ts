@@ -25,9 +25,9 @@ function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagno
 
 /** Compose names a project after its folder. If both hosts' labels ask for a service, their user means replicas. */
 function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
-  const { here, owners, others } = placementOf(context, project);
+  const { here, owners, others, membership } = placementOf(context, project);
   // Hosts that have kept their data apart get other messages.
-  if (here === null || here.sharing.choice !== undefined || here.contested.length > 0) return [];
+  if (here === null || membership !== undefined || here.sharing.choice !== undefined || here.contested.length > 0) return [];
   const ownsData = ({ node }: ProjectOnHost): boolean => owners.some(({ owner }) => owner === node);
   const hosts = otherClaims(context).flatMap((other) => {
     const { node, names, networks, services } = other.claim;

@@ -13,7 +13,7 @@ import { placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { allProjects, damageOf, keptServices, otherClaims, projectsOf, sharingOf } from "../state/projects.ts";
 import type { DataOwner, ProjectView } from "../types.ts";
-import { localNetworksOf, staysHere } from "./namesakes.ts";
+import { localNetworksOf, staysHere } from "./project-data/namesakes.ts";
 import { withoutOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
@@ -60,6 +60,7 @@ export function listProjects(context: Records): ProjectView[] {
         ...owners.map(({ service }) => service),
       ]),
       owners,
+      id: placementOf(context, name).id ?? "",
       sharing: sharingOf(context, name).choice ?? (localNetworksOf(context, name).length > 0 && staysHere(context, name) ? "separate" : ""),
       networks: sorted(policies.keys()),
       ...{ ...countSettings(services), policies: [...policies.values()].reduce((sum, count) => sum + count, 0) },

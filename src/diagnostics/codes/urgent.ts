@@ -29,9 +29,11 @@ const ENDANGER_DATA = [
   // Backups often run that way.
   "policy-refuses-run",
   "project-clash",
+  "project-id-idle",
   "project-merged",
   "project-not-separated",
   "project-uses-cluster",
+  "project-waiting",
 ] as const;
 
 const KEEP_A_SITE_DOWN = [

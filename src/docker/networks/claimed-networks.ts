@@ -33,7 +33,7 @@ import {
   readPoolOptions,
 } from "../protocol/options.ts";
 import type { DockerNetwork, OpenPool } from "../records.ts";
-import { namesOfNetwork } from "./network-names.ts";
+import { type ProjectOfNetwork, projectOfNetwork } from "./network-names.ts";
 import type { DockerNetworks } from "./networks.ts";
 import { isOpenPool, OpenPools, subnetInUse, subnetOfPool } from "./open-pools.ts";
 import { isOfSwarm, withoutNetwork } from "./swarm.ts";
@@ -210,25 +210,25 @@ export class ClaimedNetworks {
     return network;
   }
 
-  async #namesOf(id: string): Promise<ComposeNames> {
-    const stored = this.#record(id).claim!.names;
-    if (stored !== undefined) return stored;
-    return await namesOfNetwork(this.#options.docker, id).catch(({ message }: Error) => {
+  async #namesOf(id: string): Promise<ProjectOfNetwork> {
+    const { names, projectId } = this.#record(id).claim!;
+    if (names !== undefined) return { ...names, projectId };
+    return await projectOfNetwork(this.#options.docker, id).catch(({ message }: Error) => {
       throw unavailable(`Weft can't get the name of network ${shortId(id)} from Docker's API: ${message}. Start the container again`);
     });
   }
 
-  async #claim(id: string, names: ComposeNames): Promise<NetworkRecord> {
+  async #claim(id: string, { projectId, ...names }: ProjectOfNetwork): Promise<NetworkRecord> {
     const { host, records, networks } = this.#options;
     const { claim, pools = [], isInternal } = this.#record(id);
     const options = readNetworkOptions({ [GENERIC]: claim!.options, [INTERNAL]: isInternal });
     try {
-      const network = await host.projects.claimNetwork({ ...names, ...settingsOf(options, pools) });
+      const network = await host.projects.claimNetwork({ ...names, ...settingsOf(options, pools) }, projectId);
       const gateway = await networks.gatewayOn(id, network, options);
       await records.setNetwork(id, {
         ...this.#record(id),
         ...gateway,
-        ...{ network: network.id, name: network.name, claim: { ...claim!, names } },
+        ...{ network: network.id, name: network.name, claim: { ...claim!, names, ...(projectId !== undefined && { projectId }) } },
       });
       return network;
     } catch (error) {

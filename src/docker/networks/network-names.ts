@@ -8,6 +8,7 @@ import { unavailable } from "../../base/errors.ts";
 import { shortId } from "../../base/text.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import { DRIVER_OPTION } from "../../controller/views/engine-options.ts";
+import { ID_LABEL } from "../../projects/labels.ts";
 import { type ComposeNames, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { PROMPT_MS } from "../mirror/api.ts";
@@ -15,11 +16,16 @@ import type { DockerMirror } from "../mirror/mirror.ts";
 import { noteKind } from "./network-kinds.ts";
 import type { DockerNetworks } from "./networks.ts";
 
+export interface ProjectOfNetwork extends ComposeNames {
+  /** Its label `weft-project-id`. */
+  readonly projectId: string | undefined;
+}
+
 /** Rejects within seconds, so Docker may be waiting for Weft. */
-export async function namesOfNetwork(docker: Pick<DockerMirror, "network">, id: string): Promise<ComposeNames> {
+export async function projectOfNetwork(docker: Pick<DockerMirror, "network">, id: string): Promise<ProjectOfNetwork> {
   const answer = await within(systemTimers, PROMPT_MS, docker.network(id));
   if (answer === null) throw new Error(`Docker's API hasn't described it within ${PROMPT_MS / 1000} s`);
-  return { project: answer.Labels?.[PROJECT_LABEL] || answer.Name, composeName: answer.Name };
+  return { project: answer.Labels?.[PROJECT_LABEL] || answer.Name, composeName: answer.Name, projectId: answer.Labels?.[ID_LABEL] };
 }
 
 export interface NetworkNamesOptions extends Pick<DockerContext, "host" | "records"> {
@@ -66,7 +72,7 @@ export class NetworkNames {
     };
     return this.#locks.run([exclusive(id)], async () => {
       if (!isDue()) return;
-      const names = await namesOfNetwork(docker, id);
+      const { projectId: _id, ...names } = await projectOfNetwork(docker, id);
       if (!isDue()) return;
       const wasBridge = records.kinds.has(names.composeName);
       if (wasBridge || records.network(id)!.isReplaced) await networks.replaceWithBridge(id);

@@ -8,7 +8,7 @@ import { orNull } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { memo } from "../../base/memo.ts";
 import { fileSystemAt } from "../../netns/dockerd.ts";
-import { isData, type Mount } from "../../projects/data/mounts.ts";
+import { dataPathsOf, isData, type Mount, type PlannedService } from "../../projects/data/mounts.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import { type Listed, ownerAmong } from "../mirror/answers.ts";
 import type { Dockerd } from "../mirror/dockerd.ts";
@@ -16,16 +16,22 @@ import type { Dockerd } from "../mirror/dockerd.ts";
 /** What Docker's local driver stores beside a volume that has `driver_opts`. */
 const volumeOptions = z.object({ MountType: z.string(), MountOpts: z.string(), MountDevice: z.string() });
 
+const fileSystemIn = (pid: number | null, path: string): string | null =>
+  pid === null ? null : orNull(() => fileSystemAt(readFileSync(`/proc/${pid}/mountinfo`, "utf8"), path));
+
+function fileSystemOfVolume(pid: number | null, options: z.infer<typeof volumeOptions> | null): string | null {
+  // An ordinary volume belongs to its host, even if Docker's folder is on a file server.
+  if (options === null) return null;
+  return /(^|,)r?bind(,|$)/.test(options.MountOpts) ? fileSystemIn(pid, options.MountDevice) : options.MountType;
+}
+
 /** Null: it is unknown, so the mount counts as data. */
 function fileSystemOf(pid: number | null, { Type, Source }: Mount): string | null {
   if (pid === null || Source === "") return null;
-  const at = (path: string): string | null => orNull(() => fileSystemAt(readFileSync(`/proc/${pid}/mountinfo`, "utf8"), path));
-  if (Type === "bind") return at(Source);
+  if (Type === "bind") return fileSystemIn(pid, Source);
   const file = `/proc/${pid}/root${Source.replace(/_data$/, "opts.json")}`;
   const options = Source.endsWith("/_data") ? orNull(() => volumeOptions.parse(JSON.parse(readFileSync(file, "utf8")))) : null;
-  // An ordinary volume belongs to its host, even if Docker's folder is on a file server.
-  if (options === null) return null;
-  return /(^|,)r?bind(,|$)/.test(options.MountOpts) ? at(options.MountDevice) : options.MountType;
+  return fileSystemOfVolume(pid, options);
 }
 
 const writableData = memo((container: Listed, pid: () => number | null): readonly Mount[] =>
@@ -41,17 +47,28 @@ export function dataPaths(dockerd: Pick<Dockerd, "pid">, all: readonly Listed[])
   };
   const paths = new Map<Listed, string>();
   for (const project of groupBy(all, ({ Labels }) => Labels?.[PROJECT_LABEL] ?? "").values()) {
-    // nginx serves nothing but what an app writes to their volume, so a read-only mount of that counts too.
-    const sources = new Set(project.flatMap((one) => writableData(one, pid).map(({ Source }) => Source)));
-    const pathsIn = ({ Mounts }: Listed): string[] =>
-      (Mounts ?? []).flatMap(({ Type, Source, Destination = Source }) => (Type !== "tmpfs" && sources.has(Source) ? Destination : []));
-    for (const container of project) {
-      // Clients reach an app behind a VPN container by that one's name.
-      for (const one of [container, ownerAmong(project, container) ?? container]) {
-        const [first] = [...pathsIn(container), ...(paths.has(one) ? [paths.get(one)!] : [])].sort();
-        if (first !== undefined) paths.set(one, first);
-      }
-    }
+    const mounted = project.map((listed) => ({ listed, mounts: listed.Mounts ?? [], writableData: writableData(listed, pid) }));
+    const found = dataPathsOf(mounted, ({ listed }) => mounted[project.indexOf(ownerAmong(project, listed) ?? listed)]);
+    for (const [{ listed }, [first]] of found) if (first !== undefined) paths.set(listed, first);
   }
   return paths;
+}
+
+/** The same for services that have no containers yet: all paths, by the service's name. */
+export function plannedDataPaths(
+  dockerd: Pick<Dockerd, "pid">,
+  services: readonly PlannedService[],
+): ReadonlyMap<string, readonly string[]> {
+  const pid = dockerd.pid();
+  const mounted = services.map((service) => {
+    const planned = service.mounts.map(({ type, source, target, readOnly, volumeOptions: { type: MountType, o = "", device = "" } }) => {
+      const mount: Mount = { Type: type, Source: source || `${service.name}:${target}`, Destination: target, RW: !readOnly };
+      const options = MountType === undefined ? null : { MountType, MountOpts: o, MountDevice: device };
+      return { mount, fileSystem: type === "bind" ? fileSystemIn(pid, source) : fileSystemOfVolume(pid, options) };
+    });
+    const writable = planned.filter(({ mount, fileSystem }) => isData(mount, () => fileSystem));
+    return { service, mounts: planned.map(({ mount }) => mount), writableData: writable.map(({ mount }) => mount) };
+  });
+  const found = dataPathsOf(mounted, ({ service }) => mounted.find((other) => other.service.name === service.sharesWith));
+  return new Map(Array.from(found, ([{ service }, paths]) => [service.name, paths]));
 }

@@ -15,6 +15,8 @@ export interface Host {
   /** In the order of joining. */
   readonly number: number;
   readonly mayDeploy: boolean;
+  /** Set if its version doesn't know the ids of projects. */
+  readonly ignoresIds?: boolean;
 }
 
 export interface ServiceCopy extends ListedCopy {
@@ -39,6 +41,12 @@ export interface ProjectOnHost extends Host {
   readonly domains: readonly string[];
   /** The services that have run with one of these. */
   readonly sites: readonly string[];
+  /** The project's id, if the host is a member. */
+  readonly id?: string | undefined;
+  /** Set if an id keeps it apart from the cluster's project. */
+  readonly isKeptApart?: boolean;
+  /** Set after `weft project separate`. */
+  readonly isSeparate?: boolean;
 }
 
 export const holdsName = (role: string | undefined): boolean => role === "sole" || role === "lent" || role === "replica";
@@ -57,6 +65,8 @@ export function asksForCopies({ copies, hasData }: Nature, isReplicated = false)
   return copies === "implied" || hasData === false || isReplicated;
 }
 
+export const needsOwner = ({ hasData, copies }: Nature): boolean => hasData === true || copies === "false";
+
 export const domainsIn = ({ data, services }: Pick<Claim, "services" | "data">): readonly string[] =>
   data?.domains ?? sorted(services.flatMap(({ domains }) => domains?.map(domainText) ?? []));
 
@@ -68,7 +78,15 @@ export function projectOnHost(host: Host, claim: Pick<Claim, "names" | "services
     const { role, since } = roles.find(({ name }) => name === listed.name) ?? {};
     // An outdated host has decided by itself whether its copy is new enough to take the name.
     const arrival = data === undefined ? (holdsName(role) ? "held" : "") : data.first?.includes(listed.name) ? (data.upAt ?? "") : "";
-    copies.set(listed.name, { ...listed, role, isRunning: since !== undefined && role !== "removed", arrival });
+    // Before version 0.7, only the claims of services have domains.
+    const domains = listed.domains ?? claim.services.find(({ composeName }) => composeName === listed.name)?.domains?.map(domainText);
+    copies.set(listed.name, {
+      ...listed,
+      ...(domains && { domains }),
+      role,
+      isRunning: since !== undefined && role !== "removed",
+      arrival,
+    });
   }
   const own = data?.own ?? [];
   return {
@@ -81,6 +99,9 @@ export function projectOnHost(host: Host, claim: Pick<Claim, "names" | "services
     own,
     domains: domainsIn(claim),
     sites: claim.services.flatMap(({ composeName, domains }) => (composeName && domains?.length ? composeName : [])),
+    id: data?.id,
+    isKeptApart: (data?.membership ?? "member") !== "member",
+    isSeparate: data?.isSeparate === true,
   };
 }
 

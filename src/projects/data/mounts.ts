@@ -11,6 +11,22 @@ export interface Mount {
   readonly RW: boolean;
 }
 
+/** A service in a project's Compose files. The fields are those of PlannedService in project.proto. */
+export interface PlannedService {
+  readonly name: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly mounts: readonly {
+    readonly type: string;
+    readonly source: string;
+    readonly target: string;
+    readonly readOnly: boolean;
+    readonly volumeOptions: Readonly<Record<string, string>>;
+  }[];
+  readonly spans: boolean;
+  readonly sharesWith: string;
+  readonly externalNetworks: readonly string[];
+}
+
 /** Few people mount these read-only, although their containers only watch or control the host. */
 const OF_SYSTEM = [
   /^\/(run|var\/run|var\/log|etc|dev|proc|sys|lib\/modules|usr\/share\/zoneinfo)(\/|$)/,
@@ -28,4 +44,27 @@ export function isData(mount: Mount, fileSystemOf: (mount: Mount) => string | nu
   if (Type === "bind" && OF_SYSTEM.some((paths) => paths.test(Source))) return false;
   if (FOR_LOGS_AND_CACHES.some((paths) => paths.test(Destination))) return false;
   return !NETWORK_FILE_SYSTEM.test(fileSystemOf(mount) ?? "");
+}
+
+/** A container, or a service that is about to get one. */
+export interface Mounted {
+  readonly mounts: readonly Mount[];
+  /** Those of them that `isData` accepts. */
+  readonly writableData: readonly Mount[];
+}
+
+/** The sorted paths of the data in each of a project's containers. `namespaceOwner`: the container whose network namespace one uses. */
+export function dataPathsOf<T extends Mounted>(project: readonly T[], namespaceOwner: (one: T) => T | undefined): Map<T, string[]> {
+  // nginx serves nothing but what an app writes to their volume, so a read-only mount of that counts too.
+  const sources = new Set(project.flatMap(({ writableData }) => writableData.map(({ Source }) => Source)));
+  const paths = new Map<T, string[]>();
+  for (const container of project) {
+    const own = container.mounts.flatMap(({ Type, Source, Destination = Source }) =>
+      Type !== "tmpfs" && sources.has(Source) ? Destination : [],
+    );
+    // Clients reach an app behind a VPN container by that one's name.
+    for (const one of [container, namespaceOwner(container) ?? container])
+      paths.set(one, [...new Set([...own, ...(paths.get(one) ?? [])])].sort());
+  }
+  return paths;
 }

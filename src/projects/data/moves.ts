@@ -1,12 +1,47 @@
-// Changes the owner of a service with data.
-import type { Ownership } from "../data-records.ts";
+// Changes the owner of a service with data, and keeps that change through the restore of an older backup.
+//
+// Each entry has the time of its last decision, and each server remembers the entries that it has seen. If the cluster's row becomes older
+// than that, the server says so in its claim, and all hosts use its entry.
+import { compareText } from "../../base/text.ts";
+import type { OwnerDecision, Ownership } from "../data-records.ts";
 
-/** The entry after `weft project move`. Until the new owner has a container, no other host takes it away again. */
-export function movedTo({ isReplicated: _, apps: _apps, ...entry }: Ownership, node: string, hasCopy: boolean, now: string): Ownership {
-  return {
-    ...entry,
-    owner: node,
-    had: entry.had.filter((one) => hasCopy || one.node !== node),
-    moved: { from: entry.owner, at: now, isChosen: true },
-  };
+/** Without an id, an owner also changes without a command. That only sets `moved`, so it never beats a `move` that a backup lacked. */
+const compareAge = (a: OwnerDecision, b: OwnerDecision): number =>
+  compareText(a.since ?? "", b.since ?? "") || compareText(a.moved?.at ?? "", b.moved?.at ?? "");
+
+export const decisionOf = ({ name, owner, since, moved }: OwnerDecision): OwnerDecision => ({
+  name,
+  owner,
+  ...(since !== undefined && { since }),
+  ...(moved !== undefined && { moved }),
+});
+
+/** Until the new owner has a container, no other host takes it away again, also without an id. */
+function withDecision(entry: Ownership, decision: OwnerDecision, hasCopy: boolean): Ownership {
+  const { isReplicated: _, apps: _apps, moved: _moved, ...rest } = entry;
+  return { ...rest, ...decisionOf(decision), had: entry.had.filter(({ node }) => hasCopy || node !== decision.owner) };
 }
+
+/** The entry after `weft project move`. It is newer than the last one, even if another manager's clock was ahead. */
+export function movedTo(entry: Ownership, node: string, hasCopy: boolean, now: string): Ownership {
+  const lastMs = Date.parse(entry.since ?? "");
+  const since = lastMs >= Date.parse(now) ? new Date(lastMs + 1).toISOString() : now;
+  return withDecision(entry, { name: entry.name, owner: node, since, moved: { from: entry.owner, at: now, isChosen: true } }, hasCopy);
+}
+
+/** Those of `seen` that are newer than the stored entry. One without an entry may have been removed on purpose. */
+export const newerThan = (stored: readonly OwnerDecision[], seen: readonly OwnerDecision[]): OwnerDecision[] =>
+  seen.filter((one) => stored.some((entry) => entry.name === one.name && compareAge(one, entry) > 0));
+
+/** The stored entries, with the newest decisions that servers have seen. */
+export function withNewest(stored: readonly Ownership[], seen: readonly OwnerDecision[]): Ownership[] {
+  const newer = newerThan(stored, seen).sort(compareAge);
+  return stored.map((entry) => {
+    const newest = newer.findLast(({ name }) => name === entry.name);
+    return newest === undefined ? entry : withDecision(entry, newest, false);
+  });
+}
+
+/** Gives the time to the entries that have just got their first owner. */
+export const withFirstDecisions = (stored: readonly Ownership[], next: readonly Ownership[], now: string): Ownership[] =>
+  next.map((entry) => (stored.some(({ name }) => name === entry.name) ? entry : { ...entry, since: now }));

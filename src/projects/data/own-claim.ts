@@ -6,6 +6,7 @@ import type { ListedContainer } from "../claim.ts";
 import type { ClaimedData, ListedCopy, Sharing } from "../data-records.ts";
 import { copiesAskedBy, type Labels } from "../labels.ts";
 import { CLAIM_LIMITS, type Claim } from "../records.ts";
+import { domainsByService, labelledDomainTexts } from "./domains.ts";
 import { domainsIn, sorted } from "./hosts.ts";
 
 export interface OwnContainers {
@@ -26,7 +27,7 @@ export function describeOwn(containers: OwnContainers): { readonly data: Claimed
   const unlisted = [...running].filter(([name]) => !known.some((one) => one.name === name && !one.isLocal));
   const all = [
     ...known.filter(({ name }) => !unlisted.some(([other]) => other === name)),
-    ...unlisted.map(([name, { labels }]): ListedCopy => ({ name, copies: copiesAskedBy(labels) })),
+    ...unlisted.map(([name, { labels }]): ListedCopy => fromLabels(name, labels)),
   ];
   const names = sorted(all.map(({ name }) => name)).slice(0, CLAIM_LIMITS.services);
   const sharing = withPast(containers.sharing, names, listed !== null);
@@ -40,6 +41,11 @@ export function describeOwn(containers: OwnContainers): { readonly data: Claimed
   const domains = listed?.flatMap((one) => one.domains ?? []) ?? (before === undefined ? [] : domainsIn(before));
   const data = { ...(upAt !== undefined && { upAt }), ...(first && { first }), services, domains: sorted(domains), own: sharing.own };
   return { data, sharing };
+}
+
+function fromLabels(name: string, labels: Labels): ListedCopy {
+  const domains = labelledDomainTexts(labels);
+  return { name, copies: copiesAskedBy(labels), ...(domains !== undefined && { domains }) };
 }
 
 function lastKnown({ before, running }: OwnContainers): readonly ListedCopy[] {
@@ -62,7 +68,14 @@ function fromList(containers: OwnContainers, listed: readonly ListedContainer[])
       const copies =
         replicas.find((one) => one.copies !== undefined)?.copies ??
         (labels === undefined ? lastKnown(containers).find((one) => one.name === name)?.copies : copiesAskedBy(labels));
-      const copy = { name, hasData, ...(copies !== undefined && { copies }) };
+      const domains = domainsByService(replicas)[name];
+      const copy: ListedCopy = {
+        name,
+        hasData,
+        ...(copies !== undefined && { copies }),
+        ...(domains !== undefined && { domains }),
+        ...(replicas.some(({ hasReadOnlyMount }) => hasReadOnlyMount) && { hasReadOnlyMount: true }),
+      };
       if (replicas.some(({ networks }) => networks.some(containers.isOfCluster))) return copy;
       return hasData ? { ...copy, isLocal: true } : [];
     },

@@ -9,7 +9,7 @@ const MANAGERS = "Start a manager, or [recover](high-availability.md#when-manage
 const CLUSTER_PORTS = "Open [the cluster's ports](clusters.md#ports).";
 const SHARE = "[Share or separate](projects.md#projects-with-the-same-name) the project.";
 const RECREATE = "Recreate the network with the [`weft project apply`](converting.md#changing-a-network) that it names.";
-const ONE_COPY = "Back up all copies, and [choose one](projects.md#moving-data).";
+const ONE_COPY = "Back up all copies, and [choose one](projects-without-id.md#moving-data).";
 const DEPLOY = "[Let the host deploy](clusters.md#who-may-deploy), if you trust it.";
 const KEYS = "Let it [run a front door](domains.md#front-doors), if you trust it.";
 const OTHER_PORT = "Stop that program, or publish another port.";
@@ -47,8 +47,8 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "container-settings-lost": "[Recreate them](troubleshooting.md#a-container-has-lost-its-network-or-its-fixed-address).",
   "conversion-lost": "[Convert it](converting.md) again, or run `--undo` to stay there.",
   "copies-differ": ONE_COPY,
-  "copies-undecided": "Set [`weft.copies`](projects.md#what-counts-as-data).",
-  "data-moved": "If that was a slip, [move it back](projects.md#moving-data).",
+  "copies-undecided": "Set [`weft.copies`](projects-without-id.md#owners-and-spares).",
+  "data-moved": "If that was a slip, [move it back](projects-without-id.md#moving-data).",
   "data-split": ONE_COPY,
   "database-exposed": "Stop publishing the port, or publish it only on 127.0.0.1.",
   "deploy-project-withheld": DEPLOY,
@@ -168,7 +168,11 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "ports-docker-proxy": "Publish them with the label `weft.publish`.",
   "ports-one-family": "Add the other IP version to its network.",
   "project-clash": SHARE,
+  "project-id-idle": "Follow its advice, or see [how a project gets its id](projects.md#giving-a-project-its-id).",
+  "project-id-missing": "Run `weft project convert --cluster` there.",
   "project-merged": SHARE,
+  "project-other": "Give it the same id if both are one project. Otherwise `weft project separate` ends the note.",
+  "project-waiting": SHARE,
   "project-not-joined": "[Convert it for the cluster](projects.md#from-one-host-to-a-cluster).",
   "project-not-separated": RECREATE,
   "project-separate": "[Share it](projects.md#projects-with-the-same-name), if you want the cluster's data.",

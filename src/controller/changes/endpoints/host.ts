@@ -29,8 +29,8 @@ import { type Context, newId } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { featureState } from "../../state/features.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
-import { localNetworks } from "../../views/namesakes.ts";
 import { heldNetwork, withAllEndpoints } from "../../views/networks.ts";
+import { localNetworks } from "../../views/project-data/namesakes.ts";
 import { requestBesideDoors } from "./beside-doors.ts";
 import { reservedForHost } from "./reserved.ts";
 

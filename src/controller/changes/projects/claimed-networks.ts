@@ -29,14 +29,14 @@ import { keepPolicies } from "../../state/kept-policies.ts";
 import { sharingOf } from "../../state/projects.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 import { withComposeNames } from "../../views/compose-names.ts";
-import { localNetworksOf, staysHere } from "../../views/namesakes.ts";
+import { localNetworksOf, staysHere } from "../../views/project-data/namesakes.ts";
 import { createUserNetwork } from "../networks/create.ts";
 import { letNetworkGo } from "../networks/kept-claims.ts";
 import { applyPolicies, checkPolicies } from "../networks/policies.ts";
 import { takeNetwork } from "../networks/take.ts";
 import { keptPolicies, retireNetwork } from "./networks.ts";
 import { separateName } from "./separate-networks.ts";
-import { refreshProjects } from "./sharing.ts";
+import { refreshProjects, takeId } from "./sharing.ts";
 
 /** Null: this host isn't in a cluster. Throws if it is in one that takes no claims. */
 function claimsOf({ cluster }: Pick<Context, "cluster">): ClaimsView | null {
@@ -53,14 +53,15 @@ export function checkNetworkClaim(context: Context, settings: Pick<NetworkClaim,
   claimsOf(context)?.require();
 }
 
-/** Returns the network once this host has it, with the policies that this host has kept for it. */
-export async function claimNetwork(context: Context, asked: Omit<NetworkClaim, "policies">): Promise<NetworkRecord> {
+/** Returns the network once this host has it, with the policies that this host has kept for it. `id`: its label `weft-project-id`. */
+export async function claimNetwork(context: Context, asked: Omit<NetworkClaim, "policies">, id?: string): Promise<NetworkRecord> {
   const { state } = context;
   const { project } = asked;
   checkClaim(context, asked);
   const claims = claimsOf(context);
+  if (claims !== null) await refreshProjects(context, project);
+  await takeId(context, project, id);
   if (claims === null) return state.networks.get(await grantNetwork(context, asked, { name: "", mayDeploy: true }))!;
-  await refreshProjects(context, project);
   if (staysHere(context, project)) return await separateNetwork(context, asked);
   try {
     return await claimOfCluster(context, claims, asked);

@@ -32,6 +32,7 @@ import { declaredNames } from "../../views/declared-names.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
 import { serviceOf } from "../../views/services.ts";
 import { type DomainPort, domainPortOf, needsPort, withPort } from "./domain-port.ts";
+import { ownersNewerHere, rememberOwners } from "./seen-owners.ts";
 import { followSharing } from "./sharing.ts";
 
 /** Where each container listened at the last look. */
@@ -71,6 +72,7 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
   const { state } = context;
   const book = projectsOf(context);
   await followSharing(context);
+  await rememberOwners(context);
   const services = liveServices(context);
   const running: RunningContainer[] = [];
   for (const sandbox of [...state.sandboxes.values()]) {
@@ -92,6 +94,8 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
     const claim = claims.get(project) ?? { names: [], networks: [], services: [] };
     claims.set(project, { ...claim, awaited: awaited.slice(0, CLAIM_LIMITS.services) });
   }
+  for (const [project, newerOwners] of ownersNewerHere(context))
+    claims.set(project, { names: [], networks: [], services: [], ...claims.get(project), newerOwners });
   const emptied = [...book.emptied];
   const hasChanged = await storeClaims(context, claims);
   // Until now, the placements would have taken the former claims for current.

@@ -8,7 +8,8 @@ import { OWNERS } from "../../../cluster/features.ts";
 import { findNode } from "../../../cluster/find-node.ts";
 import type { ProjectRows } from "../../../cluster/view.ts";
 import { asksForCopies, defers, type Host, holdsName, type ProjectOnHost } from "../../../projects/data/hosts.ts";
-import { movedTo } from "../../../projects/data/moves.ts";
+import { movedTo, withFirstDecisions } from "../../../projects/data/moves.ts";
+import type { Placement } from "../../../projects/data/placement.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
 import { computePlacement, hostFor, mayStoreOwners, placedProjects } from "../../plan/placements.ts";
@@ -17,11 +18,16 @@ import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { listProjects } from "../../views/projects.ts";
 import { refusalOf } from "./services.ts";
 
-export async function storeOwners(context: Context, project: string, services: readonly Ownership[]): Promise<void> {
+/** A project with an id keeps its row without any owner, so that no other project takes its name while it is down. */
+export async function storeOwners(context: Context, project: string, next: Pick<Placement, "id" | "owners" | "domains">): Promise<void> {
   const rows = context.cluster!.projectRows!;
   const before = rows.owners().get(project);
-  if (isDeepStrictEqual(before?.services ?? [], services)) return;
-  await rows.setOwners(project, services.length === 0 ? null : { ...before, services: [...services] });
+  const { id, domains } = next;
+  const services = withFirstDecisions(before?.services ?? [], next.owners, context.clock.nowIso());
+  const row = { ...before, services, ...(id !== undefined && { id }), ...(domains !== undefined && { domains }) };
+  const after = services.length === 0 && id === undefined ? undefined : row;
+  if (isDeepStrictEqual(before, after)) return;
+  await rows.setOwners(project, after ?? null);
   for (const { name, owner } of services) {
     if (before?.services.find((one) => one.name === name)?.owner === owner) continue;
     context.log("info", "a service with data has a new owner", { service: `${project}/${name}`, host: context.cluster!.node(owner)?.name });
@@ -32,7 +38,7 @@ export async function storeOwners(context: Context, project: string, services: r
 export async function followOwners(context: Context): Promise<void> {
   for (const project of placedProjects(context)) {
     if (!mayStoreOwners(context)) return;
-    const reason = await refusalOf(storeOwners(context, project, computePlacement(context, project, context.clock.nowIso()).owners));
+    const reason = await refusalOf(storeOwners(context, project, computePlacement(context, project, context.clock.nowIso())));
     if (reason !== null) context.log("info", "cannot store the owners of a project's data: retrying", { project, reason: reason.message });
   }
 }
@@ -50,18 +56,16 @@ export function moveData(context: Context, reference: string, host: string, forc
   return context.locks.run([exclusive(LABELS_LOCK)], async () => {
     checkManager(context);
     const now = context.clock.nowIso();
-    const { owners, others, here } = computePlacement(context, project, now);
+    const placement = computePlacement(context, project, now);
+    const { owners, others, here } = placement;
     const parts = here === null ? others : [here.part, ...others];
     const chosen = findEntries(context, project, service, owners);
     const target = findTarget(context, project, host);
     const moving = chosen.filter(({ owner, isReplicated }) => owner !== target.node || isReplicated);
     for (const entry of moving) checkMove(project, entry, target, parts, force);
     const hasCopy = ({ name }: Ownership): boolean => parts.some(({ node, copies }) => node === target.node && copies.has(name));
-    await storeOwners(
-      context,
-      project,
-      owners.map((entry) => (moving.includes(entry) ? movedTo(entry, target.node, hasCopy(entry), now) : entry)),
-    );
+    const next = owners.map((entry) => (moving.includes(entry) ? movedTo(entry, target.node, hasCopy(entry), now) : entry));
+    await storeOwners(context, project, { ...placement, owners: next });
     const warnings = chosen.flatMap((entry) => afterMove(project, entry, target, parts));
     return { services: chosen.map(({ name }) => `${project}/${name}`), host: target.name, warnings };
   });

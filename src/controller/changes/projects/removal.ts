@@ -41,15 +41,16 @@ export function removeProject(context: Context, reference: string, force: boolea
       hosts.length > 0 || service !== undefined ? [] : [...state.networks.values()].filter((one) => one.project === name && one.policies);
     const stored = service !== undefined ? [] : allProjects(context).filter((one) => one.name === name);
     // While containers exist, their data keeps its owner.
-    const owners = hosts.length > 0 ? [] : (cluster?.projectRows?.owners().get(name)?.services ?? []);
-    const staying = owners.filter((one) => service !== undefined && one.name !== service);
+    const row = hosts.length > 0 ? undefined : cluster?.projectRows?.owners().get(name);
+    const staying = row?.services.filter((one) => service !== undefined && one.name !== service) ?? [];
+    const forgetsOwners = row !== undefined && (service === undefined || staying.length < row.services.length);
     const isRemembered = service === undefined && hosts.length === 0 && isRememberedHere(context, name);
     const isRememberedByEngine = service === undefined && enginesOf(context).plugins.some((one) => one.remembersProject?.(name));
     const whyNoManager = cluster?.whyNoManager() ?? null;
     const parts = [
       ...[...services, ...networks].map((one) => one.cluster),
       ...[...kept, ...stored].map(({ isShared }) => isShared),
-      ...(staying.length < owners.length ? [true] : []),
+      ...(forgetsOwners ? [true] : []),
       ...(isRemembered || isRememberedByEngine ? [false] : []),
     ];
     if (whyNoManager !== null && parts.length > 0 && parts.every(Boolean))
@@ -60,7 +61,8 @@ export function removeProject(context: Context, reference: string, force: boolea
       if (may(network.cluster) && isEmpty(context, network.id)) await changePolicies(context, network, network.id, () => []);
     await forgetServices(context, kept);
     for (const { isShared } of stored) if (may(isShared)) await changeProject(context, name, isShared, () => null);
-    if (staying.length < owners.length && may(true)) await storeOwners(context, name, staying);
+    if (forgetsOwners && may(true))
+      await storeOwners(context, name, { owners: staying, ...(service !== undefined && row.id !== undefined && { id: row.id }) });
     if (isRemembered) await changeSharing(context, name, () => null);
     if (service === undefined) for (const plugin of enginesOf(context).plugins) await plugin.forgetProject?.(name);
     context.log("info", "project removed", { name: reference });

@@ -1,19 +1,23 @@
 // Keeps what this host remembers about each project's data (src/projects/data-records.ts), and stores a user's `share` or `separate`.
-import { notFound } from "../../../base/errors.ts";
+import { forbidden, notFound, WeftError } from "../../../base/errors.ts";
 import { groupBy } from "../../../base/group-by.ts";
 import { render } from "../../../base/phrase.ts";
+import { domainText } from "../../../net/domain.ts";
 import type { ListedContainer } from "../../../projects/claim.ts";
+import { domainsByService } from "../../../projects/data/domains.ts";
+import { idOrMistake, withOwnId } from "../../../projects/data/ids.ts";
 import { outlineOf, united } from "../../../projects/data/outline.ts";
 import { inheritedSharing } from "../../../projects/data/without-id/roles.ts";
 import { NO_SHARING, type Sharing } from "../../../projects/data-records.ts";
+import { ID_LABEL } from "../../../projects/labels.ts";
 import { CLAIM_LIMITS } from "../../../projects/records.ts";
 import { isOfCluster, placedProjects, placementOf, sharedContainers } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { changeSharing, projectsOf, sharingOf } from "../../state/projects.ts";
-import { localNetworksOf, whyClashingHere } from "../../views/namesakes.ts";
+import { localNetworksOf, whyClashingHere } from "../../views/project-data/namesakes.ts";
+import { afterChoice } from "../../views/project-data/sharing-warnings.ts";
 import { listProjects } from "../../views/projects.ts";
-import { afterChoice } from "../../views/sharing-warnings.ts";
 
 /** Notes what an earlier version has run on the cluster's networks. Call this at the daemon's start, before any name is looked up. */
 export function inheritSharing(context: Context): void {
@@ -24,14 +28,50 @@ export function inheritSharing(context: Context): void {
     const claim = stored?.networks.some((id) => isOfCluster(context, id)) ? stored : undefined;
     const isKnown = book.sharing.has(project) && (claim === undefined || claim.data !== undefined);
     const isUp = claim !== undefined || running.has(project);
-    if (isKnown || (!isUp && book.projects.get(project)?.domains === undefined)) continue;
+    const inherit = (sharing: Sharing): void => {
+      book.sharing.set(project, sharing);
+      book.unstored.add(project);
+    };
     const names = running.get(project)?.map(({ composeName }) => composeName) ?? [];
-    book.sharing.set(
-      project,
-      isUp ? { ...sharingOf(context, project), ...inheritedSharing(claim, names) } : { ...NO_SHARING, wasDown: true },
-    );
-    book.unstored.add(project);
+    if (!isKnown && isUp) inherit({ ...sharingOf(context, project), ...inheritedSharing(claim, names) });
+    if (!isKnown && !isUp && book.projects.get(project)?.domains !== undefined) inherit({ ...NO_SHARING, wasDown: true });
+    // The project may have got its id while this host had a version that ignores ids.
+    const sharing = sharingOf(context, project);
+    const isApart = claim?.data?.membership !== undefined || sharing.isApart || sharing.choice === "separate";
+    if (claim === undefined || sharing.joined !== undefined || isApart) continue;
+    const asked = claim.services.map(({ composeName = "", domains }) => ({ composeName, domains: domains?.map(domainText) ?? [] }));
+    inherit({
+      ...sharing,
+      joined: "",
+      domains: domainsByService([...claim.names.map((composeName) => ({ composeName, domains: [] })), ...asked]),
+    });
   }
+}
+
+/** Call this before a project's network is claimed, after `refreshProjects`. `given`: that network's label. Throws if an id is invalid. */
+export async function takeId(context: Context, project: string, given: string | undefined): Promise<void> {
+  // Outside a cluster, nobody waits for Docker's list, so it may be outdated.
+  const others = context.cluster?.self ? listedIds(listedOf(context, project)) : [];
+  const id = idOrMistake(project, [given ?? "", ...others]);
+  if (id instanceof WeftError) throw id;
+  await rememberId(context, project, id);
+}
+
+const listedOf = (context: Context, project: string): ListedContainer[] =>
+  projectsOf(context).listed?.filter((one) => one.project === project) ?? [];
+
+const listedIds = (listed: readonly ListedContainer[]): string[] => listed.flatMap(({ projectIds = [] }) => projectIds);
+
+async function rememberId(context: Context, project: string, id: string | undefined): Promise<void> {
+  if (id === sharingOf(context, project).id) return;
+  await changeSharing(context, project, (before) => withOwnId(before, id, placementOf(context, project).id));
+}
+
+/** An earlier version may have claimed the networks, and ignored their label. */
+async function rememberListed(context: Context, project: string, listed: readonly ListedContainer[]): Promise<void> {
+  const id = idOrMistake(project, listedIds(listed));
+  if (typeof id === "string") await rememberId(context, project, id);
+  await rememberAlone(context, project, listed);
 }
 
 /** Brings Docker's list up to date, and remembers what it shows. Compose creates all of a project's containers before it starts one. */
@@ -42,21 +82,26 @@ export async function refreshProjects(context: Context, project: string, service
       .claims.get(project)
       ?.names.includes(service ?? "") ?? false;
   await Promise.all(enginesOf(context).plugins.map((one) => one.listProjects?.(!isKnown)));
-  await rememberAlone(context, project, projectsOf(context).listed?.filter((one) => one.project === project) ?? []);
+  await rememberListed(context, project, listedOf(context, project));
 }
 
 /** Stores what follows from the containers as they are now. */
 export async function followSharing(context: Context): Promise<void> {
   const book = projectsOf(context);
   for (const project of [...book.unstored]) await changeSharing(context, project, (before) => before);
+  const listed = groupBy(book.listed ?? [], ({ project }) => project);
+  for (const [project, containers] of listed) await rememberListed(context, project, containers);
   for (const project of placedProjects(context)) {
     if (placementOf(context, project).here !== null)
       await changeSharing(context, project, (before) => placementOf(context, project).here?.sharing ?? before);
   }
-  const listed = groupBy(book.listed ?? [], ({ project }) => project);
-  for (const [project, containers] of listed) await rememberAlone(context, project, containers);
   for (const [project, { alone, hasClashed }] of [...book.sharing]) {
-    if (alone?.hasIpam && !hasClashed && whyClashingHere(context, project) !== null)
+    if (
+      alone?.hasIpam &&
+      !hasClashed &&
+      placementOf(context, project).membership === undefined &&
+      whyClashingHere(context, project) !== null
+    )
       await changeSharing(context, project, (before) => ({ ...before, hasClashed: true }));
   }
   if (book.listed !== null) await forgetUnused(context, new Set(listed.keys()));
@@ -91,7 +136,16 @@ export async function chooseSharing(context: Context, project: string, choice: N
   const isHere = book.sharing.has(project) || book.listed?.some((one) => one.project === project);
   if (!isHere && !listProjects(context).some(({ name }) => name === project))
     throw notFound(`project ${project} not found; list all projects with \`weft project ls\``);
-  await changeSharing(context, project, ({ hasClashed: _, ...before }) => ({ ...before, choice, ...(choice === "shared" && { own: [] }) }));
+  const { id } = placementOf(context, project);
+  const ownId = sharingOf(context, project).id;
+  if (choice === "shared" && id !== undefined && ownId !== undefined && ownId !== id)
+    throw forbidden(
+      `project ${project} has the id ${ownId} here, but ${id} in the cluster, so it is another project: to make them one, set ${ID_LABEL} to ${id} in its files, and run \`weft project apply\``,
+    );
+  const accepted = domainsByService(listedOf(context, project));
+  await changeSharing(context, project, ({ hasClashed: _, ...before }) =>
+    choice === "shared" ? { ...before, choice, own: [], domains: { ...before.domains, ...accepted } } : { ...before, choice },
+  );
   context.log("info", choice === "shared" ? "project shared with the cluster" : "project separated from the cluster", { name: project });
   book.changed();
   return afterChoice(context, project).map((phrase) => render(phrase));

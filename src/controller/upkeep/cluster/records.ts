@@ -15,7 +15,7 @@ import { shareService } from "../../changes/services/change.ts";
 import { renameOwnDoor } from "../../changes/services/door-names.ts";
 import type { Context } from "../../state/context.ts";
 import { inTheWay } from "../../views/claims.ts";
-import { staysHere } from "../../views/namesakes.ts";
+import { staysHere } from "../../views/project-data/namesakes.ts";
 import type { Due } from "./due.ts";
 import { dropNetwork, dropService } from "./removal.ts";
 import { takeService } from "./services.ts";

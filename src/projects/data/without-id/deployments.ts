@@ -9,9 +9,7 @@ import { say } from "../../../base/phrase.ts";
 import { shellWord } from "../../../base/shell-word.ts";
 import { newSubnetAndStart, RENAME_CAUTION } from "../../../diagnostics/recreate.ts";
 import type { ComposeNames } from "../../../records/projects.ts";
-
-/** Domains as texts, by Compose's name of their service. */
-export type DomainsByService = Readonly<Record<string, readonly string[]>>;
+import type { DomainsByService } from "../../data-records.ts";
 
 export interface Deployment {
   /** Empty: the project is down, but its domains are still kept. */

@@ -4,8 +4,8 @@
 // Time, crashes and drains aren't inputs. The owner only changes when its user has removed the container there, and then brings the project
 // up on another host, or by `weft project move`.
 import { compareText } from "../../../base/text.ts";
-import type { Nature, Ownership } from "../../data-records.ts";
-import { areOtherSites, defers, type ProjectOnHost, type ServiceCopy, sorted } from "../hosts.ts";
+import type { Ownership } from "../../data-records.ts";
+import { areOtherSites, defers, needsOwner, type ProjectOnHost, type ServiceCopy, sorted } from "../hosts.ts";
 
 export interface OwnerFacts {
   readonly before: readonly Ownership[];
@@ -23,8 +23,6 @@ interface Holder {
   readonly part: ProjectOnHost;
   readonly copy: ServiceCopy;
 }
-
-const needsOwner = ({ hasData, copies }: Nature): boolean => hasData === true || copies === "false";
 
 /** The result is sorted by name. */
 export function nextOwners(facts: OwnerFacts): Ownership[] {

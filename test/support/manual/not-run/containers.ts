@@ -3,6 +3,7 @@ import type { Omissions } from "./omission.ts";
 
 export const CONTAINERS: Omissions = {
   "docs/projects.md": { hasNoCommands: true },
+  "docs/projects-without-id.md": { hasNoExample: true, hasNoCommands: true },
   "docs/docker-bridge.md": { hasNoExample: true, hasNoCommands: true },
   "docs/differences-from-docker.md": { hasNoExample: true, hasNoCommands: true },
   "docs/networks.md": { hasNoCommands: true },

@@ -1,23 +1,24 @@
 // Says where this host's project and the cluster's project of that name are apart, and where they aren't although the user may think so.
-import { shellWord } from "../../base/shell-word.ts";
-import { someOf } from "../../base/text.ts";
-import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { newSubnetOnThisHost } from "../../diagnostics/recreate.ts";
-import { overlap, sorted } from "../../projects/data/hosts.ts";
-import { COPIES_LABEL } from "../../projects/labels.ts";
-import { isProjectNetwork } from "../../records/network-claims.ts";
-import { shownNetworkName } from "../../records/projects.ts";
-import type { NetworkRecord } from "../../records/records.ts";
-import { type PlacementContext, placementOf } from "../plan/placements.ts";
-import { projectsOf, sharingOf } from "../state/projects.ts";
+import { shellWord } from "../../../base/shell-word.ts";
+import { someOf } from "../../../base/text.ts";
+import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../../diagnostics/diagnostic.ts";
+import { overlap, sorted } from "../../../projects/data/hosts.ts";
+import { COPIES_LABEL } from "../../../projects/labels.ts";
+import { shownNetworkName } from "../../../records/projects.ts";
+import { type PlacementContext, placementOf } from "../../plan/placements.ts";
+import { projectsOf, sharingOf } from "../../state/projects.ts";
 import { hostName, moveStep, type Placed, placedHere } from "./data-warnings.ts";
-import { isLaptop, localNetworks, localNetworksOf, namesakeHosts, staysHere, whyClashingHere } from "./namesakes.ts";
-
-const share = (project: string): Phrase => [command(`weft project share ${shellWord(project)}`)];
-const separate = (project: string): Phrase => [command(`weft project separate ${shellWord(project)}`)];
-
-const recreate = (networks: readonly NetworkRecord[]): Phrase =>
-  say`run ${newSubnetOnThisHost(sorted(networks.map(shownNetworkName)))}. That keeps its volumes`;
+import { ownerNames, separate, share } from "./membership-texts.ts";
+import {
+  isLaptop,
+  localNetworks,
+  localNetworksOf,
+  namesakeHosts,
+  recreateNetworks,
+  spanningNetworks,
+  staysHere,
+  whyClashingHere,
+} from "./namesakes.ts";
 
 /** The projects that have run here on a network of their own, or that do so now. */
 function localProjects(context: PlacementContext): string[] {
@@ -27,17 +28,7 @@ function localProjects(context: PlacementContext): string[] {
   return sorted([...remembered, ...running]);
 }
 
-/** The cluster's networks that the project has brought its containers to. */
-const spanningNetworks = (context: PlacementContext, project: string): NetworkRecord[] =>
-  (projectsOf(context).claims.get(project)?.networks ?? [])
-    .flatMap((id) => context.state.networks.get(id) ?? [])
-    .filter((one) => one.cluster && isProjectNetwork(one) && one.project === project);
-
 const ownCopies = ({ here }: Placed): string[] => [...here.roles].flatMap(([name, role]) => (role === "own" ? name : []));
-
-function ownersOf(context: PlacementContext, { owners }: Pick<Placed, "owners">, services: readonly string[]): string {
-  return someOf(sorted(owners.flatMap(({ name, owner }) => (services.includes(name) ? hostName(context, owner) : []))));
-}
 
 export const sharingWarnings = (context: PlacementContext): Diagnostic[] => [
   ...localProjects(context).flatMap((project) => ofLocalProject(context, project) ?? []),
@@ -48,7 +39,8 @@ function ofLocalProject(context: PlacementContext, project: string): Diagnostic 
   const { choice } = sharingOf(context, project);
   if (staysHere(context, project)) {
     const reason = whyClashingHere(context, project);
-    if (choice !== undefined || reason === null || isLaptop(context, project)) return undefined;
+    const hasId = placementOf(context, project).membership !== undefined;
+    if (choice !== undefined || reason === null || hasId || isLaptop(context, project)) return undefined;
     const hosts = someOf(namesakeHosts(context, project)) || "a former host";
     const move = command(`weft project move ${shellWord(project)} ${hostName(context, context.cluster!.self!.id)}`);
     const hasOwner = placementOf(context, project).owners.some(({ owner }) => owner !== context.cluster!.self!.id);
@@ -66,7 +58,7 @@ function ofLocalProject(context: PlacementContext, project: string): Diagnostic 
       ? say`. It then shares its names with any other project ${project} in the cluster. To keep it apart, run ${separate(project)} instead`
       : "";
   const warn = diagnostic("project-not-joined", name);
-  return warn`project ${project} ${why}, so its network ${name} doesn't reach the other hosts: ${remedy`${recreate(networks)}${otherwise}`}`;
+  return warn`project ${project} ${why}, so its network ${name} doesn't reach the other hosts: ${remedy`${recreateNetworks(networks)}${otherwise}`}`;
 }
 
 function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnostic | undefined {
@@ -75,18 +67,18 @@ function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnosti
     const networks = spanningNetworks(context, project);
     if (networks.length === 0) return undefined;
     const warn = diagnostic("project-not-separated", project);
-    return warn`project ${project} is separate, but its containers are still on the cluster's network: ${remedy`${recreate(networks)}`}`;
+    return warn`project ${project} is separate, but its containers are still on the cluster's network: ${remedy`${recreateNetworks(networks)}`}`;
   }
-  if (here.sharing.choice === "shared") return undefined;
+  if (here.sharing.choice === "shared" || here.part.isKeptApart) return undefined;
   const own = ownCopies(placed);
   if (!here.part.mayDeploy) {
     const used = owners.flatMap(({ name }) => (here.roles.has(name) ? [] : name));
     if (used.length === 0 || !projectsOf(context).claims.get(project)?.isRunning) return undefined;
     const warn = diagnostic("project-uses-cluster", project);
-    return warn`the containers of project ${project} on this host use the cluster's ${someOf(used)}, with the data on ${ownersOf(context, placed, used)}: ${remedy`if you want that, run ${share(project)}. Otherwise run ${separate(project)}`}`;
+    return warn`the containers of project ${project} on this host use the cluster's ${someOf(used)}, with the data on ${ownerNames(context, placed, used)}: ${remedy`if you want that, run ${share(project)}. Otherwise run ${separate(project)}`}`;
   }
   if (own.length === 0) return ofOtherProject(context, placed);
-  const hosts = ownersOf(context, placed, own);
+  const hosts = ownerNames(context, placed, own);
   const what = `project ${project} has its own ${someOf(own)} here, and so has project ${project} on ${hosts}`;
   const toShare = say`run ${share(project)}, after which this host uses the data on ${hosts}`;
   const toCopy = say`For copies that each have their own data, give ${someOf(own)} ${label(COPIES_LABEL, "true")}`;
@@ -111,7 +103,10 @@ function ofOtherProject(context: PlacementContext, { project, here }: Placed): D
 
 /** On a laptop, a copy of its own is what users expect. */
 export function sharingNotes(context: PlacementContext): Diagnostic[] {
-  const isUndecided = (project: string): boolean => isLaptop(context, project) && sharingOf(context, project).choice === undefined;
+  const isUndecided = (project: string): boolean =>
+    isLaptop(context, project) &&
+    sharingOf(context, project).choice === undefined &&
+    !["waiting", "other"].includes(placementOf(context, project).membership?.kind ?? "");
   const apart = [
     ...localProjects(context).filter((project) => localNetworksOf(context, project).length > 0 && staysHere(context, project)),
     ...placedHere(context).flatMap((placed) => (ownCopies(placed).length > 0 ? placed.project : [])),
@@ -133,21 +128,21 @@ export function afterChoice(context: PlacementContext, project: string): Phrase[
     const needed = having("owner").filter((name) => others.some(({ uses }) => uses.includes(name)));
     return [
       ...(needed.length === 0 ? [] : [say`other hosts use this host's ${someOf(needed)}, and lose that when its network is recreated`]),
-      ...(networks.length === 0 ? [] : [say`to take project ${project} off the cluster's network, ${recreate(networks)}`]),
+      ...(networks.length === 0 ? [] : [say`to take project ${project} off the cluster's network, ${recreateNetworks(networks)}`]),
     ];
   }
   const networks = localNetworksOf(context, project);
   const spares = having("spare").filter((name) => here!.part.copies.get(name)?.isRunning);
-  const apart = others.filter(({ mayDeploy, own }) => mayDeploy && own.length > 0).map(({ name }) => name);
+  const apart = others.filter(({ mayDeploy, own, isKeptApart }) => mayDeploy && own.length > 0 && !isKeptApart).map(({ name }) => name);
   const stop = command(`docker compose stop ${spares.map(shellWord).join(" ")}`);
   return [
     ...(networks.length === 0 || !context.cluster?.self
       ? []
-      : [say`to bring project ${project} to the cluster's network, ${recreate(networks)}`]),
+      : [say`to bring project ${project} to the cluster's network, ${recreateNetworks(networks)}`]),
     ...(spares.length === 0
       ? []
       : [
-          say`new connections now use the data on ${ownersOf(context, { owners }, spares)}, but open ones don't: run ${stop}. Its volumes stay`,
+          say`new connections now use the data on ${ownerNames(context, { owners }, spares)}, but open ones don't: run ${stop}. Its volumes stay`,
         ]),
     ...(apart.length === 0
       ? []

@@ -1,17 +1,19 @@
 // Reports this host's spares, and the services whose visitors or clients may reach different data.
 
-import { shellWord } from "../../base/shell-word.ts";
-import { someOf } from "../../base/text.ts";
-import { OWNERS } from "../../cluster/features.ts";
-import type { NodeRow } from "../../cluster/rows.ts";
-import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { answersForOthers } from "../../projects/data/answering.ts";
-import { holdsName, overlap, type ProjectOnHost } from "../../projects/data/hosts.ts";
-import type { Ownership } from "../../projects/data-records.ts";
-import { COPIES_LABEL } from "../../projects/labels.ts";
-import { hostFor, type OwnPlacement, type Placement, placedProjects, placementOf, roleHere, sharedContainers } from "../plan/placements.ts";
-import type { ViewContext } from "../state/context.ts";
-import { projectsOf } from "../state/projects.ts";
+import { shellWord } from "../../../base/shell-word.ts";
+import { someOf } from "../../../base/text.ts";
+import { OWNERS } from "../../../cluster/features.ts";
+import type { NodeRow } from "../../../cluster/rows.ts";
+import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../../diagnostics/diagnostic.ts";
+import type { ListedContainer } from "../../../projects/claim.ts";
+import { answersForOthers } from "../../../projects/data/answering.ts";
+import { holdsName, overlap, type ProjectOnHost } from "../../../projects/data/hosts.ts";
+import type { OwnPlacement, Placement } from "../../../projects/data/placement.ts";
+import type { Ownership } from "../../../projects/data-records.ts";
+import { COPIES_LABEL } from "../../../projects/labels.ts";
+import { hostFor, placedProjects, placementOf, roleHere, sharedContainers } from "../../plan/placements.ts";
+import type { ViewContext } from "../../state/context.ts";
+import { projectsOf } from "../../state/projects.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
 
@@ -52,41 +54,70 @@ export const dataWarnings = (context: Records): Diagnostic[] => [
 function ofSpares(context: Records): Diagnostic[] {
   return sharedContainers(context).flatMap(({ sandbox, project, composeName: name }) => {
     if (roleHere(context, { project, composeName: name }) !== "spare") return [];
-    const { owners, others, here } = placementOf(context, project);
+    const { id, owners, others, here } = placementOf(context, project);
+    const listed = listedOf(context, project, name);
     const entry = owners.find((one) => one.name === name)!;
     const owner = hostName(context, entry.owner);
     const warn = diagnostic("second-copy", sandbox.name);
-    const what = `container ${sandbox.name} is a spare copy of ${project}/${name} with data of its own, so the name ${name}`;
+    const what = `container ${sandbox.name} is a spare copy of ${project}/${name}${listed === undefined || listed.dataPath !== undefined ? ` with data of its own in ${listed?.dataPath ?? "a volume"}` : ""}, so the name ${name}`;
     const stop = command(`docker stop ${sandbox.name}`);
     if (!here!.part.mayDeploy)
       return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${command(`weft project separate ${shellWord(project)}`)}`}`;
     const move = moveStep(project, name, here!.part.name);
     const toUse = say`check that it has the right data, and ${move}`;
     if (context.cluster?.node(entry.owner) === undefined)
-      return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`to use this copy instead, restore a backup into it, and ${move}`}`;
+      return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`to use this copy instead, check that it has the right data or restore a backup into it, and then ${move}`}`;
     if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name)))
       return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`start ${name} on ${owner}. To use this copy instead, ${toUse}`}`;
     if (entry.moved?.from === here!.part.node && !entry.moved.isChosen)
       return warn`${what} leads to the one on ${owner}, which took over while this host had no container of it: ${remedy`if you didn't mean to move the data, back up both copies, stop the other one, and ${move}. If you did, run ${stop}`}`;
-    return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. To use both, each with its own data, give them ${MANY}`}`;
+    return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. ${toAnswerToo(listed, id !== undefined)}`}`;
   });
 }
 
+const listedOf = (context: Records, project: string, name: string): ListedContainer | undefined =>
+  projectsOf(context).listed?.find((one) => one.project === project && one.composeName === name);
+
+/** How a spare gets clients too. Of several Compose files, the last one that has a label decides. */
+function toAnswerToo(spare: ListedContainer | undefined, hasId: boolean): Phrase {
+  const { dataPath, copies, copiesFiles = [], domains = [] } = spare ?? {};
+  const isPinned = copies === "false";
+  const inFile =
+    isPinned && copiesFiles.length > 0
+      ? ` in ${copiesFiles.at(-1)}${copiesFiles.length > 1 ? ", which overrides the other files" : ""}`
+      : "";
+  const toCopy = say`To use both, each with its own data, give them ${MANY}${inFile}`;
+  const removal = `remove the label ${COPIES_LABEL} from ${copiesFiles.join(" or ") || "its files"}`;
+  const labelStays = isPinned && !(hasId && domains.length > 0 && (dataPath !== undefined || spare?.hasReadOnlyMount));
+  if (dataPath !== undefined)
+    return say`${toCopy}. If it only reads ${dataPath}, mount that with \`:ro\` on all hosts${labelStays ? `, and ${removal}` : ""}`;
+  if (labelStays) return say`It has no data here, so to use both, ${removal} on all hosts`;
+  return say`It has no data here, so to use both, give it the same mounts and labels on the other host`;
+}
+
+/** Without an id, a new copy takes over from a host that has left as soon as it starts, and the apps would set up its empty database. */
+function toRestore({ id, project }: Placed, name: string, move: Phrase): Phrase {
+  if (id !== undefined) return say`start ${name} here, restore a backup into it, and then ${move}`;
+  return say`stop the apps of ${project} on all hosts. Then start ${name} here, restore a backup into it, ${move}, and start the apps again`;
+}
+
 /** On the hosts that run a part of the project. A spare doesn't take over, so only a person ends this. */
-function ofDownOwner(context: Records, { project, here, others }: Placed, entry: Ownership): Diagnostic | undefined {
+function ofDownOwner(context: Records, placed: Placed, entry: Ownership): Diagnostic | undefined {
+  const { project, here, others } = placed;
   const { name, owner } = entry;
   const isDown = (node: string): boolean => context.cluster!.distances(true).get(node) === Number.POSITIVE_INFINITY;
-  const isNeeded = here.part.mayDeploy && here.sharing.uses.includes(name) && (here.roles.get(name) ?? "spare") === "spare";
+  const isNeeded =
+    here.part.mayDeploy && !here.part.isKeptApart && here.sharing.uses.includes(name) && (here.roles.get(name) ?? "spare") === "spare";
   const hasCopy = others.some((part) => part.copies.has(name) && answersForOthers(entry, name, part.node, part) && !isDown(part.node));
   if (!isNeeded || hasCopy || owner === here.part.node) return undefined;
   const warn = diagnostic("owner-down", `${project}/${name}`);
   // The warning about a running spare already says this.
   if (owner !== "" && context.cluster!.node(owner) === undefined && !here.part.copies.get(name)?.isRunning)
-    return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`restore a backup into a copy here, and ${moveStep(project, name, here.part.name)}`}`;
+    return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`${toRestore(placed, name, moveStep(project, name, here.part.name))}`}`;
   if (!isDown(owner)) return undefined;
   const host = hostName(context, owner);
   const move = command(`weft project move --force ${shellWord(`${project}/${name}`)} ${here.part.name}`);
-  return warn`${project}/${name} can't be reached, because its data is on host ${host}, which is down or unreachable: ${remedy`start that host. If it is gone for good, restore a backup into a copy here, and run ${move} on a manager`}`;
+  return warn`${project}/${name} can't be reached, because its data is on host ${host}, which is down or unreachable: ${remedy`start that host. If it is gone for good, ${toRestore(placed, name, say`run ${move} on a manager`)}`}`;
 }
 
 /** For a service whose copy on this host answers. */
@@ -104,7 +135,7 @@ function ofCopies(context: Records, { project, others, here }: Placed, entry: Ow
     return warn`${service} also runs on ${namesOf(unruly)}, whose version of Weft uses that copy's data, although ${hostName(context, entry.owner)} owns it: ${remedy`run ${command(`docker compose rm -sf ${shellWord(name)}`)} there, and upgrade Weft`}`;
   }
   if (!copy.hasData || copy.copies === "true" || copy.copies === undefined) return undefined;
-  const path = projectsOf(context).listed?.find((one) => one.project === project && one.composeName === name)?.dataPath ?? "a volume";
+  const path = listedOf(context, project, name)?.dataPath ?? "a volume";
   const choices = say`To use all copies, each with its own data, give it ${MANY}. If it only reads ${path}, mount that with \`:ro\`${upgradeFirst(context, project)}`;
   const owner = hostName(context, entry.owner);
   if (copy.copies === "implied" && hasDomain(context, project, name)) {
@@ -141,10 +172,10 @@ const hasDomain = (context: Records, project: string, name: string): boolean =>
 
 /** Weft can't make a copy a spare if the owner's is out of reach. */
 function ofLocalData({ project, others, here }: Placed): Diagnostic[] {
+  const isSameDeployment = ({ id, domains }: ProjectOnHost): boolean =>
+    here.part.id === undefined ? !here.part.isKeptApart && overlap(domains, here.part.domains) : id === here.part.id;
   return here.part.local.flatMap(({ name, copies }) => {
-    const hosts = others.filter(
-      (part) => part.mayDeploy && part.local.some((one) => one.name === name) && overlap(part.domains, here.part.domains),
-    );
+    const hosts = others.filter((part) => part.mayDeploy && part.local.some((one) => one.name === name) && isSameDeployment(part));
     if (hosts.length === 0 || copies === "true" || !here.part.mayDeploy) return [];
     const warn = diagnostic("data-split", `${project}/${name}`);
     return warn`the visitors of ${project} may see different data, because ${name} runs here and on ${namesOf(hosts)}, on networks that don't span the hosts: ${remedy`add \`ipam: { driver: weft }\` to its network, first on the host with the right data, and recreate that network. To use all copies, each with its own data, give it ${MANY}`}`;

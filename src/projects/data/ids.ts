@@ -1,0 +1,28 @@
+// A project's id: the label `weft-project-id` of its networks. Hosts that have the same name and id run one project.
+import { invalidArgument, type WeftError } from "../../base/errors.ts";
+import type { Sharing } from "../data-records.ts";
+import { ID_LABEL } from "../labels.ts";
+import { sorted } from "./hosts.ts";
+
+const VALID = /^[A-Za-z0-9][\w.-]{0,63}$/;
+
+/** Returns the id that the values of a project's labels give it. Compose writes an empty value for a variable that isn't set. */
+export function idOrMistake(project: string, values: readonly string[]): string | undefined | WeftError {
+  const ids = sorted(values.map((value) => value.trim()).filter(Boolean));
+  const invalid = ids.find((id) => !VALID.test(id));
+  if (invalid !== undefined)
+    return invalidArgument(
+      `invalid ${ID_LABEL} ${JSON.stringify(invalid.slice(0, 80))} in project ${project}: use up to 64 letters, digits, dots, dashes and underscores, and start with a letter or digit`,
+    );
+  if (ids.length > 1)
+    return invalidArgument(`project ${project} has the ids ${ids.join(" and ")}: give ${ID_LABEL} the same value on all its networks`);
+  return ids[0];
+}
+
+/** A host's record after its networks have got this id. With another one than the cluster's, it stops being a part of that project. */
+export function withOwnId({ id: _, ...sharing }: Sharing, id: string | undefined, clusterId: string | undefined): Sharing {
+  if (id === undefined) return sharing;
+  if (id === (clusterId ?? id)) return { ...sharing, id };
+  const { joined: _joined, domains: _domains, choice, ...rest } = sharing;
+  return { ...rest, id, uses: [], ...(choice === "separate" && { choice }) };
+}

@@ -1,0 +1,42 @@
+// The owners of a project with an id. The first server that starts a service with data owns it, and only `weft project move` changes that.
+//
+// The leading manager stores the result. Every host computes it too, so a container that starts has its role before the row has changed.
+import { compareText } from "../../base/text.ts";
+import type { Ownership } from "../data-records.ts";
+import { defers, needsOwner, type ProjectOnHost, sorted } from "./hosts.ts";
+
+/** `members`: the hosts that have containers of the project. The result is sorted by name. */
+export function ownersOf(stored: readonly Ownership[], members: readonly ProjectOnHost[]): Ownership[] {
+  const names = sorted([...stored.map(({ name }) => name), ...members.flatMap(({ copies }) => [...copies.keys()])]);
+  const domains = sorted(members.flatMap((host) => (host.mayDeploy ? host.domains : [])));
+  return names.flatMap((name): Ownership | [] => {
+    const last = stored.find((one) => one.name === name);
+    const holders = members.filter((host) => host.copies.has(name) && (host.mayDeploy || host.node === last?.owner));
+    const owner = last?.owner ?? firstToStart(name, holders);
+    const ownersCopy = holders.find(({ node }) => node === owner)?.copies.get(name);
+    // While the owner has no container, or Docker hasn't described it yet, it may still have data.
+    const isOwnerKnown = ownersCopy?.hasData !== undefined && ownersCopy.copies !== undefined;
+    const isNeeded = holders.some(({ copies }) => needsOwner(copies.get(name)!));
+    if (!isNeeded && (last === undefined || isOwnerKnown)) return [];
+    return {
+      name,
+      owner,
+      ...(last?.since !== undefined && { since: last.since }),
+      ...(last?.moved !== undefined && { moved: last.moved }),
+      hasData: ownersCopy?.hasData ?? last?.hasData ?? true,
+      copies: (ownersCopy?.copies ?? last?.copies) === "true" ? "true" : "false",
+      // Hosts of version 0.6.0 recognise a spare by these domains, and never take over from an owner that isn't in `had`.
+      domains: domains.length > 0 ? domains : (last?.domains ?? []),
+      had: [],
+    };
+  });
+}
+
+/** A restored row may lack a service, so a copy that calls itself a spare stays one. Empty: there is no other. */
+function firstToStart(name: string, holders: readonly ProjectOnHost[]): string {
+  const isNew = ({ copies }: ProjectOnHost): number => Number(copies.get(name)!.role === undefined);
+  const [first] = holders
+    .filter(({ copies }) => !defers(copies.get(name)!.role))
+    .sort((a, b) => isNew(a) - isNew(b) || compareText(a.upAt, b.upAt) || a.number - b.number);
+  return first?.node ?? "";
+}
