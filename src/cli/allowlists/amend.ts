@@ -1,7 +1,8 @@
 // Turns a suggestion into the settings that a Compose file needs. A list that the user has written keeps its text and its variables.
 import { yamlValue } from "../../base/yaml.ts";
 import type { Setting } from "../compose/editing/set.ts";
-import { documentsOf, fieldsOf, lastValue, valueAt } from "../compose/without-compose.ts";
+import { valueAt } from "../compose/editing/values.ts";
+import { documentsOf, fieldsOf, lastValue } from "../compose/without-compose.ts";
 import { UsageError } from "../errors.ts";
 import { GATEWAY } from "./bypasses.ts";
 import type { Destination } from "./destination.ts";

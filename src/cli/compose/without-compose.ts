@@ -7,6 +7,7 @@ import { callersVariables } from "../callers-files.ts";
 import type { Environment } from "../docker-programs.ts";
 import { documentsIn, textOf } from "../policy-files.ts";
 import { isWeftKey } from "./config.ts";
+import { valueAt } from "./editing/values.ts";
 import { readBytes } from "./files.ts";
 import { inForce } from "./tags.ts";
 
@@ -24,8 +25,6 @@ export function fieldsOf(value: unknown): Fields {
   if (!Array.isArray(value)) return typeof value === "object" && value !== null ? (value as Fields) : {};
   return Object.fromEntries(value.map((one) => /^([^=]*)(?:=(.*))?$/s.exec(String(one))!.slice(1)));
 }
-
-export const valueAt = (root: unknown, path: readonly string[]): unknown => path.reduce((value, key) => fieldsOf(value)[key], root);
 
 /** The value from the last document that has one. */
 export const lastValue = (documents: readonly ComposeDocument[], path: readonly string[]): unknown =>

@@ -7,9 +7,9 @@ import { type Amendment, amendment, type Draft, judged } from "../../compose/dra
 import { withoutSettings } from "../../compose/editing/remove.ts";
 import type { Setting, Written } from "../../compose/editing/set.ts";
 import { ownValue } from "../../compose/editing/source.ts";
+import { valueAt } from "../../compose/editing/values.ts";
 import { isSamePath, readText } from "../../compose/files.ts";
 import type { Target } from "../../compose/targets.ts";
-import { valueAt } from "../../compose/without-compose.ts";
 import { UsageError } from "../../errors.ts";
 import { type FileEdits, withAmendment } from "./edits.ts";
 import { withoutDrivers } from "./removal.ts";

@@ -2,7 +2,8 @@
 import { posix } from "node:path";
 import { volumesOf } from "../../config.ts";
 import type { Container } from "../../docker.ts";
-import { fieldsOf, valueAt } from "../../without-compose.ts";
+import { valueAt } from "../../editing/values.ts";
+import { fieldsOf } from "../../without-compose.ts";
 import { listOf, numberOf, pairsOf, type Row, type Rows, type Subject, setOf, textOf, textsOf } from "./row.ts";
 
 const SHM_BYTES = 64 * 1024 * 1024;
