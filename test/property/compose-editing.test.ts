@@ -10,6 +10,7 @@ import { type Random, random } from "../support/random.ts";
 const FIRST_SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);
 const RUNS = Number(process.env.WEFT_FUZZ_RUNS ?? 300);
 const TEXTS = ["weft", "none", "true", "1.10", "", "a.example:443, *.b.example", "a\nb", "a\nb\n", "it's #1", `\${A:-b}`, " é\u2028"];
+const COMMENTS = ["Added: a, b.", 'Added {c} "d".'];
 const ANCHORS = [
   "x-map: &map { a: b, weft.egress: shared }",
   "x-list: &list [a=b, 'weft.egress=shared']",
@@ -69,8 +70,13 @@ class Writer {
   }
 
   root(): Shape {
+    const labels = (): Shape => this.either([this.options(), { items: ["a=b"] }], "*list", { items: [] });
     const network = (): Shape =>
-      this.either(["", this.map(["<<", "*net"], ["driver_opts", this.options()], ["driver", this.scalar()])], "*net", "null");
+      this.either(
+        ["", this.map(["<<", "*net"], ["driver_opts", this.options()], ["labels", labels()], ["driver", this.scalar()])],
+        "*net",
+        "null",
+      );
     return this.map(
       ["networks", this.map(["default", network()], ["front", network()])],
       ["services", this.map(["app", this.either([this.service()], "*base")], ["db", this.service()])],
@@ -139,9 +145,10 @@ class Writer {
         ["services", service, "labels", dice.pick(["weft.egress", "weft.egress", "weft.ingress"])],
         ["services", service, "networks", network, "driver_opts", "weft.egress"],
         ["networks", network, "driver"],
+        ["networks", network, "labels", "weft-project-id"],
         ["networks", network, "driver_opts", dice.pick(["weft.egress", "weft.gateway"])],
       ]);
-      return [path, dice.pick(TEXTS)];
+      return this.oneIn(2) ? [path, dice.pick(TEXTS), dice.pick(COMMENTS)] : [path, dice.pick(TEXTS)];
     });
   }
 }
@@ -185,10 +192,14 @@ function check(writer: Writer, old: string, settings: readonly Setting[]): void 
   expect(notesOf(text)).toEqual(notesOf(old));
   expect(reverted(text, splices)).toBe(old);
   if (old.includes("\r\n")) expect(text).not.toMatch(/(?<!\r)\n/);
+  const isJson = /^\ufeff?\{/.test(old);
+  const latest = new Map(settings.map(([path, , comment]) => [path.join(" "), comment]));
+  for (const comment of latest.values()) if (comment !== undefined) expect(text.includes(` # ${comment}`)).toBe(!isJson);
   const undone = withoutSettings("compose.yaml", text, written);
+  expect(undone).not.toContain("# Added");
   expect(meaning(read(undone))).toEqual(meaning(read(old)));
   expect(notesOf(undone)).toEqual(notesOf(old));
-  if (/^\ufeff?\{/.test(old)) for (const one of [text, undone]) JSON.parse(one.trim());
+  if (isJson) for (const one of [text, undone]) JSON.parse(one.trim());
   if (!writer.isPlain) return;
   expect(lostLines(old, text)).toEqual([]);
   expect(undone).toBe(old);

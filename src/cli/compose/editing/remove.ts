@@ -2,6 +2,7 @@
 // has changed stays, also a setting that now has another value. Copies and maps that set.ts has made of shared nodes and lists stay too,
 // because they mean the same.
 import { isCollection, isMap, isPair } from "yaml";
+import { withoutComment } from "./comments.ts";
 import { deleteItems, deleteLines } from "./deleting.ts";
 import { itemOf, pairOf } from "./nodes.ts";
 import { afterKey, type Collection } from "./positions.ts";
@@ -51,12 +52,13 @@ function removeFrom(source: Source, node: Collection, tree: Tree<Written>): Remo
 
 /**
  * Puts back what the settings have replaced, or removes their keys and the maps that only they have needed, from the last to the first.
- * `text`: the file's exact text. `name`: for errors. Throws a UsageError if anything else would change.
+ * Their comments go too. `text`: the file's exact text. `name`: for errors. Throws a UsageError if anything else would change.
  */
 export function withoutSettings(name: string, text: string, written: readonly Written[]): string {
   const bom = bomOf(text);
   const isUnfinished = !text.endsWith("\n");
   let source = parsed(name, text.slice(bom.length) + (isUnfinished ? lineEndOf(text) : ""));
+  for (const one of written) source = withoutComment(source, one);
   // In the reverse of the order in which they were written, because `keptDepth` describes the file before a setting's batch.
   for (const batch of batchesOf(written).toReversed()) {
     const { root, value } = source;

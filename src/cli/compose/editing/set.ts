@@ -6,6 +6,7 @@
 import { isAlias, isMap, isSeq, type Pair, type YAMLMap, type YAMLSeq } from "yaml";
 import { UsageError } from "../../errors.ts";
 import { addToFile, addToList, addToMap, stepBetween, stepOf } from "./adding.ts";
+import { withComment } from "./comments.ts";
 import { inherited, isNull, itemOf, pairOf, RESET, resolved, tagOf } from "./nodes.ts";
 import type { Entry } from "./printing.ts";
 import { listToMap, mergeAlias, replaceValue, spelling } from "./replacing.ts";
@@ -14,8 +15,8 @@ import { applied, type Edit, type Splice } from "./splices.ts";
 import { batchesOf, cannotEdit, isSameElsewhere, parsedAgain, type Tree, treeOf } from "./trees.ts";
 import { isSame, valueAt } from "./values.ts";
 
-/** The value is a string, or like JSON. */
-export type Setting = readonly [path: readonly string[], value: unknown];
+/** The value is a string, or like JSON. The comment is one line, without its `#`. */
+export type Setting = readonly [path: readonly string[], value: unknown, comment?: string];
 
 export interface Written {
   readonly path: readonly string[];
@@ -24,6 +25,8 @@ export interface Written {
   readonly replaced: string | null;
   /** How many keys of the path the file had before. */
   readonly keptDepth: number;
+  /** The one that was asked for. The file may lack it. */
+  readonly comment?: string | undefined;
 }
 
 type Change = { -readonly [Key in keyof Written]: Written[Key] };
@@ -132,7 +135,7 @@ export function withSettings(
   settings: readonly Setting[],
 ): { text: string; splices: Splice[]; written: Written[] } {
   const bom = bomOf(text);
-  const written = settings.map(([path, value]): Change => ({ path, value, replaced: null, keptDepth: 0 }));
+  const written = settings.map(([path, value, comment]): Change => ({ path, value, replaced: null, keptDepth: 0, comment }));
   const splices: Splice[] = [];
   let source = parsed(name, text.slice(bom.length));
   for (const batch of batchesOf(written)) {
@@ -151,6 +154,11 @@ export function withSettings(
       left = waiting;
     }
     if (!batch.every(({ path, value }) => isSame(valueAt(source.value, path), value))) throw cannotEdit(name, tree);
+  }
+  for (const change of written) {
+    const result = withComment(source, change);
+    for (const splice of result.splices) splices.push({ ...splice, offset: bom.length + splice.offset });
+    source = result.source;
   }
   return { text: bom + source.text, splices, written };
 }

@@ -96,6 +96,38 @@ describe("withSettings", () => {
   });
 });
 
+describe("a setting's comment", () => {
+  const ID: Setting = [["labels", "id"], "k3", "Keep it."];
+
+  it.each([
+    ["", "labels:\n  id: k3 # Keep it.\n"],
+    ["labels:\n  a: b # mine\nx: 1\n", "labels:\n  a: b # mine\n  id: k3 # Keep it.\nx: 1\n"],
+    ["labels:\n- a=b\n", "labels:\n- a=b\n- id=k3 # Keep it.\n"],
+    ["\ufefflabels:\r\n  a: b\r\n", "\ufefflabels:\r\n  a: b\r\n  id: k3 # Keep it.\r\n"],
+    ["labels: { a: b }  ", "labels: { a: b, id: k3 } # Keep it.  "],
+    ["labels: [a=b] # mine\n", "labels: [a=b, id=k3] # mine # Keep it.\n"],
+    ["labels: {\n  a: b,\n }\n", "labels: {\n  a: b,\n  id: k3, # Keep it.\n }\n"],
+    ['{"labels": {"a": "b"}}', '{"labels": {"a": "b", "id": "k3"}}'],
+    ['{ labels: { a: b }, x: "c\n  d" }', '{ labels: { a: b, id: k3 }, x: "c\n  d" }'],
+    ["{ labels: { a: b }, x: c\n  d }", "{ labels: { a: b, id: k3 }, x: c\n  d }"],
+  ])("ends its line in %j if it can, and goes with it", (old, text) => {
+    expect(edited(old, ID)).toEqual({ text, undone: old });
+  });
+
+  it("is written once in a line", () => {
+    const other: Setting = [["labels", "more"], "v", "Keep it."];
+    expect(edited("labels: { a: b }\n", ID, other).text).toBe("labels: { a: b, id: k3, more: v } # Keep it.\n");
+  });
+
+  it.each([
+    ["labels:\n  id: k3    # Keep it.\n", ""],
+    ["labels:\n  id: k3 # Keep it. Ann says so.\n", "# Keep it. Ann says so.\n"],
+    ["labels:\n  id: other # Keep it.\n", "labels:\n  id: other # Keep it.\n"],
+  ])("only stays in %j if the user has changed it or the value", (text, expected) => {
+    expect(withoutSettings(NAME, text, withSettings(NAME, "", [ID]).written)).toBe(expected);
+  });
+});
+
 describe("withoutSettings", () => {
   const written = ([path, value]: Setting, keptDepth: number): Written => ({ path, value, replaced: null, keptDepth });
 
