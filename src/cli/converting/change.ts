@@ -1,31 +1,37 @@
 // Decides what a conversion writes into the project's files, and where.
 import { basename, resolve } from "node:path";
-import { orNull } from "../../base/errors.ts";
 import { givesNetAdmin } from "../../net/capabilities.ts";
 import type { Resolved } from "../compose/compose.ts";
-import { escaped, isWeftKey, networkKeysOf, networksIn } from "../compose/config.ts";
+import { driversOf, escaped, isWeftKey, networksIn } from "../compose/config.ts";
 import { type Container, networksOf, serviceOf } from "../compose/docker.ts";
 import { needsLastFile } from "../compose/drafts.ts";
 import type { Setting } from "../compose/editing/set.ts";
-import { ownValue } from "../compose/editing/source.ts";
-import { defaultFiles, isSamePath, readText } from "../compose/files.ts";
+import { defaultFiles } from "../compose/files.ts";
 import { othersUsing } from "../compose/project.ts";
-import { type Targets, targetAt, targetsOf } from "../compose/targets.ts";
+import { type Target, type Targets, targetAt, targetsOf } from "../compose/targets.ts";
 import { type Change, draftChange, NoConsent } from "./drivers/drafting.ts";
-import { parseEdits, stillPresent } from "./drivers/edits.ts";
-import { COPIES, MASQUERADE, masqueradeSetting, ownerSetting } from "./drivers/settings.ts";
+import { presentEdits, valueInFile } from "./drivers/edits.ts";
+import { COPIES, downgradeSetting, idSetting, MASQUERADE, masqueradeSetting, ownerSetting, PROJECT_ID } from "./drivers/settings.ts";
+import type { Identity } from "./identity.ts";
+import { impliesCopies, ownerSettings } from "./owners.ts";
 import { mayEditTracked } from "./questions.ts";
 import { refusal } from "./refusal.ts";
 import type { Request } from "./request.ts";
-import type { NetworkChange, Scope } from "./scope.ts";
+import { type NetworkChange, type Scope, spans } from "./scope.ts";
 import { commandFor } from "./wish.ts";
 
 export interface FileChange extends Change {
   /** Why networks can't have `weft.ports.masquerade`, by their keys. */
   readonly obstacles: ReadonlyMap<string, string>;
+  /** The services that lose the `weft.copies` from converting, because it hides the user's own. */
+  readonly unowned: readonly string[];
 }
 
-const valueInFile = (path: string, keys: readonly string[]): unknown => orNull(() => ownValue(path, readText(path) ?? "", keys));
+/** What is known before the files' change. */
+interface Decided extends Pick<FileChange, "unowned"> {
+  readonly scope: Scope;
+  readonly identity: Identity;
+}
 
 /** A converted network is on the bridge again, although the override still has its driver. */
 function hasIgnoredOverride({ facts: { conversion } }: Request, { compose }: Resolved, { networks }: Scope): boolean {
@@ -58,26 +64,38 @@ function hasVpn({ name }: NetworkChange, containers: readonly Container[]): bool
 }
 
 /** What an update has taken out of the files, although networks that stay and their containers have it. */
-function replacedSettings({ project }: Request, { config }: Resolved, { networks }: Scope): Setting[] {
+function replacedSettings({ project, wish }: Request, { config }: Resolved, { networks }: Scope): Setting[] {
   return networks.flatMap(({ id, key, name, to, isKept }) => {
     if (!isKept || to.driver !== "weft") return [];
-    const options = Object.entries(project.networks.find(({ Id }) => Id === id)?.Options ?? {}).filter(([option]) => isWeftKey(option));
+    const live = project.networks.find(({ Id }) => Id === id);
+    const liveId = live?.Labels?.[PROJECT_ID] ?? "";
+    const labelOf = (service: string): Setting =>
+      liveId !== "" && impliesCopies(config.services[service]!) ? downgradeSetting(service) : ownerSetting(service);
+    const options = Object.entries(live?.Options ?? {}).filter(([option]) => isWeftKey(option));
     const owners = project.containers.filter((one) => networksOf(one).includes(name) && one.Config.Labels?.[COPIES] === "false");
     return [
       ...options.map(([option, value]): Setting => [["networks", key, "driver_opts", option], escaped(value)]),
-      ...[...new Set(owners.map(serviceOf))].filter((service) => service in config.services).map(ownerSetting),
+      ...[...new Set(owners.map(serviceOf))].filter((service) => service in config.services).map(labelOf),
+      // --cluster writes the id anyway.
+      ...(liveId !== "" && wish.goal !== "cluster" ? [idSetting(key, liveId)] : []),
     ];
   });
 }
 
-/** The services with data that get an owner. */
-function ownedServices({ wish, facts }: Request, { config }: Resolved, { networks }: Scope): string[] {
-  const owned = (wish.goal === "cluster" ? facts.withData : []).filter((name) => {
-    const service = config.services[name];
-    const spans = service !== undefined && networkKeysOf(service).some((key) => networks.some((one) => one.key === key && !one.isKept));
-    return spans && service.labels?.[COPIES] === undefined;
-  });
-  return owned.sort();
+/** What --cluster writes besides the drivers. */
+function clusterSettings({ wish, facts }: Request, { config }: Resolved, { scope, identity }: Decided): Setting[] {
+  if (wish.goal !== "cluster") return [];
+  const ids = identity.id === "" ? [] : scope.networks.filter(({ to }) => spans(to)).map(({ key }) => idSetting(key, identity.id));
+  const recreated = scope.networks.filter(({ isKept }) => !isKept).map(({ key }) => key);
+  return [...ids, ...ownerSettings(config, identity, facts.withData, recreated)];
+}
+
+/** If the files have all drivers already, the id belongs beside them. */
+function besideDrivers(choices: readonly Target[], { config }: Resolved, { networks }: Scope): readonly Target[] {
+  if (!networks.every(({ key, from, to }) => spans(from) && spans(to) && spans(driversOf(networksIn(config).get(key))))) return choices;
+  const hasDrivers = ({ path }: Target): boolean =>
+    networks.every(({ key }) => valueInFile(path, ["networks", key, "ipam", "driver"]) === "weft");
+  return [...choices.filter(hasDrivers), ...choices.filter((one) => !hasDrivers(one))];
 }
 
 function consentRefusal({ project, wish }: Request, { compose }: Resolved, startedBy: string): Error {
@@ -96,12 +114,15 @@ function consentRefusal({ project, wish }: Request, { compose }: Resolved, start
 export async function fileChange(
   request: Request,
   resolved: Resolved,
-  scope: Scope,
+  decided: Decided,
   refused: (error: unknown) => never,
 ): Promise<FileChange> {
   const { facts, ask } = request;
   const { config, compose } = resolved;
-  const toWeft = scope.networks.filter(({ key, to, isKept }) => !isKept && to.driver === "weft" && !networksIn(config).get(key)?.internal);
+  const { scope, unowned } = decided;
+  // A network that only gets its id keeps its options.
+  const moved = scope.networks.filter(({ from, isKept }) => !isKept && !spans(from));
+  const toWeft = moved.filter(({ key, to }) => to.driver === "weft" && !networksIn(config).get(key)?.internal);
   const obstacles = new Map<string, string>();
   for (const network of toWeft) {
     const obstacle = await request.masqueradeObstacle(network);
@@ -111,20 +132,20 @@ export async function fileChange(
   const masqueraded = toWeft.filter((one) => !obstacles.has(one.key) && (optionOf(one) ?? String(one.from.driver === "bridge")) === "true");
   const withVpn = masqueraded.filter((one) => hasVpn(one, scope.containers));
   const { choices, startedBy } = await targetsFor(request, resolved, scope).catch(refused);
-  const own = parseEdits(facts.conversion?.edits).filter(({ path }) => compose.invocation.files.some((one) => isSamePath(one, path)));
   const change = await draftChange({
     resolved,
-    targets: choices,
+    targets: besideDrivers(choices, resolved, scope),
     wanted: new Map(scope.networks.map((one) => [one.key, one.to])),
     settings: [
       ...replacedSettings(request, resolved, scope),
       ...withVpn.map(({ key }) => masqueradeSetting(key)),
-      ...ownedServices(request, resolved, scope).map(ownerSetting),
+      ...clusterSettings(request, resolved, decided),
     ],
     optional: masqueraded.filter((one) => !withVpn.includes(one)).map(({ key }) => masqueradeSetting(key)),
     unmasqueraded: [...obstacles.keys()],
-    edits: stillPresent(own, valueInFile),
+    unowned,
+    edits: presentEdits(facts.conversion?.edits, compose.invocation.files),
     mayEdit: async (target) => ask !== null && (await mayEditTracked(ask, target, startedBy)),
   }).catch((error) => (error instanceof NoConsent ? Promise.reject(consentRefusal(request, resolved, startedBy!)) : refused(error)));
-  return { ...change, obstacles };
+  return { ...change, obstacles, unowned };
 }

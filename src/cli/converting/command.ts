@@ -56,7 +56,7 @@ export function registerConvert(parent: Command, host: CliRun): void {
       await carryOut(session, project, plainWish(undo ? "bridge" : cluster ? "cluster" : "weft"), options);
     },
   })
-    .option("--cluster", "let its networks span the cluster, and give each service with data an owner")
+    .option("--cluster", "let its networks span the cluster, and give it an id, so that its data has one owner")
     .option("--undo", "go back to Docker's bridge");
   addCommonOptions(command, "its Compose files, of which the last is amended");
 }

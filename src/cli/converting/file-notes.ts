@@ -17,9 +17,12 @@ const WHY_SET: Readonly<Record<string, string>> = {
   [COPIES]: "so that its data has one owner",
 };
 
-function settingNotes({ path, value, replaced }: Written): string[] {
+const FOR_DOWNGRADE = "so that its data also has one owner after a downgrade to Weft 0.6";
+
+function settingNotes({ path, value, replaced, comment }: Written): string[] {
   const owner = `The ${path[0] === "networks" ? "network" : "service"} ${path[1]}`;
   const key = path.at(-1)!;
+  if (key === COPIES && comment !== undefined) return [`${owner} gets ${key}: "${value}", ${FOR_DOWNGRADE}.`];
   if (key in WHY_SET) return [`${owner} gets ${key}: "${value}", ${WHY_SET[key]}.`];
   return replaced?.includes("$") ? [`${owner} gets ${key}: ${value} instead of ${replaced}.`] : [];
 }
@@ -79,6 +82,9 @@ export function fileNotes(prepared: Prepared, request: Request): string[] {
   return [
     ...folderNotes(prepared, request),
     ...(change?.amendment?.written ?? []).flatMap(settingNotes),
+    ...(change?.unowned ?? []).map(
+      (name) => `The service ${name} loses the ${COPIES}: "false" from converting, which hides your own label.`,
+    ),
     ...lastingNotes(prepared),
     ...emptied.map((name) => `${name} stays without settings, because a start command may name it.`),
     ...sharingNotes(prepared, request),

@@ -52,12 +52,17 @@ const network = z.object({
   subnets: z.array(z.string()),
   keptSubnets: z.array(z.string()).optional(),
   changes: z.array(z.string()).default([]),
+  idChange: z.string().optional(),
 });
+
+/** See Identity in identity.ts. */
+const identity = z.object({ id: z.string(), whyNone: z.string(), formerId: z.string() });
 
 const common = z.object({
   goal: z.enum(["weft", "cluster", "bridge", "files"]),
   /** A hash of the settings that must stay the same. */
   digest: z.string(),
+  identity: identity.default({ id: "", whyNone: "", formerId: "" }),
   networks: z.array(network),
   containers: z.array(before),
   /** Stopped containers of others, with their endpoints on these networks. Those that sleep are started afterwards. */

@@ -15,12 +15,15 @@ import { UsageError } from "../errors.ts";
 import { attachedCompose } from "./attached.ts";
 import { type FileChange, fileChange } from "./change.ts";
 import { differenceRefusal } from "./difference-advice.ts";
+import { presentEdits } from "./drivers/edits.ts";
+import { chooseIdentity, type Identity } from "./identity.ts";
+import { hidingOwners } from "./owners.ts";
 import { beforeOf, digestOf, endpointsIn, type Plan } from "./plan.ts";
 import { previousSettings } from "./previous.ts";
 import type { Conversion } from "./record.ts";
 import { attachedRefusal, byHand, heldLines, inPanel, onAllHosts, refusal } from "./refusal.ts";
 import type { Request } from "./request.ts";
-import { type Scope, scopeOf } from "./scope.ts";
+import { isIdChange, type Scope, scopeOf } from "./scope.ts";
 import { isAsleep } from "./sleepers.ts";
 
 export interface Prepared {
@@ -100,7 +103,7 @@ function conversionAfter({ project, wish, facts }: Request, { networks, held }: 
   return { networks: converted, file, edits, composeVersion };
 }
 
-async function planOf(request: Request, resolved: Resolved, scope: Scope, change: FileChange | null): Promise<Plan> {
+async function planOf(request: Request, resolved: Resolved, scope: Scope, change: FileChange | null, identity: Identity): Promise<Plan> {
   const { docker, project, facts, wish } = request;
   const { compose, config } = resolved;
   const { files } = compose.invocation;
@@ -133,6 +136,7 @@ async function planOf(request: Request, resolved: Resolved, scope: Scope, change
     to: { files: change?.files ?? files, texts, previous: null, conversion: conversionAfter(request, scope, change) },
     from: { files, texts: found, previous: await previousSettings(docker, project, resolved, scope), conversion: facts.conversion },
     digest: digestOf(config),
+    identity,
     networks: scope.networks.filter(({ isKept }) => !isKept),
     containers: await Promise.all(containers),
     guests,
@@ -149,7 +153,8 @@ export async function prepare(request: Request): Promise<Prepared> {
   if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(request));
   const resolved = await readFiles(request).catch(fail);
   const { compose, profiles, config } = resolved;
-  const scope = scopeOf(project, config, wish, facts);
+  const identity = await chooseIdentity(request, config);
+  const scope = scopeOf(project, config, wish, facts, wish.goal === "cluster" ? identity.id : "");
   const held = scope.held.flatMap((one) => heldLines(request, one));
   if (scope.abandoned.length > 0) {
     const why = `its containers are on ${scope.abandoned.join(" and ")}, but the files now give them another network, and Weft couldn't go back`;
@@ -157,7 +162,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   }
   if (scope.obstacles.length > 0) throw refusal(project, scope.obstacles, held);
   if (scope.networks.length === 0 && held.length > 0) throw refusal(project, ["other containers are using its network"], held);
-  const shared = scope.networks.filter(({ from, to, changes }) => from.ipam === "weft" && to.ipam === "weft" && changes.length > 0);
+  const shared = scope.networks.filter(({ from, to, changes }) => from.ipam === "weft" && to.ipam === "weft" && !changes.every(isIdChange));
   if (shared.length > 0 && facts.hosts.length > 0) throw onAllHosts(request, await compose.commandLine(), shared);
 
   if (scope.networks.length > 0) requireWritable(request, [compose.invocation.folder]);
@@ -168,11 +173,14 @@ export async function prepare(request: Request): Promise<Prepared> {
   const found = await differences(docker, compared).catch(fail);
   if (found.length > 0) throw await differenceRefusal({ request, resolved, scope, found });
   await requireStartable(request, resolved, scope);
-  const change = wish.goal === "files" || scope.networks.length === 0 ? null : await fileChange(request, resolved, scope, fail);
+  const { files } = compose.invocation;
+  const unowned = wish.goal === "cluster" ? hidingOwners(files, presentEdits(facts.conversion?.edits, files)) : [];
+  const keepsFiles = wish.goal === "files" || (scope.networks.length === 0 && unowned.length === 0);
+  const change = keepsFiles ? null : await fileChange(request, resolved, { scope, identity, unowned }, fail);
   requireWritable(
     request,
     Object.keys(change?.texts ?? {}).map((path) => dirname(realPath(path))),
   );
-  const plan = await planOf(request, resolved, scope, change).catch(fail);
+  const plan = await planOf(request, resolved, scope, change, identity).catch(fail);
   return { compose, profiles, config: change?.config ?? config, plan, scope, change };
 }

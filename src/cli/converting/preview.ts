@@ -7,6 +7,7 @@ import { nameOf, serviceOf } from "../compose/docker.ts";
 import type { DaemonFacts } from "./daemon.ts";
 import { MASQUERADE } from "./drivers/settings.ts";
 import { clientNotes, closingNotes, fileNotes } from "./file-notes.ts";
+import { identityNotes } from "./identity-notes.ts";
 import { type Side, servicesOf } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { heldLines, recreatingLines } from "./refusal.ts";
@@ -15,6 +16,8 @@ import type { Request } from "./request.ts";
 /** Also the result, for --format. */
 export interface Preview {
   readonly Project: string;
+  /** The project's id afterwards. Empty: it has none, or the command isn't about it. */
+  readonly Id: string;
   /** The first of `Files`. Empty: there is none. */
   readonly File: string;
   /** The files that change. */
@@ -101,9 +104,10 @@ export function otherHostsLines(project: string, { hosts, remoteData, ownsData, 
   return [...lostHere, lostThere];
 }
 
-function notes(prepared: Prepared, request: Request): string[] {
+function notes(prepared: Prepared, side: Side, request: Request): string[] {
   const { config, plan, scope, change } = prepared;
-  if (scope === null) return ["An earlier run was interrupted. This one finishes the job."];
+  if (scope === null)
+    return ["An earlier run was interrupted. This one finishes the job.", ...(side === "to" ? identityNotes(prepared) : [])];
   const isAdded = (key: string, owner: string): boolean =>
     change?.amendment?.written.some(({ path }) => path.at(-1) === key && path[1] === owner) === true;
   const isFirstTime = plan.networks.some(({ from, to }) => from.driver === "bridge" && to.driver === "weft");
@@ -116,6 +120,7 @@ function notes(prepared: Prepared, request: Request): string[] {
     return keys.length > 0 ? `${owner} (${keys.join(", ")})` : [];
   });
   return [
+    ...identityNotes(prepared),
     ...fileNotes(prepared, request),
     ...clientNotes(prepared),
     ...closingNotes(prepared),
@@ -137,18 +142,19 @@ export function previewOf(prepared: Prepared, side: Side, request: Request): Pre
   const files = Object.keys(plan.to.texts).filter((path) => side === "from" || plan.to.texts[path] !== plan.found[path]);
   return {
     Project: project.name,
+    Id: side === "to" ? plan.identity.id : "",
     File: files[0] ?? "",
     Files: files,
     Networks: plan.networks.map((one) => ({
       Name: one.name,
       From: driversText(one[other]),
       To: driversText(one[side]),
-      Changes: side === "to" ? one.changes : [],
+      Changes: side === "to" ? (one.idChange === undefined ? one.changes : [one.idChange]) : [],
     })),
     Services: servicesOf(plan.containers),
     Stopped: servicesOf(plan.containers).filter((name) => !running.includes(name)),
     Ending: leavesWeft ? ending(prepared, facts) : [],
-    Notes: [...notes(prepared, request), ...(leavesWeft ? otherHostsLines(project.name, facts) : [])],
+    Notes: [...notes(prepared, side, request), ...(leavesWeft ? otherHostsLines(project.name, facts) : [])],
   };
 }
 

@@ -1,5 +1,5 @@
-// What converting tells the daemon, and asks it about a network's options. After an upgrade, the daemon may still be of a version that has
-// none of these calls. It then remembers nothing.
+// What converting tells the daemon, and asks it about a network's options and the project's id. After an upgrade, the daemon may still be
+// of a version that has none of these calls. It then remembers nothing.
 import { WeftError } from "../../base/errors.ts";
 import type { CliSession } from "../session.ts";
 
@@ -30,6 +30,20 @@ export async function readConversion(session: CliSession, project: string): Prom
 export async function recordConversion(session: CliSession, project: string, conversion: Conversion | null): Promise<void> {
   const message = conversion && { ...conversion, networks: [...conversion.networks] };
   await session.client.call("project", "SetConversion", { name: project, conversion: message }).catch(ifOlderDaemon);
+}
+
+/** See CheckProjectIdResponse in proto/weft/v1/project.proto. */
+export interface IdAnswer {
+  readonly id: string;
+  readonly whyNone: string;
+  readonly refusal: string;
+}
+
+const WITHOUT_IDS: IdAnswer = { id: "", whyNone: "this host's daemon still runs an older Weft: restart it", refusal: "" };
+
+/** Asks which id the project may get on this host. */
+export async function checkId(session: CliSession, project: string): Promise<IdAnswer> {
+  return (await session.client.call("project", "CheckId", { name: project }).catch(ifOlderDaemon)) ?? WITHOUT_IDS;
 }
 
 /** The versions before `weft.ports.masquerade`. */

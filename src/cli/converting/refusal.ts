@@ -13,9 +13,9 @@ import { shellPrefix } from "../compose/shell-variables.ts";
 import { filesIn, hasOnlyWeftSettings } from "../compose/without-compose.ts";
 import type { Environment } from "../docker-programs.ts";
 import type { Attached } from "./attached.ts";
-import { MASQUERADE } from "./drivers/settings.ts";
+import { MASQUERADE, PROJECT_ID } from "./drivers/settings.ts";
 import type { Request } from "./request.ts";
-import { driversFor, holdersText, liveDrivers, type NetworkChange, type Scope } from "./scope.ts";
+import { driversFor, holdersText, liveDrivers, type NetworkChange, type Scope, spans } from "./scope.ts";
 import { commandFor } from "./wish.ts";
 
 export type Refused = Pick<Request, "project" | "wish" | "env">;
@@ -36,6 +36,8 @@ export function changingNetworks({ project, wish }: Refused): Network[] {
 
 export const keyOf = ({ Labels }: Network): string => Labels?.["com.docker.compose.network"] ?? "default";
 
+const ID_ADVICE = `add \`labels: { ${PROJECT_ID}: ID }\` to each network with \`ipam: { driver: weft }\`, with one ID of your choice for all hosts`;
+
 function linesToAdd(refused: Refused): string[] {
   const lines = changingNetworks(refused).map((one) => {
     const settings = [
@@ -45,7 +47,7 @@ function linesToAdd(refused: Refused): string[] {
     ];
     return `    ${keyOf(one)}: { ${settings.join(", ")} }`;
   });
-  return ["  networks:", ...lines];
+  return ["  networks:", ...lines, ...(refused.wish.goal === "cluster" ? [`Unless it has an id, also ${ID_ADVICE}.`] : [])];
 }
 
 /** The program with the project's options, if Compose couldn't be asked. It leaves out an override that would deploy other settings. */
@@ -86,11 +88,13 @@ export function byHand(refused: Refused): string[] {
 export function inPanel(refused: Refused): string[] {
   const { project, wish } = refused;
   const names = changingNetworks(refused).map(({ Name }) => Name);
-  if (names.length === 0) return ["It has no network of its own to change."];
-  const edit =
-    wish.goal === "bridge"
-      ? [`In the panel, ${TO_REMOVE} the stack's file.`]
-      : ["In the panel, add these lines to the stack's file:", ...linesToAdd(refused)];
+  const lacksId = (one: Network): boolean =>
+    one.Labels?.[PROJECT_LABEL] === project.name && spans(liveDrivers(one)) && !one.Labels[PROJECT_ID];
+  if (names.length === 0 && !(wish.goal === "cluster" && project.networks.some(lacksId)))
+    return ["It has no network of its own to change."];
+  const adding =
+    names.length === 0 ? [`In the panel, ${ID_ADVICE}.`] : ["In the panel, add these lines to the stack's file:", ...linesToAdd(refused)];
+  const edit = wish.goal === "bridge" ? [`In the panel, ${TO_REMOVE} the stack's file.`] : adding;
   const anonymous = project.containers.filter(({ Mounts }) => Mounts?.some(({ Name = "" }) => /^[0-9a-f]{64}$/.test(Name)));
   const caution = `That empties the anonymous volumes of ${anonymous.map(nameOf).join(", ")}, so first move their data to named ones.`;
   return [

@@ -3,11 +3,14 @@ import { shellWord } from "../../base/shell-word.ts";
 import { dockerName, networksIn } from "../compose/config.ts";
 import { networkChanges } from "../compose/differences/networks.ts";
 import { networksOf } from "../compose/docker.ts";
+import { COPIES } from "./drivers/settings.ts";
 import { clientNotes, closingNotes, folderNotes, lastingNotes, lostSettingNotes, sharingNotes } from "./file-notes.ts";
+import { identityResult, ownerLines } from "./identity-notes.ts";
 import type { Side } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { otherHostsLines, type Preview, strandedLines } from "./preview.ts";
 import type { Request } from "./request.ts";
+import { spans } from "./scope.ts";
 import { commandFor } from "./wish.ts";
 
 /** Reports whether the files have other settings for one of the project's Weft networks. */
@@ -32,18 +35,32 @@ async function whyUnchanged(prepared: Prepared, request: Request): Promise<strin
 
 export async function unchangedText(prepared: Prepared, request: Request): Promise<string> {
   const external = (prepared.scope?.external ?? []).map(
-    (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/own-proxy.md has the steps for it.\n`,
+    (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/own-proxy.md has the steps for it.`,
   );
-  return `Project ${request.project.name} ${await whyUnchanged(prepared, request)}\n${[...external, ...folderNotes(prepared, request).map((line) => `${line}\n`)].join("")}`;
+  const lines = [
+    `Project ${request.project.name} ${await whyUnchanged(prepared, request)}`,
+    ...(request.wish.goal === "cluster" ? ownerLines(prepared) : []),
+    ...external,
+    ...folderNotes(prepared, request),
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+/** Says what has changed if only the files have. */
+function filesLine({ change, scope, plan }: Prepared, name: string): string {
+  const written = change?.amendment?.written ?? [];
+  if (scope?.networks.length === 0) return `Your own ${COPIES} in the files of project ${name} takes effect with its next deploy.`;
+  const isOnlyId = plan.identity.id !== "" && !written.some(({ path }) => path.at(-1) === "driver");
+  return `The files of project ${name} have ${isOnlyId ? "its id" : "the drivers of its networks"} again.`;
 }
 
 function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: Request, { Ending }: Preview): string[] {
   const { goal } = prepared.plan;
   const name = project.name;
-  if (goal !== wish.goal && (wish.goal === "cluster" || [goal, wish.goal].includes("files")))
+  const staysOnWeft = wish.goal === "bridge" && prepared.plan.networks.some((one) => one[side].driver === "weft");
+  if (goal !== wish.goal && (wish.goal === "cluster" || staysOnWeft || [goal, wish.goal].includes("files")))
     return [`The interrupted command for project ${name} is ${side === "to" ? "finished" : "undone"}. Now run this command again.`];
-  if (prepared.plan.networks.length === 0)
-    return [`The files of project ${name} have the drivers of its networks again. Nothing was restarted.`];
+  if (prepared.plan.networks.length === 0) return [`${filesLine(prepared, name)} Nothing was restarted.`];
   const differences = [...clientNotes(prepared), ...closingNotes(prepared)];
   const works = differences.length > 0 ? "and works, with that difference" : "and works as before";
   if (wish.goal === "files") return [...differences, `Project ${name} runs with the network settings of its files, ${works}.`];
@@ -52,6 +69,7 @@ function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: 
     const state = facts.remoteData.length > 0 ? `without ${facts.remoteData.map(({ service }) => service).join(", ")}` : "and works";
     return [...otherHostsLines(name, facts), `Project ${name} is on Docker's bridge again, ${state}.${labels}`];
   }
+  if (prepared.plan.networks.every(({ from }) => spans(from))) return [`Project ${name} has its id, ${works}.`, ...lastingNotes(prepared)];
   return [
     ...differences,
     `Project ${name} runs on Weft, ${works}. \`weft project convert --undo\` goes back.`,
@@ -67,6 +85,7 @@ export function doneLines(prepared: Prepared, side: Side, request: Request, prev
     ...held,
     ...strandedLines(prepared, request),
     ...outcome,
+    ...(side === "to" ? identityResult(prepared, request) : []),
     ...lostSettingNotes(prepared, request),
     ...sharingNotes(prepared, request),
   ];

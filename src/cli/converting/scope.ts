@@ -13,10 +13,11 @@ import {
   sameDrivers,
 } from "../compose/config.ts";
 import { lackingNetworks } from "../compose/differences/endpoints.ts";
-import { addressChanges, isSameSubnet, networkChanges } from "../compose/differences/networks.ts";
+import { addressChanges, isSameSubnet, labelChangePrefix, networkChanges } from "../compose/differences/networks.ts";
 import { type Container, type Network, nameOf, networksOf, projectOf, serviceOf, subnetsOf } from "../compose/docker.ts";
 import type { Project } from "../compose/project.ts";
 import type { DaemonFacts } from "./daemon.ts";
+import { PROJECT_ID } from "./drivers/settings.ts";
 import { isAsleep } from "./sleepers.ts";
 import { commandFor, type Goal, plainWish, type Wish } from "./wish.ts";
 
@@ -33,10 +34,12 @@ export interface NetworkChange {
   readonly subnets: string[];
   /** Those among them that the new network gets too. */
   readonly keptSubnets: string[];
-  /** Its other settings that `weft project apply` changes. */
+  /** Its other settings that differ in the files, and that this command applies. */
   readonly changes: string[];
   /** Those among them that may close published ports at some of the host's addresses. */
   readonly portChanges: string[];
+  /** Set if --cluster gives Docker's network an id that it lacks. It is a line like those of `changes`. */
+  readonly idChange?: string;
   /** Docker's network is right already, so only the files change. */
   readonly isKept?: boolean;
 }
@@ -66,6 +69,9 @@ export function driversFor(goal: Exclude<Goal, "files">, from: Drivers): Drivers
   if (goal === "bridge") return { driver: "bridge", ipam: from.ipam === "weft" ? BRIDGE.ipam : from.ipam };
   return { driver: "weft", ipam: goal === "cluster" && from.ipam === BRIDGE.ipam ? "weft" : from.ipam };
 }
+
+/** Reports whether a network with these drivers spans the cluster. */
+export const spans = ({ driver, ipam }: Drivers): boolean => driver === "weft" && ipam === "weft";
 
 /** "the project wiki, the container backup" */
 export function holdersText(holders: readonly Container[], project: string): string {
@@ -102,7 +108,11 @@ function subnetsToKeep(
 /** The lines of `networkChanges` after which a port may be closed on purpose. */
 const MOVES_PORTS = /^(internal: false|enable_ipv[46]: true|com\.docker\.network\.bridge\.(gateway_mode_ipv[46]|host_binding_ipv4):)/;
 
-function changeOf(project: Project, key: string, defined: NetworkConfig, wish: Wish): NetworkChange {
+/** Reports whether a line of `changes` is about the project's id, which needn't change on all hosts at once. */
+export const isIdChange = (line: string): boolean => line.startsWith(labelChangePrefix(PROJECT_ID));
+
+/** `projectId`: the one that --cluster writes. Empty: none. */
+function changeOf(project: Project, key: string, defined: NetworkConfig, wish: Wish, projectId = ""): NetworkChange {
   const name = dockerName(project.name, key, defined);
   const live = project.networks.find(({ Name }) => Name === name);
   const inFiles = driversOf(defined);
@@ -112,7 +122,12 @@ function changeOf(project: Project, key: string, defined: NetworkConfig, wish: W
   if (wish.goal !== "files") {
     // The files may already have the `ipam` line.
     const to = driversFor(wish.goal === "weft" && inFiles.ipam === "weft" ? "cluster" : wish.goal, from);
-    return { ...known, to, keptSubnets: subnets, changes: [], portChanges: [] };
+    const change: NetworkChange = { ...known, to, keptSubnets: subnets, changes: [], portChanges: [] };
+    if (projectId === "" || live === undefined || !spans(to)) return change;
+    const idChange = networkChanges({ labels: { [PROJECT_ID]: projectId } }, live).find(isIdChange);
+    // If the user has typed the id, the way back needs the network's definition without it.
+    const isTyped = spans(from) && Boolean(defined.labels?.[PROJECT_ID]);
+    return idChange === undefined ? change : { ...change, idChange, changes: isTyped ? [idChange] : [] };
   }
   const changes = live === undefined ? [] : networkChanges(defined, live);
   const isRenumbered = wish.mayRenumber && (wish.networks.length === 0 || wish.networks.includes(name));
@@ -123,6 +138,29 @@ function changeOf(project: Project, key: string, defined: NetworkConfig, wish: W
     changes,
     portChanges: changes.filter((one) => MOVES_PORTS.test(one)),
   };
+}
+
+const isOwnNetwork = ({ name }: Project, defined: NetworkConfig, live: Network | undefined): boolean =>
+  !defined.external && (live === undefined || live.Labels?.[PROJECT_LABEL] === name);
+
+export interface Spanning {
+  readonly defined: NetworkConfig;
+  /** Undefined: no container has needed it yet. */
+  readonly live: Network | undefined;
+}
+
+/** Returns the project's own networks that span the cluster, or are to. */
+export function spanningNetworks(project: Project, config: Config, wish: Wish): Spanning[] {
+  return [...networksIn(config)].flatMap(([key, defined]) => {
+    const { id, to } = changeOf(project, key, defined, wish);
+    const live = project.networks.find(({ Id }) => Id === id);
+    return spans(to) && isOwnNetwork(project, defined, live) ? [{ defined, live }] : [];
+  });
+}
+
+/** The settings in the files that converting mustn't apply along the way. Other hosts may have a network that only gets its id. */
+function waitingChanges({ from, to }: NetworkChange, defined: NetworkConfig, live: Network): string[] {
+  return spans(from) && spans(to) ? networkChanges(defined, live).filter((one) => !isIdChange(one)) : addressChanges(defined, live);
 }
 
 /** Compose may have kept a container when it changed the network's driver, and then it has lost its aliases. */
@@ -137,7 +175,14 @@ function abandonedNetworks({ name: project, networks }: Project, config: Config,
   );
 }
 
-export function scopeOf(project: Project, config: Config, wish: Wish, facts: Pick<DaemonFacts, "sleepers" | "conversion">): Scope {
+/** `projectId`: the one that --cluster writes. Empty: none. */
+export function scopeOf(
+  project: Project,
+  config: Config,
+  wish: Wish,
+  facts: Pick<DaemonFacts, "sleepers" | "conversion">,
+  projectId = "",
+): Scope {
   const networks: NetworkChange[] = [];
   const held: Scope["held"][number][] = [];
   const external: string[] = [];
@@ -148,21 +193,22 @@ export function scopeOf(project: Project, config: Config, wish: Wish, facts: Pic
   const on = (some: readonly Container[], name: string): Container[] => some.filter((one) => networksOf(one).includes(name));
 
   for (const [key, defined] of networksIn(config)) {
-    const change = changeOf(project, key, defined, wish);
+    const change = changeOf(project, key, defined, wish, projectId);
     const { id, name, from, to } = change;
     const live = project.networks.find(({ Id }) => Id === id);
     const inFiles = driversOf(defined);
-    const isOwn = !defined.external && (live === undefined || live.Labels?.[PROJECT_LABEL] === project.name);
-    if (!isOwn) {
+    if (!isOwnNetwork(project, defined, live)) {
       if (wish.goal !== "files" && on(own, name).length > 0 && from.driver !== to.driver) external.push(name);
       continue;
     }
     const isNamed = wish.networks.includes(name) || (wish.mayRenumber && wish.networks.length === 0 && live !== undefined);
     const isDamaged =
       facts.conversion?.networks.includes(name) && from.driver === "bridge" && on(own, name).some((one) => hasLostName(one, name));
-    if (sameDrivers(from, to) && sameDrivers(inFiles, to) && change.changes.length === 0 && !isNamed && !isDamaged) continue;
+    const isRight = sameDrivers(from, to) && change.changes.length === 0 && change.idChange === undefined && !isDamaged;
+    const lacksId = projectId !== "" && spans(to) && !defined.labels?.[PROJECT_ID];
+    if (isRight && sameDrivers(inFiles, to) && !lacksId && !isNamed) continue;
     if (wish.goal !== "files" && ![inFiles, from].every(({ driver }) => ["bridge", "weft"].includes(driver))) continue;
-    if (wish.goal !== "files" && live !== undefined && sameDrivers(from, to) && !isDamaged) {
+    if (wish.goal !== "files" && isRight) {
       networks.push({ ...change, isKept: true });
       continue;
     }
@@ -173,7 +219,7 @@ export function scopeOf(project: Project, config: Config, wish: Wish, facts: Pic
     if (by.length > 0 && (!sameDrivers(inFiles, from) || change.changes.length > 0))
       obstacles.push(`the files already change the network ${name}, which is in use by ${holdersText(by, project.name)}`);
     // Compose before 2.31 never applies a network's new definition, so it may have waited in the file for years.
-    const waiting = wish.goal !== "files" && by.length === 0 && live !== undefined ? addressChanges(defined, live) : [];
+    const waiting = wish.goal !== "files" && by.length === 0 && live !== undefined ? waitingChanges(change, defined, live) : [];
     if (waiting.length > 0) {
       const applying = commandFor(project.name, { ...plainWish("files"), files: wish.files });
       obstacles.push(

@@ -124,24 +124,75 @@ export function convertingStories(suite: Suite): void {
     await expectSmallWorks(shop, "bridge");
   });
 
-  it("gives the services with data an owner with --cluster, and keeps a password", async () => {
+  it("gives the project an id with --cluster, and keeps a password", async () => {
     const shop = await small(
       "spread",
-      SMALL.replace("depends_on", "cap_add: [NET_ADMIN], labels: { weft.domain: spread.example.com }, depends_on"),
+      SMALL.replace("depends_on", "cap_add: [NET_ADMIN], volumes: [/uploads], labels: { weft.domain: spread.example.com }, depends_on"),
     );
+    const found = await shop.must("cat compose.yaml");
     await shop.must(`${CONVERT} && echo secret > password && weft service update --password-add ann=@password spread/web`);
     await shop.must(`${CONVERT} --cluster && weft service inspect spread/web`);
     await expectSmallWorks(shop, "weft");
     const { services, networks } = JSON.parse(await shop.must("docker compose config --format json"));
-    expect([networks.default.ipam.driver, services.db.labels, services.idle.labels]).toEqual([
-      "weft",
-      { "weft.copies": "false" },
-      undefined,
-    ]);
+    const id: string = networks.default.labels["weft-project-id"];
+    expect(id).toMatch(/^[a-z][a-z0-9]{11}$/);
+    expect(networks.default.ipam.driver).toBe("weft");
+    expect(services.web.labels["weft.copies"]).toBe("false");
+    expect(services.db.labels).toBeUndefined();
+    const converted = await shop.fingerprint();
+    expect(await shop.must(`${CONVERT} --cluster`)).toContain(
+      `is already converted. \`docker compose up -d\` applies new labels.\nThe project's id is ${id}.`,
+    );
+    await shop.must("docker compose up -d web db");
+    expect(await shop.fingerprint()).toBe(converted);
     expect(await host.must("weft project ls")).toMatch(/^spread .*1 password/m);
     expect(await shop.must(UNDO)).toContain("the domain spread.example.com");
     expect(await shop.must("ls -A")).toBe("compose.yaml\npassword");
+    expect(await shop.must("cat compose.yaml")).toBe(found);
     await expectSmallWorks(shop, "bridge");
+  });
+
+  const SPANNING = `${SMALL}networks:\n  default:\n    driver: weft\n    ipam: { driver: weft }\n`;
+  const liveId = (project: StockProject): Promise<string> =>
+    project.must(`docker network inspect -f '{{index .Labels "weft-project-id"}}' ${project.name}_default`);
+
+  it("gives an id to a project that spans the cluster, and puts it back after an update", async () => {
+    const shop = await small("older", SPANNING);
+    await shop.must("weft project convert --yes");
+    expect(await shop.must("cat compose.yaml")).not.toContain("weft-project-id");
+    const kept = await shop.kept();
+    const untouched = await shop.fingerprint();
+    expect(await shop.must("weft project convert --cluster --dry-run")).toMatch(/The files get the label `weft-project-id: \w{12}`/);
+    expect(await shop.fingerprint()).toBe(untouched);
+
+    const said = await shop.must(`${CONVERT} --cluster`);
+    const id = await liveId(shop);
+    expect(said).toContain(`Project older has its id, and works as before.`);
+    expect(await shop.must("cat compose.yaml")).toContain(`weft-project-id: ${id} # The same on all hosts.`);
+    expect(await shop.kept()).toEqual(kept);
+    await expectSmallWorks(shop, "weft");
+
+    const converted = await shop.fingerprint();
+    await shop.write("compose.yaml", SPANNING);
+    expect(await shop.must(`${CONVERT} --cluster`)).toContain("have its id again. Nothing was restarted.");
+    expect(await shop.fingerprint()).toBe(converted);
+    await shop.write("compose.yaml", SMALL);
+    await shop.must(CONVERT);
+    expect(await shop.must("cat compose.yaml")).toContain(`weft-project-id: ${id} #`);
+    await shop.must(UNDO);
+    expect(await shop.must("cat compose.yaml; echo .")).toBe(`${SMALL}.`);
+  });
+
+  it("applies an id that the user has typed, and refuses an invalid one", async () => {
+    const shop = await small("typed", SPANNING);
+    await shop.write("compose.yaml", `${SPANNING}    labels: [weft-project-id=my shop]\n`);
+    expect(await expectRefused(shop, `${CONVERT} --cluster`)).toContain('has the invalid weft-project-id "my shop"');
+    await shop.write("compose.yaml", `${SPANNING}    labels: [weft-project-id=my-shop]\n`);
+    const files = await shop.files();
+    expect(await shop.must(`${CONVERT} --cluster`)).toContain("typed_default: the label weft-project-id: not set -> my-shop");
+    expect(await liveId(shop)).toBe("my-shop");
+    expect(await shop.files()).toBe(files);
+    await expectSmallWorks(shop, "weft");
   });
 
   it("leads to no list for a service that has left files with include", async () => {

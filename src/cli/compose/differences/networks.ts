@@ -24,6 +24,8 @@ function isAsDeclared({ subnet, gateway, ip_range: range, aux_addresses: reserve
 const changedPools = ({ ipam }: NetworkConfig, { IPAM }: Network): PoolConfig[] =>
   (ipam?.config ?? []).filter((one) => one.subnet !== undefined && !(IPAM.Config ?? []).some((pool) => isAsDeclared(one, pool)));
 
+const LABEL = "the label ";
+
 function keyChanges(what: string, inFiles: Labels | undefined, live: Labels | null | undefined): string[] {
   const wanted = ownOf(inFiles, unescaped);
   const present = ownOf(live, String);
@@ -31,6 +33,9 @@ function keyChanges(what: string, inFiles: Labels | undefined, live: Labels | nu
     .filter((key) => wanted[key] !== present[key])
     .map((key) => `${what}${key}: ${present[key] ?? "not set"} -> ${wanted[key] ?? "not set"}`);
 }
+
+/** Returns how the lines of `networkChanges` for this label start. */
+export const labelChangePrefix = (key: string): string => `${LABEL}${key}: `;
 
 function flagChange(key: string, wanted: boolean, present: boolean): string[] {
   return wanted === present ? [] : [`${key}: ${present} -> ${wanted}`];
@@ -56,7 +61,7 @@ export function networkChanges(defined: NetworkConfig, live: Network): string[] 
     ...flagChange("enable_ipv6", defined.enable_ipv6 ?? false, live.EnableIPv6 ?? false),
     ...flagChange("attachable", defined.attachable ?? live.Attachable ?? false, live.Attachable ?? false),
     ...keyChanges("", defined.driver_opts, live.Options),
-    ...keyChanges("the label ", defined.labels, live.Labels),
+    ...keyChanges(LABEL, defined.labels, live.Labels),
   ];
 }
 

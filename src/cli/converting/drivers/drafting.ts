@@ -7,13 +7,21 @@ import { type Amendment, amendment, type Draft, judged } from "../../compose/dra
 import { withoutSettings } from "../../compose/editing/remove.ts";
 import type { Setting, Written } from "../../compose/editing/set.ts";
 import { ownValue } from "../../compose/editing/source.ts";
-import { valueAt } from "../../compose/editing/values.ts";
 import { isSamePath, readText } from "../../compose/files.ts";
 import type { Target } from "../../compose/targets.ts";
 import { UsageError } from "../../errors.ts";
 import { type FileEdits, withAmendment } from "./edits.ts";
 import { withoutDrivers } from "./removal.ts";
-import { driverSettings, hasDrivers, MASQUERADE, type WantedDrivers } from "./settings.ts";
+import {
+  COPIES,
+  driverSettings,
+  hasDrivers,
+  hasSetting,
+  MASQUERADE,
+  PROJECT_ID,
+  type WantedDrivers,
+  withOneIdComment,
+} from "./settings.ts";
 
 export interface Drafting {
   readonly resolved: Resolved;
@@ -25,6 +33,8 @@ export interface Drafting {
   readonly optional: readonly Setting[];
   /** The keys of the networks that must lose the `weft.ports.masquerade` that converting has added. */
   readonly unmasqueraded: readonly string[];
+  /** The services that must lose the `weft.copies` that converting has added. */
+  readonly unowned: readonly string[];
   readonly edits: readonly FileEdits[];
   /** Asks whether Weft may edit a file that git tracks. */
   mayEdit(target: Target): Promise<boolean>;
@@ -63,9 +73,12 @@ function removals({ resolved, targets, wanted, edits }: Drafting): Candidate[] {
   });
 }
 
-function withoutMasquerade({ edits, unmasqueraded }: Drafting): Record<string, string> {
+/** Returns the texts of the files that lose settings which converting has added earlier. */
+function withoutRetracted({ edits, unmasqueraded, unowned }: Drafting): Record<string, string> {
+  const isRetracted = (path: readonly string[]): boolean =>
+    (path.at(-1) === MASQUERADE && unmasqueraded.includes(path[1]!)) || (path.at(-1) === COPIES && unowned.includes(path[1]!));
   const texts = edits.flatMap(({ path, written }) => {
-    const leaving = written.filter((one) => one.path.at(-1) === MASQUERADE && unmasqueraded.includes(one.path[1]!));
+    const leaving = written.filter((one) => isRetracted(one.path));
     return leaving.length === 0 ? [] : [[path, withoutSettings(basename(path), readText(path)!, leaving as Written[])]];
   });
   return Object.fromEntries(texts);
@@ -77,7 +90,7 @@ async function lackingIn(target: Target, drafting: Drafting): Promise<Setting[]>
   const { files } = compose.invocation;
   const read = files.slice(0, files.indexOf(target.path) + 1);
   const base = read.length === 0 || read.length === files.length ? config : (await compose.config(read, services)).config;
-  const lacking = (settings: readonly Setting[]): Setting[] => settings.filter(([path]) => valueAt(base, path) === undefined);
+  const lacking = (settings: readonly Setting[]): Setting[] => settings.filter((one) => !hasSetting(base, one));
   const drivers = driverSettings(base, drafting.wanted);
   const needed = [...drivers, ...lacking(drafting.settings)];
   const isWorthIt = needed.length > 0 || (!target.needsConsent && (!target.mayBeIgnored || files.includes(target.path)));
@@ -87,7 +100,7 @@ async function lackingIn(target: Target, drafting: Drafting): Promise<Setting[]>
     compose.isFirst && target.path !== files[0] ? new Set(all.flatMap(([path]) => (path[0] === "networks" ? path[1]! : []))) : [];
   const isDefined = (key: string): boolean => ownValue(target.path, readText(target.path) ?? "", ["networks", key]) !== undefined;
   const whole = [...keys].filter((key) => !isDefined(key)).map((key): Setting => [["networks", key], networksIn(config).get(key)]);
-  return [...whole, ...all];
+  return [...whole, ...withOneIdComment(all)];
 }
 
 function addition(target: Target, drafting: Drafting): Candidate {
@@ -97,7 +110,7 @@ function addition(target: Target, drafting: Drafting): Candidate {
     async draft() {
       const settings = await lackingIn(target, drafting);
       if (settings.length === 0) return null;
-      const earlier = withoutMasquerade(drafting);
+      const earlier = withoutRetracted(drafting);
       const amended = amendment(folder, target, settings, earlier[target.path]);
       const edits = withAmendment(drafting.edits, amended, earlier[target.path]);
       return { files: amended.files, texts: { ...earlier, ...amended.texts }, amendment: amended, edits };
@@ -105,14 +118,22 @@ function addition(target: Target, drafting: Drafting): Candidate {
   };
 }
 
+/** The change if no file needs new settings. */
+async function withoutAdditions(drafting: Drafting): Promise<Change> {
+  const { resolved, edits } = drafting;
+  const draft: Draft = { files: resolved.compose.invocation.files, texts: withoutRetracted({ ...drafting, unmasqueraded: [] }) };
+  const config = Object.keys(draft.texts).length === 0 ? resolved.config : await judged(resolved, draft);
+  return { ...draft, config, amendment: null, edits };
+}
+
 /** Throws NoConsent, or an error that says what Compose has objected to. */
 export async function draftChange(drafting: Drafting): Promise<Change> {
-  const { resolved, targets, wanted, edits } = drafting;
+  const { resolved, targets, wanted } = drafting;
   const { compose, config } = resolved;
-  const unchanged: Change = { files: compose.invocation.files, texts: {}, config, amendment: null, edits };
+  const ids = drafting.settings.filter(([path]) => path.at(-1) === PROJECT_ID);
   const drivers = driverSettings(config, wanted);
   const goesBack = [...wanted.values()].some(({ driver }) => driver !== "weft");
-  if (wanted.size === 0 || (goesBack && drivers.length === 0)) return unchanged;
+  if (wanted.size === 0 || (goesBack && drivers.length === 0)) return await withoutAdditions(drafting);
   const declined = new Set<Target>();
   const objections: string[] = [];
   for (const { tracked, draft } of [...(goesBack ? removals(drafting) : []), ...targets.map((one) => addition(one, drafting))]) {
@@ -121,6 +142,7 @@ export async function draftChange(drafting: Drafting): Promise<Change> {
       if (change === null || Object.keys(change.texts).length === 0) continue;
       const next = await judged(resolved, change);
       if (!hasDrivers(next, config, wanted)) throw forbidden("another file sets the driver");
+      if (!ids.every((one) => hasSetting(next, one))) throw forbidden(`another file removes ${PROJECT_ID}`);
       if (tracked === undefined || (await drafting.mayEdit(tracked))) return { ...change, config: next };
       declined.add(tracked);
     } catch (error) {
@@ -129,7 +151,7 @@ export async function draftChange(drafting: Drafting): Promise<Change> {
     }
   }
   if (declined.size > 0 && targets.every(({ needsConsent }) => needsConsent)) throw new NoConsent();
-  if (drivers.length === 0 && drafting.settings.every(([path]) => valueAt(config, path) !== undefined)) return unchanged;
+  if (drivers.length === 0 && drafting.settings.every((one) => hasSetting(config, one))) return await withoutAdditions(drafting);
   const name = basename(targets.at(-1)?.path ?? compose.invocation.files[0]!);
   throw forbidden(`Weft can't amend ${name}: ${objections.at(-1) ?? "it is read-only"}`);
 }

@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import { orNull } from "../../../base/errors.ts";
 import type { Amendment } from "../../compose/drafts.ts";
+import { ownValue } from "../../compose/editing/source.ts";
 import { isSamePath, readText } from "../../compose/files.ts";
 
 const fileEdits = z.object({
@@ -12,7 +13,15 @@ const fileEdits = z.object({
   hash: z.string(),
   splices: z.array(z.object({ offset: z.number(), removed: z.string(), inserted: z.string() })).readonly(),
   written: z
-    .array(z.object({ path: z.array(z.string()).readonly(), value: z.unknown(), replaced: z.string().nullable(), keptDepth: z.number() }))
+    .array(
+      z.object({
+        path: z.array(z.string()).readonly(),
+        value: z.unknown(),
+        replaced: z.string().nullable(),
+        keptDepth: z.number(),
+        comment: z.string().optional(),
+      }),
+    )
     .readonly(),
   /** Converting has created the file. */
   isNew: z.boolean(),
@@ -25,7 +34,7 @@ export type FileEdits = z.infer<typeof fileEdits>;
 export const hashOf = (text: string): string => createHash("sha256").update(text).digest("hex");
 
 /** Without them, --undo still finds Weft's drivers in the files. */
-export const parseEdits = (json: string | undefined): FileEdits[] => orNull(() => z.array(fileEdits).parse(JSON.parse(json ?? ""))) ?? [];
+const parseEdits = (json: string | undefined): FileEdits[] => orNull(() => z.array(fileEdits).parse(JSON.parse(json ?? ""))) ?? [];
 
 /** Returns the edits after another one, such as that of --cluster. `base`: the text to which it was made, if the file has another. */
 export function withAmendment(all: readonly FileEdits[], { target, texts, splices, written }: Amendment, base?: string): FileEdits[] {
@@ -44,7 +53,11 @@ export function withAmendment(all: readonly FileEdits[], { target, texts, splice
   return [...all.filter((one) => !isSamePath(one.path, path)), latest];
 }
 
-/** Leaves out the edits that a file no longer has, as after an update has replaced it. */
-export function stillPresent(all: readonly FileEdits[], has: (path: string, setting: readonly string[]) => unknown): FileEdits[] {
-  return all.filter(({ path, written }) => written.some((one) => has(path, one.path) === one.value));
+/** Returns what one file has at a setting's path. Null: it can't be read. */
+export const valueInFile = (path: string, keys: readonly string[]): unknown => orNull(() => ownValue(path, readText(path) ?? "", keys));
+
+/** Returns the recorded edits of these files, without those that a file no longer has, as after an update has replaced it. */
+export function presentEdits(json: string | undefined, files: readonly string[]): FileEdits[] {
+  const own = parseEdits(json).filter(({ path }) => files.some((one) => isSamePath(one, path)));
+  return own.filter(({ path, written }) => written.some((one) => valueInFile(path, one.path) === one.value));
 }

@@ -1,7 +1,7 @@
 // The drafts that take Weft's drivers out of a project's files again.
 import { basename } from "node:path";
 import { orNull } from "../../../base/errors.ts";
-import { BRIDGE, type Config } from "../../compose/config.ts";
+import { BRIDGE, type Config, networksIn } from "../../compose/config.ts";
 import type { Draft } from "../../compose/drafts.ts";
 import { withoutSettings } from "../../compose/editing/remove.ts";
 import type { Setting, Written } from "../../compose/editing/set.ts";
@@ -12,7 +12,7 @@ import type { Invocation } from "../../compose/invocation.ts";
 import { PLACEHOLDER } from "../../compose/targets.ts";
 import { documentsOf } from "../../compose/without-compose.ts";
 import { type FileEdits, hashOf } from "./edits.ts";
-import { driverSettings, masqueradeSetting, ownerSetting, type WantedDrivers } from "./settings.ts";
+import { downgradeSetting, driverSettings, idSetting, masqueradeSetting, PROJECT_ID, type WantedDrivers } from "./settings.ts";
 
 export interface Removal {
   readonly invocation: Invocation;
@@ -21,13 +21,28 @@ export interface Removal {
   readonly edits: readonly FileEdits[];
 }
 
-/** The settings that may be in a file without a record: drivers that the user has written, and all that version 0.6.0 has. */
-function unrecorded({ config, wanted, edits }: Removal): Setting[] {
+/** The ids of the networks that leave the cluster. */
+function leavingIds({ config, wanted }: Removal): Setting[] {
+  return [...networksIn(config)].flatMap(([key, { ipam, labels }]) => {
+    const id = labels?.[PROJECT_ID];
+    return id && wanted.has(key) && ipam?.driver === "weft" ? [idSetting(key, id)] : [];
+  });
+}
+
+/** The settings that may be in a file without a record: those that the user has written or copied, and all that version 0.6.0 has. */
+function unrecorded(removal: Removal): Setting[] {
+  const { config, wanted, edits } = removal;
+  const written = edits.flatMap((one) => one.written);
   const drivers = driverSettings(config, wanted).flatMap(([path, value]): Setting[] => (value === "weft" ? [] : [[path, "weft"]]));
-  if (edits.length > 0) return drivers;
+  // If converting has written the `ipam` line, an id without a record is the user's own.
+  const ids = written.some(({ path }) => path[2] === "ipam") ? [] : leavingIds(removal);
+  // A project that has only got its id here was converted earlier, or elsewhere.
+  const hasOnlyGotId = written.every(({ path, comment }) => path.at(-1) === PROJECT_ID || comment !== undefined);
+  if (!hasOnlyGotId) return [...drivers, ...ids];
   const leavesCluster = drivers.some(([path]) => path.includes("ipam"));
   const bridges = [...wanted].flatMap(([key, { driver }]) => (driver === BRIDGE.driver ? key : []));
-  return [...drivers, ...bridges.map(masqueradeSetting), ...(leavesCluster ? Object.keys(config.services).map(ownerSetting) : [])];
+  const owners = leavesCluster ? Object.keys(config.services).map(downgradeSetting) : [];
+  return [...drivers, ...ids, ...bridges.map(masqueradeSetting), ...owners];
 }
 
 const isEmpty = (text: string): boolean => documentsOf([["", Buffer.from(text)]]).every(({ root }) => JSON.stringify(root) === "{}");
@@ -39,7 +54,7 @@ function textWithout(path: string, old: string, removal: Removal, keptDepth: num
   const isUntouched = own?.hash === hashOf(old) && leaving.length === own.written.length;
   const name = basename(path);
   const before = isUntouched ? reverted(old, own.splices) : withoutSettings(name, old, leaving as Written[]);
-  const others = unrecorded(removal).map(([at, value]): Written => ({ path: at, value, replaced: null, keptDepth }));
+  const others = unrecorded(removal).map(([at, value, comment]): Written => ({ path: at, value, replaced: null, keptDepth, comment }));
   const text = withoutSettings(name, before, others);
   if (text === old || !isEmpty(text) || (isUntouched && !own.isNew && text === before)) return text;
   // A unit or a script may name the file by now, so it stays.

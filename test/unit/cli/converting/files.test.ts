@@ -12,7 +12,8 @@ import { panelOf } from "../../../../src/cli/compose/project.ts";
 import { PLACEHOLDER, targetAt } from "../../../../src/cli/compose/targets.ts";
 import { type Drafting, draftChange, NoConsent } from "../../../../src/cli/converting/drivers/drafting.ts";
 import type { FileEdits } from "../../../../src/cli/converting/drivers/edits.ts";
-import { masqueradeSetting } from "../../../../src/cli/converting/drivers/settings.ts";
+import { downgradeSetting, idSetting, masqueradeSetting, ownerSetting } from "../../../../src/cli/converting/drivers/settings.ts";
+import { hidingOwners } from "../../../../src/cli/converting/owners.ts";
 import { readPlan } from "../../../../src/cli/converting/plan.ts";
 import { container } from "../../../support/converting/answers.ts";
 import { temporaryFolder } from "../../../support/folders.ts";
@@ -69,6 +70,7 @@ describe("the files", () => {
       settings: [],
       optional: drivers === BRIDGE ? [] : [masqueradeSetting(key)],
       unmasqueraded: [],
+      unowned: [],
       edits,
       mayEdit: async () => false,
       ...more,
@@ -96,6 +98,65 @@ describe("the files", () => {
     await change([override], key, BRIDGE);
     expect(readText(override)).toBe(text);
     expect(readText(main)).toBe(MAIN);
+  });
+
+  describe("with an id", () => {
+    const WITH_ID: Partial<Drafting> = { settings: [idSetting("default", "k3"), downgradeSetting("web")] };
+    const ID_LINE = "weft-project-id: k3 # The same on all hosts. A staging copy needs another id.";
+    const BLOCK = "services:\n  web:\n    image: nginx\n";
+    const FLOW = "services:\r\n  web: { image: nginx } # mine\r\nnetworks: { default: { labels: { a: b } } }\r\n";
+
+    it.each([
+      [BLOCK, true],
+      [BLOCK, false],
+      [FLOW, true],
+      [FLOW, false],
+    ])("%j has the same bytes after --undo, with a record: %s", async (text, hasRecord) => {
+      writeFileSync(main, text);
+      await change([main], "default");
+      await change([main], "default", CLUSTER, WITH_ID);
+      expect(readText(main)).toContain("# The same on all hosts.");
+      expect(readText(main)).toContain("# Only needed by Weft 0.6.");
+      if (!hasRecord) edits = [];
+      await change([main], "default", BRIDGE);
+      expect(readText(main)).toBe(text);
+    });
+
+    it.each([true, false])("lose both steps if the id came later, with a record of the first: %s", async (hasRecord) => {
+      await change([override], "default", CLUSTER, { settings: [ownerSetting("web")] });
+      if (!hasRecord) edits = [];
+      await change([override], "default", CLUSTER, { settings: [idSetting("default", "k3")], optional: [] });
+      expect(readText(override)).toContain(ID_LINE);
+      await change([override], "default", BRIDGE);
+      expect(readText(override)).toBe(PLACEHOLDER);
+    });
+
+    it("keep an id that the user had typed before", async () => {
+      const text = `${MAIN}networks: { default: { labels: { weft-project-id: mine } } }\n`;
+      writeFileSync(main, text);
+      await change([main], "default", CLUSTER, { settings: [idSetting("default", "mine")] });
+      await change([main], "default", BRIDGE);
+      expect(readText(main)).toBe(text);
+    });
+
+    it("get it in place of an empty one, and its comment once", async () => {
+      writeFileSync(main, `${MAIN}networks:\n  default:\n    labels:\n      weft-project-id: ""\n  back: {}\n`);
+      const config = await change([main], "default", CLUSTER, { settings: [idSetting("default", "k3"), idSetting("back", "k3")] });
+      expect(config.networks?.default?.labels).toEqual({ "weft-project-id": "k3" });
+      expect(config.networks?.back?.labels).toEqual({ "weft-project-id": "k3" });
+      expect(readText(main)!.match(/#/g)).toHaveLength(1);
+    });
+
+    it("lose a weft.copies that hides the user's own", async () => {
+      await change([override], "default", CLUSTER, WITH_ID);
+      expect(hidingOwners([main, override], edits)).toEqual([]);
+      writeFileSync(main, "services:\n  web: { labels: [weft.copies=true] }\n");
+      expect(hidingOwners([main, override], edits)).toEqual(["web"]);
+      await change([override], "default", CLUSTER, { wanted: new Map(), optional: [], unowned: ["web"] });
+      expect(readText(override)).not.toMatch(/services|Weft 0.6/);
+      expect(readText(override)).toContain(ID_LINE);
+      expect(hidingOwners([main, override], edits)).toEqual([]);
+    });
   });
 
   it("keep what the user has added since, and get the user's own driver back", async () => {

@@ -4,7 +4,7 @@ import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 import { ApiClient } from "../../../../src/api/client.ts";
 import { SERVICES } from "../../../../src/api/proto.ts";
-import { masqueradeObstacle, readConversion, recordConversion } from "../../../../src/cli/converting/record.ts";
+import { checkId, masqueradeObstacle, readConversion, recordConversion } from "../../../../src/cli/converting/record.ts";
 import type { CliSession } from "../../../../src/cli/session.ts";
 import type { Conversion } from "../../../../src/controller/state/engines.ts";
 import { type ServedApi, serveApi } from "../../../support/fakes/api.ts";
@@ -77,4 +77,9 @@ it.each([
   await recordConversion(session, "wiki", CONVERSION);
   expect(await readConversion(session, "wiki")).toBeNull();
   expect(await masqueradeObstacle(session, NETWORK)).toBe(obstacle);
+});
+
+it("gets no id from a daemon without the call", async () => {
+  const answer = await checkId(await olderDaemon("0.6.0", "alone"), "wiki");
+  expect(answer).toEqual({ id: "", whyNone: expect.stringContaining("still runs an older Weft"), refusal: "" });
 });

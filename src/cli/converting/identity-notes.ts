@@ -1,0 +1,39 @@
+// What the preview and the result say about the project's id, and about the owners of its data.
+import { someOf } from "../../base/text.ts";
+import { COPIES, PROJECT_ID } from "./drivers/settings.ts";
+import type { Prepared } from "./prepare.ts";
+import type { Request } from "./request.ts";
+import { commandFor, plainWish } from "./wish.ts";
+
+const DATA_COMMAND = "`weft project data` shows the mounts, their owners, and what `up -d` would do on a host.";
+
+/** Says which rules hold afterwards. */
+export function ownerLines({ plan, config }: Pick<Prepared, "plan" | "config">): string[] {
+  const { id, whyNone } = plan.identity;
+  if (id === "") return whyNone === "" ? [] : [`The project gets no id, because ${whyNone}.`];
+  if (whyNone !== "") return [`The project's id ${id} has no effect yet, because ${whyNone}.`];
+  const hasCopies = Object.values(config.services).some(({ labels }) => labels?.[COPIES] === "true");
+  const exception = hasCopies ? `, unless it has ${COPIES}: "true"` : "";
+  return [
+    `The project's id is ${id}. Each service with data has one owner${exception}. Only \`weft project move\` changes an owner.`,
+    DATA_COMMAND,
+  ];
+}
+
+const writesId = ({ change }: Prepared): boolean => change?.amendment?.written.some(({ path }) => path.at(-1) === PROJECT_ID) === true;
+
+/** For the preview. */
+export function identityNotes(prepared: Prepared): string[] {
+  const { id, formerId } = prepared.plan.identity;
+  const line = `The files get the label \`${PROJECT_ID}: ${id}\`. It must be the same on all hosts, and a staging copy needs another id.`;
+  const leaving = `So far, this copy belongs to the project with the id ${formerId}. With ${id}, it no longer shares that project's names or data.`;
+  return [...(writesId(prepared) && id !== "" ? [line] : []), ...(formerId === "" ? [] : [leaving]), ...ownerLines(prepared)];
+}
+
+/** For the result. */
+export function identityResult(prepared: Prepared, { project, facts }: Request): string[] {
+  const { id, formerId } = prepared.plan.identity;
+  if (id === "" || formerId !== "" || facts.hosts.length === 0) return ownerLines(prepared);
+  const command = commandFor(project.name, plainWish("cluster"));
+  return [...ownerLines(prepared), `It also runs on ${someOf(facts.hosts)}. If it lacks the id there, run \`${command}\` there too.`];
+}
