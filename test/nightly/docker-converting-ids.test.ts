@@ -1,4 +1,4 @@
-// A project without an id runs its app on three hosts and its database on host a, and gets its id on one host after the other. Each test
+// A project without an id runs its app on two hosts and its database on host a, and gets its id on one host after the other. Each test
 // continues where the last one ended.
 // @needs partner:docker26:newest
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
@@ -20,52 +20,51 @@ networks: { default: { driver: weft, ipam: { driver: weft } } }`;
 let world: DockerHosts;
 let a: DockerHost;
 let b: DockerHost;
-let c: DockerHost;
 let onA: (script: string) => Promise<string>;
 let onB: typeof onA;
-let onC: typeof onA;
 
 const liveId = (sh: typeof onA): Promise<string> => sh(`docker network inspect -f '{{index .Labels "weft-project-id"}}' news_default`);
-const databases = (): Promise<string[]> => Promise.all([a, b, c].map((host) => visit(host, "news-app-1", "db")));
-const expectOneDatabase = (): Promise<void> => expect.poll(databases, SOON).toEqual(["db-on-a", "db-on-a", "db-on-a"]);
+const databases = (): Promise<string[]> => Promise.all([a, b].map((host) => visit(host, "news-app-1", "db")));
+const expectOneDatabase = (): Promise<void> => expect.poll(databases, SOON).toEqual(["db-on-a", "db-on-a"]);
 
 beforeAll(async () => {
-  world = await dockerHosts(3, [], DOCKER);
+  world = await dockerHosts(2, [], DOCKER);
   a = world.hosts[0]!;
   b = world.hosts[1]!;
-  c = world.hosts[2]!;
   await Promise.all(world.hosts.flatMap((host) => [host.startWeft(), host.startDocker()]));
   await Promise.all(world.hosts.map((host) => serverImage(host, "server", 80)));
   const [token] = /WEFT-1-\S+/.exec(await a.weft("cluster", "init", "--advertise-address", a.address))!;
-  for (const host of [b, c]) await host.weft("cluster", "join", "--token", token, a.address);
+  await b.weft("cluster", "join", "--token", token, a.address);
   onA = await projectOn(a, "news", fileOn("a"));
   onB = await projectOn(b, "news", fileOn("b"));
-  onC = await projectOn(c, "news", fileOn("c"));
   await onA("docker compose up -d");
-  for (const sh of [onB, onC]) await sh("docker compose up -d --no-deps app");
-  await expectOneDatabase();
+  await onB("docker compose up -d --no-deps app");
 });
 afterAll(() => world?.end());
 
-it("gives it an id on one host, while the others run it", async () => {
+it("gives it an id on one host, while the other runs it", async () => {
+  await expectOneDatabase();
   const said = await a.weft("project", "convert", "news", "--cluster", "--yes");
   expect(said).toContain(`The project's id is ${await liveId(onA)}.`);
   expect(said).toContain("run `weft project convert news --cluster` there too");
   await expectOneDatabase();
 });
 
-it("reuses that id on another host, and starts no database there", async () => {
-  await b.weft("project", "convert", "news", "--cluster", "--yes");
-  expect(await liveId(onB)).toBe(await liveId(onA));
+it("applies that id where the user has typed it, and starts no database there", async () => {
+  const id = await liveId(onA);
+  await projectOn(b, "news", fileOn("b").replace("ipam:", `labels: { weft-project-id: ${id} }, ipam:`));
+  await b.weft("project", "apply", "news", "--yes");
+  expect(await liveId(onB)).toBe(id);
   expect(await onB("docker ps -a --format '{{.Names}}'")).toBe("news-app-1");
   await expectOneDatabase();
 });
 
-it("applies that id where the user has typed it", async () => {
-  const id = await liveId(onA);
-  await projectOn(c, "news", fileOn("c").replace("ipam:", `labels: { weft-project-id: ${id} }, ipam:`));
-  await c.weft("project", "apply", "news", "--yes");
-  expect(await liveId(onC)).toBe(id);
-  expect(await onC("docker ps -a --format '{{.Names}}'")).toBe("news-app-1");
+it("reuses that id on a host that runs the project without it", async () => {
+  await projectOn(b, "news", fileOn("b"));
+  await b.weft("project", "apply", "news", "--yes");
+  expect(await liveId(onB)).toBe("");
+  await b.weft("project", "convert", "news", "--cluster", "--yes");
+  expect(await liveId(onB)).toBe(await liveId(onA));
+  expect(await onB("docker ps -a --format '{{.Names}}'")).toBe("news-app-1");
   await expectOneDatabase();
 });

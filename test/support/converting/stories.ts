@@ -195,6 +195,22 @@ export function convertingStories(suite: Suite): void {
     await expectSmallWorks(shop, "weft");
   });
 
+  it.each([
+    ["written", ""],
+    ["typed", "    labels: { weft-project-id: mine }\n"],
+  ])("goes back to a network without the %s id if the project fails with it", async (_, line) => {
+    const needsRouter = `init: true, command: "sh -c 'ping -c 1 -W 2 192.0.2.254 && exec serve 80'", depends_on`;
+    const file = SPANNING.replace("depends_on", needsRouter);
+    const shop = await small("failing", file);
+    await expect.poll(() => host.lan.visit(`http://${host.address}:8080/`), SOON).toBe("hello 200");
+    await shop.write("compose.yaml", file.replace("depends_on", 'labels: { weft.egress: "db:6379" }, depends_on') + line);
+    const files = await shop.files();
+    expect((await shop.type(`${CONVERT} --cluster --timeout 25s`)).output).toContain("is back in its previous state, and works");
+    expect(await liveId(shop)).toBe("");
+    expect(await shop.files()).toBe(files);
+    await expectSmallWorks(shop, "weft");
+  });
+
   it("leads to no list for a service that has left files with include", async () => {
     const main = "include: [more.yml]\nservices:\n  web: { image: nginx }\n";
     const files = { "compose.yaml": `${main}  old: { image: nginx }\n`, "more.yml": "services: { db: { image: redis } }" };
