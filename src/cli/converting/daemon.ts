@@ -31,6 +31,8 @@ export interface DaemonFacts {
   readonly remoteData: readonly { readonly service: string; readonly host: string }[];
   /** This host has data for which no other host's copy answers. */
   readonly ownsData: boolean;
+  /** The id of the cluster's project with this name. Empty: it has none. */
+  readonly clusterId: string;
   readonly conversion: Conversion | null;
 }
 
@@ -52,7 +54,7 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
   const all = (await client.call("service", "List", {})).services;
   const services = all.filter((one) => one.project === project);
   const { nodeName } = await client.call("node", "Status", {});
-  const { policies = 0, owners = [] } = projects.find(({ name }) => name === project) ?? {};
+  const { policies = 0, owners = [], id = "" } = projects.find(({ name }) => name === project) ?? {};
   const prefix = `${project}/`;
   return {
     withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
@@ -65,6 +67,7 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
     hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
     remoteData: owners.filter((one) => usesRemoteData(one, nodeName)),
     ownsData: owners.some(({ host, copies }) => host === nodeName && copies.length === 0),
+    clusterId: id,
     conversion: await readConversion(session, project),
   };
 }

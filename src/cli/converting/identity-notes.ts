@@ -9,9 +9,14 @@ const DATA_COMMAND = "`weft project data` shows the mounts, their owners, and wh
 
 /** Says which rules hold afterwards. */
 export function ownerLines({ plan, config }: Pick<Prepared, "plan" | "config">): string[] {
-  const { id, whyNone } = plan.identity;
+  const { id, whyNone, otherId } = plan.identity;
   if (id === "") return whyNone === "" ? [] : [`The project gets no id, because ${whyNone}.`];
   if (whyNone !== "") return [`The project's id ${id} has no effect yet, because ${whyNone}.`];
+  if (otherId !== "")
+    return [
+      `The project's id is ${id}, but the cluster's project of this name has ${otherId}. So they share neither names nor data.`,
+      DATA_COMMAND,
+    ];
   const hasCopies = Object.values(config.services).some(({ labels }) => labels?.[COPIES] === "true");
   const exception = hasCopies ? `, unless it has ${COPIES}: "true"` : "";
   return [
@@ -24,16 +29,15 @@ const writesId = ({ change }: Prepared): boolean => change?.amendment?.written.s
 
 /** For the preview. */
 export function identityNotes(prepared: Prepared): string[] {
-  const { id, formerId } = prepared.plan.identity;
+  const { id } = prepared.plan.identity;
   const line = `The files get the label \`${PROJECT_ID}: ${id}\`. It must be the same on all hosts, and a staging copy needs another id.`;
-  const leaving = `So far, this copy belongs to the project with the id ${formerId}. With ${id}, it no longer shares that project's names or data.`;
-  return [...(writesId(prepared) && id !== "" ? [line] : []), ...(formerId === "" ? [] : [leaving]), ...ownerLines(prepared)];
+  return [...(writesId(prepared) && id !== "" ? [line] : []), ...ownerLines(prepared)];
 }
 
 /** For the result. */
 export function identityResult(prepared: Prepared, { project, facts }: Request): string[] {
-  const { id, formerId } = prepared.plan.identity;
-  if (id === "" || formerId !== "" || facts.hosts.length === 0) return ownerLines(prepared);
+  const { id, otherId } = prepared.plan.identity;
+  if (id === "" || otherId !== "" || facts.hosts.length === 0) return ownerLines(prepared);
   const command = commandFor(project.name, plainWish("cluster"));
   return [...ownerLines(prepared), `It also runs on ${someOf(facts.hosts)}. If it lacks the id there, run \`${command}\` there too.`];
 }

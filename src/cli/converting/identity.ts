@@ -14,11 +14,11 @@ export interface Identity {
   readonly id: string;
   /** Why the project gets no id, or why its id has no effect yet. It follows "because". */
   readonly whyNone: string;
-  /** Another id, that of the project to which this host's copy has belonged so far. */
-  readonly formerId: string;
+  /** The id of the cluster's project with this name, if that is another one. */
+  readonly otherId: string;
 }
 
-export const NO_IDENTITY: Identity = { id: "", whyNone: "", formerId: "" };
+export const NO_IDENTITY: Identity = { id: "", whyNone: "", otherId: "" };
 
 const VALID_ID = /^[A-Za-z0-9][\w.-]{0,63}$/;
 const ID_LENGTH = 12;
@@ -60,8 +60,13 @@ function idInFiles({ project }: Pick<Request, "project">, config: Config): strin
 const hasLostDrivers = ({ defined, live }: Spanning): boolean => live?.IPAM.Driver === "weft" && defined.ipam?.driver !== "weft";
 
 /** Throws if the files' ids are wrong, or if the user must first choose between copies of the data. Only --cluster makes up an id. */
-export async function chooseIdentity(request: Pick<Request, "project" | "wish" | "checkId">, config: Config): Promise<Identity> {
+export async function chooseIdentity(
+  request: Pick<Request, "project" | "wish" | "checkId">,
+  config: Config,
+  clusterId: string,
+): Promise<Identity> {
   const { project, wish } = request;
+  const withId = (id: string): Identity => ({ id, whyNone: "", otherId: clusterId === id ? "" : clusterId });
   const spanning = spanningNetworks(project, config, wish);
   if (spanning.length === 0) return NO_IDENTITY;
   const inFiles = idInFiles(request, config);
@@ -70,14 +75,15 @@ export async function chooseIdentity(request: Pick<Request, "project" | "wish" |
   if (wish.goal === "weft" && spanning.every(({ live }) => live?.IPAM.Driver === "weft")) return NO_IDENTITY;
   const running = spanning.map(({ live }) => liveIdOf(live)).find((id) => id !== "") ?? "";
   const isRunning = (id: string): boolean => id !== "" && spanning.every(({ live }) => live === undefined || liveIdOf(live) === id);
-  if (inFiles === running && isRunning(inFiles)) return { ...NO_IDENTITY, id: wish.goal === "cluster" ? inFiles : "" };
+  if (inFiles === running && isRunning(inFiles)) return wish.goal === "cluster" ? withId(inFiles) : NO_IDENTITY;
   if (inFiles === "" && running === "" && spanning.some(hasLostDrivers)) return { ...NO_IDENTITY, whyNone: RESTORE_FIRST };
 
   const answer = await request.checkId();
   const id = inFiles || answer.id || running || (answer.whyNone === "" ? newId() : "");
   // Putting a line back into the files changes nothing for the data.
   const isPutBack = id === running && isRunning(id);
-  if (answer.refusal !== "" && !isPutBack) throw refusal(project, ["it can't get an id yet"], [answer.refusal]);
-  const former = answer.id || running;
-  return { id, whyNone: answer.whyNone, formerId: former === id ? "" : former };
+  if (answer.refusal !== "" && !isPutBack)
+    throw refusal(project, [answer.refusal], ["Then run this command again, so that it gets its id."]);
+  // The daemon doesn't know the id in the files. Once the cluster's project has one, every id has an effect.
+  return id !== "" && clusterId !== "" ? withId(id) : { ...NO_IDENTITY, id, whyNone: answer.whyNone };
 }

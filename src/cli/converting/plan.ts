@@ -56,13 +56,13 @@ const network = z.object({
 });
 
 /** See Identity in identity.ts. */
-const identity = z.object({ id: z.string(), whyNone: z.string(), formerId: z.string() });
+const identity = z.object({ id: z.string(), whyNone: z.string(), otherId: z.string() });
 
 const common = z.object({
   goal: z.enum(["weft", "cluster", "bridge", "files"]),
   /** A hash of the settings that must stay the same. */
   digest: z.string(),
-  identity: identity.default({ id: "", whyNone: "", formerId: "" }),
+  identity: identity.default({ id: "", whyNone: "", otherId: "" }),
   networks: z.array(network),
   containers: z.array(before),
   /** Stopped containers of others, with their endpoints on these networks. Those that sleep are started afterwards. */

@@ -153,7 +153,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(request));
   const resolved = await readFiles(request).catch(fail);
   const { compose, profiles, config } = resolved;
-  const identity = await chooseIdentity(request, config);
+  const identity = await chooseIdentity(request, config, facts.clusterId);
   const scope = scopeOf(project, config, wish, facts, wish.goal === "cluster" ? identity.id : "");
   const held = scope.held.flatMap((one) => heldLines(request, one));
   if (scope.abandoned.length > 0) {

@@ -20,6 +20,7 @@ interface Scene {
   readonly live?: readonly Network[];
   /** Undefined: the daemon mustn't be asked. */
   readonly answer?: Partial<IdAnswer>;
+  readonly clusterId?: string;
 }
 
 const LABEL = "weft-project-id";
@@ -52,7 +53,11 @@ function identity(scene: Scene): Promise<Identity> {
     expect(scene.answer).toBeDefined();
     return { id: "", whyNone: "", refusal: "", ...scene.answer };
   };
-  return chooseIdentity({ project: projectOf(scene), wish: plainWish(scene.goal ?? "cluster"), checkId }, configOf(scene));
+  return chooseIdentity(
+    { project: projectOf(scene), wish: plainWish(scene.goal ?? "cluster"), checkId },
+    configOf(scene),
+    scene.clusterId ?? "",
+  );
 }
 
 describe("the id", () => {
@@ -60,15 +65,21 @@ describe("the id", () => {
     ["is new for a bridge", { answer: {} }, { id: NEW_ID }],
     ["is new for a project that spans the cluster", { ...WITHOUT_ID, answer: {} }, { id: NEW_ID }],
     ["is new in place of an empty one", { files: { default: withId("") }, answer: {} }, { id: NEW_ID }],
-    ["is the cluster's", { ...WITHOUT_ID, answer: { id: "theirs" } }, { id: "theirs" }],
+    ["is the cluster's", { ...WITHOUT_ID, clusterId: "theirs", answer: { id: "theirs" } }, { id: "theirs" }],
     ["is none beside older hosts", { answer: { whyNone: OLDER } }, { whyNone: OLDER }],
     ["is that of the files", { ...TYPED, answer: {} }, { id: "mine" }],
     ["is that of any network in the files", { files: { back: { labels: { [LABEL]: "mine" } } }, answer: {} }, { id: "mine" }],
     ["is that of the files beside older hosts", { ...TYPED, answer: { whyNone: OLDER } }, { id: "mine", whyNone: OLDER }],
-    ["is that of the files, although the cluster has another", { ...TYPED, answer: { id: "theirs" } }, { id: "mine", formerId: "theirs" }],
+    [
+      "is that of the files, although the cluster has another",
+      { ...TYPED, clusterId: "theirs", answer: { id: "theirs" } },
+      { id: "mine", otherId: "theirs" },
+    ],
+    ["is that of copied files on a new host", { ...TYPED, clusterId: "mine", answer: { whyNone: "it is a stranger" } }, { id: "mine" }],
+    ["is none for a stranger", { clusterId: "theirs", answer: { whyNone: "it is a stranger" } }, { whyNone: "it is a stranger" }],
     ["stays", RUNNING, { id: "mine" }],
     ["is put back after an update", { ...UPDATED, answer: {} }, { id: "mine" }],
-    ["is put back while the user has to choose", { ...UPDATED, answer: { refusal: "Choose." } }, { id: "mine" }],
+    ["is put back while the user has to choose", { ...UPDATED, answer: { refusal: "two copies are in use: choose" } }, { id: "mine" }],
     ["waits until the files have their drivers back", { live: [spanning("default")] }, { whyNone: expect.stringContaining("have lost") }],
     ["is none without --cluster", { files: { default: SPANNING }, goal: "weft" }, {}],
     ["is none for an external network", { files: { default: { external: true, name: "shop_default" } } }, {}],
@@ -83,9 +94,9 @@ describe("the id", () => {
     [{ files: { default: withId("my shop") } }, /default has the invalid weft-project-id "my shop".*up to 64 letters.*Correct it/s],
     [{ files: { default: withId("a".repeat(65)) }, goal: "files" }, /invalid/],
     [{ files: { default: withId("a"), back: withId("b") } }, /a on default, b on back.*Give all these networks the same/s],
-    [{ ...WITHOUT_ID, answer: { refusal: "Choose." } }, /Choose\./],
-    [{ ...TYPED, answer: { refusal: "Choose." } }, /Choose\./],
-    [{ ...TYPED, goal: "files", answer: { refusal: "Choose." } }, /Choose\./],
+    [{ ...WITHOUT_ID, answer: { refusal: "two copies are in use: choose" } }, /because two copies are in use: choose\./],
+    [{ ...TYPED, answer: { refusal: "two copies are in use: choose" } }, /because two copies are in use: choose\./],
+    [{ ...TYPED, goal: "files", answer: { refusal: "two copies are in use: choose" } }, /because two copies are in use: choose\./],
   ])("is refused in case %#", async (scene, message) => {
     await expect(identity(scene)).rejects.toThrow(message);
   });
