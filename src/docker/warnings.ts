@@ -1,10 +1,12 @@
 // What doesn't work for Docker's networks and containers, for `weft status` and `inspect`.
+
 import { subnetForIpv6 } from "../controller/plan/service-ports.ts";
 import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, option, remedy } from "../diagnostics/diagnostic.ts";
 import { recreateNetwork } from "../diagnostics/recreate.ts";
 import { beforeValue, meantLabel, misspeltLists } from "../records/label-spelling.ts";
+import { ID_LABEL, isMeantAsId } from "../records/project-ids.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { Compared } from "./containers/comparison.ts";
@@ -100,7 +102,12 @@ export function networkWarnings({ host, records, networkName }: Known): Diagnost
 /** Docker doesn't pass a network's labels to its driver, so an allowlist among them leaves the network open. */
 export const networkLabelWarnings = ({ Name, Driver, Labels, Options }: NetworkAnswer, driver: string): Diagnostic[] =>
   Object.entries(Labels ?? {}).flatMap(([key, text]) => {
-    const found = key === CREATED_LABEL ? null : meantLabel(key, text, [...LIMIT_OPTIONS, DRIVER_OPTION, ...KNOWN_LABELS]);
+    if (key === CREATED_LABEL || key === ID_LABEL) return [];
+    if (isMeantAsId(key)) {
+      const warn = diagnostic("network-label-idle", Name, { isUrgent: true });
+      return warn`the label ${key} of Docker's network ${Name} doesn't give its project an id: ${remedy`rename it to ${ID_LABEL}, and ${recreateNetwork(Name)}`}`;
+    }
+    const found = meantLabel(key, text, [...LIMIT_OPTIONS, DRIVER_OPTION, ...KNOWN_LABELS]);
     if (found === null || (Driver === driver && Options?.[key] === text)) return [];
     const meant = found.meant ?? found.shown.replace(/[: ].*/, "");
     const effect = LIMIT_OPTIONS.includes(meant) ? "doesn't limit its containers" : "has no effect";

@@ -6,11 +6,13 @@
 //
 // Each host works that out from the claims. Doors of earlier versions don't, so a container also stays out of a service that lacks one of
 // its restrictions.
+
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../base/errors.ts";
 import { nearest } from "../base/nearest.ts";
 import { OPTION_OF, RESTRICTIONS, type Restriction } from "../net/access.ts";
 import { covering, type Domain, domainsOver, domainText, isSamePlace, parseDomains, placesIn, restrictedBy } from "../net/domain.ts";
+import { isMeantAsId } from "../records/project-ids.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
 import { COPIES_LABEL, DOMAIN_LABEL, isPod, OPTION_LABELS, SERVICE_LABEL } from "./labels.ts";
@@ -37,6 +39,7 @@ export function strayLabel(
     /^weft[._-]/i.test(key) &&
     value !== "" &&
     key !== DOMAIN_LABEL &&
+    !isMeantAsId(key) &&
     !HARMLESS.includes(key) &&
     nearest(key, HARMLESS, key === "weft.ingress" ? 0 : 2) === null;
   const [key] = labels.find(isStray) ?? [];

@@ -19,8 +19,6 @@ export const SERVICE_LABEL = "weft.service";
 export const DOMAIN_LABEL = "weft.domain";
 /** Says whether all copies of a Compose service with data answer, or only the owner's (data/owners.ts). */
 export const COPIES_LABEL = "weft.copies";
-/** A label of networks (data/ids.ts). It has no dot, because version 0.6.0 advises users to remove unknown labels that start with `weft.`. */
-export const ID_LABEL = "weft-project-id";
 export const SLEEP = "weft.sleep";
 export const WAKE_BY = "weft.wake-by";
 export const WAKE_TIMEOUT = "weft.wake-timeout";

@@ -1,4 +1,5 @@
 // What `docker compose config` prints. Compose 1 leaves out more defaults than later versions, and has volumes in their short form.
+import { ID_LABEL } from "../../records/project-ids.ts";
 import type { Labels } from "./docker.ts";
 
 interface Volume {
@@ -122,7 +123,7 @@ export function volumesOf({ volumes = [] }: ServiceConfig): Volume[] {
   });
 }
 
-export const isWeftKey = (key: string): boolean => key.startsWith("weft.");
+export const isWeftKey = (key: string): boolean => key.startsWith("weft.") || key === ID_LABEL;
 
 /** A service's labels and options for Weft. */
 export function weftSettingsOf({ labels, networks = {} }: ServiceConfig): Labels {

@@ -1,6 +1,8 @@
 // Decides what a conversion writes into the project's files, and where.
+
 import { basename, resolve } from "node:path";
 import { givesNetAdmin } from "../../net/capabilities.ts";
+import { ID_LABEL } from "../../records/project-ids.ts";
 import type { Resolved } from "../compose/compose.ts";
 import { driversOf, escaped, isWeftKey, networksIn } from "../compose/config.ts";
 import { type Container, networksOf, serviceOf } from "../compose/docker.ts";
@@ -11,7 +13,7 @@ import { othersUsing } from "../compose/project.ts";
 import { type Target, type Targets, targetAt, targetsOf } from "../compose/targets.ts";
 import { type Change, draftChange, NoConsent } from "./drivers/drafting.ts";
 import { presentEdits, valueInFile } from "./drivers/edits.ts";
-import { COPIES, downgradeSetting, idSetting, MASQUERADE, masqueradeSetting, ownerSetting, PROJECT_ID } from "./drivers/settings.ts";
+import { COPIES, downgradeSetting, idSetting, MASQUERADE, masqueradeSetting, ownerSetting } from "./drivers/settings.ts";
 import type { Identity } from "./identity.ts";
 import { impliesCopies, ownerSettings } from "./owners.ts";
 import { mayEditTracked } from "./questions.ts";
@@ -68,7 +70,7 @@ function replacedSettings({ project, wish }: Request, { config }: Resolved, { ne
   return networks.flatMap(({ id, key, name, to, isKept }) => {
     if (!isKept || to.driver !== "weft") return [];
     const live = project.networks.find(({ Id }) => Id === id);
-    const liveId = live?.Labels?.[PROJECT_ID] ?? "";
+    const liveId = live?.Labels?.[ID_LABEL] ?? "";
     const labelOf = (service: string): Setting =>
       liveId !== "" && impliesCopies(config.services[service]!) ? downgradeSetting(service) : ownerSetting(service);
     const options = Object.entries(live?.Options ?? {}).filter(([option]) => isWeftKey(option));

@@ -1,6 +1,8 @@
 // What the preview and the result say about the project's id, and about the owners of its data.
+
 import { someOf } from "../../base/text.ts";
-import { COPIES, PROJECT_ID } from "./drivers/settings.ts";
+import { ID_LABEL } from "../../records/project-ids.ts";
+import { COPIES } from "./drivers/settings.ts";
 import type { Prepared } from "./prepare.ts";
 import type { Request } from "./request.ts";
 import { commandFor, plainWish } from "./wish.ts";
@@ -25,12 +27,12 @@ export function ownerLines({ plan, config }: Pick<Prepared, "plan" | "config">):
   ];
 }
 
-const writesId = ({ change }: Prepared): boolean => change?.amendment?.written.some(({ path }) => path.at(-1) === PROJECT_ID) === true;
+const writesId = ({ change }: Prepared): boolean => change?.amendment?.written.some(({ path }) => path.at(-1) === ID_LABEL) === true;
 
 /** For the preview. */
 export function identityNotes(prepared: Prepared): string[] {
   const { id } = prepared.plan.identity;
-  const line = `The files get the label \`${PROJECT_ID}: ${id}\`. It must be the same on all hosts, and a staging copy needs another id.`;
+  const line = `The files get the label \`${ID_LABEL}: ${id}\`. It must be the same on all hosts, and a staging copy needs another id.`;
   return [...(writesId(prepared) && id !== "" ? [line] : []), ...ownerLines(prepared)];
 }
 

@@ -1,9 +1,10 @@
 // Chooses the id of a project that spans the cluster, from its files, its networks and the daemon's answer. The id is a label of these
 // networks (docs/projects.md), which Docker can't change without recreating them.
+
 import { randomInt } from "node:crypto";
+import { ID_LABEL, isValidId } from "../../records/project-ids.ts";
 import { type Config, networksIn, unescaped } from "../compose/config.ts";
 import type { Network } from "../compose/docker.ts";
-import { PROJECT_ID } from "./drivers/settings.ts";
 import { refusal } from "./refusal.ts";
 import type { Request } from "./request.ts";
 import { type Spanning, spanningNetworks } from "./scope.ts";
@@ -20,7 +21,6 @@ export interface Identity {
 
 export const NO_IDENTITY: Identity = { id: "", whyNone: "", otherId: "" };
 
-const VALID_ID = /^[A-Za-z0-9][\w.-]{0,63}$/;
 const ID_LENGTH = 12;
 /** YAML 1.1 may read an "e" with digits as a number. */
 const FIRST_CHARACTERS = "abcdfghijklmnopqrstuvwxyz";
@@ -35,22 +35,22 @@ export function newId(below: (count: number) => number = randomInt): string {
   return Array.from({ length: ID_LENGTH }, (_, at) => pick(at === 0 ? FIRST_CHARACTERS : CHARACTERS)).join("");
 }
 
-const liveIdOf = (live: Network | undefined): string => live?.Labels?.[PROJECT_ID] ?? "";
+const liveIdOf = (live: Network | undefined): string => live?.Labels?.[ID_LABEL] ?? "";
 
 /** Throws for ids with which the daemon would refuse to start the project. Empty: the files have none. */
 function idInFiles({ project }: Pick<Request, "project">, config: Config): string {
   const found = [...networksIn(config)].flatMap(([key, { labels }]) => {
-    const id = unescaped(String(labels?.[PROJECT_ID] ?? ""));
+    const id = unescaped(String(labels?.[ID_LABEL] ?? ""));
     return id === "" ? [] : [{ key, id }];
   });
-  const invalid = found.find(({ id }) => !VALID_ID.test(id));
+  const invalid = found.find(({ id }) => !isValidId(id));
   if (invalid !== undefined) {
-    const why = `the network ${invalid.key} has the invalid ${PROJECT_ID} ${JSON.stringify(invalid.id)}`;
+    const why = `the network ${invalid.key} has the invalid ${ID_LABEL} ${JSON.stringify(invalid.id)}`;
     const rule = 'An id has up to 64 letters, digits, "_", "." and "-", and starts with a letter or digit.';
     throw refusal(project, [why], [`${rule} Correct it, and run this command again.`]);
   }
   if (new Set(found.map(({ id }) => id)).size > 1) {
-    const why = `its networks have different values of ${PROJECT_ID}: ${found.map(({ key, id }) => `${id} on ${key}`).join(", ")}`;
+    const why = `its networks have different values of ${ID_LABEL}: ${found.map(({ key, id }) => `${id} on ${key}`).join(", ")}`;
     throw refusal(project, [why], ["A project has one id. Give all these networks the same, and run this command again."]);
   }
   return found[0]?.id ?? "";

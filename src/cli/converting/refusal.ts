@@ -1,9 +1,11 @@
 // Why a project has stayed as it is, and what the user can do instead.
+
 import { forbidden, orNull, type WeftError } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { recreateLine, removalLine } from "../../diagnostics/recreate.ts";
+import { ID_LABEL } from "../../records/project-ids.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import { optionsFor } from "../compose/commands.ts";
 import { type Container, composeLabel, type Network, nameOf, networksOf, projectOf, serviceOf } from "../compose/docker.ts";
@@ -13,7 +15,7 @@ import { shellPrefix } from "../compose/shell-variables.ts";
 import { filesIn, hasOnlyWeftSettings } from "../compose/without-compose.ts";
 import type { Environment } from "../docker-programs.ts";
 import type { Attached } from "./attached.ts";
-import { MASQUERADE, PROJECT_ID } from "./drivers/settings.ts";
+import { MASQUERADE } from "./drivers/settings.ts";
 import type { Request } from "./request.ts";
 import { driversFor, holdersText, liveDrivers, type NetworkChange, type Scope, spans } from "./scope.ts";
 import { commandFor } from "./wish.ts";
@@ -36,7 +38,7 @@ export function changingNetworks({ project, wish }: Refused): Network[] {
 
 export const keyOf = ({ Labels }: Network): string => Labels?.["com.docker.compose.network"] ?? "default";
 
-const ID_ADVICE = `add \`labels: { ${PROJECT_ID}: ID }\` to each network with \`ipam: { driver: weft }\`, with one ID of your choice for all hosts`;
+const ID_ADVICE = `add \`labels: { ${ID_LABEL}: ID }\` to each network with \`ipam: { driver: weft }\`, with one ID of your choice for all hosts`;
 
 function linesToAdd(refused: Refused): string[] {
   const lines = changingNetworks(refused).map((one) => {
@@ -89,7 +91,7 @@ export function inPanel(refused: Refused): string[] {
   const { project, wish } = refused;
   const names = changingNetworks(refused).map(({ Name }) => Name);
   const lacksId = (one: Network): boolean =>
-    one.Labels?.[PROJECT_LABEL] === project.name && spans(liveDrivers(one)) && !one.Labels[PROJECT_ID];
+    one.Labels?.[PROJECT_LABEL] === project.name && spans(liveDrivers(one)) && !one.Labels[ID_LABEL];
   if (names.length === 0 && !(wish.goal === "cluster" && project.networks.some(lacksId)))
     return ["It has no network of its own to change."];
   const adding =

@@ -1,6 +1,8 @@
 // Decides which of a project's networks change, which containers that takes with it, and what stands in the way. It reads nothing itself.
+
 import { shellWord } from "../../base/shell-word.ts";
 import { isIpv6 } from "../../net/text.ts";
+import { ID_LABEL } from "../../records/project-ids.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import {
   BRIDGE,
@@ -17,7 +19,6 @@ import { addressChanges, isSameSubnet, labelChangePrefix, networkChanges } from 
 import { type Container, type Network, nameOf, networksOf, projectOf, serviceOf, subnetsOf } from "../compose/docker.ts";
 import type { Project } from "../compose/project.ts";
 import type { DaemonFacts } from "./daemon.ts";
-import { PROJECT_ID } from "./drivers/settings.ts";
 import { isAsleep } from "./sleepers.ts";
 import { commandFor, type Goal, plainWish, type Wish } from "./wish.ts";
 
@@ -109,7 +110,7 @@ function subnetsToKeep(
 const MOVES_PORTS = /^(internal: false|enable_ipv[46]: true|com\.docker\.network\.bridge\.(gateway_mode_ipv[46]|host_binding_ipv4):)/;
 
 /** Reports whether a line of `changes` is about the project's id, which needn't change on all hosts at once. */
-export const isIdChange = (line: string): boolean => line.startsWith(labelChangePrefix(PROJECT_ID));
+export const isIdChange = (line: string): boolean => line.startsWith(labelChangePrefix(ID_LABEL));
 
 /** `projectId`: the one that --cluster writes. Empty: none. */
 function changeOf(project: Project, key: string, defined: NetworkConfig, wish: Wish, projectId = ""): NetworkChange {
@@ -124,9 +125,9 @@ function changeOf(project: Project, key: string, defined: NetworkConfig, wish: W
     const to = driversFor(wish.goal === "weft" && inFiles.ipam === "weft" ? "cluster" : wish.goal, from);
     const change: NetworkChange = { ...known, to, keptSubnets: subnets, changes: [], portChanges: [] };
     if (projectId === "" || live === undefined || !spans(to)) return change;
-    const idChange = networkChanges({ labels: { [PROJECT_ID]: projectId } }, live).find(isIdChange);
+    const idChange = networkChanges({ labels: { [ID_LABEL]: projectId } }, live).find(isIdChange);
     // If the user has typed the id, the way back needs the network's definition without it.
-    const isTyped = spans(from) && Boolean(defined.labels?.[PROJECT_ID]);
+    const isTyped = spans(from) && Boolean(defined.labels?.[ID_LABEL]);
     return idChange === undefined ? change : { ...change, idChange, changes: isTyped ? [idChange] : [] };
   }
   const changes = live === undefined ? [] : networkChanges(defined, live);
@@ -205,7 +206,7 @@ export function scopeOf(
     const isDamaged =
       facts.conversion?.networks.includes(name) && from.driver === "bridge" && on(own, name).some((one) => hasLostName(one, name));
     const isRight = sameDrivers(from, to) && change.changes.length === 0 && change.idChange === undefined && !isDamaged;
-    const lacksId = projectId !== "" && spans(to) && !defined.labels?.[PROJECT_ID];
+    const lacksId = projectId !== "" && spans(to) && !defined.labels?.[ID_LABEL];
     if (isRight && sameDrivers(inFiles, to) && !lacksId && !isNamed) continue;
     if (wish.goal !== "files" && ![inFiles, from].every(({ driver }) => ["bridge", "weft"].includes(driver))) continue;
     if (wish.goal !== "files" && isRight) {

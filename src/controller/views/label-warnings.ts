@@ -26,6 +26,7 @@ import {
 import { protectingLabel, undecided } from "../../projects/traefik.ts";
 import { beforeValue, ifPlain, type MeantLabel, type MisspeltList, meantLabel, misspeltLists } from "../../records/label-spelling.ts";
 import { labelKeys } from "../../records/policies.ts";
+import { ID_LABEL, isMeantAsId } from "../../records/project-ids.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
@@ -45,6 +46,7 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnos
         ...ofLists(asEnforced(sandbox)),
         ...ofAudit(sandbox),
         ...ofCopies(sandbox),
+        ...ofMisplacedId(sandbox),
         ...ofMisspelt(sandbox),
         ...ofIngressPorts(asEnforced(sandbox)),
         ...ofUnknown(context, sandbox),
@@ -115,7 +117,7 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   const { id, name, labels } = sandbox;
   const [known, used, warn] = [[...KNOWN_LABELS, ...LIMIT_OPTIONS], usedByPolicies(context, id), diagnostic("label-unknown", name)];
   const misspelt = misspeltOf(sandbox).map(({ key }) => key);
-  const others = Object.entries(labels).filter(([key]) => ![known, used, misspelt].some((keys) => keys.includes(key)));
+  const others = Object.entries(labels).filter(([key]) => !isMeantAsId(key) && ![known, used, misspelt].some((keys) => keys.includes(key)));
   const texts = others.map(([key, value]) => (value === "" ? key : `${key}=${value}`));
   const cut = CUT_OFF.flatMap(([key, form]) => {
     const given = words(labels[key] ?? "");
@@ -239,6 +241,15 @@ function ofCopies(sandbox: SandboxRecord): Diagnostic[] {
   if (engine !== "docker" || composeNamesOf(sandbox) === null) return [warn`${what} outside of Docker Compose: ${remedy`remove it`}`];
   if (["true", "false"].includes(copiesAskedBy(labels))) return [];
   return [warn`${what}, because it is neither true nor false: ${remedy`use ${label(COPIES_LABEL, "false")} for one owner of its data`}`];
+}
+
+function ofMisplacedId({ name, labels }: SandboxRecord): Diagnostic[] {
+  const key = Object.keys(labels).find(isMeantAsId);
+  if (key === undefined) return [];
+  const warn = diagnostic("label-idle", name, { isUrgent: true });
+  return [
+    warn`the label ${key} of container ${name} doesn't give its project an id: ${remedy`remove it, and give the project's network the label ${ID_LABEL} instead`}`,
+  ];
 }
 
 /** `weft.ingress` judges the container's port, but users often write the host's. */

@@ -3,12 +3,13 @@
 // containers, the API doesn't answer at all, but their networks have their names by then.
 //
 // The name also tells which kind of network the project had (network-kinds.ts).
+
 import { systemTimers, within } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
 import { shortId } from "../../base/text.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
 import { DRIVER_OPTION } from "../../controller/views/engine-options.ts";
-import { ID_LABEL } from "../../projects/labels.ts";
+import { ID_LABEL } from "../../records/project-ids.ts";
 import { type ComposeNames, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { PROMPT_MS } from "../mirror/api.ts";

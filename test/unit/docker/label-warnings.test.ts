@@ -73,6 +73,12 @@ it("describes a container again whose endpoint has left and joined between two c
   await named();
 });
 
+it("says that a project's id belongs to its network", async () => {
+  await up({ "weft-project-id": "production" });
+  const found = await expectRemedy("label-idle", warnings, () => remove().then(() => up({})));
+  expect(found.remedy).toContain("give the project's network the label weft-project-id");
+});
+
 it("only advises to remove weft.port once the domain has a port", async () => {
   await up({ "weft.domain": "a.example.com,port=3000", "weft.port": "3000" });
   await expect.poll(() => having("label-unknown")).toEqual([expect.stringMatching(/weft\.port: remove it, as port= is set$/)]);
@@ -120,6 +126,13 @@ it.each([
   const paste = (found: Shown): Promise<void> => listNetwork({ Options: first(found).driver_opts });
   const found = await expectRemedy("network-label-idle", warnings, paste, COMPOSE);
   expect([first(found), found.text]).toEqual([{ driver_opts: options }, expect.stringContaining(effect)]);
+});
+
+it.each(["weft.project-id", "weft_project_id", "weft.id"])("gives a network's label %s the name of a project's id", async (key) => {
+  await up({});
+  await listNetwork({ Labels: { [key]: "production" } });
+  const found = await expectRemedy("network-label-idle", warnings, () => listNetwork({ Labels: { "weft-project-id": "production" } }));
+  expect(found.remedy).toContain("rename it to weft-project-id");
 });
 
 it("tells a network's idle labels apart", async () => {

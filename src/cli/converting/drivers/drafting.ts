@@ -1,6 +1,8 @@
 // Finds the change to a project's files that gives its networks other drivers. It tries drafts, the best first, until Compose accepts one.
+
 import { basename } from "node:path";
 import { forbidden, WeftError } from "../../../base/errors.ts";
+import { ID_LABEL } from "../../../records/project-ids.ts";
 import type { Resolved } from "../../compose/compose.ts";
 import { type Config, networksIn } from "../../compose/config.ts";
 import { type Amendment, amendment, type Draft, judged } from "../../compose/drafts.ts";
@@ -12,16 +14,7 @@ import type { Target } from "../../compose/targets.ts";
 import { UsageError } from "../../errors.ts";
 import { type FileEdits, withAmendment } from "./edits.ts";
 import { withoutDrivers } from "./removal.ts";
-import {
-  COPIES,
-  driverSettings,
-  hasDrivers,
-  hasSetting,
-  MASQUERADE,
-  PROJECT_ID,
-  type WantedDrivers,
-  withOneIdComment,
-} from "./settings.ts";
+import { COPIES, driverSettings, hasDrivers, hasSetting, MASQUERADE, type WantedDrivers, withOneIdComment } from "./settings.ts";
 
 export interface Drafting {
   readonly resolved: Resolved;
@@ -130,7 +123,7 @@ async function withoutAdditions(drafting: Drafting): Promise<Change> {
 export async function draftChange(drafting: Drafting): Promise<Change> {
   const { resolved, targets, wanted } = drafting;
   const { compose, config } = resolved;
-  const ids = drafting.settings.filter(([path]) => path.at(-1) === PROJECT_ID);
+  const ids = drafting.settings.filter(([path]) => path.at(-1) === ID_LABEL);
   const drivers = driverSettings(config, wanted);
   const goesBack = [...wanted.values()].some(({ driver }) => driver !== "weft");
   if (wanted.size === 0 || (goesBack && drivers.length === 0)) return await withoutAdditions(drafting);
@@ -142,7 +135,7 @@ export async function draftChange(drafting: Drafting): Promise<Change> {
       if (change === null || Object.keys(change.texts).length === 0) continue;
       const next = await judged(resolved, change);
       if (!hasDrivers(next, config, wanted)) throw forbidden("another file sets the driver");
-      if (!ids.every((one) => hasSetting(next, one))) throw forbidden(`another file removes ${PROJECT_ID}`);
+      if (!ids.every((one) => hasSetting(next, one))) throw forbidden(`another file removes ${ID_LABEL}`);
       if (tracked === undefined || (await drafting.mayEdit(tracked))) return { ...change, config: next };
       declined.add(tracked);
     } catch (error) {

@@ -1,6 +1,8 @@
 // The drafts that take Weft's drivers out of a project's files again.
+
 import { basename } from "node:path";
 import { orNull } from "../../../base/errors.ts";
+import { ID_LABEL } from "../../../records/project-ids.ts";
 import { BRIDGE, type Config, networksIn } from "../../compose/config.ts";
 import type { Draft } from "../../compose/drafts.ts";
 import { withoutSettings } from "../../compose/editing/remove.ts";
@@ -12,7 +14,7 @@ import type { Invocation } from "../../compose/invocation.ts";
 import { PLACEHOLDER } from "../../compose/targets.ts";
 import { documentsOf } from "../../compose/without-compose.ts";
 import { type FileEdits, hashOf } from "./edits.ts";
-import { downgradeSetting, driverSettings, idSetting, masqueradeSetting, PROJECT_ID, type WantedDrivers } from "./settings.ts";
+import { downgradeSetting, driverSettings, idSetting, masqueradeSetting, type WantedDrivers } from "./settings.ts";
 
 export interface Removal {
   readonly invocation: Invocation;
@@ -24,7 +26,7 @@ export interface Removal {
 /** The ids of the networks that leave the cluster. */
 function leavingIds({ config, wanted }: Removal): Setting[] {
   return [...networksIn(config)].flatMap(([key, { ipam, labels }]) => {
-    const id = labels?.[PROJECT_ID];
+    const id = labels?.[ID_LABEL];
     return id && wanted.has(key) && ipam?.driver === "weft" ? [idSetting(key, id)] : [];
   });
 }
@@ -37,7 +39,7 @@ function unrecorded(removal: Removal): Setting[] {
   // If converting has written the `ipam` line, an id without a record is the user's own.
   const ids = written.some(({ path }) => path[2] === "ipam") ? [] : leavingIds(removal);
   // A project that has only got its id here was converted earlier, or elsewhere.
-  const hasOnlyGotId = written.every(({ path, comment }) => path.at(-1) === PROJECT_ID || comment !== undefined);
+  const hasOnlyGotId = written.every(({ path, comment }) => path.at(-1) === ID_LABEL || comment !== undefined);
   if (!hasOnlyGotId) return [...drivers, ...ids];
   const leavesCluster = drivers.some(([path]) => path.includes("ipam"));
   const bridges = [...wanted].flatMap(([key, { driver }]) => (driver === BRIDGE.driver ? key : []));

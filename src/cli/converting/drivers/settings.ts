@@ -1,11 +1,11 @@
 // The settings that converting writes into a project's files.
+import { ID_LABEL } from "../../../records/project-ids.ts";
 import { type Config, type Drivers, driversOf, networksIn, sameDrivers } from "../../compose/config.ts";
 import type { Setting } from "../../compose/editing/set.ts";
 import { valueAt } from "../../compose/editing/values.ts";
 
 export const MASQUERADE = "weft.ports.masquerade";
 export const COPIES = "weft.copies";
-export const PROJECT_ID = "weft-project-id";
 
 const ID_COMMENT = "The same on all hosts. A staging copy needs another id.";
 const DOWNGRADE_COMMENT = "Only needed by Weft 0.6. Change it here to get real copies.";
@@ -17,7 +17,7 @@ export const masqueradeSetting = (key: string): Setting => [["networks", key, "d
 export const ownerSetting = (service: string): Setting => [["services", service, "labels", COPIES], "false"];
 /** The same label, in a project with an id. */
 export const downgradeSetting = (service: string): Setting => [ownerSetting(service)[0], "false", DOWNGRADE_COMMENT];
-export const idSetting = (key: string, id: string): Setting => [["networks", key, "labels", PROJECT_ID], id, ID_COMMENT];
+export const idSetting = (key: string, id: string): Setting => [["networks", key, "labels", ID_LABEL], id, ID_COMMENT];
 
 /** Keeps only the first comment for the id, which several networks may get. */
 export function withOneIdComment(settings: readonly Setting[]): Setting[] {
@@ -28,7 +28,7 @@ export function withOneIdComment(settings: readonly Setting[]): Setting[] {
 /** Reports whether Compose's result has a value for the setting. An empty id counts as none. */
 export function hasSetting(config: Config, [path]: Setting): boolean {
   const value = valueAt(config, path);
-  return path.at(-1) === PROJECT_ID ? Boolean(value) : value !== undefined;
+  return path.at(-1) === ID_LABEL ? Boolean(value) : value !== undefined;
 }
 
 /** The settings that give networks these drivers. */

@@ -1,4 +1,5 @@
 // Keeps what this host remembers about each project's data (src/projects/data-records.ts), and stores a user's `share` or `separate`.
+
 import { forbidden, notFound, WeftError } from "../../../base/errors.ts";
 import { groupBy } from "../../../base/group-by.ts";
 import { render } from "../../../base/phrase.ts";
@@ -9,8 +10,8 @@ import { idOrMistake, withOwnId } from "../../../projects/data/ids.ts";
 import { outlineOf, united } from "../../../projects/data/outline.ts";
 import { inheritedSharing } from "../../../projects/data/without-id/roles.ts";
 import { NO_SHARING, type Sharing } from "../../../projects/data-records.ts";
-import { ID_LABEL } from "../../../projects/labels.ts";
 import { CLAIM_LIMITS } from "../../../projects/records.ts";
+import { ID_LABEL } from "../../../records/project-ids.ts";
 import { isOfCluster, placedProjects, placementOf, sharedContainers } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";

@@ -1,9 +1,10 @@
 // Reports the copies that a project's id keeps apart, the ids that have no effect yet, and the members that lack the id.
+
 import { someOf } from "../../../base/text.ts";
 import { PROJECT_IDS } from "../../../cluster/features.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../../diagnostics/diagnostic.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
-import { ID_LABEL } from "../../../projects/labels.ts";
+import { ID_LABEL } from "../../../records/project-ids.ts";
 import { managersKnowIds, type PlacementContext, placementOf } from "../../plan/placements.ts";
 import { sharingOf } from "../../state/projects.ts";
 import { type Placed, placedHere } from "./data-warnings.ts";

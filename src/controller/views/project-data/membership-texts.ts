@@ -1,5 +1,6 @@
 // Says why a host's copy of a project isn't a member of the cluster's, or why the project has no id yet, and what the user can do.
 // Warnings, `weft project data` and `weft project convert` use the same sentences.
+
 import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
 import { command, label, type Phrase, remedy, say } from "../../../diagnostics/diagnostic.ts";
@@ -8,7 +9,8 @@ import { sorted } from "../../../projects/data/hosts.ts";
 import type { Membership } from "../../../projects/data/membership.ts";
 import type { Placement } from "../../../projects/data/placement.ts";
 import type { IdObstacle } from "../../../projects/data/without-id/getting-an-id.ts";
-import { COPIES_LABEL, ID_LABEL } from "../../../projects/labels.ts";
+import { COPIES_LABEL } from "../../../projects/labels.ts";
+import { ID_LABEL } from "../../../records/project-ids.ts";
 import type { PlacementContext } from "../../plan/placements.ts";
 import { hostName } from "./data-warnings.ts";
 import { namesakeHosts } from "./namesakes.ts";

@@ -1,4 +1,5 @@
 // The containers that mustn't start on the cluster's networks, because their domains show that they belong to another deployment.
+
 import { forbidden, type WeftError } from "../../../base/errors.ts";
 import { shellWord } from "../../../base/shell-word.ts";
 import { domainText } from "../../../net/domain.ts";
@@ -6,8 +7,9 @@ import type { ListedContainer } from "../../../projects/claim.ts";
 import { domainsByService, otherDomains } from "../../../projects/data/domains.ts";
 import { type Deployment, otherDeployment } from "../../../projects/data/without-id/deployments.ts";
 import { GRACE_MS } from "../../../projects/holds.ts";
-import { ID_LABEL, labelledDomains } from "../../../projects/labels.ts";
+import { labelledDomains } from "../../../projects/labels.ts";
 import { isGuarded } from "../../../records/domains.ts";
+import { ID_LABEL } from "../../../records/project-ids.ts";
 import { isOfCluster, placementOf } from "../../plan/placements.ts";
 import type { ViewContext } from "../../state/context.ts";
 import { keptServices, otherClaims, projectRows, projectsOf, sharingOf } from "../../state/projects.ts";
