@@ -73,7 +73,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     },
     service: { summary: "Manage services: create, ls, inspect, ps, update, rm", load: () => import("./service.ts") },
     project: {
-      summary: "Manage Compose projects: convert, apply, ls, move, share, separate, stop, rm",
+      summary: "Manage Compose projects: convert, apply, ls, data, move, share, separate, stop, rm",
       load: () => import("./project.ts"),
     },
   },

@@ -6,6 +6,7 @@ import { forbidden, notFound } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { addCommand, addGroup } from "./command.ts";
 import { registerApply, registerConvert } from "./converting/command.ts";
+import { registerData } from "./project-data/command.ts";
 import type { CliRun } from "./session.ts";
 
 const row = (project: Project__Output) => ({
@@ -20,6 +21,7 @@ const row = (project: Project__Output) => ({
     Separate: one.separate,
   })),
   Sharing: project.sharing,
+  Id: project.id,
 });
 
 /** "cache on a, b; db on a (spare on b)" */
@@ -63,6 +65,7 @@ export function register(program: Command, host: CliRun): void {
       for (const { Problem } of rows) if (Problem !== "") session.report(`warning: ${Problem}`);
     },
   }).alias("list");
+  registerData(project, host);
   registerConvert(project, host);
   registerApply(project, host);
   addCommand<{ force?: boolean }>(project, host, {

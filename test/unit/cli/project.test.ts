@@ -36,6 +36,12 @@ it("lists the owners", async () => {
   expect(await weft("project ls --format json")).toMatch(/"Service": ?"db",\s*"Host": ?"",\s*"Copies": ?\[\],\s*"Spares": ?\[\s*"b"/);
 });
 
+it("has the cluster's id in JSON", async () => {
+  const shop = { ...api.controller.projects.list()[0]!, id: "k3v9" };
+  vi.spyOn(api.controller.projects, "list").mockReturnValue([shop]);
+  expect(JSON.parse(await weft("project ls --format json"))).toMatchObject([{ Name: "shop", Id: "k3v9" }]);
+});
+
 it("stores a choice before the host joins a cluster", async () => {
   expect(await weft("project separate shop")).toBe("Project shop is separate on this host.");
   expect(await weft("project ls")).toMatch(/ separate here$/);

@@ -1,0 +1,52 @@
+// The course of `weft project data`: Compose resolves the files, Docker knows the images, and the daemon applies the rules.
+import type { PreviewDataRequest } from "../../api/generated/weft/v1/PreviewDataRequest.ts";
+import type { PreviewDataResponse__Output } from "../../api/generated/weft/v1/PreviewDataResponse.ts";
+import { hasCode, unavailable } from "../../base/errors.ts";
+import { SERVES_HOST } from "../../base/platform.ts";
+import { shellWord } from "../../base/shell-word.ts";
+import { Docker } from "../compose/docker.ts";
+import type { CliSession } from "../session.ts";
+import { openFiles, type UpOptions } from "./files.ts";
+import { reportOf } from "./report.ts";
+import { requestFor, startingServices } from "./request.ts";
+import { reportText } from "./text.ts";
+import { hiddenLabelWarnings, missingWarnings, oldNetworkWarnings } from "./warnings.ts";
+
+async function askDaemon({ client }: CliSession, request: PreviewDataRequest): Promise<PreviewDataResponse__Output> {
+  try {
+    return await client.call("project", "PreviewData", request);
+  } catch (error) {
+    if (!hasCode(error, "UNAVAILABLE") || error.facts.missing !== "call") throw error;
+    throw unavailable(
+      "the daemon is too old to preview a project's data: upgrade and restart it. Until then, `weft project ls` shows the owners",
+    );
+  }
+}
+
+/** `compose`: the program with the project's options. */
+function upCommand(compose: string, { profiles, services }: UpOptions): string {
+  const options = profiles.map((one) => `--profile ${shellWord(one)}`);
+  const named = services.length > 0 ? ["--no-deps", ...services.map(shellWord)] : [];
+  return [compose, ...options, "up -d", ...named].join(" ");
+}
+
+/** Prints what `up -d` with these options would do with the project's data. */
+export async function showData(session: CliSession, options: UpOptions): Promise<void> {
+  if (SERVES_HOST)
+    throw unavailable("Weft's container has no Compose, so it can't read a project's files: `weft project ls` shows the owners");
+  const { env, columns } = session.host;
+  const docker = await Docker.find(env);
+  const files = await openFiles(docker, options, env);
+  const { name } = files.compose.invocation;
+  const services = await startingServices(docker, files, options.services);
+  const answer = await askDaemon(session, requestFor(name, services));
+  const compose = await files.compose.commandLine();
+  const report = await reportOf(files.compose, upCommand(compose, options), services, answer);
+  const warnings = [
+    ...missingWarnings(services, compose),
+    ...hiddenLabelWarnings(report),
+    ...oldNetworkWarnings(name, services, await docker.networks()),
+  ];
+  session.printObject({ ...report, Warnings: warnings }, () => reportText(report, columns));
+  session.reportWarnings(warnings);
+}
