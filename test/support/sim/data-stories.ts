@@ -3,6 +3,10 @@
 //   await story.tell("a up db app, b up app, a stop db")
 //
 // Steps with "&" between them happen at the same time. The seeded simulation (data/simulation.ts) prints its failures in these words.
+//
+//   b id one                    writes an id into the files on b, and recreates the project's network if it has one. `b id` removes it
+//   a backup, a restore         `weft cluster store backup` and `restore`. With `a reinstall` between them, the manager was lost
+//   a snapshot, a rollback      the whole machine goes back, with Weft's state and Docker's containers
 
 import type { Diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { parseQuery, type Query } from "../../../src/dns/message.ts";
@@ -10,9 +14,10 @@ import { Resolvers, type ResolversOptions } from "../../../src/dns/resolvers.ts"
 import { bareAddress } from "../../../src/net/text.ts";
 import { dataOf, decode, encodeQuery } from "../fakes/dns-world.ts";
 import { MemoryNamespaces } from "../fakes/memory-namespaces.ts";
+import { MemoryStore } from "../fakes/memory-store.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "./cluster-controllers.ts";
 import { SimHost } from "./cluster-world.ts";
-import { type ComposeServices, SimCompose, SPANNING, VOLUME } from "./sim-compose.ts";
+import { type ComposeServices, type Disk, READ_ONLY, type Release, SimCompose, SPANNING, VOLUME } from "./sim-compose.ts";
 
 const DOMAIN = { "weft.domain": "shop.example.com" };
 
@@ -26,7 +31,9 @@ const SERVICES: ComposeServices = {
   "app:vault": { ...DOMAIN, ...VOLUME },
   "app:owned": { ...DOMAIN, ...VOLUME, "weft.copies": "false" },
   "app:copies": { ...DOMAIN, ...VOLUME, "weft.copies": "true" },
+  "app:ro": { ...DOMAIN, ...READ_ONLY },
   db: VOLUME,
+  "db:ro": READ_ONLY,
   "db:tmpfs": {},
   "db:copies": { ...VOLUME, "weft.copies": "true" },
   "db:checked": { ...VOLUME, "weft.affinity": "client" },
@@ -53,12 +60,13 @@ const FOR_EVER_MS = 1e12;
 
 /** What differs between versions of Weft. */
 export interface Version {
+  readonly release: Release;
   readonly SimHost: typeof SimHost;
   readonly startControlled: typeof startControlled;
   readonly Resolvers: typeof Resolvers;
 }
 
-const TODAY: Version = { SimHost, startControlled, Resolvers };
+const TODAY: Version = { release: "today", SimHost, startControlled, Resolvers };
 
 export interface Machine {
   on: ControlledHost;
@@ -66,10 +74,19 @@ export interface Machine {
   readonly compose: SimCompose;
 }
 
+interface Snapshot {
+  readonly directory: MemoryStore;
+  readonly disk: Disk;
+}
+
 export class DataStory {
   readonly cluster = new ControlledCluster();
   readonly #machines = new Map<string, Machine>();
   readonly #installed: Readonly<Record<string, Version>>;
+  readonly #snapshots = new Map<string, Snapshot>();
+  #backup: Buffer | undefined;
+  /** The version that `downgrade` installs. */
+  older: Version | undefined;
   /** What the last command has told its user. */
   said: readonly string[] = [];
 
@@ -113,7 +130,7 @@ export class DataStory {
 
   async #install(name: string, version: Version): Promise<void> {
     const on = await version.startControlled(this.#newHost(name, version), this.cluster.world.random.bytes);
-    this.#machines.set(name, { on, version, compose: new SimCompose(on, version !== TODAY) });
+    this.#machines.set(name, { on, version, compose: new SimCompose(on, version.release) });
   }
 
   #newHost(name: string, version: Version): SimHost {
@@ -123,24 +140,35 @@ export class DataStory {
   }
 
   /** Only the daemon restarts, and Docker doesn't answer it yet. */
-  async #restart(name: string, version: Version, namespaces = this.at(name).on.namespaces): Promise<void> {
+  async #restart(name: string, version: Version, namespaces = this.at(name).on.namespaces, directory?: MemoryStore): Promise<void> {
     const machine = this.at(name);
     const { host } = machine.on;
     host.crash();
     const next = version === machine.version ? host : this.#newHost(name, version);
-    machine.on = await version.startControlled(next, this.cluster.world.random.bytes, host.store, false, { namespaces });
+    machine.on = await version.startControlled(next, this.cluster.world.random.bytes, directory ?? host.store, false, { namespaces });
     machine.version = version;
-    machine.compose.attach(machine.on, version !== TODAY);
+    machine.compose.attach(machine.on, version.release);
   }
 
   /** Docker starts the containers that ran, and only answers after that. */
-  async #reboot(name: string): Promise<void> {
+  async #reboot(name: string, directory?: MemoryStore): Promise<void> {
     const { compose, version } = this.at(name);
-    const running = compose.containersOf("shop").flatMap(({ service, sandbox }) => (sandbox === null ? [] : service));
-    await this.#restart(name, version, new MemoryNamespaces());
+    const running = compose.runningOf("shop");
+    await this.#restart(name, version, new MemoryNamespaces(), directory);
     await compose.stop("shop");
     for (const service of running) await compose.start("shop", service);
     compose.list();
+  }
+
+  async #rollBack(name: string): Promise<void> {
+    const { directory, disk } = this.#snapshots.get(name)!;
+    this.at(name).compose.restoreDisk(disk);
+    await this.#reboot(name, directory);
+  }
+
+  async #restore(name: string): Promise<void> {
+    const { cluster } = this.at(name).on.host;
+    this.said = (await cluster!.restore({ document: this.#backup!, force: false, advertiseAddress: "" })).warnings;
   }
 
   /** Lets a minute pass, with what daemons do from time to time. */
@@ -180,6 +208,7 @@ export class DataStory {
       rm: () => each((service) => compose.remove("shop", service)),
       down: () => compose.down("shop"),
       recreate: () => compose.recreate("shop"),
+      id: () => compose.setId("shop", words[0]),
       join: () => this.#join(name),
       crash: async () => on.host.crash(),
       share: async () => (this.said = await projects.choose("shop", "shared")),
@@ -194,6 +223,11 @@ export class DataStory {
       waits: () => this.#wait(),
       restart: () => this.#restart(name, machine.version),
       upgrade: () => this.#restart(name, TODAY),
+      downgrade: () => this.#restart(name, this.older!),
+      backup: async () => (this.#backup = (await on.host.cluster!.backup()).document),
+      restore: () => this.#restore(name),
+      snapshot: async () => this.#snapshots.set(name, { directory: new MemoryStore(on.host.store), disk: compose.copyDisk() }),
+      rollback: () => this.#rollBack(name),
       lists: async () => compose.list(),
       reboot: () => this.#reboot(name),
       reinstall: async () => {

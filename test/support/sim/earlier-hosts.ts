@@ -1,7 +1,7 @@
-// The real code of version 0.5.0, for hosts in today's simulated world (cluster-world.ts).
+// The real code of versions 0.5.0 and 0.6.0, for hosts in today's simulated world (cluster-world.ts).
 //
-// Its sources come from git's history, and become one module in build/. That module gets a few of today's: errors cross the simulated
-// wire as objects, and an upgrade hands the state directory to today's code.
+// The sources of each come from git's history, and become one module in build/. That module gets a few of today's: errors cross the
+// simulated wire as objects, and an upgrade hands the state directory to today's code.
 //
 // @needs history
 import { execFileSync } from "node:child_process";
@@ -12,13 +12,16 @@ import { dirname, join, relative } from "node:path";
 import { compileFunction } from "node:vm";
 import { build, type Plugin } from "rolldown";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { requireCommit } from "../../../scripts/tests/releases.mjs";
+import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
 import * as errors from "../../../src/base/errors.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import type { Version } from "./data-stories.ts";
+import type { Release } from "./sim-compose.ts";
 import * as simProcess from "./sim-process.ts";
 
-const COMMIT = "f0f60344";
+type Earlier = Exclude<Release, "today">;
+
+const COMMITS: Readonly<Record<Earlier, Commit>> = { "0.5.0": "f0f60344", "0.6.0": "a0cfabe8" };
 
 const OF_TODAY: Readonly<Record<string, unknown>> = {
   "src/base/errors.ts": errors,
@@ -41,27 +44,29 @@ const leavingToToday = (sources: string): Plugin => ({
   },
 });
 
-async function bundle(folder: string): Promise<void> {
-  requireCommit(COMMIT);
+async function bundle(commit: Commit, folder: string): Promise<void> {
+  requireCommit(commit);
   const sources = join(folder, "sources");
   mkdirSync(sources);
   const extract = 'git -c safe.directory="$PWD" archive "$0" src wasm/shared test/support | tar --extract --no-same-owner --directory "$1"';
-  execFileSync("sh", ["-c", extract, COMMIT, sources], { cwd: ROOT });
+  execFileSync("sh", ["-c", extract, commit, sources], { cwd: ROOT });
   const input = join(sources, "entry.ts");
   writeFileSync(input, ENTRY);
   await build({ input, platform: "node", plugins: [leavingToToday(sources)], output: { file: join(folder, "hosts.cjs"), format: "cjs" } });
   rmSync(sources, { recursive: true });
 }
 
-/** The types are today's, so a call that 0.5.0 lacks only fails when it is made. */
-export async function earlierVersion(): Promise<Version> {
+/** The types are today's, so a call that the version lacks only fails when it is made. */
+export async function earlierVersion(release: Earlier = "0.5.0"): Promise<Version> {
+  const commit = COMMITS[release];
   const recipe = createHash("sha256")
     .update([ENTRY, ...Object.keys(OF_TODAY)].join())
     .digest("hex");
-  const filename = join(await makeOnce(join(ROOT, "build", `simulated-${COMMIT}-${recipe.slice(0, 8)}`), bundle), "hosts.cjs");
+  const folder = await makeOnce(join(ROOT, "build", `simulated-${commit}-${recipe.slice(0, 8)}`), (empty) => bundle(commit, empty));
+  const filename = join(folder, "hosts.cjs");
   const requirePackage = createRequire(filename);
   const exports = {};
   const load = compileFunction(readFileSync(filename, "utf8"), ["exports", "require", "__filename"], { filename });
   load(exports, (name: string) => OF_TODAY[name] ?? requirePackage(name), filename);
-  return exports as Version;
+  return { ...(exports as Version), release };
 }

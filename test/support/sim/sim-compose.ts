@@ -18,16 +18,36 @@ export const SPANNING = "spanning";
 /** Among a service's labels: it has a volume. */
 export const VOLUME = { volume: "data" } as const;
 
+/** Among a service's labels: it has a mount with `:ro`. */
+export const READ_ONLY = { readOnly: "conf" } as const;
+
+/** The version of the controller. Earlier ones come from earlier-hosts.ts. */
+export type Release = "0.5.0" | "0.6.0" | "today";
+
 export interface Container {
   readonly project: string;
   readonly service: string;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly network: string;
+  /** The project's id in the labels of that network. */
+  readonly projectId: string | undefined;
   sandbox: string | null;
   /** Whether Docker has tried to start it, and whether that has ever worked. */
   hasStarted: boolean;
   hasRun: boolean;
+}
+
+interface Network {
+  readonly id: string;
+  readonly driver: string;
+}
+
+/** What Docker and the projects' folders have on the host's disk. */
+export interface Disk {
+  readonly containers: readonly Container[];
+  readonly networks: ReadonlyMap<string, Network>;
+  readonly projectIds: ReadonlyMap<string, string | undefined>;
 }
 
 /** In place of a network's id, until the claim for it has been granted. */
@@ -41,7 +61,8 @@ const labelsOf = (project: string, service: string, own: Container["labels"]): C
   ...own,
 });
 
-function listed({ project, service, network, labels, sandbox, hasStarted }: Container): ListedContainer {
+/** As version 0.6.0 reads it, which knows neither ids nor read-only mounts. */
+function listedWithoutId({ project, service, network, labels, sandbox, hasStarted }: Container): ListedContainer {
   const domains = labelledOrMistake(labels["weft.domain"]);
   const dataPath = labels.volume && `/${labels.volume}`;
   return {
@@ -56,6 +77,12 @@ function listed({ project, service, network, labels, sandbox, hasStarted }: Cont
   };
 }
 
+const listed = (container: Container): ListedContainer => ({
+  ...listedWithoutId(container),
+  ...(container.projectId !== undefined && { projectIds: [container.projectId] }),
+  ...(container.labels.readOnly !== undefined && { hasReadOnlyMount: true }),
+});
+
 /** The same in the words of version 0.5.0. */
 const listedEarlier = (container: Container): ListedContainer & { hasVolume: boolean; domainLabel: string | undefined } => ({
   project: container.project,
@@ -65,30 +92,37 @@ const listedEarlier = (container: Container): ListedContainer & { hasVolume: boo
   domainLabel: container.labels["weft.domain"],
 });
 
+const LISTED_BY: Readonly<Record<Release, (container: Container) => ListedContainer>> = {
+  "0.5.0": listedEarlier,
+  "0.6.0": listedWithoutId,
+  today: listed,
+};
+
 export class SimCompose {
   /** Replace it after a restart of the daemon. */
   bench: Bench;
   #containers: Container[] = [];
   /** Whether Docker has answered this daemon. */
   #isListed = false;
-  #isEarlier = false;
+  #release: Release = "today";
   /** The networks that were created for projects. */
-  readonly #networks = new Map<string, { readonly id: string; readonly driver: string }>();
+  #networks = new Map<string, Network>();
+  /** The ids in the projects' files. */
+  #projectIds = new Map<string, string | undefined>();
 
-  constructor(bench: Bench, isEarlier = false) {
+  constructor(bench: Bench, release: Release = "today") {
     this.bench = bench;
-    this.attach(bench, isEarlier);
+    this.attach(bench, release);
   }
 
-  /** `isEarlier`: the controller is that of version 0.5.0 (earlier-hosts.ts). */
-  attach(bench: Bench, isEarlier = false): void {
+  attach(bench: Bench, release: Release = "today"): void {
     this.bench = bench;
     this.#isListed = false;
-    this.#isEarlier = isEarlier;
+    this.#release = release;
     bench.controller.engines.addPlugin({
       hostWarnings: () => [],
       listProjects: async (mayWait) => (mayWait || this.#isListed ? this.list() : undefined),
-      ...(isEarlier && { labelsOfProject: async (project: string) => this.#of(project).map(({ labels }) => labels) }),
+      ...(release === "0.5.0" && { labelsOfProject: async (project: string) => this.#of(project).map(({ labels }) => labels) }),
     });
   }
 
@@ -96,6 +130,7 @@ export class SimCompose {
   async up(project: string, services: ComposeServices, on: string | { readonly external: string } = "bridge", replicas = 1): Promise<void> {
     await this.stop(project);
     await this.#create(project, services, on, replicas, () => false);
+    await this.#startEach(project, Object.keys(services));
   }
 
   /** `docker compose up -d --no-deps` for these services: other containers stay as they are, and so do those with the same labels. */
@@ -104,15 +139,33 @@ export class SimCompose {
       !Object.hasOwn(services, service) || isDeepStrictEqual(labels, labelsOf(project, service, services[service]!));
     for (const one of this.#of(project)) if (!stays(one)) await this.stop(project, one.service);
     await this.#create(project, services, on, 1, stays);
+    await this.#startEach(project, Object.keys(services));
   }
 
   /** The steps of src/diagnostics/recreate.ts, which create another network and keep all services. */
   async recreate(project: string, driver: string = SPANNING): Promise<void> {
+    await this.up(project, await this.#takeOffNetwork(project), driver);
+  }
+
+  /**
+   * Writes the id into the project's files, or removes it. Like `weft project convert --cluster`, it then recreates the network of a
+   * project that is up, and leaves stopped services stopped.
+   */
+  async setId(project: string, projectId: string | undefined): Promise<void> {
+    this.#projectIds.set(project, projectId);
+    if (!this.#networks.has(project)) return;
+    const running = this.runningOf(project);
+    await this.#create(project, await this.#takeOffNetwork(project), SPANNING, 1, () => false);
+    await this.#startEach(project, running);
+  }
+
+  /** Stops the containers, and removes their network. Returns their services. */
+  async #takeOffNetwork(project: string): Promise<ComposeServices> {
     const services = Object.fromEntries(this.#of(project).map(({ service, labels }) => [service, labels]));
     await this.stop(project);
-    this.#containers = this.#containers.map((one) => (one.project === project ? { ...one, network: "" } : one));
+    this.#containers = this.#containers.map((one) => (one.project === project ? { ...one, network: "", projectId: undefined } : one));
     await this.#removeNetwork(project);
-    await this.up(project, services, driver);
+    return services;
   }
 
   /** Like Compose, it creates all containers before the first start, which claims a spanning network. */
@@ -124,13 +177,14 @@ export class SimCompose {
     stays: (container: Container) => boolean,
   ): Promise<void> {
     const kept = this.#containers.filter((one) => one.project !== project || stays(one));
+    const projectId = on === SPANNING ? this.#projectIds.get(project) : undefined;
     const createdOn = (network: string): Container[] =>
       Object.entries(services).flatMap(([service, own]) => {
         if (kept.some((one) => one.project === project && one.service === service)) return [];
         const labels = labelsOf(project, service, own);
         const names = Array.from({ length: replicas }, (_, at) => `${project}-${service}-${at + 1}`);
         return names.map(
-          (name): Container => ({ project, service, name, labels, network, sandbox: null, hasStarted: false, hasRun: false }),
+          (name): Container => ({ project, service, name, labels, network, projectId, sandbox: null, hasStarted: false, hasRun: false }),
         );
       });
     if (on === SPANNING && !this.#networks.has(project)) this.#containers = [...kept, ...createdOn(UNCLAIMED)];
@@ -138,7 +192,10 @@ export class SimCompose {
       typeof on === "string" ? await this.#network(project, on) : this.bench.controller.networks.inspect(on.external).network.id;
     this.#containers = [...kept, ...createdOn(network)];
     this.list();
-    for (const service of Object.keys(services)) await this.start(project, service);
+  }
+
+  async #startEach(project: string, services: readonly string[]): Promise<void> {
+    for (const service of services) await this.start(project, service);
   }
 
   /** Without `service`: all of them, like the next two. */
@@ -198,10 +255,26 @@ export class SimCompose {
     return this.#of(project);
   }
 
+  /** The services whose containers run. */
+  runningOf(project: string): string[] {
+    return this.#of(project).flatMap(({ service, sandbox }) => (sandbox === null ? [] : service));
+  }
+
+  /** For a snapshot of the whole machine. */
+  copyDisk(): Disk {
+    return structuredClone({ containers: this.#containers, networks: this.#networks, projectIds: this.#projectIds });
+  }
+
+  restoreDisk({ containers, networks, projectIds }: Disk): void {
+    this.#containers = containers.map((one) => ({ ...one }));
+    this.#networks = new Map(networks);
+    this.#projectIds = new Map(projectIds);
+  }
+
   /** Sends Docker's list of containers. */
   list(): void {
     this.#isListed = true;
-    this.bench.controller.projects.noteListed(this.#containers.map(this.#isEarlier ? listedEarlier : listed));
+    this.bench.controller.projects.noteListed(this.#containers.map(LISTED_BY[this.#release]));
   }
 
   #of(project: string, service?: string): Container[] {
@@ -213,8 +286,9 @@ export class SimCompose {
     const names = { project, composeName: `${project}_default` };
     if (this.#networks.has(project)) return this.#networks.get(project)!.id;
     const settings = { options: {}, subnets: [], internal: false, enableIpv4: true, enableIpv6: false };
+    const projectId = this.#release === "today" ? this.#projectIds.get(project) : undefined;
     const { id } = await (driver === SPANNING
-      ? projects.claimNetwork({ ...names, ...settings })
+      ? projects.claimNetwork({ ...names, ...settings }, projectId)
       : networks.create({ name: `docker-${++made}`, driver }));
     this.#networks.set(project, { id, driver });
     if (driver !== SPANNING) await projects.nameNetwork(id, names);
