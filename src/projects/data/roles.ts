@@ -45,13 +45,17 @@ export function memberRoles(facts: RoleFacts): Roles {
   };
 }
 
-/** For a host that isn't a member. After `separate`, what only this host has keeps its visitors until its network is recreated. */
+/**
+ * For a host that isn't a member. After `separate`, what only this host has keeps its visitors until its network is recreated, but not if
+ * all data is on other hosts: the cluster's visitors would get this host's copy whenever the members are down.
+ */
 export function rolesApart(facts: RoleFacts): Roles {
   const { self, owners, sharing, startedAt } = facts;
+  const isDataElsewhere = owners.length > 0 && owners.every(({ owner }) => owner !== self.node);
   const roles = new Map<string, Role>();
   for (const name of self.copies.keys()) {
     const isOwner = owners.some((entry) => entry.name === name && entry.owner === self.node);
-    if (sharing.choice !== "separate") roles.set(name, "own");
+    if (sharing.choice !== "separate" || isDataElsewhere) roles.set(name, "own");
     else if (isInCluster(facts, name)) roles.set(name, isOwner ? "owner" : "own");
   }
   const own = [...roles].flatMap(([name, role]) => (role === "own" ? name : []));
