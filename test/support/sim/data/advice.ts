@@ -25,7 +25,8 @@ export const stepsIn = (host: string, text: string): string[] =>
     there ? [] : stepFor(host, command),
   ).flat();
 
-function stepFor(host: string, command: string): string {
+/** The step for one command on this host. */
+export function stepFor(host: string, command: string): string {
   const [, choice] = /^weft project (share|separate) shop$/.exec(command) ?? [];
   if (choice !== undefined) return `${host} ${choice}`;
   const [, move] = /^weft project (move shop\/db \w)$/.exec(command) ?? [];

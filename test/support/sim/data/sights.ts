@@ -29,7 +29,11 @@ export interface Sight {
   readonly sites: readonly Site[];
   /** Of `db`. Undefined: it has none. Empty: that host has left the cluster. */
   readonly owner: string | undefined;
+  /** Of the cluster's project. Undefined: it has none. */
+  readonly id: string | undefined;
   readonly messages: readonly Shown[];
+  /** The codes of those that aren't notes. */
+  readonly warnings: readonly string[];
 }
 
 /** `reaches` reports whether packets get from this host to another. */
@@ -54,8 +58,9 @@ export function look(story: DataStory, host: string, reaches: (other: string) =>
     return domains.map(({ name, from }): Site => ({ domain: name, isRestricted: from !== undefined, isOfCluster: cluster, backends }));
   });
   const ofDb = controller.doors.serviceNamed("shop-db");
+  const project = controller.projects.list().find(({ name }) => name === "shop");
   // Version 0.5.0 has no owners.
-  const owners = controller.projects.list().find(({ name }) => name === "shop")?.owners ?? [];
+  const owners = project?.owners ?? [];
   return {
     containers: new Map(containers.map(({ service, sandbox, labels }) => [service, { isRunning: sandbox !== null, labels }])),
     spans: controller.networks.list().some(({ id, cluster }) => cluster && containers.some(({ network }) => network === id)),
@@ -64,7 +69,9 @@ export function look(story: DataStory, host: string, reaches: (other: string) =>
     vip: ofDb?.cluster ? behind(ofDb.id) : [],
     sites,
     owner: owners.find(({ service }) => service === "db")?.host,
+    id: project?.id || undefined,
     messages: story.diagnostics(host).map((one) => shown(one, "compose")),
+    warnings: controller.warnings().map(({ code }) => code),
   };
 }
 

@@ -3,9 +3,10 @@ import type { Random } from "../../random.ts";
 import { HOSTS, serviceIn } from "../data-stories.ts";
 import { LAPTOP, MANAGER, type Model } from "./model.ts";
 
-type Choice = readonly [weight: number, isPossible: boolean, steps: string];
+export type Choice = readonly [weight: number, isPossible: boolean, steps: string];
 
-function draw(dice: Random, choices: readonly Choice[]): string {
+/** Picks the steps of a possible choice, by its weight. */
+export function draw(dice: Random, choices: readonly Choice[]): string {
   return dice.pick(choices.flatMap(([weight, isPossible, steps]) => Array<string>(isPossible ? weight : 0).fill(steps)));
 }
 
