@@ -80,6 +80,7 @@ async function useDiagnostics(api: Api): Promise<void> {
 /** What a portable host can never have is listed as empty, and can't be found. */
 async function lookForAbsent(api: Api): Promise<void> {
   expect((await api.project.list()).projects).toEqual([]);
+  expect((await api.project.checkId({ name: "shop" })).id).toBe("");
   await expect(api.project.remove({ name: "shop" })).rejects.toThrow(/shop not found/);
   await expect(api.project.move({ name: "shop/db", host: "manager" })).rejects.toThrow(/cluster/);
   expect((await api.route.list()).routes).toEqual([]);
@@ -128,6 +129,7 @@ const refusedMethods = (api: Api): (() => Promise<unknown>)[] => [
   () => api.project.describe({ name: "shop" }),
   () => api.project.share({ name: "shop" }),
   () => api.project.separate({ name: "shop" }),
+  () => api.project.previewData({ name: "shop" }),
   () => api.project.getConversion({ name: "shop" }),
   () => api.project.setConversion({ name: "shop" }),
   () => api.project.checkMasquerade({ project: "shop", network: "shop_default" }),

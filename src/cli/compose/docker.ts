@@ -141,7 +141,7 @@ export class Docker {
     if (code !== 0) throw unavailable(`cannot run docker (${stderr.trim()}): run this command on the host, where you run Compose`);
     const address = stdout.trim();
     if (!address.startsWith(SOCKET))
-      throw unavailable(`docker uses ${address}, but only this computer's projects can be converted: log in there, and run this command`);
+      throw unavailable(`docker uses ${address}, but this command needs the Docker of this computer: log in there, and run this command`);
     return new Docker(address.slice(SOCKET.length));
   }
 

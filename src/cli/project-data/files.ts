@@ -29,6 +29,8 @@ export interface ProjectFiles {
   /** It also has the services of inactive profiles. */
   readonly config: Config;
   readonly activeProfiles: readonly string[];
+  /** The services that have containers on this host. */
+  readonly withContainers: readonly string[];
 }
 
 /** Compose takes an empty name for none, and then chooses one itself. */
@@ -99,5 +101,6 @@ export async function openFiles(docker: Docker, options: UpOptions, env: Environ
     compose: compose.with({ name, hasOldNames: hasOldNames(containersOf(name)) }),
     config,
     activeProfiles: profiles.split(",").map((one) => one.trim()),
+    withContainers: [...new Set(containersOf(name).map((one) => composeLabel(one, "service")))],
   };
 }

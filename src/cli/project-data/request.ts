@@ -1,5 +1,6 @@
 // Turns a project's resolved files into the request for the daemon: the services that would start, and the ids on their networks.
 import type { PlannedMount } from "../../api/generated/weft/v1/PlannedMount.ts";
+import type { PlannedService } from "../../api/generated/weft/v1/PlannedService.ts";
 import type { PreviewDataRequest } from "../../api/generated/weft/v1/PreviewDataRequest.ts";
 import { notFound } from "../../base/errors.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
@@ -89,18 +90,22 @@ function plannedMount({ declaredBy, ...mount }: Mount, services: readonly Starti
   return isAnonymous && isShared ? { ...mount, source: `${declaredBy}:${mount.target}` } : mount;
 }
 
+/** Returns the services that the command wouldn't start, but which have containers on this host. */
+export async function otherServices(docker: Docker, files: ProjectFiles, starting: readonly StartingService[]): Promise<StartingService[]> {
+  const isOther = (name: string): boolean => !starting.some((one) => one.name === name);
+  const names = files.withContainers.filter((name) => Object.hasOwn(files.config.services, name) && isOther(name));
+  return names.length === 0 ? [] : (await startingServices(docker, files, names)).filter(({ name }) => isOther(name));
+}
+
 /** Returns the request of PreviewData. */
-export function requestFor(project: string, services: readonly StartingService[]): PreviewDataRequest {
-  return {
-    name: project,
-    ids: idsOf(services),
-    services: services.map(({ name, labels, mounts, networks, sharesWith }) => ({
-      name,
-      labels,
-      mounts: mounts.map((one) => plannedMount(one, services)),
-      spans: networks.some(({ spans }) => spans),
-      sharesWith,
-      externalNetworks: networks.filter(({ isExternal }) => isExternal).map((one) => one.name),
-    })),
-  };
+export function requestFor(project: string, services: readonly StartingService[], others: readonly StartingService[]): PreviewDataRequest {
+  const planned = ({ name, labels, mounts, networks, sharesWith }: StartingService): PlannedService => ({
+    name,
+    labels,
+    mounts: mounts.map((one) => plannedMount(one, [...services, ...others])),
+    spans: networks.some(({ spans }) => spans),
+    sharesWith,
+    externalNetworks: networks.filter(({ isExternal }) => isExternal).map((one) => one.name),
+  });
+  return { name: project, ids: idsOf(services), services: services.map(planned), otherServices: others.map(planned) };
 }

@@ -8,7 +8,7 @@ import { Docker } from "../compose/docker.ts";
 import type { CliSession } from "../session.ts";
 import { openFiles, type UpOptions } from "./files.ts";
 import { reportOf } from "./report.ts";
-import { requestFor, startingServices } from "./request.ts";
+import { otherServices, requestFor, startingServices } from "./request.ts";
 import { reportText } from "./text.ts";
 import { hiddenLabelWarnings, missingWarnings, oldNetworkWarnings } from "./warnings.ts";
 
@@ -39,7 +39,7 @@ export async function showData(session: CliSession, options: UpOptions): Promise
   const files = await openFiles(docker, options, env);
   const { name } = files.compose.invocation;
   const services = await startingServices(docker, files, options.services);
-  const answer = await askDaemon(session, requestFor(name, services));
+  const answer = await askDaemon(session, requestFor(name, services, await otherServices(docker, files, services)));
   const compose = await files.compose.commandLine();
   const report = await reportOf(files.compose, upCommand(compose, options), services, answer);
   const warnings = [

@@ -126,6 +126,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
       Describe: () => refuse("describe Compose projects", "it doesn't follow Docker"),
       Share: () => refuse("share Compose projects", "it doesn't follow Docker"),
       Separate: () => refuse("separate Compose projects", "it doesn't follow Docker"),
+      PreviewData: () => refuse("preview the data of Compose projects", "it doesn't follow Docker"),
       GetConversion: refuseConverting,
       SetConversion: refuseConverting,
       CheckMasquerade: refuseConverting,

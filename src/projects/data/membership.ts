@@ -39,10 +39,11 @@ export function membershipOf(facts: MembershipFacts): Membership {
     const own = [...inUse, ...facts.services.filter((name) => !sharing.uses.includes(name))];
     if (owners.some(({ name }) => own.includes(name))) return { kind: "separate" };
   }
-  const dataInUse = owners.flatMap(({ name, copies }) => (inUse.includes(name) && copies !== "true" ? name : []));
-  if (dataInUse.length > 0) return { kind: "waiting", dataInUse };
+  // This reason comes first: it suggests a staging copy, whose user shouldn't be offered a move.
   const differing = otherDomains(facts.domains, sharing.domains ?? {}, facts);
-  return differing === undefined ? { kind: "member" } : { kind: "waiting", otherDomains: differing };
+  if (differing !== undefined) return { kind: "waiting", otherDomains: differing };
+  const dataInUse = owners.flatMap(({ name, copies }) => (inUse.includes(name) && copies !== "true" ? name : []));
+  return dataInUse.length > 0 ? { kind: "waiting", dataInUse } : { kind: "member" };
 }
 
 /** Reports whether this host has run the cluster's project, or its user has asked for that. `id`: empty if that has none. */

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { hasCode } from "../../../src/base/errors.ts";
+import { plannedDataPaths } from "../../../src/docker/projects/data-paths.ts";
 import { domainText } from "../../../src/net/domain.ts";
 import { bareAddress } from "../../../src/net/text.ts";
 import { labelledOrMistake } from "../../../src/projects/access.ts";
@@ -122,6 +123,7 @@ export class SimCompose {
     bench.controller.engines.addPlugin({
       hostWarnings: () => [],
       listProjects: async (mayWait) => (mayWait || this.#isListed ? this.list() : undefined),
+      plannedDataPaths: (services) => plannedDataPaths({ pid: () => null }, services),
       ...(release === "0.5.0" && { labelsOfProject: async (project: string) => this.#of(project).map(({ labels }) => labels) }),
     });
   }

@@ -25,6 +25,7 @@ export interface PreviewRequest {
   readonly name: string;
   readonly ids: readonly string[];
   readonly services: readonly PlannedService[];
+  readonly otherServices: readonly PlannedService[];
 }
 
 export interface ServicePreview {
@@ -52,12 +53,12 @@ interface Outcome {
 /** In place of the id of the project's network in the cluster. */
 const PLANNED_NETWORK = "planned";
 
-export function previewData(context: Records, { name: project, ids, services }: PreviewRequest): DataPreview {
+export function previewData(context: Records, { name: project, ids, services, otherServices }: PreviewRequest): DataPreview {
   const id = idOrMistake(project, ids);
   if (id instanceof WeftError) throw id;
   const dataPaths = enginesOf(context)
     .plugins.find((one) => one.plannedDataPaths)
-    ?.plannedDataPaths?.(services);
+    ?.plannedDataPaths?.([...services, ...otherServices]);
   if (dataPaths === undefined) throw forbidden("this daemon doesn't follow Docker: set docker.plugin to /run/docker/plugins/weft.sock");
   const present = placementOf(context, project);
   const planned = services.map((one) => plannedContainer(context, project, one, dataPaths.get(one.name)?.[0]));
@@ -66,13 +67,11 @@ export function previewData(context: Records, { name: project, ids, services }: 
   const previews = names.flatMap((name): ServicePreview | [] => {
     const owner = present.owners.find((entry) => entry.name === name)?.owner;
     const ownerName = context.cluster?.node(owner ?? "")?.name ?? "";
-    const paths = [...(dataPaths.get(name) ?? [])];
-    const role = roleOf(
-      placement,
-      name,
-      services.some((one) => one.name === name),
-      paths.length > 0,
-    );
+    const requested = services.find((one) => one.name === name);
+    const paths = requested === undefined ? [] : [...(dataPaths.get(name) ?? [])];
+    // Clients reach a sidecar by the name of the service whose network it uses.
+    const answersAs = requested?.sharesWith || name;
+    const role = roleOf(placement, answersAs, requested !== undefined, (dataPaths.get(answersAs) ?? []).length > 0);
     return role === null ? [] : { name, dataPaths: paths, owner: ownerName, ownerLeft: owner !== undefined && ownerName === "", role };
   });
   return { clusterId: present.id ?? "", membership, explanation: render(explanation, "compose"), services: previews };

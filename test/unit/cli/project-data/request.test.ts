@@ -31,6 +31,13 @@ async function mountsOf(service: string): Promise<string[]> {
 }
 
 describe("the mounts", () => {
+  it("include those of the other services that have containers here", async () => {
+    bench.resolvesTo({ services: { web: WEB, app: { ...WEB, volumes: ["rows:/a"] }, db: WEB } });
+    bench.containers.push(container("app"), container("web"), container("renamed"));
+    const { otherServices } = await requestOf("web");
+    expect(otherServices).toMatchObject([{ name: "app", mounts: [{ source: "shop_rows", readOnly: false }] }]);
+  });
+
   it("are those of the file, and the image's volumes that none of them covers", async () => {
     bench.images.set("postgres", ["/data/", "/covered", "/scratch"]);
     const volumes = [

@@ -1,6 +1,6 @@
 // Which copy of a database each host's app gets if the project has an id. Unless a story says otherwise, all files have the id "one".
 import { describe, expect, it } from "vitest";
-import { ID_LABEL } from "../../../../src/projects/labels.ts";
+import { ID_LABEL } from "../../../../src/records/project-ids.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
 import { idOf, notesOf, ownerOf, told } from "../../../support/projects/id-stories.ts";
 import { sample } from "../../../support/sample.ts";
