@@ -316,7 +316,7 @@ export class Integration {
       networkWarning: ({ id }) => this.#shared.warnings.get(id),
       hostWarnings: () => withLostConversions(context, this.#hostWarnings()),
       layoutOfProject: (project) => composeLayout(context, project),
-      plannedDataPaths: (services) => plannedDataPaths(docker.dockerd, services),
+      plannedDataPaths: (services, folder) => plannedDataPaths(docker.dockerd, services, folder),
       async listProjects(mayWait) {
         if (mayWait) await docker.promptly();
         listProjects(context);

@@ -29,6 +29,8 @@ export interface ListedContainer extends ComposeNames {
   readonly awaitsNetwork?: boolean;
   /** Where it has data (data/mounts.ts), as a path in the container. Absent: it has none. */
   readonly dataPath?: string;
+  /** See `DataFound`. */
+  readonly dataSources?: readonly string[];
   /** See `copiesAskedBy`. Absent: it hasn't started yet, so its labels may be its image's. */
   readonly copies?: string;
   /** The names of its Compose files, if it has the label `weft.copies`. The last one that has the label decides. */

@@ -40,6 +40,8 @@ const listedCopy = row({
   isLocal: z.literal(true).exactOptional(),
   /** The names and paths in its label `weft.domain`. Absent: they are unknown, or the label can't be read. */
   domains: names.exactOptional(),
+  /** The volumes and folders with its data (data/mounts.ts). */
+  sources: names.exactOptional(),
   hasReadOnlyMount: z.literal(true).exactOptional(),
 });
 export type ListedCopy = Readonly<z.infer<typeof listedCopy>>;
@@ -86,6 +88,7 @@ const ownership = row({
   ...decision,
   /** As on the owner. */
   ...nature,
+  sources: names.exactOptional(),
   // Only the rules for projects without an id read the other fields.
   past: past.exactOptional(),
   /** Set if several copies answered before the upgrade. They go on until a user chooses one. */

@@ -37,9 +37,10 @@ export async function showData(session: CliSession, options: UpOptions): Promise
   const { env, columns } = session.host;
   const docker = await Docker.find(env);
   const files = await openFiles(docker, options, env);
-  const { name } = files.compose.invocation;
+  const { name, folder } = files.compose.invocation;
   const services = await startingServices(docker, files, options.services);
-  const answer = await askDaemon(session, requestFor(name, services, await otherServices(docker, files, services)));
+  const request = requestFor(name, services, await otherServices(docker, files, services));
+  const answer = await askDaemon(session, { ...request, folder });
   const compose = await files.compose.commandLine();
   const report = await reportOf(files.compose, upCommand(compose, options), services, answer);
   const warnings = [

@@ -1,7 +1,7 @@
 // What the controller remembers about container engines: what their plugins have registered, and which containers it has refused.
 
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
-import type { PlannedService } from "../../projects/data/mounts.ts";
+import type { DataFound, PlannedService } from "../../projects/data/mounts.ts";
 import type { ComposeStart } from "../../records/compose-start.ts";
 import type { ComposeNames } from "../../records/projects.ts";
 import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
@@ -74,8 +74,8 @@ export interface EnginePlugin {
   listProjects?(mayWait: boolean): Promise<void>;
   /** Also describes projects that use none of Weft's networks. Rejects if the engine doesn't answer. */
   layoutOfProject?(project: string): Promise<ComposeLayout>;
-  /** Returns the paths that would count as data in these services' containers, by the service's name. */
-  plannedDataPaths?(services: readonly PlannedService[]): ReadonlyMap<string, readonly string[]>;
+  /** Returns what would count as data in these services' containers, by the service's name. `folder`: their project's. */
+  plannedDataPaths?(services: readonly PlannedService[], folder: string): ReadonlyMap<string, DataFound>;
   readonly conversions?: Conversions;
   /** Called when a user has created or removed a network with `--docker`. Never rejects. */
   sharingChanged?(): Promise<void>;

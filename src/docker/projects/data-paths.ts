@@ -8,7 +8,8 @@ import { orNull } from "../../base/errors.ts";
 import { groupBy } from "../../base/group-by.ts";
 import { memo } from "../../base/memo.ts";
 import { fileSystemAt } from "../../netns/dockerd.ts";
-import { dataPathsOf, isData, type Mount, type PlannedService } from "../../projects/data/mounts.ts";
+import { type DataFound, dataOf, isData, type Mount, type PlannedService } from "../../projects/data/mounts.ts";
+import { startOf } from "../../records/compose-start.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import { type Listed, ownerAmong } from "../mirror/answers.ts";
 import type { Dockerd } from "../mirror/dockerd.ts";
@@ -38,27 +39,33 @@ const writableData = memo((container: Listed, pid: () => number | null): readonl
   (container.Mounts ?? []).filter((mount) => isData(mount, (one) => fileSystemOf(pid(), one))),
 );
 
-/** The first such path of each container that has one. */
-export function dataPaths(dockerd: Pick<Dockerd, "pid">, all: readonly Listed[]): ReadonlyMap<Listed, string> {
+/** Leaves out the containers without data. */
+export function dataPaths(dockerd: Pick<Dockerd, "pid">, all: readonly Listed[]): ReadonlyMap<Listed, DataFound> {
   let found: number | null | undefined;
   const pid = (): number | null => {
     if (found === undefined) found = dockerd.pid();
     return found;
   };
-  const paths = new Map<Listed, string>();
+  const paths = new Map<Listed, DataFound>();
   for (const project of groupBy(all, ({ Labels }) => Labels?.[PROJECT_LABEL] ?? "").values()) {
-    const mounted = project.map((listed) => ({ listed, mounts: listed.Mounts ?? [], writableData: writableData(listed, pid) }));
-    const found = dataPathsOf(mounted, ({ listed }) => mounted[project.indexOf(ownerAmong(project, listed) ?? listed)]);
-    for (const [{ listed }, [first]] of found) if (first !== undefined) paths.set(listed, first);
+    const mounted = project.map((listed) => ({
+      listed,
+      mounts: listed.Mounts ?? [],
+      writableData: writableData(listed, pid),
+      folder: startOf(listed.Labels ?? {}).folder,
+    }));
+    const found = dataOf(mounted, ({ listed }) => mounted[project.indexOf(ownerAmong(project, listed) ?? listed)]);
+    for (const [{ listed }, data] of found) if (data.paths.length > 0) paths.set(listed, data);
   }
   return paths;
 }
 
-/** The same for services that have no containers yet: all paths, by the service's name. */
+/** The same for services that have no containers yet, by their names. `folder`: their project's. */
 export function plannedDataPaths(
   dockerd: Pick<Dockerd, "pid">,
   services: readonly PlannedService[],
-): ReadonlyMap<string, readonly string[]> {
+  folder: string,
+): ReadonlyMap<string, DataFound> {
   const pid = dockerd.pid();
   const mounted = services.map((service) => {
     const planned = service.mounts.map(({ type, source, target, readOnly, volumeOptions: { type: MountType, o = "", device = "" } }) => {
@@ -67,8 +74,8 @@ export function plannedDataPaths(
       return { mount, fileSystem: type === "bind" ? fileSystemIn(pid, source) : fileSystemOfVolume(pid, options) };
     });
     const writable = planned.filter(({ mount, fileSystem }) => isData(mount, () => fileSystem));
-    return { service, mounts: planned.map(({ mount }) => mount), writableData: writable.map(({ mount }) => mount) };
+    return { service, mounts: planned.map(({ mount }) => mount), writableData: writable.map(({ mount }) => mount), folder };
   });
-  const found = dataPathsOf(mounted, ({ service }) => mounted.find((other) => other.service.name === service.sharesWith));
-  return new Map(Array.from(found, ([{ service }, paths]) => [service.name, paths]));
+  const found = dataOf(mounted, ({ service }) => mounted.find((other) => other.service.name === service.sharesWith));
+  return new Map(Array.from(found, ([{ service }, data]) => [service.name, data]));
 }

@@ -28,7 +28,7 @@ export function listProjects(context: DockerContext): void {
     // On other networks, labels decide nothing but whether Weft reports its copies.
     const given = own.length === 0 && isRunning(one) ? labels : givenLabels(context, one);
     const domains = labelledDomainTexts(given ?? labels);
-    const dataPath = paths.get(one);
+    const data = paths.get(one);
     return {
       ...names,
       networks: own.flatMap(({ network }) => network || []),
@@ -38,7 +38,7 @@ export function listProjects(context: DockerContext): void {
       projectIds: projectIdsOn(networks, names.project),
       ...(domains !== undefined && { domains }),
       ...(labels[COPIES_LABEL] && { copiesFiles: startOf(labels).files.map((path) => basename(path)) }),
-      ...(dataPath !== undefined && { dataPath }),
+      ...(data !== undefined && { dataPath: data.paths[0]!, dataSources: data.sources }),
       ...(given !== undefined && { copies: copiesAskedBy(given) }),
     };
   });

@@ -23,6 +23,8 @@ export interface MembershipFacts extends ClusterDomains {
   /** The services that have containers on this host, and their domains. */
   readonly services: readonly string[];
   readonly domains: DomainsByService;
+  /** Whether it has had containers as a member since its last `down`. */
+  readonly isUpAsMember: boolean;
   /** What this host remembers, which includes its own id. */
   readonly sharing: Sharing;
 }
@@ -40,10 +42,16 @@ export function membershipOf(facts: MembershipFacts): Membership {
     if (owners.some(({ name }) => own.includes(name))) return { kind: "separate" };
   }
   // This reason comes first: it suggests a staging copy, whose user shouldn't be offered a move.
-  const differing = otherDomains(facts.domains, sharing.domains ?? {}, facts);
+  const differing = otherDomains(domainsToCompare(facts), sharing.domains ?? {}, facts);
   if (differing !== undefined) return { kind: "waiting", otherDomains: differing };
   const dataInUse = owners.flatMap(({ name, copies }) => (inUse.includes(name) && copies !== "true" ? name : []));
   return dataInUse.length > 0 ? { kind: "waiting", dataInUse } : { kind: "member" };
+}
+
+/** A member that is up stays one when a new domain reaches it before the owner. */
+function domainsToCompare({ domains, isUpAsMember, sharing }: MembershipFacts): DomainsByService {
+  const isNew = ([service]: [string, unknown]): boolean => !Object.hasOwn(sharing.domains ?? {}, service);
+  return isUpAsMember ? Object.fromEntries(Object.entries(domains).filter(isNew)) : domains;
 }
 
 /** Reports whether this host has run the cluster's project, or its user has asked for that. `id`: empty if that has none. */

@@ -1,9 +1,12 @@
 // Decides which mounts of a container are data. It only looks at paths, and never at what a program writes.
 // docs/projects.md lists the exceptions for users.
+import { createHash } from "node:crypto";
 
 export interface Mount {
   /** "volume", "bind" or "tmpfs". */
   readonly Type: string;
+  /** Docker's name of a volume. */
+  readonly Name?: string;
   /** The path on the host. */
   readonly Source: string;
   /** The path in the container. */
@@ -51,20 +54,42 @@ export interface Mounted {
   readonly mounts: readonly Mount[];
   /** Those of them that `isData` accepts. */
   readonly writableData: readonly Mount[];
+  /** Of its project. Empty: it is unknown. */
+  readonly folder: string;
 }
 
-/** The sorted paths of the data in each of a project's containers. `namespaceOwner`: the container whose network namespace one uses. */
-export function dataPathsOf<T extends Mounted>(project: readonly T[], namespaceOwner: (one: T) => T | undefined): Map<T, string[]> {
+/** Where a container has data. */
+export interface DataFound {
+  /** In the container, sorted. */
+  readonly paths: readonly string[];
+  /** The volumes and folders behind them, in a short form that is the same on all hosts. */
+  readonly sources: readonly string[];
+}
+
+/** Claims have a limited size. */
+const SOURCES_MAX = 8;
+const SOURCE_DIGITS = 12;
+
+/** `folder`: the project's, which may be elsewhere on each host. */
+function sourceOf({ Type, Name, Source }: Mount, folder: string): string {
+  const isInFolder = folder !== "" && `${Source}/`.startsWith(`${folder}/`);
+  const name = Type === "volume" ? (Name ?? Source) : isInFolder ? `.${Source.slice(folder.length)}` : Source;
+  return createHash("sha256").update(`${Type} ${name}`).digest("hex").slice(0, SOURCE_DIGITS);
+}
+
+/** Finds the data of each of a project's containers. `namespaceOwner`: the container whose network namespace one uses. */
+export function dataOf<T extends Mounted>(project: readonly T[], namespaceOwner: (one: T) => T | undefined): Map<T, DataFound> {
   // nginx serves nothing but what an app writes to their volume, so a read-only mount of that counts too.
-  const sources = new Set(project.flatMap(({ writableData }) => writableData.map(({ Source }) => Source)));
-  const paths = new Map<T, string[]>();
+  const written = new Set(project.flatMap(({ writableData }) => writableData.map(({ Source }) => Source)));
+  const found = new Map<T, DataFound>();
   for (const container of project) {
-    const own = container.mounts.flatMap(({ Type, Source, Destination = Source }) =>
-      Type !== "tmpfs" && sources.has(Source) ? Destination : [],
-    );
+    const mounts = container.mounts.filter(({ Type, Source }) => Type !== "tmpfs" && written.has(Source));
     // Clients reach an app behind a VPN container by that one's name.
-    for (const one of [container, namespaceOwner(container) ?? container])
-      paths.set(one, [...new Set([...own, ...(paths.get(one) ?? [])])].sort());
+    for (const one of [container, namespaceOwner(container) ?? container]) {
+      const paths = new Set([...mounts.map(({ Source, Destination = Source }) => Destination), ...(found.get(one)?.paths ?? [])]);
+      const sources = new Set([...mounts.map((mount) => sourceOf(mount, container.folder)), ...(found.get(one)?.sources ?? [])]);
+      found.set(one, { paths: [...paths].sort(), sources: [...sources].sort().slice(0, SOURCES_MAX) });
+    }
   }
-  return paths;
+  return found;
 }

@@ -69,11 +69,13 @@ function fromList(containers: OwnContainers, listed: readonly ListedContainer[])
         replicas.find((one) => one.copies !== undefined)?.copies ??
         (labels === undefined ? lastKnown(containers).find((one) => one.name === name)?.copies : copiesAskedBy(labels));
       const domains = domainsByService(replicas)[name];
+      const sources = sorted(replicas.flatMap(({ dataSources }) => dataSources ?? []));
       const copy: ListedCopy = {
         name,
         hasData,
         ...(copies !== undefined && { copies }),
         ...(domains !== undefined && { domains }),
+        ...(sources.length > 0 && { sources }),
         ...(replicas.some(({ hasReadOnlyMount }) => hasReadOnlyMount) && { hasReadOnlyMount: true }),
       };
       if (replicas.some(({ networks }) => networks.some(containers.isOfCluster))) return copy;

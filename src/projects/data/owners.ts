@@ -3,7 +3,7 @@
 // The leading manager stores the result. Every host computes it too, so a container that starts has its role before the row has changed.
 import { compareText } from "../../base/text.ts";
 import type { Ownership } from "../data-records.ts";
-import { defers, needsOwner, type ProjectOnHost, sorted } from "./hosts.ts";
+import { defers, needsOwner, overlap, type ProjectOnHost, sorted } from "./hosts.ts";
 
 /** `members`: the hosts that have containers of the project. The result is sorted by name. */
 export function ownersOf(stored: readonly Ownership[], members: readonly ProjectOnHost[]): Ownership[] {
@@ -12,12 +12,14 @@ export function ownersOf(stored: readonly Ownership[], members: readonly Project
   return names.flatMap((name): Ownership | [] => {
     const last = stored.find((one) => one.name === name);
     const holders = members.filter((host) => host.copies.has(name) && (host.mayDeploy || host.node === last?.owner));
-    const owner = last?.owner ?? firstToStart(name, holders);
+    const heldSources = sorted(holders.flatMap(({ copies }) => copies.get(name)!.sources ?? []));
+    const owner = last?.owner ?? ownerOfSources(stored, heldSources) ?? firstToStart(name, holders);
     const ownersCopy = holders.find(({ node }) => node === owner)?.copies.get(name);
     // While the owner has no container, or Docker hasn't described it yet, it may still have data.
     const isOwnerKnown = ownersCopy?.hasData !== undefined && ownersCopy.copies !== undefined;
     const isNeeded = holders.some(({ copies }) => needsOwner(copies.get(name)!));
     if (!isNeeded && (last === undefined || isOwnerKnown)) return [];
+    const sources = ownersCopy?.sources ?? last?.sources ?? heldSources;
     return {
       name,
       owner,
@@ -25,11 +27,18 @@ export function ownersOf(stored: readonly Ownership[], members: readonly Project
       ...(last?.moved !== undefined && { moved: last.moved }),
       hasData: ownersCopy?.hasData ?? last?.hasData ?? true,
       copies: (ownersCopy?.copies ?? last?.copies) === "true" ? "true" : "false",
+      ...(sources.length > 0 && { sources }),
       // Hosts of version 0.6.0 recognise a spare by these domains, and never take over from an owner that isn't in `had`.
       domains: domains.length > 0 ? domains : (last?.domains ?? []),
       had: [],
     };
   });
+}
+
+/** A renamed service, or a new one on another's volume, belongs where that data is in use. The latest decision counts. */
+function ownerOfSources(stored: readonly Ownership[], sources: readonly string[]): string | undefined {
+  const entries = stored.filter((entry) => entry.copies !== "true" && overlap(entry.sources ?? [], sources));
+  return entries.sort((a, b) => compareText(a.since ?? "", b.since ?? "")).at(-1)?.owner;
 }
 
 /** A restored row may lack a service, so a copy that calls itself a spare stays one. Empty: there is no other. */

@@ -124,6 +124,7 @@ function withId(situation: Situation, id: string): Placement {
     id,
     services: own ? [...own.self.copies.keys()] : listed.map(({ composeName }) => composeName),
     domains: own ? domainsOn(own.self) : domainsByService(listed),
+    isUpAsMember: containers?.before?.data?.membership === "member",
     sharing: own?.sharing ?? sharing,
   });
   const isMember = own !== null && membership.kind === "member";

@@ -40,6 +40,7 @@ const SERVICES: ComposeServices = {
   "db:service": { ...VOLUME, "weft.service": "shop-db" },
   "db:vault": { ...DOMAIN, ...VOLUME },
   cache: VOLUME,
+  "cache:db": { ...VOLUME, source: "db" },
   blog: {},
   "blog:site": { "weft.domain": "blog.example.com" },
 };

@@ -16,7 +16,7 @@ export type ComposeServices = Readonly<Record<string, Readonly<Record<string, st
 /** In place of a driver: `ipam: { driver: weft }`. */
 export const SPANNING = "spanning";
 
-/** Among a service's labels: it has a volume. */
+/** Among a service's labels: it has a volume. That has the service's name, unless there is a label `source`. */
 export const VOLUME = { volume: "data" } as const;
 
 /** Among a service's labels: it has a mount with `:ro`. */
@@ -81,6 +81,7 @@ function listedWithoutId({ project, service, network, labels, sandbox, hasStarte
 const listed = (container: Container): ListedContainer => ({
   ...listedWithoutId(container),
   ...(container.projectId !== undefined && { projectIds: [container.projectId] }),
+  ...(container.labels.volume !== undefined && { dataSources: [container.labels.source ?? container.service] }),
   ...(container.labels.readOnly !== undefined && { hasReadOnlyMount: true }),
 });
 
@@ -123,7 +124,7 @@ export class SimCompose {
     bench.controller.engines.addPlugin({
       hostWarnings: () => [],
       listProjects: async (mayWait) => (mayWait || this.#isListed ? this.list() : undefined),
-      plannedDataPaths: (services) => plannedDataPaths({ pid: () => null }, services),
+      plannedDataPaths: (services, folder) => plannedDataPaths({ pid: () => null }, services, folder),
       ...(release === "0.5.0" && { labelsOfProject: async (project: string) => this.#of(project).map(({ labels }) => labels) }),
     });
   }
@@ -137,8 +138,9 @@ export class SimCompose {
 
   /** `docker compose up -d --no-deps` for these services: other containers stay as they are, and so do those with the same labels. */
   async upOnly(project: string, services: ComposeServices, on: string | { readonly external: string } = SPANNING): Promise<void> {
-    const stays = ({ service, labels }: Container): boolean =>
-      !Object.hasOwn(services, service) || isDeepStrictEqual(labels, labelsOf(project, service, services[service]!));
+    const stays = ({ service, labels, network }: Container): boolean =>
+      !Object.hasOwn(services, service) ||
+      (network !== UNCLAIMED && isDeepStrictEqual(labels, labelsOf(project, service, services[service]!)));
     for (const one of this.#of(project)) if (!stays(one)) await this.stop(project, one.service);
     await this.#create(project, services, on, 1, stays);
     await this.#startEach(project, Object.keys(services));

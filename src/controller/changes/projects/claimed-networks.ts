@@ -24,12 +24,14 @@ import {
   howToPermit,
   nameTaken,
 } from "../../checks/network-claim.ts";
+import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { keepPolicies } from "../../state/kept-policies.ts";
 import { sharingOf } from "../../state/projects.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 import { withComposeNames } from "../../views/compose-names.ts";
 import { localNetworksOf, staysHere } from "../../views/project-data/namesakes.ts";
+import { refusalOfFormerMember } from "../../views/project-data/refused-starts.ts";
 import { createUserNetwork } from "../networks/create.ts";
 import { letNetworkGo } from "../networks/kept-claims.ts";
 import { applyPolicies, checkPolicies } from "../networks/policies.ts";
@@ -62,6 +64,8 @@ export async function claimNetwork(context: Context, asked: Omit<NetworkClaim, "
   if (claims !== null) await refreshProjects(context, project);
   await takeId(context, project, id);
   if (claims === null) return state.networks.get(await grantNetwork(context, asked, { name: "", mayDeploy: true }))!;
+  const refusal = refusalOfFormerMember(context, project, placementOf(context, project), sharingOf(context, project));
+  if (refusal !== undefined) throw refusal;
   if (staysHere(context, project)) return await separateNetwork(context, asked);
   try {
     return await claimOfCluster(context, claims, asked);

@@ -1,5 +1,7 @@
 // Tells `weft project convert --cluster` which id a project's files on this host may get.
-import { render, say } from "../../../base/phrase.ts";
+
+import { command, render, say } from "../../../base/phrase.ts";
+import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
 import { hasJoined } from "../../../projects/data/membership.ts";
@@ -38,7 +40,9 @@ export function checkId(context: PlacementContext, project: string): IdCheck {
   const namesakes = someOf(namesakeHosts(context, project));
   if (!isJoined && (id !== undefined || namesakes !== "" || owners.length > 0)) {
     const what = `the cluster already has a project ${project}${namesakes && ` on ${namesakes}`}`;
-    return { whyNone: render(say`${what}: if both are one project, run ${share(project)}, and then ${CONVERT} again`) };
+    const forget = command(`weft project rm ${shellWord(project)}`);
+    const toFree = say`If that is a test copy, free the name instead: take it down, and run ${forget} on a manager`;
+    return { whyNone: render(say`${what}: if both are one project, run ${share(project)}. ${toFree}. Then run ${CONVERT} again`) };
   }
   if (isLaptop(context, project)) return { whyNone: render(say`this host may not deploy: run ${CONVERT} on a server, and copy the files`) };
   const members = others.filter(({ isKeptApart }) => !isKeptApart);

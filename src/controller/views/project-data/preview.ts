@@ -7,7 +7,7 @@ import { labelledDomainTexts } from "../../../projects/data/domains.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
 import { idOrMistake, withOwnId } from "../../../projects/data/ids.ts";
 import type { Membership } from "../../../projects/data/membership.ts";
-import type { PlannedService } from "../../../projects/data/mounts.ts";
+import type { DataFound, PlannedService } from "../../../projects/data/mounts.ts";
 import type { OwnContainers } from "../../../projects/data/own-claim.ts";
 import { type Placement, type PlacementFacts, placementFrom } from "../../../projects/data/placement.ts";
 import { copiesAskedBy } from "../../../projects/labels.ts";
@@ -16,7 +16,7 @@ import type { ViewContext } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { CONVERT, separate, share, whyNoId, whyOther, whyWaiting } from "./membership-texts.ts";
 import { localNetworksOf, namesakeHosts, recreateNetworks, wouldStayHere } from "./namesakes.ts";
-import { refusalWithoutId } from "./refused-starts.ts";
+import { refusalOfFormerMember, refusalWithoutId } from "./refused-starts.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features" | "clock">;
 
@@ -26,6 +26,7 @@ export interface PreviewRequest {
   readonly ids: readonly string[];
   readonly services: readonly PlannedService[];
   readonly otherServices: readonly PlannedService[];
+  readonly folder: string;
 }
 
 export interface ServicePreview {
@@ -53,25 +54,27 @@ interface Outcome {
 /** In place of the id of the project's network in the cluster. */
 const PLANNED_NETWORK = "planned";
 
-export function previewData(context: Records, { name: project, ids, services, otherServices }: PreviewRequest): DataPreview {
+export function previewData(context: Records, { name: project, ids, services, otherServices, folder }: PreviewRequest): DataPreview {
   const id = idOrMistake(project, ids);
   if (id instanceof WeftError) throw id;
-  const dataPaths = enginesOf(context)
+  const data = enginesOf(context)
     .plugins.find((one) => one.plannedDataPaths)
-    ?.plannedDataPaths?.([...services, ...otherServices]);
-  if (dataPaths === undefined) throw forbidden("this daemon doesn't follow Docker: set docker.plugin to /run/docker/plugins/weft.sock");
+    ?.plannedDataPaths?.([...services, ...otherServices], folder);
+  if (data === undefined) throw forbidden("this daemon doesn't follow Docker: set docker.plugin to /run/docker/plugins/weft.sock");
   const present = placementOf(context, project);
-  const planned = services.map((one) => plannedContainer(context, project, one, dataPaths.get(one.name)?.[0]));
+  const planned = services.map((one) => plannedContainer(context, project, one, data.get(one.name)));
   const { membership, explanation, placement } = outcomeOf(context, project, id, planned, services);
   const names = sorted([...services.map(({ name }) => name), ...(placement?.owners.map(({ name }) => name) ?? [])]);
   const previews = names.flatMap((name): ServicePreview | [] => {
-    const owner = present.owners.find((entry) => entry.name === name)?.owner;
+    // A new service on another's volume has its owner before it starts.
+    const inherited = placement?.owners.find((entry) => entry.name === name && entry.owner !== context.cluster?.self?.id);
+    const owner = (present.owners.find((entry) => entry.name === name) ?? inherited)?.owner;
     const ownerName = context.cluster?.node(owner ?? "")?.name ?? "";
     const requested = services.find((one) => one.name === name);
-    const paths = requested === undefined ? [] : [...(dataPaths.get(name) ?? [])];
+    const paths = requested === undefined ? [] : [...(data.get(name)?.paths ?? [])];
     // Clients reach a sidecar by the name of the service whose network it uses.
     const answersAs = requested?.sharesWith || name;
-    const role = roleOf(placement, answersAs, requested !== undefined, (dataPaths.get(answersAs) ?? []).length > 0);
+    const role = roleOf(placement, answersAs, requested !== undefined, (data.get(answersAs)?.paths ?? []).length > 0);
     return role === null ? [] : { name, dataPaths: paths, owner: ownerName, ownerLeft: owner !== undefined && ownerName === "", role };
   });
   return { clusterId: present.id ?? "", membership, explanation: render(explanation, "compose"), services: previews };
@@ -86,7 +89,7 @@ function roleOf(placement: Placement | undefined, name: string, isRequested: boo
   return role !== undefined || here?.part.isKeptApart || here?.part.isSeparate ? null : "remote";
 }
 
-function plannedContainer(context: Records, project: string, service: PlannedService, dataPath: string | undefined): ListedContainer {
+function plannedContainer(context: Records, project: string, service: PlannedService, data: DataFound | undefined): ListedContainer {
   const external = [...context.state.networks.values()].filter(({ name, composeName }) =>
     service.externalNetworks.includes(composeName ?? name),
   );
@@ -98,7 +101,7 @@ function plannedContainer(context: Records, project: string, service: PlannedSer
     isRunning: true,
     copies: copiesAskedBy(service.labels),
     hasReadOnlyMount: service.mounts.some(({ readOnly }) => readOnly),
-    ...(dataPath !== undefined && { dataPath }),
+    ...(data?.paths[0] !== undefined && { dataPath: data.paths[0], dataSources: data.sources }),
     ...(domains !== undefined && { domains }),
   };
 }
@@ -114,11 +117,7 @@ function outcomeOf(
   const now = placementFacts(context, project, context.clock.nowIso());
   if (now === null) return { membership: "local", explanation: say`This host isn't in a cluster, so all its data stays here.` };
   const spans = (network: string): boolean => network === PLANNED_NETWORK || isOfCluster(context, network);
-  if (!planned.some(({ networks }) => networks.some(spans)))
-    return {
-      membership: "local",
-      explanation: say`No network of these services spans the cluster, so their data stays here. To change that, run ${CONVERT}.`,
-    };
+  if (!planned.some(({ networks }) => networks.some(spans))) return { membership: "local", explanation: whyLocal(context, project) };
 
   const listed = [...now.listed.filter((one) => !planned.some(({ composeName }) => composeName === one.composeName)), ...planned];
   const sharing = withOwnId(now.sharing, id, placementOf(context, project).id);
@@ -126,6 +125,8 @@ function outcomeOf(
   const atClaim = placementFrom(facts);
   // A new id changes the network's labels, so Compose creates it again.
   const isOnClusterNetwork = now.containers !== null && id === now.sharing.id;
+  const changed = isOnClusterNetwork ? undefined : refusalOfFormerMember(context, project, atClaim, sharing);
+  if (changed !== undefined) return refused(changed);
   if (!isOnClusterNetwork && wouldStayHere(context, project, { sharing, listed, placement: atClaim }))
     return ofCopyApart(context, project, facts, atClaim);
   const local = id === now.sharing.id ? localNetworksOf(context, project) : [];
@@ -136,7 +137,7 @@ function outcomeOf(
     };
   const network = { name: `${project}_default`, hasIpam: true };
   const refusal = atClaim.membership === undefined ? refusalWithoutId(context, project, network, listed) : undefined;
-  if (refusal !== undefined) return { membership: "waiting", explanation: say`Its containers wouldn't start, because ${refusal.phrase}.` };
+  if (refusal !== undefined) return refused(refusal);
 
   const starting = services.filter(({ name }) => planned.some((one) => one.composeName === name && one.networks.some(spans)));
   const containers: OwnContainers = {
@@ -152,6 +153,18 @@ function outcomeOf(
   const placement = placementFrom({ ...facts, containers });
   const isApart = placement.here!.part.isKeptApart || sharing.choice === "separate";
   return { ...(isApart ? ofCopyApart(context, project, facts, placement) : ofMember(context, project, facts, placement)), placement };
+}
+
+const refused = ({ phrase }: WeftError): Outcome => ({
+  membership: "waiting",
+  explanation: say`Its containers wouldn't start, because ${phrase}.`,
+});
+
+function whyLocal(context: Records, project: string): Phrase {
+  const what = say`No network of these services spans the cluster, so their data stays here`;
+  const hosts = someOf(namesakeHosts(context, project));
+  if (hosts === "") return say`${what}. To change that, run ${CONVERT}.`;
+  return say`${what}. If this is the project ${project} on ${hosts}, copy all its Compose files from there, including the override.`;
 }
 
 function ofCopyApart(context: Records, project: string, { sharing, host }: PlacementFacts, placement: Placement): Outcome {

@@ -1,11 +1,14 @@
 // The containers that mustn't start on the cluster's networks, because their domains show that they belong to another deployment.
 
 import { forbidden, type WeftError } from "../../../base/errors.ts";
+import { say } from "../../../base/phrase.ts";
 import { shellWord } from "../../../base/shell-word.ts";
 import { domainText } from "../../../net/domain.ts";
 import type { ListedContainer } from "../../../projects/claim.ts";
 import { domainsByService, otherDomains } from "../../../projects/data/domains.ts";
+import type { Placement } from "../../../projects/data/placement.ts";
 import { type Deployment, otherDeployment } from "../../../projects/data/without-id/deployments.ts";
+import type { Sharing } from "../../../projects/data-records.ts";
 import { GRACE_MS } from "../../../projects/holds.ts";
 import { labelledDomains } from "../../../projects/labels.ts";
 import { isGuarded } from "../../../records/domains.ts";
@@ -13,7 +16,7 @@ import { ID_LABEL } from "../../../records/project-ids.ts";
 import { isOfCluster, placementOf } from "../../plan/placements.ts";
 import type { ViewContext } from "../../state/context.ts";
 import { keptServices, otherClaims, projectRows, projectsOf, sharingOf } from "../../state/projects.ts";
-import { domainsText } from "./membership-texts.ts";
+import { domainsText, ownerNames, separate, share } from "./membership-texts.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features" | "clock">;
 type Starting = Pick<ListedContainer, "composeName" | "domains">;
@@ -28,6 +31,17 @@ export function refusalOfOneOff(context: Records, project: string, starting: Sta
   if (differing === undefined) return undefined;
   return forbidden(
     `this container would use the data of the cluster's project ${project}, but ${domainsText(differing)}: for a staging copy, change ${ID_LABEL} in its files, and run \`weft project apply\`. If both are one project, run \`weft project share ${shellWord(project)}\``,
+  );
+}
+
+/** A host that has used the owner's data mustn't change to its own spare, as it would while it waits. It may only have got a new domain. */
+export function refusalOfFormerMember(context: Records, project: string, placement: Placement, sharing: Sharing): WeftError | undefined {
+  const { id, membership, here } = placement;
+  if (here !== null || membership?.kind !== "waiting" || !("otherDomains" in membership)) return undefined;
+  if (sharing.joined !== id || sharing.uses.length === 0 || sharing.own.length > 0) return undefined;
+  const owners = ownerNames(context, placement);
+  return forbidden(
+    say`this host has used the data of project ${project} on ${owners}, but now ${domainsText(membership.otherDomains)}: if the project has a new domain, run ${share(project)}, and start it again. For a staging copy, run ${separate(project)} instead`,
   );
 }
 

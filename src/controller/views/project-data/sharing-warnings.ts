@@ -8,7 +8,7 @@ import { shownNetworkName } from "../../../records/projects.ts";
 import { type PlacementContext, placementOf } from "../../plan/placements.ts";
 import { projectsOf, sharingOf } from "../../state/projects.ts";
 import { hostName, moveStep, type Placed, placedHere } from "./data-warnings.ts";
-import { ownerNames, separate, share } from "./membership-texts.ts";
+import { CONVERT, ownerNames, separate, share } from "./membership-texts.ts";
 import {
   isLaptop,
   localNetworks,
@@ -135,7 +135,12 @@ export function afterChoice(context: PlacementContext, project: string): Phrase[
   const spares = having("spare").filter((name) => here!.part.copies.get(name)?.isRunning);
   const apart = others.filter(({ mayDeploy, own, isKeptApart }) => mayDeploy && own.length > 0 && !isKeptApart).map(({ name }) => name);
   const stop = command(`docker compose stop ${spares.map(shellWord).join(" ")}`);
+  const listed = projectsOf(context).listed?.filter((one) => one.project === project) ?? [];
+  const isOnDocker = listed.length > 0 && here === null && networks.length === 0 && !listed.some(({ awaitsNetwork }) => awaitsNetwork);
   return [
+    ...(isOnDocker && context.cluster?.self
+      ? [say`its containers here aren't on the cluster's network yet: run ${CONVERT} in its folder`]
+      : []),
     ...(networks.length === 0 || !context.cluster?.self
       ? []
       : [say`to bring project ${project} to the cluster's network, ${recreateNetworks(networks)}`]),

@@ -83,7 +83,7 @@ function ofCompose(dice: Random, model: Model, host: HostFacts): Choice[] {
     [3, model.isWhole, `${up(host)} & ${dice.pick([up(other), `${other.name} down`])}`],
     [4, mayRecreate && isProduction && host.id === undefined, `${name} id ${ID}`],
     [2, mayLeave && host.id === ID && host.deployment === "staging", `${name} id ${OTHER_ID}`],
-    [2, mayLeave && isProduction && host.file.includes("app:site"), `${name} stages`],
+    [2, mayLeave && isProduction && !host.hasBeenMember && host.file.includes("app:site"), `${name} stages`],
   ];
 }
 

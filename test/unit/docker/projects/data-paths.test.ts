@@ -25,7 +25,8 @@ const container = (Id: string, project: string, Mounts: readonly Mount[], Networ
   Mounts,
 });
 
-const pathsOf = (all: readonly Listed[]): (string | undefined)[] => all.map((one) => dataPaths({ pid: () => process.pid }, all).get(one));
+const pathsOf = (all: readonly Listed[]): (string | undefined)[] =>
+  all.map((one) => dataPaths({ pid: () => process.pid }, all).get(one)?.paths[0]);
 
 it("counts a read-only mount if a service of the same project writes there", () => {
   const app = container("app", "cloud", [volume("html", "/var/www/html")]);
@@ -57,4 +58,18 @@ it("finds a folder's file system in mountinfo", () => {
     "nfs4",
     "ext4",
   ]);
+});
+
+it("names a volume or a folder of the project alike on all hosts", () => {
+  const sourcesOf = (projectFolder: string, mount: Mount): readonly string[] => {
+    const plain = container("db", "shop", [mount]);
+    const one = { ...plain, Labels: { ...plain.Labels, "com.docker.compose.project.working_dir": projectFolder } };
+    return dataPaths({ pid: () => null }, [one]).get(one)!.sources;
+  };
+  const bind = (Source: string): Mount => ({ Type: "bind", Source, Destination: "/data", RW: true });
+  const named = (Name: string, root: string): Mount => ({ ...bind(`${root}/volumes/${Name}/_data`), Type: "volume", Name });
+  expect(sourcesOf("/srv/shop", bind("/srv/shop/rows"))).toEqual(sourcesOf("/home/me/shop", bind("/home/me/shop/rows")));
+  expect(sourcesOf("/srv/shop", bind("/srv/shop/rows"))).not.toEqual(sourcesOf("/srv/shop", bind("/srv/shop/files")));
+  expect(sourcesOf("/a", named("shop_rows", "/var/lib/docker"))).toEqual(sourcesOf("/b", named("shop_rows", "/mnt/docker")));
+  expect(sourcesOf("/a", named("shop_rows", "/mnt"))).not.toEqual(sourcesOf("/a", named("shop_files", "/mnt")));
 });

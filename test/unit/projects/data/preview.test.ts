@@ -14,7 +14,7 @@ function planned(word: string): PlannedService {
 }
 
 function previewOnB(story: DataStory, ids: string[], services: PlannedService[], otherServices: PlannedService[] = []): DataPreview {
-  return story.at("b").on.controller.projects.previewData({ name: "shop", ids, services, otherServices });
+  return story.at("b").on.controller.projects.previewData({ name: "shop", ids, services, otherServices, folder: "/srv/shop" });
 }
 
 const rolesIn = ({ services }: DataPreview): string => services.map(({ name, role }) => `${name} ${role}`).join(", ");
@@ -47,6 +47,14 @@ describe("the preview tells what the start then does", () => {
     const story = await told("a up db app");
     const sidecar = { ...planned("api"), spans: false, sharesWith: "db" };
     expect(rolesIn(previewOnB(story, ["one"], [planned("db"), sidecar]))).toBe("api spare, db spare");
+  });
+
+  it("knows that a member stays one with a new domain, and doesn't start with it after `down`", async () => {
+    const story = await told("a up db app:site, b up db app:site");
+    const services = [planned("db"), planned("app:other")];
+    expect(rolesIn(previewOnB(story, ["one"], services))).toBe("app stateless, db spare");
+    await story.tell("b down");
+    expect(previewOnB(story, ["one"], services).explanation).toContain("Its containers wouldn't start");
   });
 
   it("refuses two ids", async () => {

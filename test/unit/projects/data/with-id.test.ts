@@ -50,6 +50,17 @@ describe("the same name and id are one project", () => {
     expect(story.codes()).toEqual(["b second-copy"]);
   });
 
+  it.each([
+    ["is renamed", `${PLAIN}, b rm db, b up cache:db, a rm db, a up cache:db`, "a"],
+    ["is renamed while the owner is down", "a up db app, a down, b up cache:db app, a up cache:db app", "a"],
+    ["is added on another's volume", `${PLAIN}, b up cache:db, a up cache:db`, "a"],
+    ["is renamed after a move", `${PLAIN}, a stop db, a move shop/db b, a up cache:db, b up cache:db`, "b"],
+    ["has a volume of its own", `${PLAIN}, b up cache, a up cache`, "b"],
+  ])("so the data in use decides who owns a service that %s", async (_, steps, owner) => {
+    const story = await told(steps);
+    expect([story.finds("a", "cache"), story.finds("b", "cache")]).toEqual([owner, owner]);
+  });
+
   it("with real copies if the owner asks for them too", async () => {
     const story = await told("a up db app, b up db:copies app");
     expect(story.databases()).toBe("a>a b>a");
@@ -185,7 +196,7 @@ describe("a copy with the same id waits", () => {
     ["with another domain", "a up db app:site, b up db app:other", "a b"],
     ["without the domain", "a up db app:site, b up db app", "a b"],
     ["with another domain, while the owner is down", "a up db app:site, a down, b up db app:other, a up db app:site", "a b"],
-    ["that has been a member, and gets another domain", `${SITE}, b up app:other`, "a b"],
+    ["that has first only started its spare", "a up db app:site, b up db, b up app:other", "a b"],
   ])("%s", (_, steps, joined) => {
     it.each([
       ["b share, b recreate", "a>a b>a"],
@@ -213,7 +224,7 @@ describe("a copy with the same id waits", () => {
   });
 
   it("and gets none of the visitors meanwhile", async () => {
-    const story = await told(`${SITE}, b up app:other`);
+    const story = await told("a up db app:site, b up db app:other");
     expect(await story.members("shop-app")).toBe("a");
   });
 
@@ -223,6 +234,25 @@ describe("a copy with the same id waits", () => {
     await story.tell("b up app:other");
     expect(story.databases()).toBe("a>a b>a");
     expect(story.codes()).toEqual(["b second-copy"]);
+  });
+
+  it("nor if a new domain reaches a member first", async () => {
+    const story = await told(`${SITE}, b up app:other`);
+    expect(story.databases()).toBe("a>a b>a");
+    await story.tell("a up app:other, b down, b up db app:other");
+    expect(story.databases()).toBe("a>a b>a");
+  });
+
+  it.each([
+    ["b share", "a>a b>a"],
+    ["b separate", "a>a b>b"],
+    ["a up app:other", "a>a b>a"],
+  ])("and a former member with another domain doesn't start on its spare, until %s", async (step, databases) => {
+    const story = await told(`${SITE}, b down`);
+    await expect(story.tell("b up db app:other")).rejects.toThrow(new RegExp(`${SHARE}.*${SEPARATE}`));
+    expect(story.databases()).toBe("a>a");
+    await story.tell(`${step}, b up db app:other`);
+    expect(story.databases()).toBe(databases);
   });
 
   it("and `separate` holds although the id matches", async () => {
