@@ -57,6 +57,8 @@ export const claimedData = row({
   domains: names,
   /** The services that other hosts have too, but that this host keeps to itself. */
   own: names,
+  /** As in its record `sharing`. */
+  spares: names.exactOptional(),
   /** The kind of its `Membership` (data/membership.ts). Absent: no id applies. */
   membership: z.string().exactOptional(),
   /** The project's id, if the host is a member. */
@@ -140,6 +142,8 @@ const sharing = row({
   joined: z.string().exactOptional(),
   /** The domains with which it did so, or which `weft project share` has accepted. */
   domains: domainsByService.exactOptional(),
+  /** The services of which it has had a spare in a project with an id. */
+  spares: names.exactOptional(),
   /** The owners that this host has last seen. `node`: its own id, which is different in each cluster. */
   seen: row({ node: z.string(), owners: z.array(ownerDecision) }).exactOptional(),
 });

@@ -174,10 +174,12 @@ class Planner {
       const counts = (one: Ask): boolean => one.mayDeploy || (live?.hosts.has(one.host) ?? false);
       if (agrees(ask) || !ask.domains?.length || !others.some(counts)) return true;
       const [theirs, own, hosts] = [present.map(domainText), ask.domains.map(domainText), others.map(({ hostName }) => hostName).sort()];
+      const forMember = ". If this is a staging copy, give it another id instead";
+      const forCopy = `, or give this copy another name, with \`name:\` or \`-p\`. ${RENAME_CAUTION}`;
       this.#diverged.add(ask);
       this.#refuse(
         [ask],
-        `service ${name} serves ${theirs.join(" and ")} on ${hosts.join(" and ")}, but this copy asks for ${own.join(" and ")}, so it gets no visitors: deploy the same file there, or give this copy another name, with \`name:\` or \`-p\`. ${RENAME_CAUTION}`,
+        `service ${name} serves ${theirs.join(" and ")} on ${hosts.join(" and ")}, but this copy asks for ${own.join(" and ")}, so it gets no visitors: deploy the same file there${ask.isOfMember ? forMember : forCopy}`,
       );
       return false;
     });

@@ -77,7 +77,7 @@ export function factsOf(context: Records): Facts {
   const services = liveServices(context);
   const own = [...projectsOf(context).claims].flatMap(([project, claim]) =>
     claim.services
-      .map((one) => ownAsk(context, services, project, one))
+      .map((one): Ask => ({ ...ownAsk(context, services, project, one), ...(claim.data?.id !== undefined && { isOfMember: true }) }))
       .filter(({ isShared, composeName }) => !(isShared && composeName !== undefined && isKeptApart(context, { project, composeName }))),
   );
   const others = otherClaims(context).flatMap(({ claim, ...whose }) =>

@@ -41,6 +41,8 @@ export interface ProjectOnHost extends Host {
   readonly domains: readonly string[];
   /** The services that have run with one of these. */
   readonly sites: readonly string[];
+  /** The services of which it has had a spare. */
+  readonly spares?: readonly string[] | undefined;
   /** The project's id, if the host is a member. */
   readonly id?: string | undefined;
   /** Set if an id keeps it apart from the cluster's project. */
@@ -99,6 +101,7 @@ export function projectOnHost(host: Host, claim: Pick<Claim, "names" | "services
     own,
     domains: domainsIn(claim),
     sites: claim.services.flatMap(({ composeName, domains }) => (composeName && domains?.length ? composeName : [])),
+    spares: data?.spares,
     id: data?.id,
     isKeptApart: (data?.membership ?? "member") !== "member",
     isSeparate: data?.isSeparate === true,

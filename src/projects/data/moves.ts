@@ -4,6 +4,7 @@
 // than that, the server says so in its claim, and all hosts use its entry.
 import { compareText } from "../../base/text.ts";
 import type { OwnerDecision, Ownership } from "../data-records.ts";
+import { overlap } from "./hosts.ts";
 
 /** Without an id, an owner also changes without a command. That only sets `moved`, so it never beats a `move` that a backup lacked. */
 const compareAge = (a: OwnerDecision, b: OwnerDecision): number =>
@@ -45,3 +46,11 @@ export function withNewest(stored: readonly Ownership[], seen: readonly OwnerDec
 /** Gives the time to the entries that have just got their first owner. */
 export const withFirstDecisions = (stored: readonly Ownership[], next: readonly Ownership[], now: string): Ownership[] =>
   next.map((entry) => (stored.some(({ name }) => name === entry.name) ? entry : { ...entry, since: now }));
+
+/** The other services that have some of this one's volumes and folders, and only one copy in use. */
+export const sharersOf = (owners: readonly Ownership[], { name, sources = [] }: Ownership): Ownership[] =>
+  owners.filter((other) => other.name !== name && other.copies !== "true" && overlap(other.sources ?? [], sources));
+
+/** Those of them whose data is all a part of this one's, as under a former name. They have to move with it. */
+export const dependentsOf = (owners: readonly Ownership[], entry: Ownership): Ownership[] =>
+  sharersOf(owners, entry).filter(({ sources = [] }) => sources.every((source) => entry.sources?.includes(source)));

@@ -40,7 +40,7 @@ export function describeOwn(containers: OwnContainers): { readonly data: Claimed
   const first = (before?.data?.first ?? (listed === null ? undefined : names))?.filter((name) => names.includes(name));
   const domains = listed?.flatMap((one) => one.domains ?? []) ?? (before === undefined ? [] : domainsIn(before));
   const data = { ...(upAt !== undefined && { upAt }), ...(first && { first }), services, domains: sorted(domains), own: sharing.own };
-  return { data, sharing };
+  return { data: sharing.spares === undefined ? data : { ...data, spares: sharing.spares }, sharing };
 }
 
 function fromLabels(name: string, labels: Labels): ListedCopy {

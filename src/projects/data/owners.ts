@@ -13,7 +13,7 @@ export function ownersOf(stored: readonly Ownership[], members: readonly Project
     const last = stored.find((one) => one.name === name);
     const holders = members.filter((host) => host.copies.has(name) && (host.mayDeploy || host.node === last?.owner));
     const heldSources = sorted(holders.flatMap(({ copies }) => copies.get(name)!.sources ?? []));
-    const owner = last?.owner ?? ownerOfSources(stored, heldSources) ?? firstToStart(name, holders);
+    const owner = last?.owner ?? ownerOfSources(stored, heldSources) ?? firstOwner(stored, name, holders);
     const ownersCopy = holders.find(({ node }) => node === owner)?.copies.get(name);
     // While the owner has no container, or Docker hasn't described it yet, it may still have data.
     const isOwnerKnown = ownersCopy?.hasData !== undefined && ownersCopy.copies !== undefined;
@@ -41,11 +41,20 @@ function ownerOfSources(stored: readonly Ownership[], sources: readonly string[]
   return entries.sort((a, b) => compareText(a.since ?? "", b.since ?? "")).at(-1)?.owner;
 }
 
-/** A restored row may lack a service, so a copy that calls itself a spare stays one. Empty: there is no other. */
-function firstToStart(name: string, holders: readonly ProjectOnHost[]): string {
-  const isNew = ({ copies }: ProjectOnHost): number => Number(copies.get(name)!.role === undefined);
-  const [first] = holders
-    .filter(({ copies }) => !defers(copies.get(name)!.role))
-    .sort((a, b) => isNew(a) - isNew(b) || compareText(a.upAt, b.upAt) || a.number - b.number);
-  return first?.node ?? "";
+/** A restored row may lack a service, so a copy that calls itself an owner or a spare stays one. Empty: there is no other. */
+function firstOwner(stored: readonly Ownership[], name: string, holders: readonly ProjectOnHost[]): string {
+  const roleOn = ({ copies }: ProjectOnHost): string | undefined => copies.get(name)!.role;
+  const isNew = (host: ProjectOnHost): number => Number(roleOn(host) === undefined);
+  const inOrder = [...holders].sort((a, b) => isNew(a) - isNew(b) || compareText(a.upAt, b.upAt) || a.number - b.number);
+  const first = inOrder.find((host) => !defers(roleOn(host)));
+  if (first !== undefined && !isNew(first)) return first.node;
+  const starter = first ?? inOrder[0];
+  const owner = starter === undefined ? undefined : ownerOfSpares(stored, starter);
+  const isSpareThere = holders.some((host) => host.node === owner && defers(roleOn(host)));
+  return (isSpareThere ? undefined : owner) ?? first?.node ?? "";
+}
+
+/** A host with nothing but spares starts the whole file, so that says nothing about where a release's new data belongs. */
+function ownerOfSpares(stored: readonly Ownership[], { node, spares = [] }: ProjectOnHost): string | undefined {
+  return stored.some(({ owner }) => owner === node) ? undefined : stored.find(({ name }) => spares.includes(name))?.owner;
 }

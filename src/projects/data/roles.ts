@@ -36,12 +36,13 @@ export function memberRoles(facts: RoleFacts): Roles {
   const withData = [...self.copies.values()].flatMap(({ name, hasData = true }) => (hasData ? name : []));
   const own = isLaptop ? sorted([...sharing.own, ...withData]).filter((name) => !owners.some((entry) => entry.name === name)) : [];
   const used = isLaptop ? [] : owners.flatMap(({ name, owner }) => (owner === self.node ? [] : name));
+  const spares = sorted([...(sharing.spares ?? []), ...[...roles].flatMap(([name, role]) => (role === "spare" ? name : []))]);
   const { isApart: _, ...remembered } = sharing;
   return {
     roles,
     keptHere: own,
     contested: own.filter((name) => isInCluster(facts, name)),
-    sharing: { ...remembered, own, uses: sorted([...sharing.uses, ...used]), past: [] },
+    sharing: { ...remembered, own, uses: sorted([...sharing.uses, ...used]), past: [], ...(spares.length > 0 && { spares }) },
   };
 }
 

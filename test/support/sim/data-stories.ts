@@ -39,6 +39,7 @@ const SERVICES: ComposeServices = {
   "db:checked": { ...VOLUME, "weft.affinity": "client" },
   "db:service": { ...VOLUME, "weft.service": "shop-db" },
   "db:vault": { ...DOMAIN, ...VOLUME },
+  "api:backup": { ...VOLUME, source: "db,backups" },
   cache: VOLUME,
   "cache:db": { ...VOLUME, source: "db" },
   blog: {},

@@ -16,7 +16,7 @@ export type ComposeServices = Readonly<Record<string, Readonly<Record<string, st
 /** In place of a driver: `ipam: { driver: weft }`. */
 export const SPANNING = "spanning";
 
-/** Among a service's labels: it has a volume. That has the service's name, unless there is a label `source`. */
+/** Among a service's labels: it has a volume. That has the service's name, unless the label `source` lists its volumes. */
 export const VOLUME = { volume: "data" } as const;
 
 /** Among a service's labels: it has a mount with `:ro`. */
@@ -81,7 +81,7 @@ function listedWithoutId({ project, service, network, labels, sandbox, hasStarte
 const listed = (container: Container): ListedContainer => ({
   ...listedWithoutId(container),
   ...(container.projectId !== undefined && { projectIds: [container.projectId] }),
-  ...(container.labels.volume !== undefined && { dataSources: [container.labels.source ?? container.service] }),
+  ...(container.labels.volume !== undefined && { dataSources: (container.labels.source ?? container.service).split(",") }),
   ...(container.labels.readOnly !== undefined && { hasReadOnlyMount: true }),
 });
 

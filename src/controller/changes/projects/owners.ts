@@ -8,7 +8,7 @@ import { OWNERS } from "../../../cluster/features.ts";
 import { findNode } from "../../../cluster/find-node.ts";
 import type { ProjectRows } from "../../../cluster/view.ts";
 import { asksForCopies, defers, type Host, holdsName, type ProjectOnHost } from "../../../projects/data/hosts.ts";
-import { movedTo, withFirstDecisions } from "../../../projects/data/moves.ts";
+import { dependentsOf, movedTo, sharersOf, withFirstDecisions } from "../../../projects/data/moves.ts";
 import type { Placement } from "../../../projects/data/placement.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
@@ -59,15 +59,23 @@ export function moveData(context: Context, reference: string, host: string, forc
     const placement = computePlacement(context, project, now);
     const { owners, others, here } = placement;
     const parts = here === null ? others : [here.part, ...others];
-    const chosen = findEntries(context, project, service, owners);
+    const named = findEntries(context, project, service, owners);
+    const chosen = [...new Set([...named, ...named.flatMap((entry) => dependentsOf(owners, entry))])];
     const target = findTarget(context, project, host);
     const moving = chosen.filter(({ owner, isReplicated }) => owner !== target.node || isReplicated);
     for (const entry of moving) checkMove(project, entry, target, parts, force);
     const hasCopy = ({ name }: Ownership): boolean => parts.some(({ node, copies }) => node === target.node && copies.has(name));
     const next = owners.map((entry) => (moving.includes(entry) ? movedTo(entry, target.node, hasCopy(entry), now) : entry));
     await storeOwners(context, project, { ...placement, owners: next });
-    const warnings = chosen.flatMap((entry) => afterMove(project, entry, target, parts));
-    return { services: chosen.map(({ name }) => `${project}/${name}`), host: target.name, warnings };
+    // A service's former name has no container on any host.
+    const exists = ({ name }: Ownership): boolean => parts.some(({ copies }) => copies.has(name));
+    const present = chosen.filter((entry) => exists(entry) || !sharersOf(chosen, entry).some(exists));
+    const staying = new Set(chosen.flatMap((entry) => sharersOf(next, entry)).filter(({ owner }) => owner !== target.node));
+    const warnings = [
+      ...present.flatMap((entry) => afterMove(project, entry, target, parts)),
+      ...Array.from(staying, (entry) => stayingWarning(project, entry, target)),
+    ];
+    return { services: present.map(({ name }) => `${project}/${name}`), host: target.name, warnings };
   });
 }
 
@@ -126,4 +134,9 @@ function afterMove(project: string, entry: Ownership, target: Host, parts: reado
   if (answered.length === 0) return warnings;
   const hosts = someOf(answered.map((part) => part.name).sort());
   return [...warnings, `open connections still use the copy on ${hosts}: run \`docker compose stop ${shellWord(name)}\` there`];
+}
+
+function stayingWarning(project: string, { name }: Ownership, target: Host): string {
+  const move = `weft project move ${shellWord(`${project}/${name}`)} ${shellWord(target.name)}`;
+  return `${project}/${name} also mounts this data, but keeps its owner and the old copy, because it has other data too: copy that, and run \`${move}\``;
 }

@@ -49,7 +49,8 @@ export function whyWaiting(
 /** `ownId`: the id in this host's files. */
 export function whyOther(context: PlacementContext, project: string, placement: Placement, ownId: string | undefined): Phrase {
   const { id, owners } = placement;
-  const hosts = someOf(namesakeHosts(context, project));
+  const isUp = placement.others.some(({ mayDeploy, isKeptApart }) => mayDeploy && !isKeptApart);
+  const hosts = isUp ? someOf(namesakeHosts(context, project)) : "";
   const theOther = hosts === "" ? `the cluster's project ${project}, which is down,` : `project ${project} on ${hosts}`;
   const what = `${theOther} has ${id === undefined ? "no id" : `the id ${id}`}, and this one has ${ownId ?? "none"}, so it is another project, and only runs on this host`;
   const toReplace =

@@ -55,7 +55,9 @@ describe("the same name and id are one project", () => {
     ["is renamed while the owner is down", "a up db app, a down, b up cache:db app, a up cache:db app", "a"],
     ["is added on another's volume", `${PLAIN}, b up cache:db, a up cache:db`, "a"],
     ["is renamed after a move", `${PLAIN}, a stop db, a move shop/db b, a up cache:db, b up cache:db`, "b"],
-    ["has a volume of its own", `${PLAIN}, b up cache, a up cache`, "b"],
+    ["is new, and first starts beside a spare", `${PLAIN}, b up cache, a up cache`, "a"],
+    ["replaces a spare", `${PLAIN}, b down, b up cache app, a up cache`, "a"],
+    ["is new, and first starts on a host without spares", "a up db app, b up app cache, a up cache", "b"],
   ])("so the data in use decides who owns a service that %s", async (_, steps, owner) => {
     const story = await told(steps);
     expect([story.finds("a", "cache"), story.finds("b", "cache")]).toEqual([owner, owner]);
@@ -90,6 +92,22 @@ describe("only `weft project move` changes an owner", () => {
     const story = await told(`${PLAIN}, a stop db, a move shop/db b, a down, a up db app`);
     expect(story.databases()).toBe("a>b b>b");
     expect(story.codes()).toEqual(["a second-copy"]);
+  });
+
+  it("which takes along a service's former name, so that a release can be rolled back", async () => {
+    const story = await told(`${PLAIN}, a rm db, b rm db, a up cache:db, b up cache:db, a stop cache, a move shop/cache b`);
+    expect(story.said).toEqual([]);
+    await story.tell("a rm cache, b rm cache, a up db, b up db");
+    expect(story.databases()).toBe("a>b b>b");
+  });
+
+  it("which names a service that has other data besides the moved volume", async () => {
+    const story = await told("a up db api:backup app, b up db api:backup app, a stop db, a move shop/db b");
+    expect(story.said).toEqual([expect.stringMatching(/^shop\/api also mounts this data.*`weft project move shop\/api b`$/)]);
+    expect(story.finds("b", "api")).toBe("a");
+    await story.tell("a stop api, a move shop/api b");
+    expect(story.said).toEqual([]);
+    expect(story.finds("a", "api")).toBe("b");
   });
 
   it.each([
@@ -136,6 +154,11 @@ describe("another project of the same name", () => {
       expect(story.finds("a", "app")).toBe("a");
       expect(ownerOf(story)).toBe("a");
     });
+  });
+
+  it("is told how to replace one that is down for good", async () => {
+    const story = await told("a up db app, a down, b id two, b up db app");
+    expect(JSON.stringify(story.diagnostics("b"))).toContain("weft project rm shop");
   });
 
   it("is one whose id the cluster's project doesn't have", async () => {
