@@ -11,7 +11,7 @@ import type { EspAlgorithm } from "../datapath/declarations.ts";
 import type { KeyMaterial } from "../datapath/key-material.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
-import type { PeerTraffic } from "./liveness.ts";
+import type { PeerTraffic } from "./paths/liveness.ts";
 
 export type { EspTransport };
 

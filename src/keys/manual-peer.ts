@@ -17,9 +17,9 @@ import type { AssociationDeclaration } from "../datapath/declarations.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
 import { parseAddress } from "../net/address.ts";
 import { espHandKey } from "../store/keys.ts";
-import { fingerprint } from "./derived-keys.ts";
 import type { ManualAssociation, ManualSecret } from "./key-service.ts";
 import { BuiltAssociations, ownerOf, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
+import { fingerprint } from "./seeded/derived-keys.ts";
 import { readStoredNumber } from "./stored.ts";
 
 /** Numbers reserved at a time: enough for a few seconds of the fastest sender. A new session skips at most this many. */

@@ -6,10 +6,10 @@ import type { AssociationDeclaration } from "../datapath/declarations.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import type { Json, Put } from "../store/store.ts";
 import type { KeyedPeer, PeerAbility } from "./key-service.ts";
-import type { PeerTraffic, Talk } from "./liveness.ts";
-import type { Note, Refusal } from "./notes.ts";
-import type { OwnSocketAddresses, RelayAddress } from "./paths.ts";
-import type { TestBudget } from "./test-budget.ts";
+import type { PeerTraffic, Talk } from "./paths/liveness.ts";
+import type { Note, Refusal } from "./paths/notes.ts";
+import type { OwnSocketAddresses, RelayAddress } from "./paths/paths.ts";
+import type { TestBudget } from "./seeded/test-budget.ts";
 
 /** What the service provides to its peers. */
 export interface PeerHost {

@@ -29,17 +29,17 @@ import {
   SEED_BYTES_MIN,
 } from "./key-service.ts";
 import { CandidateSelector, FailureLog, KeyClaims } from "./limits.ts";
-import { READING_INTERVAL_MS, TrafficLog } from "./liveness.ts";
 import { ManualPeer } from "./manual-peer.ts";
-import { encodeNote } from "./notes.ts";
+import { READING_INTERVAL_MS, TrafficLog } from "./paths/liveness.ts";
+import { encodeNote } from "./paths/notes.ts";
+import { RelayDirectory, type RelaySettings } from "./paths/relay-directory.ts";
+import { Relaying, type RelayingHost } from "./paths/relaying.ts";
 import { type KeyLimits, ownerOf, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
-import { RelayDirectory, type RelaySettings } from "./relay-directory.ts";
-import { Relaying, type RelayingHost } from "./relaying.ts";
-import { SeedUses } from "./seed-uses.ts";
-import { SeededPeer } from "./seeded-peer.ts";
+import { SeedUses } from "./seeded/seed-uses.ts";
+import { SeededPeer } from "./seeded/seeded-peer.ts";
+import { TestBudget } from "./seeded/test-budget.ts";
 import { newSessionTag, type TagSources } from "./session-tags.ts";
 import { EpochCounter, readSecret, readStoredEpoch, readStoredRing, secretJson } from "./stored.ts";
-import { TestBudget } from "./test-budget.ts";
 import { type ReadRtc, TimeJumps } from "./time-jumps.ts";
 
 /** Between two readings, for each association. */

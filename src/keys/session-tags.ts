@@ -5,7 +5,7 @@
 // enough.
 import { createHash } from "node:crypto";
 import type { Clock } from "../base/clock.ts";
-import { TAG_BITS } from "./derived-keys.ts";
+import { TAG_BITS } from "./seeded/derived-keys.ts";
 
 const RANDOM_BYTES = 16;
 

@@ -6,9 +6,9 @@ import { ALGORITHMS } from "../datapath/esp-algorithms.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
 import { ESP_EPOCH_KEY, espPairKey, PEER_SECRET_PREFIX } from "../store/keys.ts";
 import type { Entry, Json, Store } from "../store/store.ts";
-import { fingerprint } from "./derived-keys.ts";
 import type { ManualAssociation, PeerSecret } from "./key-service.ts";
 import type { PeerHost } from "./peer.ts";
+import { fingerprint } from "./seeded/derived-keys.ts";
 
 // ── secrets: JSON with the bytes in base64, in separate store entries, apart from everything that is shown ──
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { isSealedBy } from "../../src/keys/derived-keys.ts";
+import { isSealedBy } from "../../src/keys/seeded/derived-keys.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { ADDRESSES, type EncryptedHosts, encryptedHosts, PLAIN_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
 import { formsOf, keysOf, type ShownAssociation } from "../support/encryption/key-forms.ts";

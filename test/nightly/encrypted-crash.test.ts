@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterAll, expect, test } from "vitest";
-import { decodeSpi } from "../../src/keys/derived-keys.ts";
+import { decodeSpi } from "../../src/keys/seeded/derived-keys.ts";
 import { STORE_FILE } from "../../src/store/lmdb.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { ADDRESSES, encryptedHosts, SAFE_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";

@@ -630,7 +630,7 @@ export const RELAY_RECEIVER = 16;
 export const RELAY_PACKETS = 32; // u64 each
 export const RELAY_BYTES = 40;
 export const RELAY_SPI = 48; // u32
-/** The bits of an SPI that all keys of one session have in common (src/keys/derived-keys.ts draws an SPI). */
+/** The bits of an SPI that all keys of one session have in common (src/keys/seeded/derived-keys.ts draws an SPI). */
 export const RELAY_SPI_MASK = 0x9fffffff;
 
 // ── Events for the control plane, in ESP_EVENTS ──────────────────────────────────────────────────────────────────────

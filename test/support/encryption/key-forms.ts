@@ -1,6 +1,6 @@
 // Keys as they might be written down by mistake, and the keys of a pair as a test computes them from the seed.
 
-import { decodeSpi, deriveKey } from "../../../src/keys/derived-keys.ts";
+import { decodeSpi, deriveKey } from "../../../src/keys/seeded/derived-keys.ts";
 
 /** Strings that any text or file with these bytes (16 or more) would contain. */
 export function formsOf(key: Uint8Array): string[] {

@@ -9,7 +9,7 @@ import type {
   PeerSecret,
   RelayedPair,
 } from "../../../src/keys/key-service.ts";
-import type { PeerTraffic } from "../../../src/keys/liveness.ts";
+import type { PeerTraffic } from "../../../src/keys/paths/liveness.ts";
 
 export interface StoredSecret {
   readonly vxlanPort: number;

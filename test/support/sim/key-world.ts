@@ -7,7 +7,7 @@ import type { AssociationEntry, EspEvent, EspListener } from "../../../src/datap
 import type { AssociationDeclaration, Declaration, RelayDeclaration } from "../../../src/datapath/declarations.ts";
 import { KeyMaterial } from "../../../src/datapath/key-material.ts";
 import type { SeedSecret } from "../../../src/keys/key-service.ts";
-import type { RelaySettings } from "../../../src/keys/relay-directory.ts";
+import type { RelaySettings } from "../../../src/keys/paths/relay-directory.ts";
 import { Keys } from "../../../src/keys/service.ts";
 import type { SocketAddress } from "../../../src/net/socket-address.ts";
 import type { CommitResult, Entry, Json, Transaction } from "../../../src/store/store.ts";

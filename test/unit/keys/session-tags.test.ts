@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { kernelRandomBytes } from "../../../src/host/kernel-random.ts";
-import { TAG_BITS } from "../../../src/keys/derived-keys.ts";
+import { TAG_BITS } from "../../../src/keys/seeded/derived-keys.ts";
 import { newSessionTag, type TagSources } from "../../../src/keys/session-tags.ts";
 
 const filledWith = (value: number) => (count: number) => new Uint8Array(count).fill(value);

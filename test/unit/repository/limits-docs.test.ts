@@ -6,7 +6,7 @@ import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { WORKERS_MAX } from "../../../src/config/defaults.ts";
 import { NAME_BYTES_MAX } from "../../../src/controller/state/names.ts";
-import { RELAYED_MAX } from "../../../src/keys/relaying.ts";
+import { RELAYED_MAX } from "../../../src/keys/paths/relaying.ts";
 import { RELAYED_PORTS_MAX } from "../../../src/net/port-spec.ts";
 import * as limits from "../../../wasm/shared/limits.ts";
 

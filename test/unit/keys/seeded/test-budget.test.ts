@@ -1,8 +1,8 @@
 // What datagrams under unknown keys cost, counted in keys that are derived, whoever sends them and however many peers there are.
 import { expect, it } from "vitest";
-import { encodeSpi } from "../../../src/keys/derived-keys.ts";
-import { begun, type KeySource, recognize } from "../../../src/keys/key-ring.ts";
-import { TestBudget } from "../../../src/keys/test-budget.ts";
+import { encodeSpi } from "../../../../src/keys/seeded/derived-keys.ts";
+import { begun, type KeySource, recognize } from "../../../../src/keys/seeded/key-ring.ts";
+import { TestBudget } from "../../../../src/keys/seeded/test-budget.ts";
 
 const [OWN, PEER] = [
   { epoch: 2, tag: 1 },

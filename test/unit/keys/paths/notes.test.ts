@@ -1,8 +1,8 @@
 // Notes between hosts: what one writes, the other one reads, and nothing else is taken for a note.
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { addressText } from "../../../src/datapath/address-codec.ts";
-import { decodeNote, encodeNote, isHostId, type Note, PLACES_MAX, REFUSALS } from "../../../src/keys/notes.ts";
+import { addressText } from "../../../../src/datapath/address-codec.ts";
+import { decodeNote, encodeNote, isHostId, type Note, PLACES_MAX, REFUSALS } from "../../../../src/keys/paths/notes.ts";
 
 const word = fc.nat({ max: 2 ** 32 - 1 });
 const address = fc.oneof(

@@ -5,13 +5,13 @@
 //
 // If one of the two can reach the other, the search ends when the peer answers directly.
 import { createHash } from "node:crypto";
-import { compareText } from "../base/text.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
-import type { PeerPath } from "./key-service.ts";
+import { compareText } from "../../base/text.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
+import type { PeerPath } from "../key-service.ts";
+import type { PeerHost } from "../peer.ts";
 import { homeOf, isNowhere, isSameRemote } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
 import { type Outgoing, Paths, type RelayAddress } from "./paths.ts";
-import type { PeerHost } from "./peer.ts";
 
 /** For how long a new session can be silent, and for how many readings a peer that was active before. */
 const PATIENCE_MS = 4000;

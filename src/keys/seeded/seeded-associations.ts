@@ -1,14 +1,14 @@
 // Turns a seed and the names of two hosts into the security associations for the datapath. The seed is copied only for the duration of a
 // call.
 
-import { unavailable } from "../base/errors.ts";
-import type { AssociationDeclaration } from "../datapath/declarations.ts";
-import { KeyMaterial } from "../datapath/key-material.ts";
-import { parseAddress } from "../net/address.ts";
+import { unavailable } from "../../base/errors.ts";
+import type { AssociationDeclaration } from "../../datapath/declarations.ts";
+import { KeyMaterial } from "../../datapath/key-material.ts";
+import { parseAddress } from "../../net/address.ts";
+import type { SeedSecret } from "../key-service.ts";
+import { DEFAULT_ALGORITHM } from "../stored.ts";
 import { fingerprint } from "./derived-keys.ts";
 import { type KeyId, type KeySource, keyOf } from "./key-ring.ts";
-import type { SeedSecret } from "./key-service.ts";
-import { DEFAULT_ALGORITHM } from "./stored.ts";
 
 type Names = Pick<SeedSecret, "localId" | "peerId">;
 

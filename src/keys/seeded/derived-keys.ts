@@ -6,9 +6,9 @@
 // The output is the AEAD key and its salt. `info` contains everything that distinguishes two keys: the direction, the position in the ring
 // and the sender's session. So a sender that starts counting packets from 1 again always has a new key.
 import { type CipherGCMTypes, createDecipheriv, hkdfSync } from "node:crypto";
-import type { EspAlgorithm } from "../datapath/declarations.ts";
-import { keyBytes, SALT_BYTES } from "../datapath/esp-algorithms.ts";
-import type { KeyMaterial } from "../datapath/key-material.ts";
+import type { EspAlgorithm } from "../../datapath/declarations.ts";
+import { keyBytes, SALT_BYTES } from "../../datapath/esp-algorithms.ts";
+import type { KeyMaterial } from "../../datapath/key-material.ts";
 
 // ── derivation ──
 

@@ -1,8 +1,8 @@
 // Derivation against RFC 5869's vectors, the format of SPIs, and the test of a datagram against a key.
 import { createCipheriv } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { KeyMaterial } from "../../../src/datapath/key-material.ts";
-import { decodeSpi, deriveKey, encodeSpi, fingerprint, hkdf, isSealedBy } from "../../../src/keys/derived-keys.ts";
+import { KeyMaterial } from "../../../../src/datapath/key-material.ts";
+import { decodeSpi, deriveKey, encodeSpi, fingerprint, hkdf, isSealedBy } from "../../../../src/keys/seeded/derived-keys.ts";
 
 const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "hex"));
 const count = (from: number, to: number): Uint8Array => Uint8Array.from({ length: to - from + 1 }, (_, i) => from + i);

@@ -1,6 +1,6 @@
 // When a peer was heard last, and when it misreads our SPIs.
 import { describe, expect, it } from "vitest";
-import { StuckPeerDetector, TrafficLog } from "../../../src/keys/liveness.ts";
+import { StuckPeerDetector, TrafficLog } from "../../../../src/keys/paths/liveness.ts";
 
 function listening() {
   const world = { nowMs: 0, received: 0n };

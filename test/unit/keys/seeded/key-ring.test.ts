@@ -1,8 +1,8 @@
 // Which sessions of the peer are newer. test/sim/keys.test.ts seldom replays the right datagram at the right moment.
 import { createCipheriv } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { encodeSpi } from "../../../src/keys/derived-keys.ts";
-import { isWithinReach, judge, type KeyId, keyOf, type RingState, recognize } from "../../../src/keys/key-ring.ts";
+import { encodeSpi } from "../../../../src/keys/seeded/derived-keys.ts";
+import { isWithinReach, judge, type KeyId, keyOf, type RingState, recognize } from "../../../../src/keys/seeded/key-ring.ts";
 
 const STATE: RingState = { own: { epoch: 3, tag: 1 }, index: 10, floor: 8, peer: { epoch: 5, tag: 7 }, peerIndex: 10 };
 const from = (epoch: number, tag: number, index: number): KeyId => ({

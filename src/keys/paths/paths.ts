@@ -8,8 +8,8 @@
 //
 // A host uses a path only while its pings come back on it. What it receives doesn't count, because that proves only the other direction. So
 // each host chooses for itself. Pings follow the traffic: idle pairs send none.
-import { isHostAddress } from "../net/host-address.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
+import { isHostAddress } from "../../net/host-address.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 import type { Note, Refusal } from "./notes.ts";
 
 export interface RelayAddress {

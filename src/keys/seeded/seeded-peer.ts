@@ -12,18 +12,18 @@
 // Whatever the datapath refuses remains pending, and the next ticks retry it. A state that can't be stored is used all the same, so traffic
 // needs no disk. That never repeats a nonce: each key depends on the epoch, which is stored before its first use. But if the daemon ends
 // before the disk works again, the next one starts at an index that was in use, as after a restored backup (SECURITY.md).
-import type { AssociationDeclaration } from "../datapath/declarations.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
+import type { AssociationDeclaration } from "../../datapath/declarations.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
+import type { PeerPath, SeedSecret } from "../key-service.ts";
+import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, StuckPeerDetector } from "../paths/liveness.ts";
+import { decodeNote, encodeNote, isHostId } from "../paths/notes.ts";
+import { PathSearch } from "../paths/path-search.ts";
+import type { Outgoing } from "../paths/paths.ts";
+import { BuiltAssociations, ownerOf, type PathSeeker, type Peer, type PeerEvent, type PeerHost } from "../peer.ts";
+import { readRing, storeRing } from "../stored.ts";
 import { sessionSpi, TAG_BITS } from "./derived-keys.ts";
 import * as ring from "./key-ring.ts";
-import type { PeerPath, SeedSecret } from "./key-service.ts";
-import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, StuckPeerDetector } from "./liveness.ts";
-import { decodeNote, encodeNote, isHostId } from "./notes.ts";
-import { PathSearch } from "./path-search.ts";
-import type { Outgoing } from "./paths.ts";
-import { BuiltAssociations, ownerOf, type PathSeeker, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
 import { associationId, associationOf, seededClaims, withKeySource } from "./seeded-associations.ts";
-import { readRing, storeRing } from "./stored.ts";
 import { RateLimit } from "./test-budget.ts";
 
 /** Time between two rotations caused by a copy of the peer. */

@@ -1,10 +1,10 @@
 // Whether datagrams arrive from a peer, and from where: when the last one arrived, when to send one unasked, whether it understands our
 // datagrams, and the address and port that its own come from.
-import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
-import type { AssociationEntry } from "../datapath/datapath-api.ts";
-import { parseAddress } from "../net/address.ts";
-import { isRoamingAddress } from "../net/roaming-address.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
+import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
+import type { AssociationEntry } from "../../datapath/datapath-api.ts";
+import { parseAddress } from "../../net/address.ts";
+import { isRoamingAddress } from "../../net/roaming-address.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 
 // ── traffic ──
 

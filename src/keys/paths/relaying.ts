@@ -8,11 +8,11 @@
 //
 // Traffic passes through one relay at most, so it can't loop. Where two would be needed, promote a host in the middle to manager: it
 // reaches both sides. Unencrypted overlays aren't relayed: nothing in them proves who sent a packet, and the relay could read them.
-import type { DatapathLog, DatapathService } from "../datapath/datapath-api.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
-import { RELAY_PREFIX, relayKey } from "../store/keys.ts";
-import type { Entry, Put } from "../store/store.ts";
-import type { RelayedPair } from "./key-service.ts";
+import type { DatapathLog, DatapathService } from "../../datapath/datapath-api.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
+import { RELAY_PREFIX, relayKey } from "../../store/keys.ts";
+import type { Entry, Put } from "../../store/store.ts";
+import type { RelayedPair } from "../key-service.ts";
 import type { Note, Refusal } from "./notes.ts";
 
 /** How many directions it accepts. Each pair has two. */

@@ -1,13 +1,13 @@
 // What all searches for paths share: which peers are relays, at which address others see this host, and from whom it expects which SPI. It
 // passes notes between hosts and relays on to the peer that they are about, or to relaying.ts if this host is the relay.
 
-import type { SocketAddress } from "../net/socket-address.ts";
-import { TAG_BITS } from "./derived-keys.ts";
-import type { PeerAbility } from "./key-service.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
+import type { PeerAbility } from "../key-service.ts";
+import type { PathHost, Peer } from "../peer.ts";
+import { TAG_BITS } from "../seeded/derived-keys.ts";
 import { isSameRemote, type Talk, type TrafficLog } from "./liveness.ts";
 import type { Note } from "./notes.ts";
 import type { OwnSocketAddresses, RelayAddress } from "./paths.ts";
-import type { PathHost, Peer } from "./peer.ts";
 import type { Relaying } from "./relaying.ts";
 
 /** The settings for relays. They may depend on the host's role, and so change. */

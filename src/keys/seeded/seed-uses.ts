@@ -1,7 +1,7 @@
 // Decides whether a peer that is added needs a new epoch. Others only recognise 4,096 epochs of a host that they meet for the first time
 // (key-ring.ts), and in a cluster, pairs come and go with their sandboxes. So a pair of a cluster only takes an epoch if it could otherwise
 // derive a key for the second time.
-import type { Peer } from "./peer.ts";
+import type { Peer } from "../peer.ts";
 
 /** Each short-lived host has its own seed. Forgetting so many of them costs one epoch. */
 const RETIRED_MAX = 1000;

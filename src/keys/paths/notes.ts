@@ -14,8 +14,8 @@
 //   places      where the sender may be reached directly
 //
 // A note of an unknown kind is ignored, so later versions may add some.
-import { addressBytes, addressText, readAddress } from "../datapath/address-codec.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
+import { addressBytes, addressText, readAddress } from "../../datapath/address-codec.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
 
 const MARK = 87;
 const HEADER = 8;

@@ -1,6 +1,6 @@
 // Rules of paths that no simulation of routers reaches. test/sim/paths.test.ts has the others.
 import { expect, it } from "vitest";
-import { type Outgoing, Paths } from "../../../src/keys/paths.ts";
+import { type Outgoing, Paths } from "../../../../src/keys/paths/paths.ts";
 
 const RELAY = { address: "203.0.113.1", id: "r", place: { address: "203.0.113.1", port: 4500 } };
 const OWN = { places: [], shifts: false };

@@ -15,7 +15,7 @@
 //
 // A session of the peer is accepted if it is newer: its epoch is later, or its index is higher than any before (the peer's worker died, or
 // its state was copied or restored). Datagrams from older sessions are replays.
-import type { EspAlgorithm } from "../datapath/declarations.ts";
+import type { EspAlgorithm } from "../../datapath/declarations.ts";
 import { decodeSpi, deriveKey, EPOCH_MODULUS, encodeSpi, INDEX_MODULUS, isSealedBy, type SpiParts } from "./derived-keys.ts";
 
 /** The SPI contains the epoch modulo 256, so epochs up to 16 × 256 ahead are tried. */
