@@ -1,4 +1,4 @@
-// Reads the kernel's random generator, for src/keys/session-tags.ts. Node only offers OpenSSL's, whose state is in the process.
+// Reads the kernel's random generator, for src/keys/fresh-random.ts. Node only offers OpenSSL's, whose state is in the process.
 import { closeSync, openSync, readSync } from "node:fs";
 import { orNull } from "../base/errors.ts";
 

@@ -11,7 +11,6 @@ import type { EspAlgorithm } from "../datapath/declarations.ts";
 import type { KeyMaterial } from "../datapath/key-material.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
-import type { PeerTraffic } from "./paths/liveness.ts";
 
 export type { EspTransport };
 
@@ -77,6 +76,13 @@ export interface RelayedPair {
   readonly receiver: string;
   readonly packets: bigint;
   readonly bytes: bigint;
+}
+
+export interface PeerTraffic {
+  /** RFC 3339; null if nothing was received from the peer since the start. */
+  readonly heardAt: string | null;
+  /** Packets sent to the peer since then. If there are many, a firewall may be dropping what the peer sends. */
+  readonly sentSince: number;
 }
 
 /** The public part of a peer and its secret. */

@@ -4,7 +4,7 @@ import { forbidden } from "../base/errors.ts";
 import type { DatapathLog } from "../datapath/datapath-api.ts";
 import type { PeerSecret } from "./key-service.ts";
 import type { Peer } from "./peer.ts";
-import { RateLimit } from "./seeded/test-budget.ts";
+import { RateLimit } from "./rate-limit.ts";
 
 // ── datagrams with unknown keys ──
 

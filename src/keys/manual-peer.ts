@@ -19,7 +19,7 @@ import { parseAddress } from "../net/address.ts";
 import { espHandKey } from "../store/keys.ts";
 import type { ManualAssociation, ManualSecret } from "./key-service.ts";
 import { BuiltAssociations, ownerOf, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
-import { fingerprint } from "./seeded/derived-keys.ts";
+import { fingerprint } from "./seeds.ts";
 import { readStoredNumber } from "./stored.ts";
 
 /** Numbers reserved at a time: enough for a few seconds of the fastest sender. A new session skips at most this many. */

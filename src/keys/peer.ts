@@ -1,52 +1,22 @@
 // What the service needs from a peer, however it is keyed, and what it provides to one. The service calls a peer's methods one at a time,
 // except for `lose`.
 import type { Clock } from "../base/clock.ts";
-import type { DatapathLog, DatapathService, EspEvent } from "../datapath/datapath-api.ts";
+import type { DatapathService, EspEvent } from "../datapath/datapath-api.ts";
 import type { AssociationDeclaration } from "../datapath/declarations.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
 import type { Json, Put } from "../store/store.ts";
-import type { KeyedPeer, PeerAbility } from "./key-service.ts";
-import type { PeerTraffic, Talk } from "./paths/liveness.ts";
-import type { Note, Refusal } from "./paths/notes.ts";
-import type { OwnSocketAddresses, RelayAddress } from "./paths/paths.ts";
-import type { TestBudget } from "./seeded/test-budget.ts";
+import type { KeyedPeer, PeerTraffic } from "./key-service.ts";
+import type { PathPeer, RouteHost } from "./paths/path-host.ts";
 
 /** What the service provides to its peers. */
-export interface PeerHost {
+export interface PeerHost extends RouteHost {
   readonly datapath: Pick<DatapathService, "declare" | "awaitPeer" | "probe" | "tell" | "dumpAssociations">;
   readonly clock: Clock;
-  readonly log: DatapathLog;
   readonly underlayAddresses: readonly string[];
   readonly limits: KeyLimits;
-  /** 21 random bits. */
-  randomTag(): number;
   get(key: string): Promise<Json>;
   list(prefix: string): Promise<readonly Json[]>;
   /** Resolves when the values survive a crash. */
   put(puts: readonly Put[]): Promise<void>;
-  /** The epoch of sessions that start now. */
-  epoch(): Promise<number>;
-  /** For all peers together. */
-  readonly tests: TestBudget;
-  readonly directory: PathHost;
-}
-
-/** What peers that look for a path need to know about the others. */
-export interface PathHost {
-  /** Undefined: the peer doesn't understand notes, so traffic to it is only sent directly. */
-  abilityOf(address: string): PeerAbility | undefined;
-  /** The peers that relay and are active. */
-  relays(): readonly RelayAddress[];
-  /** The relay that sends from this place, or null. */
-  relayAt(place: SocketAddress): string | null;
-  ownPlaces(): OwnSocketAddresses;
-  /** What was sent and received recently. */
-  talkWith(address: string): Talk;
-  tell(address: string, note: Note): Promise<void>;
-  /** A note between a host and a relay, whichever of the two this host is. */
-  relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: SocketAddress): Promise<void>;
-  /** The kind of path to the peer has changed. */
-  changed(): void;
 }
 
 export interface KeyLimits {
@@ -60,8 +30,7 @@ export interface KeyLimits {
 /** Events that a peer handles itself. */
 export type PeerEvent = Exclude<EspEvent, { kind: "lost" | "path-mtu" }>;
 
-export interface Peer {
-  readonly address: string;
+export interface Peer extends PathPeer {
   readonly view: Omit<KeyedPeer, keyof PeerTraffic>;
   /** Fingerprints of what no other peer can use (KeyClaims). */
   readonly claims: readonly string[];
@@ -86,27 +55,10 @@ export interface Peer {
   event(event: PeerEvent): Promise<boolean>;
   tick(): Promise<void>;
   rotate(): Promise<void>;
-  /** Where the peer is reached without a relay; null: it isn't, or it hasn't been active yet. */
-  readonly directPlace: SocketAddress | null;
-  /** Looks for paths to the peer. Null: traffic to it is only sent directly. */
-  readonly seeker: PathSeeker | null;
   /** Stores what the next start needs. */
   stop(): Promise<void>;
   /** Overwrites all keys. */
   destroy(): void;
-}
-
-/** What a relay needs to know about a peer. */
-export interface PathSeeker {
-  /** The peer's id in the cluster. */
-  readonly id: string;
-  /** The SPI that this host uses to send to the peer, without the ring's index. */
-  readonly spi: number | null;
-  registered(relay: string, refusal: Refusal): Promise<void>;
-  /** Sends the peer a datagram now, and looks for a path, without waiting for the next tick. */
-  greet(): Promise<void>;
-  /** The peer sends through this relay. */
-  comesBy(relay: string): Promise<void>;
 }
 
 /** The owner of the peer's declarations in the datapath. */
@@ -158,4 +110,37 @@ export class BuiltAssociations {
       this.#entries.delete(id);
     }
   }
+}
+
+/** The properties of an association between two hosts of Weft, apart from its key. */
+export interface AssociationTerms {
+  readonly peer: string;
+  readonly vxlanPort: number;
+  /** Null for ESP over IP protocol 50. */
+  readonly udpPort: number | null;
+  readonly packetLimit: number;
+  readonly byteLimit: number;
+}
+
+/** Inbound associations have no limits, because the sender enforces its own. */
+export function associationWith(
+  key: Pick<AssociationDeclaration, "id" | "direction" | "spi" | "algorithm" | "key">,
+  { peer, vxlanPort, udpPort, packetLimit, byteLimit }: AssociationTerms,
+): AssociationDeclaration {
+  const isIn = key.direction === "in";
+  return {
+    ...key,
+    peer,
+    vxlanPort,
+    icvBytes: 16,
+    esn: true,
+    udpPort,
+    innerChecksum: false,
+    marksChecksums: true,
+    packetLimit: isIn ? Number.MAX_SAFE_INTEGER : packetLimit,
+    byteLimit: isIn ? Number.MAX_SAFE_INTEGER : byteLimit,
+    firstSequence: 0,
+    notify: isIn,
+    current: !isIn,
+  };
 }

@@ -19,6 +19,7 @@ import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
 import { ESP_EPOCH_KEY, espPairKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
 import type { Entry, Json, Put, Store } from "../store/store.ts";
 import { CopiedPeers } from "./copied-peers.ts";
+import { freshRandom, type RandomSources } from "./fresh-random.ts";
 import {
   type AssociationView,
   type KeyedPeer,
@@ -34,12 +35,12 @@ import { READING_INTERVAL_MS, TrafficLog } from "./paths/liveness.ts";
 import { encodeNote } from "./paths/notes.ts";
 import { RelayDirectory, type RelaySettings } from "./paths/relay-directory.ts";
 import { Relaying, type RelayingHost } from "./paths/relaying.ts";
-import { type KeyLimits, ownerOf, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
+import { type KeyLimits, ownerOf, type Peer, type PeerEvent } from "./peer.ts";
 import { SeedUses } from "./seeded/seed-uses.ts";
-import { SeededPeer } from "./seeded/seeded-peer.ts";
+import { type SeededHost, SeededPeer } from "./seeded/seeded-peer.ts";
+import { EpochCounter, readStoredEpoch, readStoredRing } from "./seeded/stored-ring.ts";
 import { TestBudget } from "./seeded/test-budget.ts";
-import { newSessionTag, type TagSources } from "./session-tags.ts";
-import { EpochCounter, readSecret, readStoredEpoch, readStoredRing, secretJson } from "./stored.ts";
+import { readSecret, secretJson } from "./stored.ts";
 import { type ReadRtc, TimeJumps } from "./time-jumps.ts";
 
 /** Between two readings, for each association. */
@@ -49,7 +50,7 @@ const RETRY_LAST_MS = 60_000;
 /** Datagrams with unknown keys that may wait in the queue, in addition to one for each peer. */
 const UNKNOWN_WAITING_MAX = 16;
 
-export interface KeysOptions extends TagSources {
+export interface KeysOptions extends RandomSources {
   readonly store: Store;
   readonly datapath: Pick<
     DatapathService,
@@ -78,7 +79,7 @@ type Moved = EspEvent & { readonly kind: "moved" };
 export class Keys implements KeyService {
   readonly #options: KeysOptions;
   readonly #held = new TrackedMap<string, HeldPeer>();
-  readonly #host: PeerHost;
+  readonly #host: SeededHost;
   readonly #epochs: EpochCounter;
   readonly #queue = new SerialQueue();
   /** Datagrams with unknown keys in the queue. */
@@ -126,7 +127,7 @@ export class Keys implements KeyService {
       log,
       underlayAddresses,
       limits,
-      randomTag: () => newSessionTag(options, this.#jumps.lastRtcMs),
+      random: () => freshRandom(options, this.#jumps.lastRtcMs),
       get: async (key) => (await store.get(key))?.value ?? null,
       list: async (prefix) => (await store.list(prefix)).map(({ value }) => value),
       put: (puts) => this.#commit(puts),

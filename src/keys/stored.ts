@@ -1,14 +1,12 @@
-// What the key service stores: secrets, rings, the number of this host's starts, and how far manual keys were used. Everything is validated
-// against a schema, and fails closed: a damaged count must not restart at zero, because keys and numbers would be used twice.
+// What the key service stores: secrets, and how far manual keys were used. Everything is validated against a schema, and fails
+// closed: a damaged count must not restart at zero, because keys and numbers would be used twice.
 import { z } from "zod";
 import { WeftError } from "../base/errors.ts";
 import { ALGORITHMS } from "../datapath/esp-algorithms.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
-import { ESP_EPOCH_KEY, espPairKey, PEER_SECRET_PREFIX } from "../store/keys.ts";
-import type { Entry, Json, Store } from "../store/store.ts";
+import { PEER_SECRET_PREFIX } from "../store/keys.ts";
+import type { Entry, Json } from "../store/store.ts";
 import type { ManualAssociation, PeerSecret } from "./key-service.ts";
-import type { PeerHost } from "./peer.ts";
-import { fingerprint } from "./seeded/derived-keys.ts";
 
 // ── secrets: JSON with the bytes in base64, in separate store entries, apart from everything that is shown ──
 
@@ -80,31 +78,11 @@ export function readSecret({ key, value }: Entry): StoredSecret {
   return { address, vxlanPort, secret: { kind: "hand", out: read(secret.out), in: read(secret.in) } };
 }
 
-// ── rings and counts ──
+// ── counts ──
 
-const session = z.object({ epoch: z.int().min(0), tag: z.int().min(0) });
-
-const storedRing = z.object({
-  /** Fingerprint of the seed that the ring belongs to. */
-  fingerprint: z.string(),
-  index: z.int().min(0),
-  peer: session.nullable(),
-  /** Where the peer's ESP is sent. Absent: to the peer's own address. */
-  remote: z
-    .object({ address: z.string(), port: z.int().min(1).max(65535) })
-    .nullable()
-    .optional(),
-});
-
-type StoredRing = Readonly<z.infer<typeof storedRing>>;
-
-/** How far the ring of a pair has advanced, the peer's newest session, and where the peer is. */
-export type Ring = Omit<StoredRing, "fingerprint">;
-
-const epoch = z.int().min(0);
 const used = z.object({ number: z.int().min(0) });
 
-function read<T>(schema: z.ZodType<T>, what: string, value: Json): T {
+export function readStored<T>(schema: z.ZodType<T>, what: string, value: Json): T {
   const result = schema.safeParse(value);
   if (result.success) return result.data;
   throw new WeftError(
@@ -113,46 +91,5 @@ function read<T>(schema: z.ZodType<T>, what: string, value: Json): T {
   );
 }
 
-/** Null if nothing is stored. */
-export const readStoredRing = (value: Json, address: string): StoredRing | null =>
-  value === null ? null : read(storedRing, `key ring of peer ${address}`, value);
-
-export const readStoredEpoch = (value: Json): number => (value === null ? 0 : read(epoch, "count of this host's starts", value));
-
 /** The sequence number up to which a manual key was used. */
-export const readStoredNumber = (value: Json): number => (value === null ? 0 : read(used, "sequence number of a key", value).number);
-
-/** Reads the ring that belongs to `seed`. A ring of another seed is ignored. */
-export async function readRing(host: Pick<PeerHost, "get">, address: string, seed: KeyMaterial): Promise<Ring> {
-  const stored = readStoredRing(await host.get(espPairKey(address)), address);
-  return stored?.fingerprint === fingerprint(seed) ? stored : { index: 0, peer: null };
-}
-
-/** Resolves when the ring survives a crash. */
-export async function storeRing(host: Pick<PeerHost, "put">, address: string, seed: KeyMaterial, ring: Ring): Promise<void> {
-  const value = { fingerprint: fingerprint(seed), ...ring };
-  await host.put([{ key: espPairKey(address), value: value as unknown as Json }]);
-}
-
-/** Numbers the starts of this host, so no two sessions derive the same key. A number is stored before its first use. */
-export class EpochCounter {
-  readonly #store: Store;
-  #epoch: number | null = null;
-
-  constructor(store: Store) {
-    this.#store = store;
-  }
-
-  /** The epoch of this start. */
-  async current(): Promise<number> {
-    return this.#epoch ?? (await this.next());
-  }
-
-  async next(): Promise<number> {
-    const entry = await this.#store.get(ESP_EPOCH_KEY);
-    const next = Math.max(readStoredEpoch(entry?.value ?? null), this.#epoch ?? 0) + 1;
-    await this.#store.commit({ puts: [{ key: ESP_EPOCH_KEY, value: next }], deletes: [] });
-    this.#epoch = next;
-    return next;
-  }
-}
+export const readStoredNumber = (value: Json): number => (value === null ? 0 : readStored(used, "sequence number of a key", value).number);

@@ -1,10 +1,11 @@
-// Whether datagrams arrive from a peer, and from where: when the last one arrived, when to send one unasked, whether it understands our
-// datagrams, and the address and port that its own come from.
+// Whether datagrams arrive from a peer, and from where: when the last one arrived, when to send one unasked, and the address and port
+// that its own come from.
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
 import type { AssociationEntry } from "../../datapath/datapath-api.ts";
 import { parseAddress } from "../../net/address.ts";
 import { isRoamingAddress } from "../../net/roaming-address.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
+import type { PeerTraffic } from "../key-service.ts";
 
 // ── traffic ──
 
@@ -25,13 +26,6 @@ export interface Talk {
 }
 
 const QUIET: Talk = { isBusy: false, unheard: 0 };
-
-export interface PeerTraffic {
-  /** RFC 3339; null if nothing was received from the peer since the start. */
-  readonly heardAt: string | null;
-  /** Packets sent to the peer since then. If there are many, a firewall may be dropping what the peer sends. */
-  readonly sentSince: number;
-}
 
 const SILENT: PeerTraffic = { heardAt: null, sentSince: 0 };
 
@@ -150,48 +144,6 @@ export class ProbeSchedule {
     const count = this.#keepalive.count + 1;
     this.#keepalive = { sentMs: nowMs, count };
     return count % KEEPALIVES_PER_DUMMY === 0 ? "dummy" : "keepalive";
-  }
-}
-
-// ── peers that misread our SPIs ──
-
-/** How long a peer may ignore answers. */
-const PATIENCE_MS = 5000;
-
-/**
- * Detects a peer that keeps sending at an old ring index although it was answered. An SPI contains the index modulo 4, so the peer may
- * assume an older key of our session for our datagrams, drop them as forged, and never learn the new index. Only SPIs of another session
- * make it search for the key.
- *
- * Replays look the same, so a peer only counts as stuck if nothing else arrives from it in the meantime.
- */
-export class StuckPeerDetector {
-  readonly #monotonicMs: () => number;
-  readonly #received: () => Promise<bigint>;
-  #since: { readonly atMs: number; readonly received: bigint } | null = null;
-
-  /** `received` returns how many authentic, new datagrams have arrived from the peer so far. */
-  constructor(monotonicMs: () => number, received: () => Promise<bigint>) {
-    this.#monotonicMs = monotonicMs;
-    this.#received = received;
-  }
-
-  /** Call this for each datagram at an old index. Reports whether the peer is stuck, once in 5 s. */
-  async isStuck(): Promise<boolean> {
-    const now = { atMs: this.#monotonicMs(), received: await this.#received() };
-    const since = this.#since;
-    if (since !== null && since.received === now.received) {
-      if (now.atMs - since.atMs < PATIENCE_MS) return false;
-      this.#since = now;
-      return true;
-    }
-    this.#since = now;
-    return false;
-  }
-
-  /** Call this when a datagram from the peer had a current index. */
-  reset(): void {
-    this.#since = null;
   }
 }
 

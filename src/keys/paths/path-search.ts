@@ -8,9 +8,9 @@ import { createHash } from "node:crypto";
 import { compareText } from "../../base/text.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { PeerPath } from "../key-service.ts";
-import type { PeerHost } from "../peer.ts";
 import { homeOf, isNowhere, isSameRemote } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
+import type { RouteHost } from "./path-host.ts";
 import { type Outgoing, Paths, type RelayAddress } from "./paths.ts";
 
 /** For how long a new session can be silent, and for how many readings a peer that was active before. */
@@ -30,7 +30,7 @@ interface Session {
 export class PathSearch {
   /** `id` and `self`: the ids of the two hosts in the cluster. */
   readonly peer: { readonly address: string; readonly id: string; readonly self: string };
-  readonly #host: Pick<PeerHost, "directory" | "randomTag">;
+  readonly #host: Pick<RouteHost, "directory" | "random">;
   readonly #home: SocketAddress;
   #paths: Paths | null = null;
   /** Where ESP was sent before the search. */
@@ -43,7 +43,7 @@ export class PathSearch {
   /** The peer's public places that the search knows. */
   #places = "";
 
-  constructor(host: Pick<PeerHost, "directory" | "randomTag">, peer: PathSearch["peer"], home: SocketAddress) {
+  constructor(host: Pick<RouteHost, "directory" | "random">, peer: PathSearch["peer"], home: SocketAddress) {
     this.#host = host;
     this.peer = peer;
     this.#home = home;
@@ -153,7 +153,7 @@ export class PathSearch {
   }
 
   #begin(): Paths {
-    const paths = new Paths(this.#host.randomTag());
+    const paths = new Paths(this.#host.random().readUInt32BE());
     for (const place of [this.#home, this.#followed]) if (!isNowhere(place)) paths.heardOf(place);
     this.#paths = paths;
     this.#places = "";

@@ -1,5 +1,5 @@
 // Chooses the path of ESP to a peer that this host can't reach directly: through a relay, which works immediately, or directly as soon as
-// that has proved to work. Pure state without clock, sockets and keys; seeded-peer.ts sends what `tick` and the other calls return.
+// that has proved to work. Pure state without clock, sockets and keys; route.ts sends what `tick` and the other calls return.
 //
 //   no path ── a relay has registered the pair ──> relayed ── 3 pings in a row came back directly ──> direct
 //                                                   ^─────────── 3 pings unanswered, or 5 min idle ─────┘

@@ -1,12 +1,12 @@
 // What all searches for paths share: which peers are relays, at which address others see this host, and from whom it expects which SPI. It
 // passes notes between hosts and relays on to the peer that they are about, or to relaying.ts if this host is the relay.
 
+import { RELAY_SPI_MASK } from "../../../wasm/shared/abi.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { PeerAbility } from "../key-service.ts";
-import type { PathHost, Peer } from "../peer.ts";
-import { TAG_BITS } from "../seeded/derived-keys.ts";
 import { isSameRemote, type Talk, type TrafficLog } from "./liveness.ts";
 import type { Note } from "./notes.ts";
+import type { PathHost, PathPeer } from "./path-host.ts";
 import type { OwnSocketAddresses, RelayAddress } from "./paths.ts";
 import type { Relaying } from "./relaying.ts";
 
@@ -22,16 +22,16 @@ export interface RelayDirectoryOptions {
   readonly settings: RelaySettings;
   readonly traffic: TrafficLog;
   readonly relaying: Relaying;
-  readonly peer: (address: string) => Peer | undefined;
-  readonly peers: () => Iterable<Peer>;
+  readonly peer: (address: string) => PathPeer | undefined;
+  readonly peers: () => Iterable<PathPeer>;
   readonly monotonicMs: () => number;
   readonly tell: (address: string, note: Note) => Promise<void>;
 }
 
 /** Sessions announced by relays. The oldest are forgotten. */
 const EXPECTED_MAX = 4096;
-/** The ring's index in an SPI. */
-const withoutIndex = (spi: number): number => (spi & ~(3 << (TAG_BITS + 8))) >>> 0;
+/** What the SPIs of all keys of a session have in common. */
+export const withoutIndex = (spi: number): number => (spi & RELAY_SPI_MASK) >>> 0;
 
 export class RelayDirectory implements PathHost {
   readonly #options: RelayDirectoryOptions;

@@ -5,15 +5,12 @@
 //
 // The output is the AEAD key and its salt. `info` contains everything that distinguishes two keys: the direction, the position in the ring
 // and the sender's session. So a sender that starts counting packets from 1 again always has a new key.
-import { type CipherGCMTypes, createDecipheriv, hkdfSync } from "node:crypto";
+import { type CipherGCMTypes, createDecipheriv } from "node:crypto";
 import type { EspAlgorithm } from "../../datapath/declarations.ts";
 import { keyBytes, SALT_BYTES } from "../../datapath/esp-algorithms.ts";
-import type { KeyMaterial } from "../../datapath/key-material.ts";
+import { HKDF_SALT, hkdf, lengthPrefixed } from "../seeds.ts";
 
 // ── derivation ──
-
-const HKDF_SALT = Buffer.from("weft esp v1");
-const FINGERPRINT_BYTES = 16;
 
 export interface KeyInfo {
   readonly sender: string;
@@ -24,37 +21,11 @@ export interface KeyInfo {
   readonly algorithm: EspAlgorithm;
 }
 
-/** Puts a 16-bit length before each field, so different lists never give the same bytes. */
-function lengthPrefixed(fields: readonly string[]): Buffer {
-  const parts = fields.flatMap((field) => {
-    const bytes = Buffer.from(field);
-    const length = Buffer.alloc(2);
-    length.writeUInt16BE(bytes.length);
-    return [length, bytes];
-  });
-  return Buffer.concat(parts);
-}
-
-/** RFC 5869 with SHA-256. */
-export function hkdf(ikm: Uint8Array, salt: Uint8Array, info: Uint8Array, lengthBytes: number): Uint8Array {
-  return new Uint8Array(hkdfSync("sha256", ikm, salt, info, lengthBytes));
-}
-
 /** Returns the key followed by its salt. The caller overwrites it after use. */
 export function deriveKey(seed: Uint8Array, info: KeyInfo): Uint8Array {
   const { sender, receiver, index, epoch, spi, algorithm } = info;
   const fields = lengthPrefixed([sender, receiver, String(index), String(epoch), String(spi), algorithm]);
   return hkdf(seed, HKDF_SALT, fields, keyBytes(algorithm) + SALT_BYTES);
-}
-
-/** Equal for equal secrets; reveals nothing else about them. */
-export function fingerprint(secret: KeyMaterial): string {
-  const copy = secret.copy();
-  try {
-    return Buffer.from(hkdf(copy, HKDF_SALT, Buffer.from("fingerprint"), FINGERPRINT_BYTES)).toString("hex");
-  } finally {
-    copy.fill(0);
-  }
 }
 
 // ── SPIs ──

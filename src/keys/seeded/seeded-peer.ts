@@ -14,17 +14,21 @@
 // before the disk works again, the next one starts at an index that was in use, as after a restored backup (SECURITY.md).
 import type { AssociationDeclaration } from "../../datapath/declarations.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
-import type { PeerPath, SeedSecret } from "../key-service.ts";
-import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, StuckPeerDetector } from "../paths/liveness.ts";
-import { decodeNote, encodeNote, isHostId } from "../paths/notes.ts";
-import { PathSearch } from "../paths/path-search.ts";
+import type { SeedSecret } from "../key-service.ts";
+import { followed, isNowhere, isSameRemote, ProbeSchedule } from "../paths/liveness.ts";
+import { decodeNote } from "../paths/notes.ts";
+import type { PathSeeker } from "../paths/path-host.ts";
 import type { Outgoing } from "../paths/paths.ts";
-import { BuiltAssociations, ownerOf, type PathSeeker, type Peer, type PeerEvent, type PeerHost } from "../peer.ts";
-import { readRing, storeRing } from "../stored.ts";
+import { Route } from "../paths/route.ts";
+import { BuiltAssociations, ownerOf, type Peer, type PeerEvent, type PeerHost } from "../peer.ts";
+import { RateLimit } from "../rate-limit.ts";
+import { seedClaims } from "../seeds.ts";
 import { sessionSpi, TAG_BITS } from "./derived-keys.ts";
 import * as ring from "./key-ring.ts";
-import { associationId, associationOf, seededClaims, withKeySource } from "./seeded-associations.ts";
-import { RateLimit } from "./test-budget.ts";
+import { associationId, associationOf, withKeySource } from "./seeded-associations.ts";
+import { readRing, storeRing } from "./stored-ring.ts";
+import { StuckPeerDetector } from "./stuck-peers.ts";
+import type { TestBudget } from "./test-budget.ts";
 
 /** Time between two rotations caused by a copy of the peer. */
 const CONTEND_MS = 10_000;
@@ -34,6 +38,13 @@ const IN_FLIGHT_MS = 1000;
 const TESTS_PER_SECOND = 10;
 /** How long an SPI isn't tested again after it turned out to belong to a key of the peer that can't be accepted. */
 const OUTDATED_MS = 250;
+
+export interface SeededHost extends PeerHost {
+  /** The epoch of sessions that start now. */
+  epoch(): Promise<number>;
+  /** For all peers together. */
+  readonly tests: TestBudget;
+}
 
 /** What events have asked for and isn't stored yet. */
 interface Pending {
@@ -50,16 +61,12 @@ export class SeededPeer implements Peer {
   isUnstored = false;
   readonly #vxlanPort: number;
   readonly #secret: SeedSecret;
-  readonly #host: PeerHost;
+  readonly #host: SeededHost;
   readonly #built: BuiltAssociations;
   /** Null if nothing is declared. */
   #state: ring.RingState | null = null;
-  readonly #home: SocketAddress;
-  /** Where ESP is sent, and which part of that is stored. */
-  #remote: SocketAddress;
+  readonly #route: Route;
   #storedRemote: SocketAddress;
-  /** The peer's public place, as last known. Null: it has none. */
-  #public: SocketAddress | null = null;
   #isHeard = false;
   #since: string | null = null;
   #sinceMs = 0;
@@ -72,54 +79,39 @@ export class SeededPeer implements Peer {
   /** The tags already used in this epoch. */
   readonly #tags = new Set<number>();
   readonly #stuck: StuckPeerDetector;
-  /** Null: the peer has no id, or ESP isn't sent over UDP. */
-  readonly #search: PathSearch | null;
 
-  constructor(host: PeerHost, address: string, vxlanPort: number, secret: SeedSecret) {
+  constructor(host: SeededHost, address: string, vxlanPort: number, secret: SeedSecret) {
     this.address = address;
     this.#host = host;
     this.#vxlanPort = vxlanPort;
     this.#secret = secret;
-    this.claims = seededClaims(secret, address, host.underlayAddresses);
+    this.claims = seedClaims(secret, address, host.underlayAddresses);
     this.#built = new BuiltAssociations(host.clock);
-    this.#home = homeOf(address);
-    this.#remote = this.#home;
-    this.#storedRemote = this.#home;
+    this.#route = new Route(host, address, secret);
+    this.#storedRemote = this.#route.home;
     this.#stuck = new StuckPeerDetector(
       () => this.#now(),
       () => this.#received(),
     );
-    const { localId: self, peerId: id, transport } = secret;
-    const isOfCluster = transport === "udp" && isHostId(self) && isHostId(id);
-    this.#search = isOfCluster ? new PathSearch(host, { address, id, self }, this.#home) : null;
   }
 
   get view(): Peer["view"] {
     const { kind, transport } = this.#secret;
     const index = this.#state?.index ?? null;
     const shown = { address: this.address, kind, transport, vxlanPort: this.#vxlanPort, index, since: this.#since, heard: this.#isHeard };
-    const path: PeerPath =
-      this.#search?.path ??
-      (isNowhere(this.#remote)
-        ? { kind: "none", reason: "it hasn't contacted this host yet", shut: "there" }
-        : { kind: "direct", roundTripMs: null });
-    return { ...shown, remote: this.#isUdp && !isNowhere(this.#remote) ? this.#remote : null, path };
-  }
-
-  get #isUdp(): boolean {
-    return this.#secret.transport === "udp";
+    return { ...shown, ...this.#route.view };
   }
 
   get roams(): boolean {
-    return this.#isUdp && this.#secret.peerId !== null;
+    return this.#route.roams;
   }
 
   get directPlace(): SocketAddress | null {
-    return this.#isHeard && !isNowhere(this.#remote) && this.#search?.isOfRelay(this.#remote) !== true ? this.#remote : null;
+    return this.#isHeard ? this.#route.directPlace : null;
   }
 
   get seeker(): PathSeeker | null {
-    const search = this.#search;
+    const search = this.#route.search;
     if (search === null) return null;
     return {
       id: search.peer.id,
@@ -133,7 +125,7 @@ export class SeededPeer implements Peer {
       },
       greet: async () => {
         await this.#followPublic();
-        if (isNowhere(this.#remote)) await this.#seek();
+        if (isNowhere(this.#route.remote)) await this.#seek();
         else await this.#sendDummy();
       },
       comesBy: async (relay) => {
@@ -157,7 +149,7 @@ export class SeededPeer implements Peer {
     this.#isHeard = false;
     this.#pending = { rotation: false, heard: 0, remote: null };
     this.#probes.restart(this.#now());
-    if (!this.isUnstored) this.#storedRemote = stored.remote ?? this.#home;
+    if (!this.isUnstored) this.#storedRemote = stored.remote ?? this.#route.home;
     await this.#enter(state, this.#storedRemote);
   }
 
@@ -166,7 +158,7 @@ export class SeededPeer implements Peer {
   }
 
   #freshTag(): number {
-    let tag = this.#host.randomTag();
+    let tag = this.#host.random().readUInt32BE() >>> (32 - TAG_BITS);
     while (this.#tags.has(tag)) tag = (tag + 1) % 2 ** TAG_BITS;
     this.#tags.add(tag);
     return tag;
@@ -183,16 +175,14 @@ export class SeededPeer implements Peer {
   }
 
   /** Stores the state, then declares its associations. If the declaration fails, the peer is stale, because it is unknown what was sent. */
-  async #enter(next: ring.RingState, remote: SocketAddress = this.#remote): Promise<void> {
+  async #enter(next: ring.RingState, remote: SocketAddress = this.#route.remote): Promise<void> {
     const { losses } = this.#built;
     const before = this.#state;
     await this.#store(next, remote);
     this.#state = next;
     // A peer that has moved to another key is awake, and only contends once in CONTEND_MS. Another tag now would cut the pair off so long.
     if (next.peerIndex > (before?.peerIndex ?? 0)) this.#probes.settle();
-    if (!isSameRemote(remote, this.#remote))
-      this.#host.log("info", "ESP for the peer now goes to another address", { peer: this.address, ...remote });
-    this.#remote = remote;
+    this.#route.moveTo(remote);
     if (losses !== this.#built.losses) return; // the worker died in the meantime: `renew` follows
     if (before?.index !== next.index || before.own !== next.own) {
       this.#since = this.#host.clock.nowIso();
@@ -200,7 +190,7 @@ export class SeededPeer implements Peer {
     }
     const associations = this.#associations(next);
     this.isStale = true;
-    if (isNowhere(this.#remote)) await this.#host.datapath.awaitPeer(this.address);
+    if (isNowhere(this.#route.remote)) await this.#host.datapath.awaitPeer(this.address);
     await this.#host.datapath.declare(ownerOf(this.address), { associations });
     if (losses !== this.#built.losses) return;
     this.isStale = false;
@@ -227,16 +217,21 @@ export class SeededPeer implements Peer {
   }
 
   #associations(state: ring.RingState): AssociationDeclaration[] {
-    const { address, port } = this.#remote;
+    const { address, port } = this.#route.remote;
     const associations = this.#withSource((source) => {
-      const terms = { peer: this.address, vxlanPort: this.#vxlanPort, udpPort: this.#isUdp ? this.#home.port : null, ...this.#host.limits };
+      const terms = {
+        peer: this.address,
+        vxlanPort: this.#vxlanPort,
+        udpPort: this.#route.isUdp ? this.#route.home.port : null,
+        ...this.#host.limits,
+      };
       return ring
         .keysInUse(state)
-        .filter(({ direction }) => direction === "in" || !isNowhere(this.#remote))
+        .filter(({ direction }) => direction === "in" || !isNowhere(this.#route.remote))
         .map((key) => this.#built.ensure(associationId(this.address, key), () => associationOf(source, key, terms)));
     });
     // The destination isn't protected by the association, and may change while it is in use.
-    return associations.map((one) => (one.direction === "out" && this.#isUdp ? { ...one, udpPort: port, remote: address } : one));
+    return associations.map((one) => (one.direction === "out" && this.#route.isUdp ? { ...one, udpPort: port, remote: address } : one));
   }
 
   async event(event: PeerEvent): Promise<boolean> {
@@ -246,8 +241,8 @@ export class SeededPeer implements Peer {
     if (key === undefined) return true;
     if (event.kind === "told") {
       const note = decodeNote(event.text);
-      if (note === null || this.#search === null) return true;
-      await this.#go(await this.#search.told(note, sourceOf(event), this.#now(), this.#isSettled));
+      if (note === null || this.#route.search === null) return true;
+      await this.#go(await this.#route.search.told(note, sourceOf(event), this.#now(), this.#isSettled));
       return true;
     }
     if (event.kind === "first-use") {
@@ -256,9 +251,9 @@ export class SeededPeer implements Peer {
       this.#pending.heard = Math.max(this.#pending.heard, key.index);
     } else if (event.kind === "nearly-exhausted") {
       this.#pending.rotation = key.direction === "out";
-    } else if (this.#isUdp && key.index >= Math.max(this.#state.peerIndex, this.#pending.heard)) {
+    } else if (this.#route.isUdp && key.index >= Math.max(this.#state.peerIndex, this.#pending.heard)) {
       const source = sourceOf(event);
-      if (this.#search?.takesOver(source) !== true) this.#pending.remote = source;
+      if (this.#route.search?.takesOver(source) !== true) this.#pending.remote = source;
     }
     await this.#catchUp();
     return true;
@@ -281,8 +276,7 @@ export class SeededPeer implements Peer {
     if (from === null) return false;
     const verdict = ring.judge(state, from);
     if (verdict.kind !== "accept") this.#outdated.set(spi, now);
-    const follows = this.#isUdp && this.#search?.takesOver(source) !== true;
-    const remote = follows ? followed(this.#remote, source, this.roams) : this.#remote;
+    const remote = this.#route.after(source);
     if (verdict.kind === "accept") {
       this.#isHeard = true;
       this.#stuck.reset();
@@ -291,16 +285,17 @@ export class SeededPeer implements Peer {
       if (this.#now() - this.#contendedMs >= CONTEND_MS) {
         this.#contendedMs = this.#now();
         await this.#enter(ring.rotated(state));
-      } else if (isSameRemote(source, this.#remote)) return true;
+      } else if (isSameRemote(source, this.#route.remote)) return true;
     } else {
       const isStuck = !verdict.isLate && (await this.#stuck.isStuck());
       // After our start, the peer still sends with keys of our previous session until we receive something new from it. Its source address
       // is the best guess.
-      const place = this.#isHeard ? this.#remote : remote;
-      if (isStuck || !isSameRemote(place, this.#remote)) await this.#enter(isStuck ? ring.retagged(state, this.#freshTag()) : state, place);
+      const place = this.#isHeard ? this.#route.remote : remote;
+      if (isStuck || !isSameRemote(place, this.#route.remote))
+        await this.#enter(isStuck ? ring.retagged(state, this.#freshTag()) : state, place);
     }
     await this.#sendDummy();
-    if (verdict.kind !== "accept" && !isSameRemote(source, this.#remote)) await this.#go(this.#search?.challenge(source) ?? []);
+    if (verdict.kind !== "accept" && !isSameRemote(source, this.#route.remote)) await this.#go(this.#route.search?.challenge(source) ?? []);
     return true;
   }
 
@@ -308,9 +303,9 @@ export class SeededPeer implements Peer {
   async #catchUp(): Promise<void> {
     const { heard, rotation } = this.#pending;
     const { index, peerIndex } = this.#state!;
-    const remote = this.#pending.remote === null ? this.#remote : followed(this.#remote, this.#pending.remote, this.roams);
+    const remote = this.#pending.remote === null ? this.#route.remote : followed(this.#route.remote, this.#pending.remote, this.roams);
     const next = heard > peerIndex ? ring.heard(this.#state!, heard) : this.#state!;
-    if (next !== this.#state || !isSameRemote(remote, this.#remote) || (this.#isHeard && !isSameRemote(remote, this.#storedRemote)))
+    if (next !== this.#state || !isSameRemote(remote, this.#route.remote) || (this.#isHeard && !isSameRemote(remote, this.#storedRemote)))
       await this.#enter(next, remote);
     this.#pending.remote = null;
     if (this.#state!.index > index) await this.#sendDummy(); // shows the peer that we have followed
@@ -320,7 +315,7 @@ export class SeededPeer implements Peer {
   async tick(): Promise<void> {
     if (this.#state === null) return;
     const now = this.#now();
-    if (this.isUnstored) await this.#store(this.#state, this.#remote);
+    if (this.isUnstored) await this.#store(this.#state, this.#route.remote);
     await this.#catchUp();
     await this.#followPublic();
     await this.#seek();
@@ -328,27 +323,21 @@ export class SeededPeer implements Peer {
     const isDue = now - this.#sinceMs >= this.#host.limits.rekeyS * 1000;
     if (isDue && ring.hasFollowed(this.#state)) await this.rotate();
     if (!this.#isHeard && this.#probes.takeDummy(now)) await this.#sendDummy();
-    await this.#keepNatOpen(now);
+    await this.#route.keepNatOpen(now);
   }
 
-  /** A peer of another site has a placeholder address. ESP goes to its public one instead, unless it has shown a better way. */
   async #followPublic(): Promise<void> {
-    const [before, place] = [this.#public, this.#host.directory.abilityOf(this.address)?.places?.[0] ?? null];
-    this.#public = place;
-    if (place === null || this.#state === null || !isNowhere(this.#home) || this.#search?.place || isSameRemote(place, this.#remote))
-      return;
-    const isNew = before === null || !isSameRemote(before, place);
-    const isLeft = isNew && (!this.#isHeard || (before !== null && isSameRemote(before, this.#remote)));
-    if (!isLeft && !isNowhere(this.#remote)) return;
+    const place = this.#route.takePublicPlace(this.#isHeard);
+    if (place === null || this.#state === null) return;
     await this.#enter(this.#state, place);
     await this.#sendDummy();
   }
 
   /** Looks for a path if one has to be found. */
   async #seek(): Promise<void> {
-    const session = { isHeard: this.#isHeard, ageMs: this.#now() - this.#sinceMs, remote: this.#remote };
-    await this.#go(this.#search?.tick(this.#now(), session) ?? []);
-    if (this.#search?.path?.kind !== "none") this.#probes.settle();
+    const session = { isHeard: this.#isHeard, ageMs: this.#now() - this.#sinceMs, remote: this.#route.remote };
+    await this.#go(this.#route.search?.tick(this.#now(), session) ?? []);
+    if (this.#route.search?.path?.kind !== "none") this.#probes.settle();
     else if (this.#isHeard && !this.isStale && this.#probes.takeTag(this.#now())) {
       // A peer that has restarted several times mistakes our SPIs for ones of newer keys, and drops the datagrams. It only searches for the
       // key if it doesn't know the SPI.
@@ -369,28 +358,18 @@ export class SeededPeer implements Peer {
    * replay window.
    */
   async #go(outgoing: readonly Outgoing[]): Promise<void> {
-    const place = this.#search?.place ?? null;
+    const place = this.#route.search?.place ?? null;
     const state = this.#state;
     if (state === null) return;
-    if (place !== null && !isSameRemote(place, this.#remote)) {
+    if (place !== null && !isSameRemote(place, this.#route.remote)) {
       const isNewKey = this.#isHeard && ring.hasFollowed(state);
       await this.#enter(isNewKey ? ring.rotated(state) : state, place);
       if (isNewKey) await this.#sendDummy();
     }
     for (const one of outgoing) {
       if (this.isStale) return;
-      if (one.to === "peer") await this.#host.datapath.tell(this.address, encodeNote(one.note), one.place);
-      else await this.#host.directory.tell(one.relay, { kind: "register", spi: sessionSpi(this.#state!.own), host: this.#search!.peer.id });
+      await this.#route.tell(one, sessionSpi(this.#state!.own));
     }
-  }
-
-  /** RFC 3948 section 4, where a NAT is possible. The pair with the relay itself keeps the path to the relay open. */
-  async #keepNatOpen(now: number): Promise<void> {
-    const { keepaliveS } = this.#host.limits;
-    const isBehindNat = this.#secret.localId !== null || !isSameRemote(this.#remote, this.#home);
-    if (!this.#isUdp || !isBehindNat || keepaliveS === 0 || this.#search?.isByRelay === true) return;
-    const kind = this.#probes.takeKeepalive(now, keepaliveS * 1000);
-    if (kind !== null) await this.#host.datapath.probe(this.address, kind);
   }
 
   /** Rotates on request, by age or by use. If the peer hasn't followed the last rotation, it gets a dummy instead of another one. */
@@ -418,7 +397,7 @@ export class SeededPeer implements Peer {
   }
 
   async stop(): Promise<void> {
-    if (this.isUnstored) await this.#store(this.#state!, this.#remote);
+    if (this.isUnstored) await this.#store(this.#state!, this.#route.remote);
   }
 
   destroy(): void {

@@ -5,25 +5,7 @@
 //               was never seen after 16 at most
 //   far keys    the others. A host needs them if it or the peer was restored from a backup. They are tried rarely
 
-/** Allows an action this many times a second. */
-export class RateLimit {
-  readonly #perSecond: number;
-  #left = 0;
-  #sinceMs = Number.NEGATIVE_INFINITY;
-
-  constructor(perSecond: number) {
-    this.#perSecond = perSecond;
-  }
-
-  /** Reports whether the action is allowed once more, and counts it. */
-  take(nowMs: number): boolean {
-    if (nowMs - this.#sinceMs >= 1000) {
-      this.#left = this.#perSecond;
-      this.#sinceMs = nowMs;
-    }
-    return this.#left-- > 0;
-  }
-}
+import { RateLimit } from "../rate-limit.ts";
 
 /** A derivation takes 20 to 100 us. */
 const NEAR_PER_SECOND = 500;

@@ -7,9 +7,9 @@ import type {
   PeerAbility,
   PeerPath,
   PeerSecret,
+  PeerTraffic,
   RelayedPair,
 } from "../../../src/keys/key-service.ts";
-import type { PeerTraffic } from "../../../src/keys/paths/liveness.ts";
 
 export interface StoredSecret {
   readonly vxlanPort: number;

@@ -2,7 +2,8 @@
 import { createCipheriv } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { KeyMaterial } from "../../../../src/datapath/key-material.ts";
-import { decodeSpi, deriveKey, encodeSpi, fingerprint, hkdf, isSealedBy } from "../../../../src/keys/seeded/derived-keys.ts";
+import { decodeSpi, deriveKey, encodeSpi, isSealedBy } from "../../../../src/keys/seeded/derived-keys.ts";
+import { fingerprint, hkdf } from "../../../../src/keys/seeds.ts";
 
 const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "hex"));
 const count = (from: number, to: number): Uint8Array => Uint8Array.from({ length: to - from + 1 }, (_, i) => from + i);

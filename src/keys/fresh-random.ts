@@ -1,26 +1,25 @@
-// Chooses the tag of a new session, which is all that tells apart the keys of two reverts to one memory snapshot.
+// Random bytes for keys and SPIs. They are all that tells apart the keys of two reverts to one memory snapshot.
 //
 // Node's random generator is part of the snapshot, and repeats its output for minutes. The kernel reseeds its own at once if the hypervisor
-// reports the revert. A clock that has jumped shows another time after each revert. The tag is a hash of all these, so one difference is
-// enough.
+// reports the revert. A clock that has jumped shows another time after each revert. The result is a hash of all these, so one difference
+// is enough.
 import { createHash } from "node:crypto";
 import type { Clock } from "../base/clock.ts";
-import { TAG_BITS } from "./seeded/derived-keys.ts";
 
-const RANDOM_BYTES = 16;
+const RANDOM_BYTES = 32;
 
-export interface TagSources {
+export interface RandomSources {
   readonly clock: Clock;
   readonly randomBytes: (count: number) => Uint8Array;
   /** Returns the kernel's random bytes, or none if it can't be read. */
   readonly kernelRandomBytes?: (count: number) => Uint8Array;
 }
 
-/** `rtcMs`: the last reading of the RTC. Null: there is none. */
-export function newSessionTag({ clock, randomBytes, kernelRandomBytes }: TagSources, rtcMs: number | null): number {
+/** Returns 32 bytes. `rtcMs`: the last reading of the RTC. Null: there is none. */
+export function freshRandom({ clock, randomBytes, kernelRandomBytes }: RandomSources, rtcMs: number | null): Buffer {
   const hash = createHash("sha256");
   hash.update(randomBytes(RANDOM_BYTES));
   hash.update(kernelRandomBytes?.(RANDOM_BYTES) ?? new Uint8Array());
   hash.update(JSON.stringify([rtcMs, clock.nowIso(), clock.monotonicMs()]));
-  return hash.digest().readUInt32BE() >>> (32 - TAG_BITS);
+  return hash.digest();
 }

@@ -1,27 +1,24 @@
 import { expect, it } from "vitest";
 import { kernelRandomBytes } from "../../../src/host/kernel-random.ts";
-import { TAG_BITS } from "../../../src/keys/seeded/derived-keys.ts";
-import { newSessionTag, type TagSources } from "../../../src/keys/session-tags.ts";
+import { freshRandom, type RandomSources } from "../../../src/keys/fresh-random.ts";
 
 const filledWith = (value: number) => (count: number) => new Uint8Array(count).fill(value);
 const RTC_MS = 1_800_000_000_000;
 /** What a memory snapshot has. */
-const SNAPSHOT: TagSources = {
+const SNAPSHOT: RandomSources = {
   clock: { nowIso: () => "2027-01-01T00:00:00.000Z", monotonicMs: () => 5000 },
   randomBytes: filledWith(1),
   kernelRandomBytes: filledWith(2),
 };
 
-it.each<[string, Partial<TagSources>, number]>([
+it.each<[string, Partial<RandomSources>, number]>([
   ["Node's generator", { randomBytes: filledWith(3) }, RTC_MS],
   ["the kernel's generator", { kernelRandomBytes: filledWith(3) }, RTC_MS],
   ["the RTC", {}, RTC_MS + 1000],
   ["the wall clock", { clock: { ...SNAPSHOT.clock, nowIso: () => "2027-01-01T00:00:00.001Z" } }, RTC_MS],
   ["the monotonic clock", { clock: { ...SNAPSHOT.clock, monotonicMs: () => 5000.001 } }, RTC_MS],
-])("chooses another tag if only %s differs", (_, changed, rtcMs) => {
-  const tag = newSessionTag({ ...SNAPSHOT, ...changed }, rtcMs);
-  expect(tag).not.toBe(newSessionTag(SNAPSHOT, RTC_MS));
-  expect(tag).toBeLessThan(2 ** TAG_BITS);
+])("returns other bytes if only %s differs", (_, changed, rtcMs) => {
+  expect(freshRandom({ ...SNAPSHOT, ...changed }, rtcMs)).not.toEqual(freshRandom(SNAPSHOT, RTC_MS));
 });
 
 it("reads new bytes from the kernel each time", () => {

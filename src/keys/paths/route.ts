@@ -1,0 +1,96 @@
+// Where ESP for one peer is sent, whatever its keys are: to its address, to where its datagrams come from, or where a search has found a way.
+import type { SocketAddress } from "../../net/socket-address.ts";
+import type { KeyedPeer, PeerPath, SeedSecret } from "../key-service.ts";
+import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule } from "./liveness.ts";
+import { encodeNote, isHostId } from "./notes.ts";
+import type { RouteHost } from "./path-host.ts";
+import { PathSearch } from "./path-search.ts";
+import type { Outgoing } from "./paths.ts";
+
+type Terms = Pick<SeedSecret, "transport" | "localId" | "peerId">;
+
+export class Route {
+  readonly home: SocketAddress;
+  readonly isUdp: boolean;
+  /** Whether the peer's datagrams may come from unknown addresses. */
+  readonly roams: boolean;
+  /** Null: the peer has no id, or ESP isn't sent over UDP. */
+  readonly search: PathSearch | null;
+  readonly #host: RouteHost;
+  readonly #address: string;
+  readonly #hasLocalId: boolean;
+  readonly #keepalives = new ProbeSchedule();
+  #remote: SocketAddress;
+  /** The peer's public place, as last known. Null: it has none. */
+  #public: SocketAddress | null = null;
+
+  constructor(host: RouteHost, address: string, { transport, localId: self, peerId: id }: Terms) {
+    this.#host = host;
+    this.#address = address;
+    this.#hasLocalId = self !== null;
+    this.home = homeOf(address);
+    this.#remote = this.home;
+    this.isUdp = transport === "udp";
+    this.roams = this.isUdp && id !== null;
+    this.search = this.isUdp && isHostId(self) && isHostId(id) ? new PathSearch(host, { address, id, self }, this.home) : null;
+  }
+
+  get remote(): SocketAddress {
+    return this.#remote;
+  }
+
+  /** The caller declares the outbound association again. */
+  moveTo(remote: SocketAddress): void {
+    if (!isSameRemote(remote, this.#remote))
+      this.#host.log("info", "ESP for the peer now goes to another address", { peer: this.#address, ...remote });
+    this.#remote = remote;
+  }
+
+  get view(): Pick<KeyedPeer, "remote" | "path"> {
+    const isKnown = !isNowhere(this.#remote);
+    const unsearched: PeerPath = isKnown
+      ? { kind: "direct", roundTripMs: null }
+      : { kind: "none", reason: "it hasn't contacted this host yet", shut: "there" };
+    return { remote: this.isUdp && isKnown ? this.#remote : null, path: this.search?.path ?? unsearched };
+  }
+
+  /** Null: ESP goes nowhere, or to a relay. */
+  get directPlace(): SocketAddress | null {
+    return !isNowhere(this.#remote) && this.search?.isOfRelay(this.#remote) !== true ? this.#remote : null;
+  }
+
+  /** Where to send after the peer's newest datagram has come from `source`. */
+  after(source: SocketAddress): SocketAddress {
+    return this.isUdp && this.search?.takesOver(source) !== true ? followed(this.#remote, source, this.roams) : this.#remote;
+  }
+
+  /**
+   * A peer of another site has a placeholder address. ESP goes to its public one instead, unless it has shown a better way. Returns that
+   * address once, when it is time to go there.
+   */
+  takePublicPlace(isHeard: boolean): SocketAddress | null {
+    const before = this.#public;
+    const place = this.#host.directory.abilityOf(this.#address)?.places?.[0] ?? null;
+    this.#public = place;
+    if (place === null || !isNowhere(this.home) || this.search?.place || isSameRemote(place, this.#remote)) return null;
+    const isNew = before === null || !isSameRemote(before, place);
+    const isLeft = isNew && (!isHeard || (before !== null && isSameRemote(before, this.#remote)));
+    return isLeft || isNowhere(this.#remote) ? place : null;
+  }
+
+  /** Sends what the search wants to tell the peer or a relay. `sessionSpi`: as relays know this host's datagrams to the peer. */
+  async tell(outgoing: Outgoing, sessionSpi: number): Promise<void> {
+    const { datapath, directory } = this.#host;
+    if (outgoing.to === "peer") await datapath.tell(this.#address, encodeNote(outgoing.note), outgoing.place);
+    else await directory.tell(outgoing.relay, { kind: "register", spi: sessionSpi, host: this.search!.peer.id });
+  }
+
+  /** RFC 3948 section 4, where a NAT is possible. The pair with the relay itself keeps the path to the relay open. */
+  async keepNatOpen(nowMs: number): Promise<void> {
+    const { keepaliveS } = this.#host.limits;
+    const isBehindNat = this.#hasLocalId || !isSameRemote(this.#remote, this.home);
+    if (!this.isUdp || !isBehindNat || keepaliveS === 0 || this.search?.isByRelay === true) return;
+    const kind = this.#keepalives.takeKeepalive(nowMs, keepaliveS * 1000);
+    if (kind !== null) await this.#host.datapath.probe(this.#address, kind);
+  }
+}
