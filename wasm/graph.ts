@@ -49,7 +49,7 @@ import * as fastPath from "./state/fast-path";
 import { look as noteConnections } from "./state/watched";
 import * as ports from "./tables/port";
 import { espDecrypt, forget as forgetOpened } from "./nodes/esp-decrypt";
-import { espEncrypt, espProbe, espTell } from "./nodes/esp-encrypt";
+import { espEncrypt, espProbe, espSendHandshake, espTell } from "./nodes/esp-encrypt";
 import { espRelay } from "./nodes/esp-relay";
 import { ethernetInput } from "./nodes/ethernet-input";
 import { firewall } from "./nodes/firewall";
@@ -269,6 +269,13 @@ export function probe(vtep: u32, kind: u32): u32 {
 export function tell(vtep: u32, text: usize, length: u32, port: u32, place: usize, udpPort: u32): u32 {
   beginAlone();
   espTell(vtep, text, length, port, place, udpPort);
+  return endAlone();
+}
+
+/** Sends a message of a handshake outside of a batch, see espSendHandshake. Returns how many transmit descriptors it filled. */
+export function sendHandshake(datagram: usize, length: u32, port: u32, place: usize, udpPort: u32): u32 {
+  beginAlone();
+  espSendHandshake(datagram, length, port, place, udpPort);
   return endAlone();
 }
 

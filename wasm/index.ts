@@ -141,6 +141,11 @@ export function espTell(vtep: u32, length: u32, port: u32, udpPort: u32): u32 {
   return graph.tell(vtep, ARGUMENTS + 16, length, port, ARGUMENTS, udpPort);
 }
 
+export function espSendHandshake(length: u32, port: u32, udpPort: u32): u32 {
+  if (length == 0 || length > <u32>NOTE_BYTES_MAX) return 0;
+  return graph.sendHandshake(ARGUMENTS + 16, length, port, ARGUMENTS, udpPort);
+}
+
 export function connectionsAsk(): u32 {
   return graph.ask();
 }

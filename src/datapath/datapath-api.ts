@@ -6,6 +6,7 @@
 
 import type { SocketAddress } from "../net/socket-address.ts";
 import type { AddressText, AssociationDeclaration, BackendDeclaration, Datapath, MacText, RelayDeclaration } from "./declarations.ts";
+import type { HandshakeMessage, HandshakeSender } from "./handshakes/envelope.ts";
 import type { CipherInfo, CryptoChoice } from "./messages.ts";
 
 export type { EspTransport } from "../ports/esp.ts";
@@ -193,6 +194,15 @@ export type EspEvent =
       readonly senderPort: number;
       readonly local: AddressText;
       readonly datagram: Uint8Array;
+    }
+  /** A message of a handshake with a valid MAC, from a peer that `expectHandshakes` has named. It may be a replay. */
+  | {
+      readonly kind: "handshake";
+      readonly peer: AddressText;
+      readonly message: HandshakeMessage;
+      readonly sender: AddressText;
+      /** 0: IP protocol 50. */
+      readonly senderPort: number;
     }
   /** The first authentic datagram of an association with `notify` arrived. */
   | { readonly kind: "first-use"; readonly association: string }
@@ -448,8 +458,15 @@ export interface DatapathService extends Datapath {
   onRefused(listener: (refusals: readonly Refusal[]) => void): void;
   /** Resolves once that listener has received everything that was refused before the call. */
   refusalsHeard(): Promise<void>;
-  /** Listens for a peer that has to send first, because its place is unknown. */
-  awaitPeer(peer: AddressText): Promise<void>;
+  /** Listens for a peer that has no association yet. The default transport is UDP. */
+  awaitPeer(peer: AddressText, transport?: EspTransport): Promise<void>;
+  /** Reports the handshakes of this sender as the peer's, also after a worker has died. Null: no longer. Others are dropped. */
+  expectHandshakes(peer: AddressText, sender: HandshakeSender | null): Promise<void>;
+  /**
+   * Sends a datagram from ESP's port as it is, and needs no association. Port 0 stands for IP protocol 50. Returns false if this host has no
+   * address of the place's family.
+   */
+  sendHandshake(datagram: Uint8Array, place: SocketAddress): Promise<boolean>;
   /** Sends an ESP dummy or a NAT keepalive to a peer. Returns false if the peer has no current association. */
   probe(peer: AddressText, what: "dummy" | "keepalive"): Promise<boolean>;
   /**

@@ -37,6 +37,7 @@ import type {
   DatapathService,
   DatapathStats,
   EspListener,
+  EspTransport,
   FdbEntry,
   LimitedConnection,
   NeighborEntry,
@@ -55,6 +56,7 @@ import { Esp } from "./esp.ts";
 import { Attachments } from "./fast-path/attachments.ts";
 import { fastPathExceptions } from "./fast-path/exceptions.ts";
 import { byEngine, loadFastPath } from "./fast-path/load.ts";
+import type { HandshakeSender } from "./handshakes/envelope.ts";
 import type { DatapathIo } from "./io.ts";
 import { KERNEL_IO } from "./kernel-io.ts";
 import { missingText } from "./macvlan-parents.ts";
@@ -438,8 +440,16 @@ export class WeftDatapath implements DatapathService {
     await adoptConnections(this.#state, connections);
   }
 
-  async awaitPeer(peer: string): Promise<void> {
-    await this.#state.serially(() => this.#esp.hear(peer));
+  async awaitPeer(peer: string, transport: EspTransport = "udp"): Promise<void> {
+    await this.#state.serially(() => this.#esp.hear(peer, transport));
+  }
+
+  async expectHandshakes(peer: string, sender: HandshakeSender | null): Promise<void> {
+    await this.#esp.expectHandshakes(peer, sender);
+  }
+
+  async sendHandshake(datagram: Uint8Array, place: SocketAddress): Promise<boolean> {
+    return await this.#esp.sendHandshake(datagram, place);
   }
 
   async probe(peer: string, what: "dummy" | "keepalive"): Promise<boolean> {

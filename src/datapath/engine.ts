@@ -57,6 +57,8 @@ export interface EngineExports extends TableCalls {
    * `length` bytes. The note leaves through the ESP port `port` to that address and `udpPort`; 0: to where the VTEP's other ESP goes.
    */
   espTell(vtep: number, length: number, port: number, udpPort: number): number;
+  /** Composes an unencrypted datagram from ARGUMENTS, which is laid out as for `espTell`. `udpPort` is 0 for IP protocol 50. */
+  espSendHandshake(length: number, port: number, udpPort: number): number;
   /** Empties ESP_EVENTS after the host has read it. */
   espEventsClear(): void;
 

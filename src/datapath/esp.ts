@@ -11,10 +11,11 @@ import type { SocketAddress } from "../net/socket-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { addressBytes, addressText, readAddress } from "./address-codec.ts";
 import type { Captures } from "./capture/captures.ts";
-import type { EspEvent, EspListener } from "./datapath-api.ts";
+import type { EspEvent, EspListener, EspTransport } from "./datapath-api.ts";
 import type { DatapathState } from "./datapath-state.ts";
 import type { Delta } from "./desired/delta.ts";
 import { ALGORITHM_NUMBERS } from "./esp-algorithms.ts";
+import { type HandshakeSender, openEnvelope, senderIdOf } from "./handshakes/envelope.ts";
 import type { NoteDestination, PortHandover } from "./messages.ts";
 import type { AssociationKey } from "./sync/table-sync.ts";
 import { ASSOCIATION_INDEXES, type AssociationDeclaration, associations } from "./tables/associations.ts";
@@ -32,6 +33,8 @@ export class Esp {
   readonly #state: DatapathState;
   readonly #captures: Captures;
   readonly #ports = new Map<string, OpenEspPort>();
+  /** By their peers. */
+  readonly #senders = new Map<string, HandshakeSender>();
   #listener: EspListener | null = null;
 
   constructor(state: DatapathState, captures: Captures) {
@@ -52,9 +55,14 @@ export class Esp {
     await this.#openFor([...delta.of(associations).values()].flatMap(({ after }) => after ?? []));
   }
 
-  /** Opens the port for a peer that has to send first, and has no associations until then. */
-  async hear(peer: string): Promise<void> {
-    await this.#openFor([{ peer, udpPort: ESP_UDP_PORT }]);
+  /** Opens the port for a peer that has no associations yet. */
+  async hear(peer: string, transport: EspTransport): Promise<void> {
+    await this.#openFor([{ peer, udpPort: transport === "udp" ? ESP_UDP_PORT : null }]);
+  }
+
+  async expectHandshakes(peer: string, sender: HandshakeSender | null): Promise<void> {
+    if (sender === null) this.#senders.delete(peer);
+    else this.#senders.set(peer, sender);
   }
 
   async #openFor(users: readonly PortUser[]): Promise<void> {
@@ -141,6 +149,12 @@ export class Esp {
     const sender = { sender: address(abi.ESP_EVENT_SENDER), senderPort: view.getUint16(at + abi.ESP_EVENT_PORT, true) };
     const kind = view.getUint32(at + abi.ESP_EVENT_KIND, true);
     if (kind === abi.ESP_EVENT_UNKNOWN_SPI) {
+      const id = senderIdOf(bytes);
+      if (id !== null) {
+        const [peer, expected] = [...this.#senders].find(([, one]) => one.id === id) ?? [];
+        const message = expected === undefined ? null : openEnvelope(expected.macKey, bytes);
+        return message === null ? null : { kind: "handshake", peer: peer!, message, ...sender };
+      }
       return {
         kind: "unknown-spi",
         spi: view.getUint32(at + abi.ESP_EVENT_SPI, true),
@@ -197,22 +211,34 @@ export class Esp {
   /** Sends a note to a peer. Returns false if the peer has no current association, or if this host has no address of the place's family. */
   async tell(peer: string, text: Uint8Array, place: SocketAddress | undefined): Promise<boolean> {
     checkRange(text.length, 1, NOTE_BYTES_MAX, "length of a note");
+    if (place !== undefined) checkRange(place.port, 1, 65535, "UDP port");
     const vtep = this.#state.rows.indexes.of(HOST_INDEXES).indexOf(peer);
-    const to = place === undefined ? null : await this.#notePlace(place);
+    const to = place === undefined ? null : await this.#destination(place);
     if (vtep === undefined || to === undefined) return false;
     const { sent } = await this.#state.firstShard.client.request({ kind: "tell", vtep, text, place: to });
     return sent > 0;
   }
 
+  /** Sends a datagram unencrypted. Returns false if this host has no address of the place's family. */
+  async sendHandshake(datagram: Uint8Array, place: SocketAddress): Promise<boolean> {
+    checkRange(datagram.length, 1, NOTE_BYTES_MAX, "length of a handshake message");
+    checkRange(place.port, 0, 65535, "UDP port");
+    const to = await this.#destination(place);
+    if (to === undefined) return false;
+    // A message to the worker copies the whole buffer behind a view, which may be Node's pool.
+    const { sent } = await this.#state.firstShard.client.request({ kind: "sendHandshake", datagram: Uint8Array.from(datagram), place: to });
+    return sent > 0;
+  }
+
   /** Opens the port that leads to the place, if necessary. Returns undefined if this host has no address of that family. */
-  async #notePlace({ address, port }: SocketAddress): Promise<NoteDestination | undefined> {
-    checkRange(port, 1, 65535, "UDP port");
+  async #destination({ address, port }: SocketAddress): Promise<NoteDestination | undefined> {
     const bytes = addressBytes(address);
     const { addresses } = this.#state.requireSettings();
     if (!addresses.some((own) => isIpv6(own) === isIpv6(address))) return undefined;
-    const { hostPorts } = this.#state.rows;
-    if (hostPorts.towards(address, "udp-esp") === undefined) await this.#state.serially(() => this.hear(address));
-    return { port: this.#state.portIndex(hostPorts.towards(address, "udp-esp")!.name), address: bytes, udpPort: port };
+    const { name } = this.#portFor({ peer: address, udpPort: port === 0 ? null : port });
+    // The rows name a port before the worker has its socket, so they can't show whether it is open.
+    if (!this.#ports.has(name)) await this.#state.serially(() => this.hear(address, port === 0 ? "raw" : "udp"));
+    return { port: this.#state.portIndex(name), address: bytes, udpPort: port };
   }
 
   /** Forgets the ports after their worker has ended. Returns their descriptors, which the caller closes. */

@@ -106,7 +106,7 @@ export interface TraceReply {
   readonly ring: Uint8Array<ArrayBuffer>;
 }
 
-/** Where a note goes. */
+/** Where a note or a message of a handshake goes. */
 export interface NoteDestination {
   /** The ESP port that sends it. */
   readonly port: number;
@@ -155,6 +155,8 @@ export interface Protocol {
   probe: { request: { kind: "probe"; vtep: number; what: number }; reply: { sent: number } };
   /** Sends a note to a VTEP: to `place`, or where its other ESP goes. The reply is as for `probe`. */
   tell: { request: { kind: "tell"; vtep: number; text: Uint8Array; place: NoteDestination | null }; reply: { sent: number } };
+  /** Sends a datagram unencrypted. The reply is as for `probe`. */
+  sendHandshake: { request: { kind: "sendHandshake"; datagram: Uint8Array; place: NoteDestination }; reply: { sent: number } };
   /** Watches connections on some bridge domains, a bit for each, and reads what has changed. `all`: returns all connections. */
   watch: { request: { kind: "watch"; domains: Uint8Array; all: boolean }; reply: WatchReply };
   /** Refuses the packets with which a client waits for a sleeping service. `addresses`: 16 bytes of the VIP, and 16 of the client. */

@@ -26,6 +26,13 @@ export interface SeedSecret {
   /** Names of the two hosts, for hosts that see each other at different addresses (NAT). Null: the underlay address is the name. */
   readonly localId: string | null;
   readonly peerId: string | null;
+  /**
+   * How the pair gets its keys from the seed. Absent: it derives them, without forward secrecy.
+   *
+   *   always       by a handshake. Earlier versions can't read such a secret once it is stored
+   *   negotiated   by a handshake, unless the peer's row says that it can't (`PeerAbility`). Pairs of a cluster also get there from absent
+   */
+  readonly handshake?: "always" | "negotiated";
 }
 
 /** One direction with a peer that may not be Weft, as configured by its administrator. */
@@ -68,6 +75,8 @@ export interface PeerAbility {
   readonly nearby: readonly string[];
   /** Where it accepts ESP from this host, if that isn't just its address: at a public one in front of it. */
   readonly places?: readonly SocketAddress[];
+  /** True: the rows of both hosts list the feature. False: a manager answers, and the peer's row lacks it. Absent: neither. */
+  readonly handshakes?: boolean;
 }
 
 /** One direction between two other hosts whose ESP this host relays. */
@@ -89,6 +98,10 @@ export interface PeerTraffic {
 export interface KeyedPeer extends PeerTraffic {
   readonly address: string;
   readonly kind: PeerSecret["kind"];
+  /** Whether its keys come from a handshake. */
+  readonly hasForwardSecrecy: boolean;
+  /** Set if they did, until the peer's row said that it has an older version again. */
+  readonly hasFallenBack?: true;
   readonly transport: EspTransport;
   /** UDP port on which the peer's tunnel listens, inside ESP. */
   readonly vxlanPort: number;

@@ -132,6 +132,15 @@ export function espTell(to: u32, text: usize, length: u32, port: u32, place: usi
   sendDummy(to, index, text, length, port, address, udpPort);
 }
 
+/** Sends the `length` bytes at `datagram` unencrypted through `port`, to the address at `place` and `udpPort`. It needs no VTEP. */
+export function espSendHandshake(datagram: usize, length: u32, port: u32, place: usize, udpPort: u32): void {
+  const address = ports.isEsp(port) ? arena.scratch(16 + length) : 0; // the transmit descriptor refers to both
+  if (address == 0) return;
+  memory.copy(address, place, 16);
+  memory.copy(address + 16, datagram, length);
+  sendAlone(0, address + 16, length, port, address, udpPort);
+}
+
 function sendDummy(to: u32, index: u32, text: usize, length: u32, port: u32, address: usize, udpPort: u32): void {
   const sa = sad.at(index);
   if (!ports.isEsp(port) || !allows(sa, 1, length)) return;

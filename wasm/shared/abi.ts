@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 26;
+export const ABI_VERSION = 27;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;

@@ -283,6 +283,13 @@ export class Shard {
     return this.#sendAlone(this.#engine.espTell(vtep, text.length, place?.port ?? 0, place?.udpPort ?? 0));
   }
 
+  #sendHandshake({ datagram, place }: Protocol["sendHandshake"]["request"]): { sent: number } {
+    const { argumentBytes } = this.#views;
+    argumentBytes.set(place.address);
+    argumentBytes.set(datagram, ADDRESS_BYTES);
+    return this.#sendAlone(this.#engine.espSendHandshake(datagram.length, place.port, place.udpPort));
+  }
+
   #endConnections(): void {
     this.#counters.batchBegins(this.#engine.floodsWaiting());
     const filled = this.#engine.connectionsAsk();
@@ -392,6 +399,8 @@ export class Shard {
         return this.#sendAlone(this.#engine.espProbe(request.vtep, request.what));
       case "tell":
         return this.#tell(request);
+      case "sendHandshake":
+        return this.#sendHandshake(request);
       case "dismiss":
         this.#views.argumentBytes.set(request.addresses);
         this.#engine.callDismiss(request.domain);

@@ -63,7 +63,11 @@ export class FakeDatapath extends MemoryDatapath implements DatapathService {
   onRefused(): void {}
   async refusalsHeard(): Promise<void> {}
   async awaitPeer(): Promise<void> {}
+  async expectHandshakes(): Promise<void> {}
 
+  async sendHandshake(): Promise<boolean> {
+    return false;
+  }
   async probe(): Promise<boolean> {
     return false;
   }
