@@ -150,10 +150,6 @@ export function connectionsAsk(): u32 {
   return graph.ask();
 }
 
-export function espEventsClear(): void {
-  espEvent.clear();
-}
-
 export function pending(): u32 {
   return graph.pending();
 }

@@ -5,6 +5,7 @@
 // Counters are bigint, because the engine has 64 bits for them, and a host with 100 Gbit/s exceeds 2^53 bytes within days.
 
 import type { SocketAddress } from "../net/socket-address.ts";
+import type { EspTransport } from "../ports/esp.ts";
 import type { AddressText, AssociationDeclaration, BackendDeclaration, Datapath, MacText, RelayDeclaration } from "./declarations.ts";
 import type { HandshakeMessage, HandshakeSender } from "./handshakes/envelope.ts";
 import type { CipherInfo, CryptoChoice } from "./messages.ts";
@@ -463,8 +464,8 @@ export interface DatapathService extends Datapath {
   /** Reports the handshakes of this sender as the peer's, also after a worker has died. Null: no longer. Others are dropped. */
   expectHandshakes(peer: AddressText, sender: HandshakeSender | null): Promise<void>;
   /**
-   * Sends a datagram from ESP's port as it is, and needs no association. Port 0 stands for IP protocol 50. Returns false if this host has no
-   * address of the place's family.
+   * Sends a datagram from ESP's port as it is, and needs no association. Port 0 stands for IP protocol 50. Returns false if this host has
+   * no address of the place's family.
    */
   sendHandshake(datagram: Uint8Array, place: SocketAddress): Promise<boolean>;
   /** Sends an ESP dummy or a NAT keepalive to a peer. Returns false if the peer has no current association. */

@@ -270,6 +270,7 @@ export class WeftDatapath implements DatapathService {
       await this.#supervisor.stop();
       this.waiting.close();
       await state.io.close(this.#esp.forgetPorts());
+      this.#esp.forgetSenders();
       await closePorts(state.io, state.openPorts.clear(), keepInterfaces, state.log);
       await state.openPorts.closed();
       if (veths !== null)
@@ -308,6 +309,9 @@ export class WeftDatapath implements DatapathService {
         break;
       case "esp-events":
         this.#esp.takeEvents(notice.events);
+        break;
+      case "handshakes":
+        this.#esp.takeHandshakes(notice.handshakes);
         break;
       case "captured":
         this.#captures.takeRecords(client, notice.records, notice.lost);

@@ -59,8 +59,6 @@ export interface EngineExports extends TableCalls {
   espTell(vtep: number, length: number, port: number, udpPort: number): number;
   /** Composes an unencrypted datagram from ARGUMENTS, which is laid out as for `espTell`. `udpPort` is 0 for IP protocol 50. */
   espSendHandshake(length: number, port: number, udpPort: number): number;
-  /** Empties ESP_EVENTS after the host has read it. */
-  espEventsClear(): void;
 
   // ── the engine's own ciphers (shard/aead.ts chooses between them and native code) ──
   /** Reads key and salt from ARGUMENTS, and overwrites them with zeros. `reset` forgets all keys. */

@@ -15,8 +15,8 @@ import type { EspEvent, EspListener, EspTransport } from "./datapath-api.ts";
 import type { DatapathState } from "./datapath-state.ts";
 import type { Delta } from "./desired/delta.ts";
 import { ALGORITHM_NUMBERS } from "./esp-algorithms.ts";
-import { type HandshakeSender, openEnvelope, senderIdOf } from "./handshakes/envelope.ts";
-import type { NoteDestination, PortHandover } from "./messages.ts";
+import type { HandshakeSender } from "./handshakes/envelope.ts";
+import type { ExpectedSender, NoteDestination, PortHandover, ReceivedHandshake } from "./messages.ts";
 import type { AssociationKey } from "./sync/table-sync.ts";
 import { ASSOCIATION_INDEXES, type AssociationDeclaration, associations } from "./tables/associations.ts";
 import { checkRange } from "./tables/checks.ts";
@@ -60,9 +60,37 @@ export class Esp {
     await this.#openFor([{ peer, udpPort: transport === "udp" ? ESP_UDP_PORT : null }]);
   }
 
-  async expectHandshakes(peer: string, sender: HandshakeSender | null): Promise<void> {
+  /** Sets or removes the sender whose handshakes are reported as the peer's. */
+  async expectHandshakes(peer: string, given: HandshakeSender | null): Promise<void> {
+    // A message to the worker copies the whole buffer behind a view, which may be Node's pool.
+    const sender = given === null ? null : { id: given.id, macKey: Uint8Array.from(given.macKey) };
     if (sender === null) this.#senders.delete(peer);
     else this.#senders.set(peer, sender);
+    // A worker that is starting has already read the senders, so this waits for it.
+    await this.#state.serially(async () => {
+      const client = this.#state.shards[0]?.client;
+      await client?.request({ kind: "expectHandshakes", senders: [{ peer, sender }] }).catch((error: Error) => {
+        if (!client.dead) throw error; // its successor gets all senders
+      });
+    });
+  }
+
+  /** The expected senders, for a new worker. */
+  allSenders(): ExpectedSender[] {
+    return [...this.#senders].map(([peer, sender]) => ({ peer, sender }));
+  }
+
+  /** Forgets the expected senders, for a stop. */
+  forgetSenders(): void {
+    this.#senders.clear();
+  }
+
+  /** Reports the handshakes that have passed the worker's filter, unless their sender was removed in the meantime. */
+  takeHandshakes(handshakes: readonly ReceivedHandshake[]): void {
+    for (const { peer, senderId, message, address, port } of handshakes) {
+      if (this.#senders.get(peer)?.id !== senderId) continue;
+      this.report({ kind: "handshake", peer, message, sender: addressText(address), senderPort: port });
+    }
   }
 
   async #openFor(users: readonly PortUser[]): Promise<void> {
@@ -130,7 +158,7 @@ export class Esp {
     return { slot: this.#state.rows.indexes.of(ASSOCIATION_INDEXES).ensure(id), algorithm: ALGORITHM_NUMBERS[algorithm], key };
   }
 
-  /** Reports the events that the engine has collected in ESP_EVENTS. */
+  /** Reports the events that the engine has collected in ESP_EVENTS or UNKNOWN_SPIS. */
   takeEvents(events: Uint8Array): void {
     const view = new DataView(events.buffer, events.byteOffset, events.byteLength);
     for (let at = 8; at + abi.ESP_EVENT_HEADER_LENGTH <= events.length; ) {
@@ -149,12 +177,6 @@ export class Esp {
     const sender = { sender: address(abi.ESP_EVENT_SENDER), senderPort: view.getUint16(at + abi.ESP_EVENT_PORT, true) };
     const kind = view.getUint32(at + abi.ESP_EVENT_KIND, true);
     if (kind === abi.ESP_EVENT_UNKNOWN_SPI) {
-      const id = senderIdOf(bytes);
-      if (id !== null) {
-        const [peer, expected] = [...this.#senders].find(([, one]) => one.id === id) ?? [];
-        const message = expected === undefined ? null : openEnvelope(expected.macKey, bytes);
-        return message === null ? null : { kind: "handshake", peer: peer!, message, ...sender };
-      }
       return {
         kind: "unknown-spi",
         spi: view.getUint32(at + abi.ESP_EVENT_SPI, true),

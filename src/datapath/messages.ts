@@ -1,6 +1,9 @@
 // The messages between the main thread and a worker. Each request has an id and gets one reply; notices need no answer. Messages are
 // plain data and transferable buffers.
 import type { PollerStats } from "../ports/native.ts";
+import type { AddressWords } from "./address-codec.ts";
+import type { HandshakeSender } from "./handshakes/envelope.ts";
+import type { Admitted } from "./handshakes/filter.ts";
 
 /** Descriptors for the poller to poll as `port`. The main thread keeps ownership, whatever happens to the worker. */
 export interface PortHandover {
@@ -115,6 +118,19 @@ export interface NoteDestination {
   readonly udpPort: number;
 }
 
+export interface ExpectedSender {
+  readonly peer: string;
+  /** Null: the peer's handshakes are no longer expected. */
+  readonly sender: HandshakeSender | null;
+}
+
+/** A message of a handshake that has passed the filter, with its source. */
+export interface ReceivedHandshake extends Admitted {
+  readonly address: AddressWords;
+  /** 0: IP protocol 50. */
+  readonly port: number;
+}
+
 /** Which cipher the user wants for ESP. "auto" is native code, or the engine's own cipher if native code is missing or wrong. */
 export type CryptoChoice = "auto" | "native" | "wasm";
 
@@ -157,6 +173,8 @@ export interface Protocol {
   tell: { request: { kind: "tell"; vtep: number; text: Uint8Array; place: NoteDestination | null }; reply: { sent: number } };
   /** Sends a datagram unencrypted. The reply is as for `probe`. */
   sendHandshake: { request: { kind: "sendHandshake"; datagram: Uint8Array; place: NoteDestination }; reply: { sent: number } };
+  /** Changes whose handshakes the worker reports. Other peers stay as they are. */
+  expectHandshakes: { request: { kind: "expectHandshakes"; senders: readonly ExpectedSender[] }; reply: null };
   /** Watches connections on some bridge domains, a bit for each, and reads what has changed. `all`: returns all connections. */
   watch: { request: { kind: "watch"; domains: Uint8Array; all: boolean }; reply: WatchReply };
   /** Refuses the packets with which a client waits for a sleeping service. `addresses`: 16 bytes of the VIP, and 16 of the client. */
@@ -181,8 +199,9 @@ export type Notice =
   | { readonly notice: "ready"; readonly wakeFd: number; readonly abiVersion: number; readonly cipher: CipherInfo }
   /** The engine trapped and was replaced. The new one is empty until its tables are sent. */
   | { readonly notice: "rebuilt"; readonly generation: number; readonly reason: string; readonly file: string | null }
-  /** The contents of ESP_EVENTS, header included. */
+  /** The contents of ESP_EVENTS or UNKNOWN_SPIS, header included. */
   | { readonly notice: "esp-events"; readonly events: Uint8Array<ArrayBuffer> }
+  | { readonly notice: "handshakes"; readonly handshakes: readonly ReceivedHandshake[] }
   /** Records of REFUSALS. */
   | { readonly notice: "refused"; readonly refusals: Uint8Array<ArrayBuffer> }
   /** Records of CALLS. */
@@ -192,6 +211,9 @@ export type Notice =
   | { readonly notice: "port-failed"; readonly port: number; readonly error: string }
   /** Records of the capture ring. The main thread acknowledges them with `captured`. */
   | { readonly notice: "captured"; readonly records: Uint8Array<ArrayBuffer>; readonly lost: number };
+
+/** Sends a notice to the main thread. */
+export type Notify = (notice: Notice, transfer?: readonly ArrayBuffer[]) => void;
 
 /** A place of the engine that has got a datagram for a sleeping service, or has lost it. Then `frame` is empty. */
 export interface WaitingChange {

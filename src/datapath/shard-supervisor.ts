@@ -183,6 +183,7 @@ export class ShardSupervisor {
     const { rows, desired } = this.#state;
     const image = rowsFor(number, rows.image(desired, this.#captures.selection));
     const sync = new TableSync(client, rows.indexes, () => (number === 0 ? this.#esp.allKeys() : []));
+    if (number === 0) await client.request({ kind: "expectHandshakes", senders: this.#esp.allSenders() });
     await sync.become(image, { release: [], attach: this.#portsFor(number) });
     return { number, client, sync };
   }

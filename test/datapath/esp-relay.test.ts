@@ -1,7 +1,7 @@
 // ESP that a host passes on between two others: who may send what where, how it is shared out, and that each datagram has one outcome.
 import { beforeEach, describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
-import { CAPTURE_RING, ESP_EVENTS, RELAYS, TRACE_RING } from "../../wasm/shared/layout.ts";
+import { CAPTURE_RING, ESP_EVENTS, RELAYS, TRACE_RING, UNKNOWN_SPIS } from "../../wasm/shared/layout.ts";
 import { RELAY_MAX } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { concat, pattern } from "../support/engine/packet-builder.ts";
@@ -122,7 +122,7 @@ describe.each(BUILDS)("a relay (%s)", (build) => {
     ];
     for (const place of places) expect(relay.run([{ ...from(LAPTOP, esp(SPI, 100)), ...place }])).toEqual([]);
     expect(relay.drops()).toEqual({ "relay-source": 3 });
-    expect(relay.view.getUint32(ESP_EVENTS, true)).toBe(8);
+    for (const region of [ESP_EVENTS, UNKNOWN_SPIS]) expect(relay.view.getUint32(region, true)).toBe(8);
     expect(relay.lawDifference()).toBe(0);
   });
 

@@ -4,7 +4,7 @@ import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { beforeEach, describe, expect, it } from "vitest";
 import { keyBytes } from "../../src/datapath/esp-algorithms.ts";
 import * as abi from "../../wasm/shared/abi.ts";
-import { ESP_EVENTS, SAD } from "../../wasm/shared/layout.ts";
+import { ESP_EVENTS, SAD, UNKNOWN_SPIS } from "../../wasm/shared/layout.ts";
 import { NOTE_BYTES_MAX, REPLAY_WINDOW } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { type NodeKey, nodeCipher } from "../support/engine/node-cipher.ts";
@@ -80,10 +80,13 @@ const setSequence = (engine: Engine, sa: number, value: bigint): void =>
   engine.view.setBigUint64(SAD + sa * abi.SA_LENGTH + abi.SA_SEQUENCE, value, true);
 
 /** Takes the waiting events. */
-function events(engine: Engine): { kind: number; spi: number; bytes: Uint8Array; sender: string; port: number }[] {
+function events(
+  engine: Engine,
+  region: number = ESP_EVENTS,
+): { kind: number; spi: number; bytes: Uint8Array; sender: string; port: number }[] {
   const out: { kind: number; spi: number; bytes: Uint8Array; sender: string; port: number }[] = [];
-  const end = ESP_EVENTS + engine.view.getUint32(ESP_EVENTS, true);
-  for (let at = ESP_EVENTS + 8; at < end; ) {
+  const end = region + engine.view.getUint32(region, true);
+  for (let at = region + 8; at < end; ) {
     const length = engine.view.getUint32(at + abi.ESP_EVENT_BYTES, true);
     const start = at + abi.ESP_EVENT_HEADER_LENGTH;
     out.push({
@@ -95,7 +98,7 @@ function events(engine: Engine): { kind: number; spi: number; bytes: Uint8Array;
     });
     at = start + ((length + 7) & ~7);
   }
-  engine.exports.espEventsClear();
+  engine.clearEspEvents();
   return out;
 }
 
@@ -385,7 +388,7 @@ describe.each(BUILDS)("ESP (%s)", (build) => {
       const stranger = sealed(key, 1, new Uint8Array(8), 0x90000000);
       b.run([fromA(stranger)]);
       expect(b.drops()["esp-unknown-spi"]).toBe(1);
-      expect(events(b)).toEqual([
+      expect(events(b, UNKNOWN_SPIS)).toEqual([
         { kind: abi.ESP_EVENT_UNKNOWN_SPI, sender: destinationOf(A), port: ESP_UDP_PORT, spi: 0x90000000, bytes: stranger },
       ]);
     });

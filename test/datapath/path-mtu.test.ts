@@ -117,7 +117,7 @@ describe.each(BUILDS)("path MTU (%s)", (build) => {
     });
 
     it("is learned from an error that quotes what was sent, whatever else is quoted, and told to the host once", () => {
-      engine.exports.espEventsClear();
+      engine.clearEspEvents();
       hear(engine, variant, tooBig(variant, wire, 1400));
       hear(engine, variant, tooBig(variant, wire, 1400, overhead(variant) + 8));
       expect(engine.drops()).toEqual({ "path-mtu-learned": 2 });

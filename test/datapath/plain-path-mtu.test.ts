@@ -117,7 +117,7 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
       const noted = doubted();
       expect(send(engine, frameOf(1440))).toMatchObject([{ port: UNDERLAY }]);
       expect(engine.drops()).toEqual({ "path-mtu-unproven": 1 });
-      engine.exports.espEventsClear();
+      engine.clearEspEvents();
       hear(engine, family, tooBig(family, noted, 1400));
       expect(engine.drops()).toEqual({ "path-mtu-unproven": 1, "path-mtu-learned": 1 });
       const event = ESP_EVENTS + 8;
@@ -134,7 +134,7 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
 
     it.each([4789, 14789])("asks once for the fast path's flows, after an error about a datagram to port %i", (destination) => {
       engine.exports.fastPathSet(1, 1);
-      engine.exports.espEventsClear();
+      engine.clearEspEvents();
       const error = tooBig(family, onWire(family, wire.subarray(outer(family)), { destination }), 1400);
       for (const _ of [1, 2]) hear(engine, family, error);
       expect(engine.drops()).toEqual({ "path-mtu-unproven": 2 });
@@ -146,7 +146,7 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
       hear(engine, family, tooBig(family, doubted(), 1400));
       engine.exports.fastPathSet(1, 1);
       const eventBytesAfter = (mtuBytes: number): number => {
-        engine.exports.espEventsClear();
+        engine.clearEspEvents();
         const before = engine.view.getUint32(ESP_EVENTS, true);
         hear(engine, family, tooBig(family, wire, mtuBytes));
         return engine.view.getUint32(ESP_EVENTS, true) - before;

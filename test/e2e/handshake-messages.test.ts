@@ -1,17 +1,24 @@
 // Messages of handshakes between two data paths with real sockets.
 import { randomBytes } from "node:crypto";
+import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
 import type { EspEvent, EspTransport } from "../../src/datapath/datapath-api.ts";
-import { BODY_BYTES, type HandshakeMessage, type HandshakeSender, sealEnvelope } from "../../src/datapath/handshakes/envelope.ts";
+import { EARLIER_PER_SENDER_S, REPEATS_PER_SENDER_S } from "../../src/datapath/handshakes/filter.ts";
+import { EVENTS_AT_ONCE, EVENTS_MS } from "../../src/datapath/shard/shard-events.ts";
+import { UNKNOWN_SPIS_MAX } from "../../wasm/shared/limits.ts";
 import { eventually } from "../support/daemon.ts";
-import { declared, testAssociation } from "../support/encryption/esp-hosts.ts";
-import { EspPair, OUTER } from "../support/encryption/esp-pair.ts";
-import { Lab } from "../support/hosts.ts";
+import { declared, drops, testAssociation } from "../support/encryption/esp-hosts.ts";
+import { EspPair, INNER, OUTER } from "../support/encryption/esp-pair.ts";
+import { datagramAt, forgerOf, messageAt, SESSION_SPI, senderOf } from "../support/encryption/handshake-messages.ts";
+import { Host, Lab } from "../support/hosts.ts";
 
-const SENDER: HandshakeSender = { id: "0123456789abcdef", macKey: randomBytes(32) };
-const SESSION_SPI = 0x8123_4567;
-
-const messageAt = (timeMs: number): HandshakeMessage => ({ type: "initiation", timeMs, body: new Uint8Array(BODY_BYTES).fill(7) });
+const SENDER = senderOf(1);
+const FORGER = forgerOf(SENDER);
+const STRANGER = senderOf(2);
+const FLOOD = join(ROOT, "test/support/encryption/esp-flood.py");
+const FLOOD_SOURCE = "10.9.0.3";
+const FLOOD_PER_S = 200_000;
 
 let lab: Lab;
 afterEach(() => lab.dispose());
@@ -38,10 +45,8 @@ test.each([
   const port = transport === "udp" ? 4500 : 0;
   await to!.awaitPeer(own, transport);
   await to!.expectHandshakes(own, SENDER);
-  const forger: HandshakeSender = { ...SENDER, macKey: randomBytes(32) };
-  const stranger: HandshakeSender = { ...SENDER, id: "fedcba9876543210" };
-  for (const sender of [forger, stranger, SENDER]) {
-    expect(await from!.sendHandshake(sealEnvelope(sender, SESSION_SPI, messageAt(1)), { address: peer, port })).toBe(true);
+  for (const sender of [FORGER, STRANGER, SENDER]) {
+    expect(await from!.sendHandshake(datagramAt(sender, 1), { address: peer, port })).toBe(true);
   }
   await eventually("the message is reported", () => events.length > 0);
   expect(events).toEqual([{ kind: "handshake", peer: own, message: messageAt(1), sender: own, senderPort: port }]);
@@ -63,7 +68,61 @@ test("an inbound association passes its SPI to another in one declaration, and t
   }
   await to!.declare("keys", { associations: [] });
   await to!.expectHandshakes(own, SENDER);
-  await from!.sendHandshake(sealEnvelope(SENDER, SESSION_SPI, messageAt(1)), { address: peer, port: 4500 });
+  await from!.sendHandshake(datagramAt(SENDER, 1), { address: peer, port: 4500 });
   await eventually("the message is reported", () => events.some(({ kind }) => kind === "handshake"));
   expect(await to!.audit()).toMatchObject({ mended: 0 });
+});
+
+test.each(["trapEngine", "killWorker"] as const)("senders are still expected after %s", async (end) => {
+  const { hosts, events } = await pair("ipv4", "udp");
+  const [from, to] = hosts.datapaths;
+  const [own, peer] = OUTER.ipv4;
+  await to!.expectHandshakes(own, SENDER);
+  await to![end]();
+  await to!.awaitPeer(own);
+  await from!.sendHandshake(datagramAt(SENDER, 1), { address: peer, port: 4500 });
+  await eventually("the message is reported", () => events.some(({ kind }) => kind === "handshake"));
+});
+
+test("a flood keeps out neither traffic, nor real handshakes, nor the events of keys", async () => {
+  const { hosts, events } = await pair("ipv4", "udp");
+  const [from, to] = hosts.datapaths;
+  const [own, peer] = OUTER.ipv4;
+  const host = new Host(hosts.namespaces.path("h0"));
+  await host.ip(`address add ${FLOOD_SOURCE}/24 dev u0`);
+  await to!.awaitPeer(own);
+  await to!.expectHandshakes(own, SENDER);
+  const junk = [
+    Buffer.alloc(32, 0x90),
+    datagramAt(STRANGER, 2 ** 50),
+    datagramAt(FORGER, 2 ** 50),
+    datagramAt(SENDER, 1), // a replay
+  ];
+  const texts = junk.map((datagram) => Buffer.from(datagram).toString("hex"));
+  const startMs = performance.now();
+  const flood = lab.background(host, ["python3", FLOOD, FLOOD_SOURCE, peer, `${FLOOD_PER_S}`, ...texts]);
+  await eventually("the flood has begun", async () => ((await drops(to!))["esp-unknown-spi"] ?? 0n) > 10_000n);
+
+  await hosts.key({ family: "ipv4", transport: "udp" });
+  const ping = lab.background(new Host(hosts.namespaces.path("s0")), ["ping", "-n", "-c", "100", "-i", "0.01", INNER[1]]);
+  const ofPeer = (kind: EspEvent["kind"]): EspEvent[] =>
+    events.filter((event) => event.kind === kind && "sender" in event && event.sender === own);
+  const rounds = 30;
+  for (let round = 1; round <= rounds; round++) {
+    await from!.sendHandshake(datagramAt(SENDER, 1 + round), { address: peer, port: 4500 });
+    await from!.tell(peer, Uint8Array.of(round));
+    await eventually(`message ${round} is reported`, () => ofPeer("handshake").length === round);
+    await eventually(`note ${round} is reported`, () => ofPeer("told").length === round);
+  }
+  await ping.until(/100 packets transmitted, 100 received/);
+  await flood.end();
+  const elapsedS = (performance.now() - startMs) / 1000;
+
+  expect(ofPeer("moved")).toHaveLength(1);
+  expect(events.filter(({ kind }) => kind === "first-use")).toHaveLength(1);
+  const replaysMax = 1 + (EARLIER_PER_SENDER_S + REPEATS_PER_SENDER_S) * (1 + elapsedS);
+  expect(events.filter(({ kind }) => kind === "handshake").length).toBeLessThan(rounds + replaysMax);
+  const readsMax = EVENTS_AT_ONCE + 1 + (1000 * elapsedS) / EVENTS_MS;
+  expect(events.filter(({ kind }) => kind === "unknown-spi").length).toBeLessThan(UNKNOWN_SPIS_MAX * readsMax);
+  expect((await to!.stats()).lawDifference).toBe(0n);
 });

@@ -20,7 +20,7 @@ import {
   AEAD_SEAL,
   AEAD_STATUS,
 } from "../../wasm/shared/aead.ts";
-import { ESP_EVENTS, ESP_EVENTS_LENGTH, SAD } from "../../wasm/shared/layout.ts";
+import { ESP_EVENTS, ESP_EVENTS_LENGTH, SAD, UNKNOWN_SPIS, UNKNOWN_SPIS_LENGTH } from "../../wasm/shared/layout.ts";
 import { copyPayload } from "../support/engine/node-cipher.ts";
 import { concat, ethernet, icmp, icmpv6, ipv4, ipv6, pattern, raw, rawL4, u16, u32, udp, vxlan } from "../support/engine/packet-builder.ts";
 import { BUILDS, type Cipher, Engine, type Input } from "../support/engine/wasm.ts";
@@ -192,7 +192,8 @@ describe.each(BUILDS)("bytes at ESP ports (%s)", (build) => {
       if (r.chance(0.2)) engine.probe(1 + r.below(4), r.pick([abi.PROBE_DUMMY, abi.PROBE_KEEPALIVE]));
       if (engine.lawDifference() !== 0) throw new Error(`turn ${turn}: the law of packets is off by ${engine.lawDifference()}`);
       if (engine.view.getUint32(ESP_EVENTS, true) > ESP_EVENTS_LENGTH) throw new Error("the events overflowed");
-      if (r.chance(0.5)) engine.exports.espEventsClear();
+      if (engine.view.getUint32(UNKNOWN_SPIS, true) > UNKNOWN_SPIS_LENGTH) throw new Error("the unknown SPIs overflowed");
+      if (r.chance(0.5)) engine.clearEspEvents();
       if (turn % 40 === 39) learned += engine.drops()["path-mtu-learned"] ?? 0;
       engine.exports.captureClear();
     }

@@ -113,7 +113,7 @@ describe.each(BUILDS)("errors about what was sent in the clear (%s)", (build) =>
         if (after > before && before !== 0) throw new Error(`turn ${turn}: ${before} grew to ${after}`);
       }
       if (engine.lawDifference() !== 0) throw new Error(`turn ${turn}: the law of packets is off by ${engine.lawDifference()}`);
-      engine.exports.espEventsClear();
+      engine.clearEspEvents();
     }
     expect(learned).toBeGreaterThan(ERRORS / 2000);
   });

@@ -1,25 +1,25 @@
 // Events for the control plane: an unknown SPI, the first use of a key, a key that is nearly used up, a peer that moved, a note of a peer,
 // and a path that is narrower than expected. They wait in ESP_EVENTS (drawn in shared/abi.ts) until the host reads them after the batch.
-// When the region is full they are lost and counted. That only costs time, since what causes an event is sent again.
+// When the region is full they are lost. That only costs time, since what causes an event is sent again.
+//
+// Anyone can send unknown SPIs, so these wait in UNKNOWN_SPIS, where they take no room from other events.
 //
 // @ts-nocheck: AssemblyScript's decorators
 import {
   ESP_EVENT_BYTES, ESP_EVENT_HEADER_LENGTH, ESP_EVENT_KIND, ESP_EVENT_LOCAL, ESP_EVENT_PORT, ESP_EVENT_SA, ESP_EVENT_SENDER, ESP_EVENT_SPI,
-  RX_LOCAL_ADDRESS, RX_SENDER_ADDRESS, RX_SENDER_PORT,
+  ESP_EVENT_UNKNOWN_SPI, RX_LOCAL_ADDRESS, RX_SENDER_ADDRESS, RX_SENDER_PORT,
 } from "../shared/abi";
-import { ESP_EVENTS, ESP_EVENTS_LENGTH } from "../shared/layout";
+import { ESP_EVENTS, ESP_EVENTS_LENGTH, UNKNOWN_SPIS, UNKNOWN_SPIS_LENGTH } from "../shared/layout";
+import { UNKNOWN_SPIS_MAX } from "../shared/limits";
 
 const FIRST: u32 = 8;
+/** Where a region has the number of its events. */
+const COUNT = 4;
 
-/** Empties the region after the host has read it. Part of `reset`. */
+/** Empties both regions. Part of `reset`. */
 export function clear(): void {
-  store<u32>(ESP_EVENTS, FIRST);
-  store<u32>(ESP_EVENTS, 0, 4);
-}
-
-/** Bytes of waiting events. */
-@inline export function waiting(): u32 {
-  return load<u32>(ESP_EVENTS) - FIRST;
+  store<u64>(ESP_EVENTS, FIRST);
+  store<u64>(UNKNOWN_SPIS, FIRST);
 }
 
 /**
@@ -27,14 +27,22 @@ export function clear(): void {
  * Reports false if there is no room.
  */
 export function add(kind: u32, sa: u32, spi: u32, buffer: u32, bytes: usize, length: u32): bool {
-  const used = load<u32>(ESP_EVENTS);
+  return addTo(ESP_EVENTS, ESP_EVENTS_LENGTH, kind, sa, spi, buffer, bytes, length);
+}
+
+/** Adds an event for the datagram of `length` bytes at `bytes`, if there is room. */
+export function addUnknownSpi(spi: u32, buffer: u32, bytes: usize, length: u32): void {
+  if (load<u32>(UNKNOWN_SPIS, COUNT) >= <u32>UNKNOWN_SPIS_MAX) return;
+  addTo(UNKNOWN_SPIS, UNKNOWN_SPIS_LENGTH, ESP_EVENT_UNKNOWN_SPI, 0, spi, buffer, bytes, length);
+}
+
+function addTo(region: usize, room: u32, kind: u32, sa: u32, spi: u32, buffer: u32, bytes: usize, length: u32): bool {
+  const used = load<u32>(region);
   const size = (ESP_EVENT_HEADER_LENGTH + length + 7) & ~7;
-  if (used + size > <u32>ESP_EVENTS_LENGTH) {
-    store<u32>(ESP_EVENTS, load<u32>(ESP_EVENTS, 4) + 1, 4);
-    return false;
-  }
-  store<u32>(ESP_EVENTS, used + size);
-  const event = <usize>ESP_EVENTS + used;
+  if (used + size > room) return false;
+  store<u32>(region, used + size);
+  store<u32>(region, load<u32>(region, COUNT) + 1, COUNT);
+  const event = region + used;
   memory.fill(event, 0, ESP_EVENT_HEADER_LENGTH);
   store<u32>(event, kind, ESP_EVENT_KIND);
   store<u16>(event, <u16>sa, ESP_EVENT_SA);

@@ -8,6 +8,7 @@
 // out  vxlan-decap: `offset` at the VXLAN header, `vtep` the association's peer, OPENED
 //      esp-relay: what other hosts exchange by this one, as it was received
 //      events: an unknown SPI, the first use of an association, the address of a peer, a note (the text in a dummy packet)
+//      the list of handshake messages, which the host checks
 // not  here: fragments of the outer packet, which the kernel has reassembled
 //
 // The association identifies the sender, and not the outer address, which may be that of a NAT. Captures of the port copy datagrams in
@@ -15,7 +16,7 @@
 //
 // @ts-nocheck: AssemblyScript's decorators
 import {
-  ESP_EVENT_FIRST_USE, ESP_EVENT_MOVED, ESP_EVENT_TOLD, ESP_EVENT_UNKNOWN_SPI, EVENT_OPENED, PORT_ESP, PORT_FLAG_IPV4_HEADER,
+  ESP_EVENT_FIRST_USE, ESP_EVENT_MOVED, ESP_EVENT_TOLD, EVENT_OPENED, PORT_ESP, PORT_FLAG_IPV4_HEADER,
   RX_DESCRIPTOR_LENGTH, RX_LENGTH, RX_OFFSET, RX_PORT, RX_SENDER_ADDRESS, RX_SENDER_PORT, SA_FLAG_ESN, SA_FLAG_MARKS, SA_FLAG_NOTIFY,
 } from "../shared/abi";
 import {
@@ -23,7 +24,7 @@ import {
 } from "../shared/aead";
 import {
   DROP_ENGINE_FULL, DROP_ESP_DUMMY, DROP_ESP_FORGED, DROP_ESP_KEEPALIVE, DROP_ESP_LATE, DROP_ESP_MALFORMED, DROP_ESP_NOT_ESP,
-  DROP_COUNT, DROP_ESP_REPLAYED, DROP_ESP_SELECTOR, DROP_ESP_SHORT, DROP_ESP_UNKNOWN_SPI, DROP_TRUNCATED,
+  DROP_COUNT, DROP_ESP_HANDSHAKE, DROP_ESP_REPLAYED, DROP_ESP_SELECTOR, DROP_ESP_SHORT, DROP_ESP_UNKNOWN_SPI, DROP_TRUNCATED,
 } from "../shared/counters";
 import { OPEN_OPS, OPEN_OPS_LENGTH, RX_RING } from "../shared/layout";
 import { NOTE_BYTES_MAX } from "../shared/limits";
@@ -41,6 +42,7 @@ import { MARKED, NEEDS_CHECKSUM, OPENED, Packet } from "../core/packet";
 import * as trace from "../core/trace";
 import { send } from "../core/vector";
 import * as espEvent from "../esp/event";
+import * as handshake from "../esp/handshake";
 import { saysUnderstands, saysUnfinished } from "../esp/marks";
 import * as replay from "../esp/replay";
 import { SecurityAssociation } from "../esp/sa";
@@ -72,6 +74,7 @@ let next: u32 = 0; // the operation of the next datagram
 export function espPrepare(count: u32): u32 {
   prepared = 0;
   next = 0;
+  handshake.clear();
   for (let i: u32 = 0; i < count; i++) {
     const descriptor = <usize>RX_RING + <usize>(i * RX_DESCRIPTOR_LENGTH);
     const port: u32 = load<u16>(descriptor, RX_PORT);
@@ -119,8 +122,7 @@ export function espPrepare(count: u32): u32 {
       store<u32>(op, length, AEAD_BYTES);
       return TO_RELAY;
     }
-    espEvent.add(ESP_EVENT_UNKNOWN_SPI, 0, spi, buffer, offset, length);
-    return DROP_ESP_UNKNOWN_SPI;
+    return withoutKey(spi, buffer, offset, length);
   }
   store<u16>(op, <u16>index, AEAD_KEY);
   const sa = sad.at(index);
@@ -134,6 +136,16 @@ export function espPrepare(count: u32): u32 {
   store<u32>(op, length - FRONT - sa.icvBytes, AEAD_BYTES);
   store<u64>(op, sequence, AEAD_OWN);
   return 0;
+}
+
+/** Leaves a datagram to the host, because no association has its SPI. Returns the reason to drop it. */
+function withoutKey(spi: u32, buffer: u32, offset: u32, length: u32): u32 {
+  if (handshake.isMessage(offset, length)) {
+    handshake.add(buffer, offset);
+    return DROP_ESP_HANDSHAKE;
+  }
+  espEvent.addUnknownSpi(spi, buffer, offset, length);
+  return DROP_ESP_UNKNOWN_SPI;
 }
 
 function refused(sa: SecurityAssociation, verdict: u32): u32 {

@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 27;
+export const ABI_VERSION = 28;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -634,7 +634,8 @@ export const RELAY_SPI = 48; // u32
 export const RELAY_SPI_MASK = 0x9fffffff;
 
 // ── Events for the control plane, in ESP_EVENTS ──────────────────────────────────────────────────────────────────────
-//   0      4       8     ESP_EVENTS: bytes used, these eight included; events lost since the last read; then the events
+//   0      4       8     bytes used, these eight included; how many events there are; then the events
+// The host empties the region by writing 8 and 0. ESP_EVENT_UNKNOWN_SPI is in UNKNOWN_SPIS instead, which has the same form.
 //
 //   0      4      6        8     12     16           32          48 ─── bytes, padded to 8
 //   ┌──────┬──────┬────────┬─────┬──────┬────────────┬───────────┬─────
@@ -665,6 +666,11 @@ export const ESP_EVENT_PLAIN_PATH_MTU = 6;
 export const ESP_EVENT_TOLD = 7;
 /** An unproven error says that the path to a VTEP is narrow. The engine needs the flows of the fast path back to prove it. */
 export const ESP_EVENT_PATH_SUSPECTED = 8;
+
+// HANDSHAKES: a u32 with the number of records, four unused bytes, and a record for each message of a handshake in the batch.
+export const HANDSHAKE_RECORD_LENGTH = 8;
+export const HANDSHAKE_BUFFER = 0; // u32: the receive buffer, which follows the sender's address
+export const HANDSHAKE_OFFSET = 4; // u32: the message
 
 /** What espProbe sends. */
 export const PROBE_DUMMY = 0; // an ESP datagram without content (RFC 4303 section 2.6): shows that the sender is alive and has the key

@@ -113,4 +113,5 @@ export const DROP_WAKE_LIMIT = 77;
 export const DROP_WAKE_REPEATED = 78;
 export const DROP_WAKE_TIMEOUT = 79;
 export const DROP_WAKE_DENIED = 80;
-export const DROP_COUNT = 81;
+export const DROP_ESP_HANDSHAKE = 81;
+export const DROP_COUNT = 82;

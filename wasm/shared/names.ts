@@ -322,6 +322,7 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   { name: "wake-repeated", nodes: ["lb"], text: "a retransmitted SYN to a sleeping service; the first is still queued" },
   { name: "wake-timeout", nodes: ["lb"], text: "to a sleeping service that didn't wake in time; the sender is refused" },
   { name: "wake-denied", nodes: ["lb"], text: "to a sleeping service, from a client that may not wake it; the sender is refused" },
+  { name: "esp-handshake", nodes: ["esp-decrypt"], text: "a handshake message, valid or not, which the engine doesn't forward: expected" },
 ];
 export const DROP_NAMES = DROP_ROWS.map((row) => row.name);
 export const DROP_TEXTS = DROP_ROWS.map((row) => row.text);

@@ -1,5 +1,5 @@
-// The envelope around each message of a handshake (docs/handshake.md). It looks like ESP with an unknown SPI, so relays of all versions pass
-// it on, and it lets a receiver refuse forgeries with one lookup or one HMAC.
+// The envelope around each message of a handshake (docs/handshake.md). It looks like ESP with an unknown SPI, so relays of all versions
+// pass it on, and it lets a receiver refuse forgeries with one lookup or one HMAC.
 //
 //   0      4      8         9      10     12         20      28              -16
 //   ┌──────┬──────┬─────────┬──────┬──────┬──────────┬───────┬───────────────┬─────┐
@@ -61,13 +61,20 @@ export function senderIdOf(datagram: Uint8Array): string | null {
   return isHandshake ? bytes.toString("hex", SENDER_AT, SENDER_AT + SENDER_BYTES) : null;
 }
 
+/** Returns the time that a datagram claims, which `senderIdOf` has accepted. */
+export function timeOf(datagram: Uint8Array): number {
+  let timeMs = 0;
+  for (let at = TIME_AT; at < BODY_AT; at++) timeMs = timeMs * 256 + datagram[at]!;
+  return timeMs;
+}
+
 /** For a datagram that `senderIdOf` has accepted. Null: it is forged. */
 export function openEnvelope(macKey: Uint8Array, datagram: Uint8Array): HandshakeMessage | null {
   const type = TYPES[datagram[9]! - 1];
   if (type === undefined || !timingSafeEqual(macOf(macKey, datagram), datagram.subarray(-MAC_BYTES))) return null;
   return {
     type,
-    timeMs: Number(bufferOf(datagram).readBigUInt64BE(TIME_AT)),
+    timeMs: timeOf(datagram),
     body: Uint8Array.from(datagram.subarray(BODY_AT, -MAC_BYTES)),
   };
 }

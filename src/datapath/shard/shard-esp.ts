@@ -1,42 +1,43 @@
-// ESP in a shard: runs the cipher before the engine's run and before each flush, stores the keys that belong to rows, and passes events on
-// to the main thread.
+// ESP in a shard: runs the cipher before the engine's run and before each flush, stores the keys that belong to rows, and passes events and
+// handshakes on to the main thread.
 import { TX_DESCRIPTOR_LENGTH, TX_ERRNO } from "../../../wasm/shared/abi.ts";
-import { ESP_EVENTS, OPEN_OPS, SEAL_OPS, TX_RING } from "../../../wasm/shared/layout.ts";
+import { ESP_EVENTS, OPEN_OPS, SEAL_OPS, TX_RING, UNKNOWN_SPIS } from "../../../wasm/shared/layout.ts";
 import type { EngineExports } from "../engine.ts";
 import type { Views } from "../memory.ts";
-import type { Notice, SlotKey } from "../messages.ts";
+import type { ExpectedSender, Notify, SlotKey } from "../messages.ts";
 import { SA_DELETE, SA_SET } from "../tables/associations.ts";
 import { ROW_WORDS } from "../tables/row.ts";
 import type { Cipher } from "./aead.ts";
+import { EVENTS_MS, ShardEvents } from "./shard-events.ts";
+import { ShardHandshakes } from "./shard-handshakes.ts";
 
-/** The average time between two reads of events, which keeps a flood of unknown SPIs away from the main thread. */
-const EVENTS_MS = 10;
-/** After a pause, a few reads may follow immediately: hosts measure round trips with notes. */
-const EVENTS_AT_ONCE = 10;
-/** Length of the region's own header. */
-const EVENTS_EMPTY = 8;
 /** "Key was rejected by service": the errno for packets that couldn't be sealed. */
 const EKEYREJECTED = 129;
-
-type Notify = (notice: Notice, transfer?: readonly ArrayBuffer[]) => void;
 
 export class ShardEsp {
   readonly #views: Views;
   readonly #cipher: Cipher;
   readonly #notify: Notify;
-  #nextEventsMs = 0;
+  readonly #events: ShardEvents;
+  readonly #unknownSpis: ShardEvents;
+  readonly #handshakes: ShardHandshakes;
   #eventsWait = false;
 
-  constructor(views: Views, cipher: Cipher, notify: Notify) {
+  constructor(views: Views, cipher: Cipher, notify: Notify, nowMs: () => number) {
     this.#views = views;
     this.#cipher = cipher;
     this.#notify = notify;
+    this.#events = new ShardEvents(views, ESP_EVENTS, notify);
+    this.#unknownSpis = new ShardEvents(views, UNKNOWN_SPIS, notify);
+    this.#handshakes = new ShardHandshakes(views, nowMs);
   }
 
   /** Before the run: decrypts the batch's ESP. The status of an operation shows whether it was authentic. */
   open(engine: EngineExports, count: number): void {
     const toOpen = engine.espPrepare(count);
-    if (toOpen > 0) this.#cipher.run(OPEN_OPS, toOpen);
+    if (toOpen === 0) return;
+    this.#cipher.run(OPEN_OPS, toOpen);
+    this.#handshakes.check();
   }
 
   /**
@@ -61,16 +62,25 @@ export class ShardEsp {
     return this.#eventsWait ? Math.min(timeoutMs, EVENTS_MS) : timeoutMs;
   }
 
-  /** Sends events to the main thread, at a limited rate. */
-  drainEvents(engine: EngineExports, nowMs: number): void {
-    const { data, bytes } = this.#views;
-    const used = data.getUint32(ESP_EVENTS, true);
-    this.#eventsWait = used > EVENTS_EMPTY && nowMs < this.#nextEventsMs;
-    if (used <= EVENTS_EMPTY || this.#eventsWait) return;
-    this.#nextEventsMs = Math.max(this.#nextEventsMs, nowMs - EVENTS_AT_ONCE * EVENTS_MS) + EVENTS_MS;
-    const events = bytes.slice(ESP_EVENTS, ESP_EVENTS + used);
-    engine.espEventsClear();
-    this.#notify({ notice: "esp-events", events }, [events.buffer]);
+  /** Sends events to the main thread at a limited rate, and handshakes immediately. */
+  drainEvents(nowMs: number): void {
+    if (this.#handshakes.areWaiting) {
+      // A handshake may replace a key whose first use is still waiting.
+      this.#events.flush();
+      this.#notify({ notice: "handshakes", handshakes: this.#handshakes.take() });
+    }
+    const eventsWait = this.#events.drain(nowMs);
+    const unknownSpisWait = this.#unknownSpis.drain(nowMs);
+    this.#eventsWait = eventsWait || unknownSpisWait;
+  }
+
+  /** Before tables change: an event names its association by index and SPI, and a later association may get both. */
+  flushEvents(): void {
+    this.#events.flush();
+  }
+
+  expectHandshakes(senders: readonly ExpectedSender[]): void {
+    this.#handshakes.expect(senders);
   }
 
   /** Puts keys into their slots, before the rows that refer to them. */

@@ -128,6 +128,7 @@ export class Shard {
       this.#views,
       options.cipher(this.#views, () => this.#engine),
       options.notify,
+      options.polledMs,
     );
     this.#poller.attach(this.#views.bytes, POLLER_LAYOUT);
   }
@@ -177,7 +178,7 @@ export class Shard {
     this.#connections.compact(this.#engine, this.#views);
     if (this.#forgetting) this.#guarded(() => (this.#forgetting = this.#engine.forget() !== 0));
     if (this.#mayEnd) this.#guarded(() => this.#endConnections());
-    this.#esp.drainEvents(this.#engine, now);
+    this.#esp.drainEvents(now);
     return count;
   }
 
@@ -401,6 +402,9 @@ export class Shard {
         return this.#tell(request);
       case "sendHandshake":
         return this.#sendHandshake(request);
+      case "expectHandshakes":
+        this.#esp.expectHandshakes(request.senders);
+        return null;
       case "dismiss":
         this.#views.argumentBytes.set(request.addresses);
         this.#engine.callDismiss(request.domain);
@@ -430,6 +434,7 @@ export class Shard {
     const nothing = { generation: this.#generation, stale: false, done: 0, refused: 0, error: null, released: [] };
     if (request.generation !== this.#generation) return { ...nothing, stale: true };
     const keys = request.keys ?? [];
+    this.#esp.flushEvents();
     this.#esp.setKeys(keys);
     let outcome = { done: 0, refused: 0 };
     if (!this.#guarded(() => (outcome = applyRows(this.#engine, this.#views.argumentData, request.rows)))) {

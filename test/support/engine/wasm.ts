@@ -10,6 +10,7 @@ import { COUNTER_COUNT, DROP_BASE, DROP_COUNT } from "../../../wasm/shared/count
 import {
   ARGUMENTS,
   COUNTERS,
+  ESP_EVENTS,
   IOVECS,
   MEMORY_PAGES,
   OPEN_OPS,
@@ -20,6 +21,7 @@ import {
   RX_RING,
   SEAL_OPS,
   TX_RING,
+  UNKNOWN_SPIS,
   VTEPS,
 } from "../../../wasm/shared/layout.ts";
 import { FDB_AGE_S_DEFAULT, FDB_DOMAIN_LIMIT_DEFAULT, HEADROOM, RX_BATCH_MAX, TAILROOM } from "../../../wasm/shared/limits.ts";
@@ -478,6 +480,19 @@ export class Engine {
     this.argument(concat(place === undefined ? new Uint8Array(16) : mappedAddress(place.address), text));
     this.#collect(this.exports.espTell(vtep, text.length, place?.port ?? 0, place?.udpPort ?? 0), sent, {});
     return sent;
+  }
+
+  /** Returns what the engine sends for a message of a handshake. */
+  sendHandshake(datagram: Uint8Array, place: { readonly port: number; readonly address: string; readonly udpPort: number }): Sent[] {
+    const sent: Sent[] = [];
+    this.argument(concat(mappedAddress(place.address), datagram));
+    this.#collect(this.exports.espSendHandshake(datagram.length, place.port, place.udpPort), sent, {});
+    return sent;
+  }
+
+  /** Empties the regions of events, as the host does. */
+  clearEspEvents(): void {
+    for (const region of [ESP_EVENTS, UNKNOWN_SPIS]) this.view.setBigUint64(region, 8n, true);
   }
 
   #cipher(ring: number, count: number): number {

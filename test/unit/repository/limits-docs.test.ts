@@ -56,6 +56,7 @@ const INTERNAL = new Set<string>([
   ...["CONNECTION_TCP_S", "CONNECTION_DATAGRAM_S", "CONNECTION_ENDED_S", "ICMP_ERRORS_PER_SECOND", "REPLAY_BITS", "REPLAY_WINDOW"],
   ...["NOTE_BYTES_MAX", "WATCH_S", "WATCHED_DATAGRAM_S", "DROP_LOG_MAX", "FAST_MAX", "FAST_LOG_MAX"],
   "REMOTE_REFUSAL_MS",
+  "UNKNOWN_SPIS_MAX",
 ]);
 
 const page = readFileSync(join(ROOT, "docs/limits.md"), "utf8");

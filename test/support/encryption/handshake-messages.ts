@@ -1,0 +1,18 @@
+// Messages of handshakes for tests of their transport. Their bodies mean nothing.
+import { BODY_BYTES, type HandshakeMessage, type HandshakeSender, sealEnvelope } from "../../../src/datapath/handshakes/envelope.ts";
+
+export const SESSION_SPI = 0x8123_4567;
+
+/** A sender whose id and key follow from a number. */
+export const senderOf = (number: number): HandshakeSender => ({
+  id: number.toString(16).padStart(16, "0"),
+  macKey: new Uint8Array(Buffer.alloc(32, `key ${number} `)),
+});
+
+/** Somebody who knows the sender's id, but not its key. */
+export const forgerOf = ({ id }: HandshakeSender): HandshakeSender => ({ id, macKey: new Uint8Array(32) });
+
+export const messageAt = (timeMs: number): HandshakeMessage => ({ type: "initiation", timeMs, body: new Uint8Array(BODY_BYTES).fill(7) });
+
+/** The message with this time, in its envelope. */
+export const datagramAt = (sender: HandshakeSender, timeMs: number): Uint8Array => sealEnvelope(sender, SESSION_SPI, messageAt(timeMs));
