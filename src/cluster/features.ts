@@ -72,6 +72,8 @@ export const DOOR_ADDRESSES = "door-addresses";
 export const MASQUERADE = "ports-masquerade";
 /** A claim that doesn't mention that option accepts the network's value (controller/checks/network-claim.ts). Only managers need this. */
 export const MASQUERADE_CLAIMS = "masquerade-claims";
+/** A pair of hosts agrees on its keys by a handshake (src/keys). No host needs this: pairs with a host that lacks it derive their keys. */
+export const HANDSHAKE = "handshake";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -142,6 +144,7 @@ export const FEATURES: readonly Feature[] = [
     ...{ name: CHALLENGES, what: "certificates by TLS-ALPN-01 and DNS-01" },
     userIn: () => null,
   },
+  { name: HANDSHAKE, what: "keys with forward secrecy", userIn: () => null },
   { name: EXPIRY, what: "removal of short-lived hosts", userIn: () => null },
   { name: OWNERS, what: "owners of projects' data", userIn: () => null },
   { name: PROJECT_IDS, what: "ids of projects", userIn: () => null },

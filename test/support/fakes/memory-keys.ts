@@ -36,6 +36,8 @@ export class MemoryKeys implements KeyService {
   abilities: ReadonlyMap<string, PeerAbility> = new Map();
   /** What this host relays. */
   pairs: readonly RelayedPair[] = [];
+  /** The peers that went back to derived keys. */
+  readonly #fallenBack = new Set<string>();
   readonly #inputs = new KeyedInputs<string>();
   readonly #paths = new Map<string, PeerPath>();
   readonly #listeners: (() => void)[] = [];
@@ -56,6 +58,7 @@ export class MemoryKeys implements KeyService {
   async removePeer(address: string): Promise<void> {
     this.#fail();
     this.stored.delete(address);
+    this.#fallenBack.delete(address);
     this.#inputs.changed(address);
   }
 
@@ -74,6 +77,8 @@ export class MemoryKeys implements KeyService {
       return {
         address,
         kind: secret.kind,
+        hasForwardSecrecy: secret.kind === "seed" && secret.handshake !== undefined,
+        ...(this.#fallenBack.has(address) ? { hasFallenBack: true as const } : {}),
         transport,
         vxlanPort,
         index: secret.kind === "seed" ? 7 : null,
@@ -88,6 +93,18 @@ export class MemoryKeys implements KeyService {
 
   async setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void> {
     this.abilities = abilities;
+    for (const [address, { handshakes }] of abilities) if (handshakes !== undefined) this.#negotiate(address, handshakes);
+  }
+
+  /** Unlike the real service, this falls back at once. */
+  #negotiate(address: string, handshakes: boolean): void {
+    const stored = this.stored.get(address);
+    if (stored?.secret.kind !== "seed") return;
+    const { handshake, ...seeded } = stored.secret;
+    if (handshake === "always" || handshakes === (handshake === "negotiated")) return;
+    this.stored.set(address, { ...stored, secret: handshakes ? { ...seeded, handshake: "negotiated" } : seeded });
+    if (handshakes) this.#fallenBack.delete(address);
+    else this.#fallenBack.add(address);
   }
 
   onPath(listener: () => void): void {

@@ -48,6 +48,8 @@ export class ClusterFollower {
   #endpoints = new Map<Id, EndpointRow | null>();
   /** The networks that this host has asked the serving manager to encrypt. */
   readonly #encrypting = new Set<Id>();
+  /** Whether a manager answered during the last step. What the key service knows about other hosts depends on that. */
+  #wasConnected = false;
   #isWaiting = false;
   #isOver = false;
 
@@ -189,8 +191,11 @@ export class ClusterFollower {
     if (cluster === undefined) return;
     const due = this.#due;
     this.#due = new Due();
+    const hasConnectionChanged = cluster.isConnected !== this.#wasConnected;
+    this.#wasConnected = cluster.isConnected;
     try {
       if (due.all || due.hosts) await this.#followHosts(cluster);
+      else if (hasConnectionChanged) await followAbilities(this.#context, cluster);
       if (due.all || due.networks.size > 0) await this.#prepareEncryption(cluster, due);
       for (const id of due.policies) await followPolicies(this.#context, cluster, due, id);
       if (due.all || due.networks.size + due.services.size > 0) {

@@ -2,13 +2,13 @@
 // other's public one, so keys needn't be distributed, and no third host can read the traffic of two others.
 
 import { pause, systemTimers } from "../../../base/clock.ts";
-import { RELAY } from "../../../cluster/features.ts";
+import { HANDSHAKE, RELAY } from "../../../cluster/features.ts";
 import { holderOf } from "../../../cluster/node-places.ts";
 import type { NodeRow } from "../../../cluster/rows.ts";
 import { callAddresses, isAtOwnAddresses } from "../../../cluster/sites.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { KeyMaterial } from "../../../datapath/key-material.ts";
-import type { PeerAbility } from "../../../keys/key-service.ts";
+import type { PeerAbility, SeedSecret } from "../../../keys/key-service.ts";
 import { parseAddress } from "../../../net/address.ts";
 import { containsAddress } from "../../../net/prefix.ts";
 import { isRoamingAddress } from "../../../net/roaming-address.ts";
@@ -32,7 +32,18 @@ function hostsByAddress(context: Context, cluster: ClusterView): Map<string, Nod
   return hosts;
 }
 
-/** Tells the key service which hosts relay traffic, and where hosts may be near. Hosts with earlier versions are left out. */
+const listsHandshake = (node: NodeRow | undefined): boolean => node?.features?.includes(HANDSHAKE) === true;
+
+/** Without a manager, the peer's row may be from before its upgrade, so it doesn't prove that the peer lacks the feature. */
+function handshakesWith(cluster: ClusterView, node: NodeRow): Pick<PeerAbility, "handshakes"> {
+  if (!listsHandshake(node)) return cluster.isConnected ? { handshakes: false } : {};
+  return listsHandshake(cluster.node(cluster.self?.id ?? "")) ? { handshakes: true } : {};
+}
+
+/**
+ * Tells the key service which hosts relay traffic, where hosts may be near, and which make handshakes. Hosts whose versions don't know
+ * relays are left out.
+ */
 export async function followAbilities(context: Context, cluster: ClusterView): Promise<void> {
   const { keys } = context;
   if (keys === undefined || context.state.clusterPeers.size === 0) return;
@@ -50,7 +61,7 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
     const apart = isRoamingAddress(address) && calls.length === 0 && !isCalled;
     const nearby = node.addresses.filter((one) => !isRoamingAddress(one) && isNear(one));
     const places = calls.length === 0 ? {} : { places: calls.map((one) => ({ address: one.address, port: one.espPort })) };
-    return [address, { apart, relays: node.relays ?? false, nearby, ...places }];
+    return [address, { apart, relays: node.relays ?? false, nearby, ...places, ...handshakesWith(cluster, node) }];
   });
   await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities)));
 }
@@ -145,8 +156,10 @@ export class PairKeys {
     for (const [address, node] of hosts) {
       const seed = new KeyMaterial(cluster.pairSeed(node));
       const names = { localId: cluster.self!.id, peerId: node.id };
+      const seeded: SeedSecret = { kind: "seed", seed, transport: "udp", ...names };
+      const secret: SeedSecret = handshakesWith(cluster, node).handshakes ? { ...seeded, handshake: "negotiated" } : seeded;
       const isSet = await attempt(context, `setting the keys of ${node.name}`, () =>
-        context.keys!.setPeer(address, node.vxlanPort, { kind: "seed", seed, transport: "udp", ...names }),
+        context.keys!.setPeer(address, node.vxlanPort, secret),
       );
       if (isSet) added.push(address);
       else seed.destroy();
