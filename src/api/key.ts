@@ -23,6 +23,7 @@ export function espRemoteText(keyed: Pick<KeyedPeer, "remote"> | null): string {
 const keyedPeerMessage = (peer: KeyedPeer, hosts: ReadonlyMap<string, string>): KeyedPeerMessage => ({
   address: peer.address,
   encryption: encryptionText(peer),
+  forwardSecrecy: peer.hasForwardSecrecy,
   espTransport: peer.transport,
   ...(peer.index === null ? {} : { index: peer.index }),
   since: peer.since ?? "",

@@ -10,6 +10,7 @@ import type { EspAlgorithm } from "../datapath/declarations.ts";
 import { ALGORITHMS, keyBytes, SALT_BYTES } from "../datapath/esp-algorithms.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
 import { type EspTransport, type ManualAssociation, type PeerSecret, SEED_BYTES_MIN } from "../keys/key-service.ts";
+import { HANDSHAKE_PREFIX } from "./key-file.ts";
 
 const SEED_BYTES_MAX = 1024;
 const ID_BYTES_MAX = 255;
@@ -39,7 +40,13 @@ export function peerSecret(request: SecretRequest): PeerSecret | undefined {
     if (keyFile.length === 0) return undefined;
     const transport = transportOf(espTransport);
     const ids = { localId: idOf(localId, "--local-id"), peerId: idOf(peerId, "--peer-id") };
-    return { kind: "seed", seed: new KeyMaterial(seedOf(keyFile)), transport, ...ids };
+    const text = fromFile("the key file", keyFile, MAKE_ONE, (content) => content.trim());
+    if (!text.startsWith(HANDSHAKE_PREFIX)) return { kind: "seed", seed: new KeyMaterial(seedOf(text)), transport, ...ids };
+    // The names tell the two directions apart, so that a host never accepts its own handshake.
+    if (localId !== "" && localId === peerId)
+      throw invalidArgument(`--local-id and --peer-id are both ${JSON.stringify(localId)}: give each host its own name`);
+    const seed = new KeyMaterial(seedOf(text.slice(HANDSHAKE_PREFIX.length)));
+    return { kind: "seed", seed, transport, ...ids, handshake: "always" };
   } finally {
     keyFile.fill(0);
     saFile.fill(0);
@@ -63,7 +70,7 @@ function idOf(text: string, flag: string): string | null {
   return text === "" ? null : text;
 }
 
-const MAKE_ONE = "create one with `weft cluster keys new > FILE` and copy it to both hosts";
+const MAKE_ONE = "create one with `weft cluster keys new --handshake > FILE` and copy it to both hosts";
 
 /** Decodes and parses a file. Errors start with `what`, which names the file, and end with `remedy`. */
 function fromFile<T>(what: string, file: Uint8Array, remedy: string, read: (text: string) => T): T {
@@ -75,9 +82,9 @@ function fromFile<T>(what: string, file: Uint8Array, remedy: string, read: (text
   }
 }
 
-function seedOf(file: Uint8Array): Uint8Array {
-  const text = fromFile("the key file", file, MAKE_ONE, (content) => content.trim());
-  if (!/^[A-Za-z0-9+/]+={0,2}$/.test(text)) throw invalidArgument(`the key file isn't one line of base64: ${MAKE_ONE}`);
+function seedOf(text: string): Uint8Array {
+  if (!/^[A-Za-z0-9+/]+={0,2}$/.test(text))
+    throw invalidArgument(`the key file isn't one line of base64, with or without "${HANDSHAKE_PREFIX}" in front: ${MAKE_ONE}`);
   const seed = new Uint8Array(Buffer.from(text, "base64"));
   if (seed.length < SEED_BYTES_MIN || seed.length > SEED_BYTES_MAX) {
     throw invalidArgument(

@@ -15,6 +15,7 @@ function staticPeerMessage(record: PeerView, networks: readonly NetworkRecord[])
     networkName: networks.find((one) => one.id === record.networkId)?.name ?? "",
     createdAt: record.createdAt,
     encryption: encryptionText(record.keyed),
+    forwardSecrecy: record.keyed?.hasForwardSecrecy ?? false,
     espTransport: record.keyed?.transport ?? "",
     leftOutOf: [...record.leftOutOf],
     espRemote: espRemoteText(record.keyed),

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import type { Command } from "commander";
 import type { Association__Output } from "../api/generated/weft/v1/Association.ts";
 import type { KeyedPeer__Output } from "../api/generated/weft/v1/KeyedPeer.ts";
+import { HANDSHAKE_PREFIX } from "../api/key-file.ts";
 import { type Phrase, remedy, render, say } from "../base/phrase.ts";
 import { isRoamingAddress } from "../net/roaming-address.ts";
 import { pathText } from "./cluster-state.ts";
@@ -13,12 +14,14 @@ import { ago, amount, figure, span } from "./text.ts";
 
 const SEED_BYTES = 32;
 const WITHOUT_PEERS =
-  "is encrypted, but none of its peers has keys, so it reaches no other host: create a seed with `weft cluster keys new`, and run `weft peer add --key-file FILE ADDRESS` on both hosts";
+  "is encrypted, but none of its peers has keys, so it reaches no other host: create a key file with `weft cluster keys new --handshake`, and run `weft peer add --key-file FILE ADDRESS` on both hosts";
+const OLD_KIND =
+  "this kind of key file gives no forward secrecy: use `weft cluster keys new --handshake`, unless one of the two hosts has Weft 0.6.0 or earlier";
 
 const NEVER_HEARD = "has sent nothing with these keys yet:";
-/** A peer with a different seed can't be distinguished from one that is down. */
+/** A peer with a different seed, or the other kind of key file, can't be distinguished from one that is down. */
 const OF_STATIC_PEER =
-  "run `weft peer add --key-file FILE` there with the same seed and this host's address, and open UDP port 4500 between the hosts (IP protocol 50 with --esp-transport raw)";
+  "run `weft peer add --key-file FILE` there with this host's address and the same key file (one made with --handshake doesn't work with one made without), and open UDP port 4500 between the hosts (IP protocol 50 with --esp-transport raw)";
 
 const OF_HOST = "check that its daemon is running, and that UDP port 4500 is open in both directions";
 
@@ -35,7 +38,9 @@ function silence(peer: KeyedPeer__Output, nowMs: number): Phrase | null {
   const { heardAt, sentSince, espTransport } = peer;
   if (heardAt === "" || nowMs - Date.parse(heardAt) < SILENCE_MS || Number(sentSince) < UNANSWERED_MIN) return null;
   const condition = espTransport === "raw" ? "IP protocol 50 passes" : "UDP port 4500 is open";
-  return say`${peerText(peer)} was last heard ${ago(heardAt, nowMs).toLowerCase()}, and ${sentSince} packets to it since then got no answer: ${remedy`check that its daemon is running, and that ${condition} in both directions`}`;
+  const hasKeyFile = peer.node === "" && peer.encryption === "key";
+  const sameFile = hasKeyFile ? " that it still has the same key file, of the same kind," : "";
+  return say`${peerText(peer)} was last heard ${ago(heardAt, nowMs).toLowerCase()}, and ${sentSince} packets to it since then got no answer: ${remedy`check that its daemon is running,${sameFile} and that ${condition} in both directions`}`;
 }
 
 /** Returns why nothing arrives from a peer with keys; null: something does. */
@@ -53,6 +58,7 @@ const peerRow = (peer: KeyedPeer__Output) => ({
   Address: peer.address,
   Hostname: peer.node,
   Encryption: peer.encryption,
+  ForwardSecrecy: peer.forwardSecrecy,
   Transport: peer.espTransport,
   Index: peer.index === undefined ? null : Number(peer.index),
   Since: peer.since,
@@ -77,20 +83,21 @@ export function registerKeys(cluster: Command, host: CliRun): void {
 }
 
 function registerNew(parent: Command, host: CliRun): void {
-  addCommand(parent, host, {
+  addCommand<{ readonly handshake?: boolean }>(parent, host, {
     usage: "new",
-    summary: "Print a new seed, from which two hosts derive their keys; works without a daemon",
+    summary: "Print a new key file for two static peers; works without a daemon",
     examples: [
-      "(umask 077; weft cluster keys new > pair.key)       # on one host; then copy the file to the other",
-      "weft peer add --key-file pair.key 192.0.2.2         # on 192.0.2.1",
-      "weft peer add --key-file pair.key 192.0.2.1         # on 192.0.2.2",
+      "(umask 077; weft cluster keys new --handshake > pair.key)   # then copy the file to the other host",
+      "weft peer add --key-file pair.key 192.0.2.2                 # on 192.0.2.1",
+      "weft peer add --key-file pair.key 192.0.2.1                 # on 192.0.2.2",
     ],
-    async run(session) {
+    async run(session, _, { handshake }) {
       const seed = randomBytes(SEED_BYTES);
-      session.print(`${seed.toString("base64")}\n`);
+      session.print(`${handshake ? HANDSHAKE_PREFIX : ""}${seed.toString("base64")}\n`);
       seed.fill(0);
+      if (!handshake) session.report(OLD_KIND);
     },
-  });
+  }).option("--handshake", "print the kind with forward secrecy; both hosts must be newer than 0.6.0");
 }
 
 function registerRotate(parent: Command, host: CliRun): void {
@@ -108,23 +115,25 @@ function registerRotate(parent: Command, host: CliRun): void {
 function registerList(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "ls",
-    summary: "List the peers that have keys, and report peers and networks that can't use them",
+    summary: "List the peers that have keys, whether they have forward secrecy (PFS), and their faults",
     examples: ["weft cluster keys ls", "weft cluster keys ls --format json"],
     async run(session) {
       const { peers, networksAlone } = await session.client.call("key", "List", {});
       const now = Date.now();
       session.printList(peers.map(peerRow), {
-        header: ["PEER", "ENCRYPTION", "TRANSPORT", "INDEX", "KEY SINCE", "HEARD"],
+        header: ["PEER", "ENCRYPTION", "PFS", "TRANSPORT", "INDEX", "KEY SINCE", "HEARD"],
         cells: (one) => [
-          ...[one.Address, one.Encryption, one.Transport, one.Index === null ? "" : String(one.Index)],
-          ...[
-            one.Since === "" ? "" : ago(one.Since, now),
-            one.HeardAt === "" ? (one.Heard ? "yes" : "no") : `yes, ${ago(one.HeardAt, now).toLowerCase()}`,
-          ],
+          one.Address,
+          one.Encryption,
+          one.ForwardSecrecy ? "yes" : "no",
+          one.Transport,
+          one.Index === null ? "" : String(one.Index),
+          one.Since === "" ? "" : ago(one.Since, now),
+          one.HeardAt === "" ? (one.Heard ? "yes" : "no") : `yes, ${ago(one.HeardAt, now).toLowerCase()}`,
         ],
         id: (one) => one.Address,
         whole: [0],
-        right: [3],
+        right: [4],
       });
       for (const peer of peers) {
         const reason = silentPeer(peer, now);

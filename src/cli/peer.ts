@@ -14,6 +14,7 @@ const row = (peer: StaticPeer__Output) => ({
   Port: peer.port,
   Network: peer.networkName || (peer.networkId === "" ? "*" : peer.networkId),
   Encryption: peer.encryption,
+  ForwardSecrecy: peer.forwardSecrecy,
   Transport: peer.espTransport,
   Remote: peer.espRemote,
   LeftOutOf: [...peer.leftOutOf],
@@ -26,6 +27,11 @@ function encryptionText({ Address, Encryption, Transport, Remote, LeftOutOf }: R
   if (Transport === "") return Encryption;
   const isAtOwnAddress = Remote === "" || Remote === `${bracketed(Address)}:${ESP_UDP_PORT}`;
   return `${Encryption.replace("-", " ")}, ${Transport}${isAtOwnAddress ? "" : ` at ${Remote}`}`;
+}
+
+function forwardSecrecyText({ Encryption, ForwardSecrecy }: ReturnType<typeof row>): string {
+  if (Encryption === "none") return "";
+  return ForwardSecrecy ? "yes" : "no";
 }
 
 interface AddFlags {
@@ -81,7 +87,7 @@ function registerAdd(peer: Command, host: CliRun): void {
   })
     .option("--network <network>", "add it only to this network (default: all overlay networks)")
     .option("--port <port>", "UDP port on which it receives VXLAN (default: the same as this host)", integer("--port", 1, 65535))
-    .option("--key-file <file>", "file with the seed for the keys, from `weft cluster keys new`; - for stdin")
+    .option("--key-file <file>", "the pair's key file, from `weft cluster keys new --handshake`; - for stdin")
     .option("--sa-file <file>", "file with security associations as JSON, see docs/peers.md; - for stdin")
     .option("--esp-transport <transport>", "with --key-file: udp (port 4500, the default) or raw (IP protocol 50)")
     .option("--local-id <name>", "with --key-file, if a NAT changes addresses: a name for this host")
@@ -112,8 +118,8 @@ function registerList(peer: Command, host: CliRun): void {
     async run(session) {
       const { peers } = await session.client.call("staticPeer", "List", {});
       session.printList(peers.map(row), {
-        header: ["ADDRESS", "PORT", "NETWORK", "ENCRYPTION", "CREATED"],
-        cells: (one) => [one.Address, String(one.Port), one.Network, encryptionText(one), one.CreatedAt],
+        header: ["ADDRESS", "PORT", "NETWORK", "ENCRYPTION", "PFS", "CREATED"],
+        cells: (one) => [one.Address, String(one.Port), one.Network, encryptionText(one), forwardSecrecyText(one), one.CreatedAt],
         id: (one) => one.Address,
         whole: [0],
       });

@@ -38,6 +38,7 @@ import { ensurePredefined } from "./changes/networks/predefined.ts";
 import { inheritSharing } from "./changes/projects/sharing.ts";
 import { removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
 import { brokenWarnings } from "./plan/broken-interfaces.ts";
+import { forwardSecrecyNotes, forwardSecrecyWarnings } from "./plan/forward-secrecy.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings } from "./plan/peers.ts";
 import { attempt } from "./state/commit.ts";
@@ -277,6 +278,7 @@ export class CnmController {
       ...(nat?.warnings ?? []),
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
+      ...forwardSecrecyWarnings(this.#context),
       ...pluginWarnings(this.#context),
       ...dataWarnings(this.#context),
       ...sharingWarnings(this.#context),
@@ -307,6 +309,7 @@ export class CnmController {
     const idNotes = idDiagnostics(this.#context).filter(({ severity }) => severity === "note");
     return [
       ...routeNotes(this.#context),
+      ...forwardSecrecyNotes(this.#context),
       ...projectNotes(this.#context),
       ...idNotes,
       ...dataNotes(this.#context),

@@ -18,6 +18,8 @@ export const CLUSTER = {
   "no-encrypted-path": ["error", "node", "Encrypted traffic reaches a host neither directly nor through a relay."],
   "traffic-relayed": ["note", "node", "Encrypted traffic with a host passes through a relay."],
   "keys-missing": ["error", "host", "Encrypted networks don't reach a peer, because it has no valid keys or this host has no cipher."],
+  "forward-secrecy-missing": ["note", "host", "Traffic with an older host, or a peer with an old key file, has no forward secrecy."],
+  "forward-secrecy-lost": ["warning", "host", "Traffic with a host had forward secrecy, until that host was downgraded."],
   "route-blocked": ["error", "network", "A routed network's packets to another host are dropped, or follow another program's route."],
   "vxlan-fallback": ["note", "network", "A routed network uses VXLAN to a host, because unencapsulated packets get no reply."],
   "kubernetes-unreachable": ["error", "host", "Kubernetes' API server doesn't answer, or refuses Weft's requests."],

@@ -98,6 +98,8 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "firewall-blocks-network": "[Allow that traffic](ports.md#other-firewalls-on-the-host).",
   "firewall-blocks-port": "[Open the port](ports.md#other-firewalls-on-the-host).",
   "firewall-opens-port": "Give that rule the address of its container.",
+  "forward-secrecy-lost": UPGRADE,
+  "forward-secrecy-missing": "Upgrade that host, or [replace the key file](peers.md#replacing-a-key-file).",
   "gwbridge-open": "Remove the setting that it names, or recreate docker_gwbridge.",
   "gwbridge-subnet": "Recreate docker_gwbridge with a free subnet.",
   "host-address-lost": "Restore it, or [set the new one](clusters.md#host-names-and-addresses).",

@@ -45,7 +45,7 @@ describe("a seed", () => {
 
   it.each([
     ["too short", { key: SEED.slice(0, 40) }, /contains 30 bytes in base64, but a seed has 32 to 1024/],
-    ["no base64", { key: `${SEED}!` }, /isn't one line of base64: create one with `weft cluster keys new/],
+    ["no base64", { key: `${SEED}!` }, /isn't one line of base64, .*: create one with `weft cluster keys new --handshake/],
     ["two lines", { key: `${SEED}\n${SEED}` }, /isn't one line of base64/],
     ["all the same", { key: Buffer.alloc(32, 7).toString("base64") }, /aren't random/],
     ["with associations", { key: SEED, sa: both() }, /use either --key-file or --sa-file/],
@@ -53,6 +53,38 @@ describe("a seed", () => {
     ["names without it", { localId: "a" }, /only work with --key-file/],
     ["transport with associations", { sa: both(), espTransport: "raw" }, /only work with --key-file/],
   ])("refused: %s", (_, given, message) => {
+    expect(refusal(given)).toMatch(message);
+  });
+});
+
+describe("a key file for handshakes", () => {
+  const FILE = `weft2:${SEED}`;
+
+  it.each([
+    ["as it was printed", Buffer.from(`${FILE}\n`)],
+    ["with a BOM, spaces and CRLF", Buffer.from(`\ufeff  ${FILE} \r\n`)],
+    ["in UTF-16, as PowerShell writes it", Buffer.from(`\ufeff${FILE}\r\n`, "utf16le")],
+  ])("is read %s", (_, keyFile) => {
+    const secret = peerSecret(request({ keyFile }));
+    if (secret?.kind !== "seed") throw new Error("no seed");
+    expect(secret.handshake).toBe("always");
+    expect(Buffer.from(secret.seed.copy()).toString("base64")).toBe(SEED);
+    expect(keyFile.every((byte) => byte === 0)).toBe(true);
+  });
+
+  it("differs from the old kind, which may still have equal names", () => {
+    expect(peerSecret(request({ key: SEED, localId: "a", peerId: "a" }))).not.toHaveProperty("handshake");
+  });
+
+  it.each([
+    ["only the prefix", { key: "weft2:" }, /isn't one line of base64/],
+    ["too short", { key: FILE.slice(0, 46) }, /contains 30 bytes in base64, but a seed has 32 to 1024/],
+    ["the prefix twice", { key: `weft2:${FILE}` }, /isn't one line of base64/],
+    ["another prefix", { key: `weft3:${SEED}` }, /isn't one line of base64, with or without "weft2:" in front/],
+    ["two lines", { key: `${FILE}\n${FILE}` }, /isn't one line of base64/],
+    ["all the same", { key: `weft2:${Buffer.alloc(32, 7).toString("base64")}` }, /aren't random/],
+    ["equal names", { key: FILE, localId: "a", peerId: "a" }, /--local-id and --peer-id are both "a": give each host its own name/],
+  ])("is refused: %s", (_, given, message) => {
     expect(refusal(given)).toMatch(message);
   });
 });

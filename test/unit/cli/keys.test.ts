@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { AssociationView } from "../../../src/keys/key-service.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
+import { expectRemedy } from "../../support/diagnostics.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
@@ -36,7 +37,9 @@ describe("peer add", () => {
     expect(Buffer.from(secret.seed.copy()).toString("base64")).toBe(SEED);
     expect(secret).toMatchObject({ transport: "raw", localId: "a", peerId: "b" });
     const listed = await weft(["peer", "ls"]);
-    expect(listed.stdout).toMatch(/^ADDRESS {4}PORT {2}NETWORK {2}ENCRYPTION {2}CREATED\n192\.0\.2\.2 {2}4789 {2}\* {8}key, raw/);
+    expect(listed.stdout).toMatch(
+      /^ADDRESS {4}PORT {2}NETWORK {2}ENCRYPTION {2}PFS {2}CREATED\n192\.0\.2\.2 {2}4789 {2}\* {8}key, raw +no /,
+    );
     const [document] = JSON.parse((await weft(["peer", "ls", "--format", "json"])).stdout);
     expect(document).toMatchObject({ Address: "192.0.2.2", Encryption: "key", Transport: "raw", LeftOutOf: [] });
     expect(JSON.stringify([document, api.logged, api.controller.requests])).not.toContain(SEED.slice(0, 8));
@@ -92,6 +95,25 @@ describe("cluster keys", () => {
     expect(first.stdout).toMatch(/^[A-Za-z0-9+/]{43}=\n$/);
     expect(Buffer.from(first.stdout, "base64")).toHaveLength(32);
     expect(first.stdout).not.toBe(second.stdout);
+    expect(first.stderr).toMatch(/^weft: this kind of key file gives no forward secrecy: use `weft cluster keys new --handshake`, .*\n$/);
+  });
+
+  it("new --handshake prints a file that gives a peer forward secrecy, which both lists show", async () => {
+    const made = await cli(["cluster", "keys", "new", "--handshake"], { socketPath: "/nowhere.sock" });
+    expect(made).toMatchObject({ code: 0, stdout: expect.stringMatching(/^weft2:[A-Za-z0-9+/]{43}=\n$/), stderr: "" });
+    await weft(["peer", "add", "--key-file", keyFile(0o600, made.stdout), "192.0.2.2"]);
+    expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(/^192\.0\.2\.2 +key +yes +udp /m);
+    expect((await weft(["peer", "ls"])).stdout).toMatch(/ key, udp +yes /);
+    expect(JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout)).toMatchObject([{ ForwardSecrecy: true }]);
+    expect(JSON.parse((await weft(["peer", "ls", "--format", "json"])).stdout)).toMatchObject([{ ForwardSecrecy: true }]);
+  });
+
+  it("ls fits into 80 columns", async () => {
+    await weft(["peer", "add", "--key-file", keyFile(), "192.0.2.2"]);
+    api.keys.since = new Date(Date.now() - 1_500_000).toISOString();
+    api.keys.traffic = { heardAt: new Date(Date.now() - 5000).toISOString(), sentSince: 0 };
+    const lines = (await weft(["cluster", "keys", "ls"])).stdout.split("\n");
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
   });
 
   it("rotate and ls", async () => {
@@ -101,13 +123,14 @@ describe("cluster keys", () => {
     expect(await weft(["cluster", "keys", "rotate"])).toMatchObject({ code: 0, stdout: "1 pair has a new key\n" });
     expect(api.keys.rotations).toBe(1);
     expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(
-      /^PEER .*ENCRYPTION .*TRANSPORT .*INDEX .*KEY SINCE .*HEARD\n192\.0\.2\.2 +key +udp +7 .* ago +yes\n$/,
+      /^PEER .*ENCRYPTION .*PFS .*TRANSPORT .*INDEX .*KEY SINCE .*HEARD\n192\.0\.2\.2 +key +no +udp +7 .* ago +yes\n$/,
     );
     const [document] = JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout);
     expect(document).toEqual({
       Address: "192.0.2.2",
       Hostname: "",
       Encryption: "key",
+      ForwardSecrecy: false,
       Transport: "udp",
       Index: 7,
       Since: "2026-01-31T12:00:00.000Z",
@@ -120,6 +143,31 @@ describe("cluster keys", () => {
   });
 });
 
+describe("a static peer without forward secrecy", () => {
+  it("has a note until its key file is replaced", async () => {
+    await weft(["peer", "add", "--key-file", keyFile(), "192.0.2.2"]);
+    const note = await expectRemedy(
+      "forward-secrecy-missing",
+      () => api.controller.notes(),
+      async ({ steps }) => {
+        const [create, ...others] = steps.map(({ text }) => text.replace("ADDRESS", "192.0.2.2").split(" ").slice(1));
+        const path = keyFile(0o600, (await weft(create!)).stdout);
+        for (const words of others) expect(await weft(words.map((word) => (word === "FILE" ? path : word)))).toMatchObject({ code: 0 });
+      },
+    );
+    expect(note.text).toBe("encrypted traffic with peer 192.0.2.2 has no forward secrecy, because the key file was of the old kind");
+    expect(api.keys.peers()).toMatchObject([{ hasForwardSecrecy: true }]);
+  });
+
+  it("has none with --sa-file, for which there is no remedy", async () => {
+    const association = { algorithm: "aes-128-gcm", salt: "cafebabe", esn: true };
+    const file = { out: { ...association, spi: 0x1001, key: "01".repeat(16) }, in: { ...association, spi: 0x2002, key: "02".repeat(16) } };
+    await weft(["peer", "add", "--sa-file", keyFile(0o600, JSON.stringify(file)), "192.0.2.2"]);
+    expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(/^192\.0\.2\.2 +by-hand +no /m);
+    expect(api.controller.notes()).toEqual([]);
+  });
+});
+
 describe("a peer that has keys and was not heard", () => {
   const secret = { kind: "seed", seed: undefined as never, transport: "udp", localId: null, peerId: null } as const;
 
@@ -129,6 +177,7 @@ describe("a peer that has keys and was not heard", () => {
     const silent = await weft(["cluster", "keys", "ls"]);
     expect(silent).toMatchObject({ code: 0, stdout: expect.stringMatching(/^192\.0\.2\.2 .* no$/m) });
     expect(silent.stderr).toMatch(/^weft: peer 192\.0\.2\.2 has sent nothing .*`weft peer add --key-file FILE` .* UDP port 4500 .*\n$/);
+    expect(silent.stderr).toContain("one made with --handshake doesn't work with one made without");
     api.keys.heard = true;
     expect((await weft(["cluster", "keys", "ls"])).stderr).toBe("");
   });
@@ -156,7 +205,7 @@ describe("a peer that was heard, and is silent", () => {
     const { stdout, stderr } = await weft(["cluster", "keys", "ls"]);
     expect(stdout).toMatch(/ yes, 5 minutes ago\n$/);
     expect(stderr).toMatch(
-      /^weft: peer 192\.0\.2\.2 was last heard 5 minutes ago, and 12 packets to it since .* UDP port 4500 is open .*\n$/,
+      /^weft: peer 192\.0\.2\.2 was last heard 5 minutes ago, and 12 packets to it since .* same key file, of the same kind, .* UDP port 4500 is open .*\n$/,
     );
   });
 
