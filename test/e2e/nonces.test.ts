@@ -5,8 +5,9 @@ import { afterEach, expect, test } from "vitest";
 import { systemClock } from "../../src/base/clock.ts";
 import { job } from "../../src/base/jobs.ts";
 import type { WeftDatapath } from "../../src/datapath/datapath.ts";
+import { senderIdOf } from "../../src/datapath/handshakes/envelope.ts";
 import { KeyMaterial } from "../../src/datapath/key-material.ts";
-import type { ManualAssociation, PeerSecret } from "../../src/keys/key-service.ts";
+import type { ManualAssociation, PeerSecret, SeedSecret } from "../../src/keys/key-service.ts";
 import { decodeSpi, deriveKey, INDEX_MODULUS, isSealedBy } from "../../src/keys/seeded/derived-keys.ts";
 import { Keys } from "../../src/keys/service.ts";
 import { DEFAULT_ALGORITHM } from "../../src/keys/stored.ts";
@@ -29,6 +30,34 @@ const byHand = (from: number): ManualAssociation => ({
   ...{ esn: true, icvBytes: 16, transport: "udp", port: 4500 },
 });
 
+/** Copies of the keys that the first host has declared for sending. Keys from a handshake can't be known otherwise. */
+const declaredKeys: { readonly spi: number; readonly key: Uint8Array }[] = [];
+
+/** Returns the datapath with a `declare` that also fills `declaredKeys`. */
+function recording(datapath: WeftDatapath): WeftDatapath {
+  const declare: WeftDatapath["declare"] = (owner, declaration) => {
+    for (const { direction, spi, key } of declaration.associations ?? []) {
+      if (direction === "out" && key && !key.isDestroyed) declaredKeys.push({ spi, key: key.copy() });
+    }
+    return datapath.declare(owner, declaration);
+  };
+  return new Proxy(datapath, {
+    get(target, name) {
+      const value = Reflect.get(target, name);
+      if (name === "declare") return declare;
+      return typeof value === "function" ? value.bind(target) : value;
+    },
+  });
+}
+
+const seeded = (): SeedSecret => ({
+  kind: "seed",
+  seed: new KeyMaterial(new Uint8Array(SEED)),
+  transport: "udp",
+  localId: null,
+  peerId: null,
+});
+
 interface Keying {
   readonly name: string;
   secret(at: number): PeerSecret;
@@ -39,7 +68,7 @@ interface Keying {
 const KEYINGS: readonly Keying[] = [
   {
     name: "derived from a seed",
-    secret: () => ({ kind: "seed", seed: new KeyMaterial(new Uint8Array(SEED)), transport: "udp", localId: null, peerId: null }),
+    secret: seeded,
     keyOf(datagram) {
       const spi = datagram.readUInt32BE();
       const { epoch, index: first } = decodeSpi(spi)!;
@@ -49,6 +78,12 @@ const KEYINGS: readonly Keying[] = [
       }
       return undefined;
     },
+  },
+  {
+    name: "from handshakes",
+    secret: () => ({ ...seeded(), handshake: "always" }),
+    keyOf: (datagram) =>
+      declaredKeys.find(({ spi, key }) => spi === datagram.readUInt32BE() && isSealedBy(datagram, DEFAULT_ALGORITHM, key))?.key,
   },
   {
     name: "set by hand",
@@ -81,8 +116,9 @@ async function pair(): Promise<{ hosts: EspPair; host: Host }> {
 }
 
 async function startKeys(hosts: EspPair, at: number, secret: PeerSecret): Promise<Keys> {
+  const datapath = at === 0 ? recording(hosts.datapaths[at]!) : hosts.datapaths[at]!;
   const keys = new Keys({
-    ...{ store: new MemoryStore(), datapath: hosts.datapaths[at]!, clock: systemClock, randomBytes, log: () => {} },
+    ...{ store: new MemoryStore(), datapath, clock: systemClock, randomBytes, log: () => {} },
     ...{ underlayAddresses: [OUTER.ipv4[at]!], relay: { mbit: 0, avoid: false } },
     limits: { rekeyS: 43200, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
   });
@@ -118,7 +154,7 @@ test.each(KEYINGS)("with keys $name, traffic goes on and no nonce repeats", asyn
   }
   await ping.end();
   const rows = await fieldsOf(await capture.stop(), "esp", ["udp.payload"]);
-  const datagrams = rows.map(([payload]) => Buffer.from(payload!, "hex"));
+  const datagrams = rows.map(([payload]) => Buffer.from(payload!, "hex")).filter((datagram) => senderIdOf(datagram) === null);
   expect(datagrams.length).toBeGreaterThan(20 * Object.keys(ENDS).length);
   // The nonce is the key's salt and the IV, which follows the SPI and the sequence number (RFC 4106).
   const uses = datagrams.map((datagram) => `${Buffer.from(keyOf(datagram)!).toString("hex")} ${datagram.toString("hex", 8, 16)}`);

@@ -7,7 +7,7 @@ import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { afterAll, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, test } from "vitest";
 import { decodeSpi } from "../../src/keys/seeded/derived-keys.ts";
 import { STORE_FILE } from "../../src/store/lmdb.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
@@ -22,8 +22,11 @@ const REPLAY = ["/usr/bin/python3", fileURLToPath(new URL("../support/encryption
 /** The reasons under which replayed datagrams may be dropped. */
 const REFUSALS = ["esp-unknown-spi", "esp-replayed", "esp-late", "esp-forged"];
 
-const lab = new Lab();
-afterAll(() => lab.dispose());
+let lab: Lab;
+beforeEach(() => {
+  lab = new Lab();
+});
+afterEach(() => lab.dispose());
 
 /** Returns how many ICMP messages the network stack of a host has received. */
 async function heard(host: Host): Promise<number> {
@@ -35,8 +38,11 @@ const refused = async (daemon: Daemon): Promise<number> => {
   return REFUSALS.reduce((sum, name) => sum + drops[name]!, 0);
 };
 
-test(`${KILLS} kills under rotations`, { timeout: 60_000 + KILLS * 30_000 }, async () => {
-  const all = await encryptedHosts(lab, "ipv4");
+test.for([
+  { keys: "seeded keys", handshake: false },
+  { keys: "handshakes", handshake: true },
+])(`${KILLS} kills under rotations, with $keys`, { timeout: 60_000 + KILLS * 30_000 }, async ({ handshake }) => {
+  const all = await encryptedHosts(lab, "ipv4", [], { handshake });
   const { sa, sb } = all.sandboxes;
   const sides = [
     { daemon: all.a, sandbox: sa, address: UNDERLAYS.ipv4[0], from: all.b.host },

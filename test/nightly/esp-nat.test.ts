@@ -16,14 +16,21 @@ const PORT = 61001;
 const KEEPALIVE_MS = 20_000;
 const INNER = { sa: ADDRESSES.sa[0], sb: ADDRESSES.sb[0] };
 
-describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
+const VARIANTS = [
+  { family: "ipv4", keys: "seeded keys" },
+  { family: "ipv6", keys: "seeded keys" },
+  { family: "ipv4", keys: "handshakes" },
+  { family: "ipv6", keys: "handshakes" },
+] as const;
+
+describe.each(VARIANTS)("over $family, with $keys", ({ family, keys: keying }) => {
   const lab = new Lab();
   const { b: addressB, router, second } = NAT_UNDERLAYS[family];
   const ipSource = family === "ipv4" ? "ip.src" : "ipv6.src";
   let hosts: NatHosts;
 
   beforeAll(async () => {
-    hosts = await natHosts(lab, family, PORT);
+    hosts = await natHosts(lab, family, PORT, keying === "handshakes");
     await Promise.all([servers(lab, hosts.sa), servers(lab, hosts.sb)]);
   });
   afterEach(async () => {
@@ -59,7 +66,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
     expect((await hosts.a.json("peer", "ls"))[0].Remote).toBe(at(addressB, 4500));
   });
 
-  test("captures of it: the NAT's port, tshark with the keys, and --decrypt", async () => {
+  async function readCaptures(): Promise<void> {
     const { b } = hosts;
     const files = { wire: join(b.stateDir, "wire.pcapng"), opened: join(b.stateDir, "opened.pcapng") };
     const captures = Object.entries(files).map(([name, file]) => {
@@ -79,7 +86,10 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
     expect([...new Set(ends.map((row) => row.join()))].sort()).toEqual([`${router[1]},${PORT},4500`, `${addressB},4500,${PORT}`].sort());
     expect((await fieldsOf(files.opened, "icmp", ["icmp.type"])).map(([type]) => type)).toEqual(["8", "0", "8", "0", "8", "0"]);
     expect(await fieldsOf(files.opened, "esp", ["frame.number"])).toEqual([]);
-  });
+  }
+
+  // tshark needs the keys, which only a seed gives.
+  if (keying === "seeded keys") test("captures of it: the NAT's port, tshark with the keys, and --decrypt", readCaptures);
 
   test("nobody else moves the peer: not by a repeated datagram, a forged one, a keepalive, IKE or an unknown key", async () => {
     const before = await hosts.b.drops();

@@ -2,6 +2,8 @@
 // it. Sandboxes sa and pa on host a, sb and pb on host b, s for safe and p for plain: 10.51.0.<n> and fd51::<n>, 10.52.. and fd52...
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { HANDSHAKE_PREFIX } from "../../../src/api/key-file.ts";
+import type { EspTransport } from "../../../src/keys/key-service.ts";
 import { Daemon } from "../daemon.ts";
 import type { Host, Lab } from "../hosts.ts";
 import { overlay } from "../topologies/two-hosts.ts";
@@ -27,8 +29,19 @@ export interface EncryptedHosts {
   readonly seed: string;
 }
 
+export interface Keying {
+  /** Whether the key file is of the kind with forward secrecy. Default: the keys are seeded. */
+  readonly handshake?: boolean;
+  readonly transport?: EspTransport;
+}
+
 /** `args`: more arguments for both daemons. */
-export async function encryptedHosts(lab: Lab, family: keyof typeof UNDERLAYS, args: readonly string[] = []): Promise<EncryptedHosts> {
+export async function encryptedHosts(
+  lab: Lab,
+  family: keyof typeof UNDERLAYS,
+  args: readonly string[] = [],
+  { handshake = false, transport }: Keying = {},
+): Promise<EncryptedHosts> {
   const underlay = UNDERLAYS[family];
   const length = family === "ipv4" ? 24 : 64;
   const [hostA, hostB] = await Promise.all([lab.host("a"), lab.host("b")]);
@@ -37,13 +50,13 @@ export async function encryptedHosts(lab: Lab, family: keyof typeof UNDERLAYS, a
     Daemon.start(lab, hostA, { underlayAddress: underlay[0], nodeName: "a", args }),
     Daemon.start(lab, hostB, { underlayAddress: underlay[1], nodeName: "b", args }),
   ]);
-  const seed = await a.must("cluster", "keys", "new");
+  const line = await a.must("cluster", "keys", "new", ...(handshake ? ["--handshake"] : []));
   const keyFile = join(a.stateDir, "pair.key");
-  writeFileSync(keyFile, `${seed}\n`, { mode: 0o600 });
+  writeFileSync(keyFile, `${line}\n`, { mode: 0o600 });
   const side = async (daemon: Daemon, peer: string, names: readonly (keyof typeof ADDRESSES)[]) => {
     await daemon.must("network", "create", "--opt", "encrypted", ...overlay("safe", SAFE_VNI, 51));
     await daemon.must("network", "create", ...overlay("plain", PLAIN_VNI, 52));
-    await daemon.must("peer", "add", "--key-file", keyFile, peer);
+    await daemon.must("peer", "add", "--key-file", keyFile, ...(transport === undefined ? [] : ["--esp-transport", transport]), peer);
     for (const name of names) {
       const [ipv4, ipv6] = ADDRESSES[name];
       await daemon.must("sandbox", "create", "--network", `${name.startsWith("s") ? "safe" : "plain"},ip=${ipv4},ip6=${ipv6}`, name);
@@ -52,5 +65,5 @@ export async function encryptedHosts(lab: Lab, family: keyof typeof UNDERLAYS, a
   await Promise.all([side(a, underlay[1], ["sa", "pa"]), side(b, underlay[0], ["sb", "pb"])]);
   const [sa, pa] = (await a.enterAll("sa", "pa")) as [Host, Host];
   const [sb, pb] = (await b.enterAll("sb", "pb")) as [Host, Host];
-  return { hostA, a, b, sandboxes: { sa, pa, sb, pb }, keyFile, seed };
+  return { hostA, a, b, sandboxes: { sa, pa, sb, pb }, keyFile, seed: line.replace(HANDSHAKE_PREFIX, "") };
 }

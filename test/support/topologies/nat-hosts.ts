@@ -58,7 +58,8 @@ export interface NatHosts {
   spoof(...datagrams: readonly Uint8Array[]): Promise<void>;
 }
 
-export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, port: number): Promise<NatHosts> {
+/** `handshake`: the keys come from handshakes, and aren't seeded. */
+export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, port: number, handshake = false): Promise<NatHosts> {
   const { a: addressA, b: addressB, router: gates, second, mallory } = NAT_UNDERLAYS[family];
   const length = family === "ipv4" ? 24 : 64;
   const [hostA, router, hostB, other] = (await Promise.all(["a", "r", "b", "m"].map((name) => lab.host(name)))) as [Host, Host, Host, Host];
@@ -85,7 +86,7 @@ export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, por
     Daemon.start(lab, hostA, { underlayAddress: addressA, nodeName: "a" }),
     Daemon.start(lab, hostB, { underlayAddress: addressB, nodeName: "b" }),
   ]);
-  const seed = await a.must("cluster", "keys", "new");
+  const seed = await a.must("cluster", "keys", "new", ...(handshake ? ["--handshake"] : []));
   const keyFile = join(a.stateDir, "pair.key");
   writeFileSync(keyFile, `${seed}\n`, { mode: 0o600 });
   const side = async (daemon: Daemon, ids: readonly string[], peer: string, name: "sa" | "sb"): Promise<Host> => {
