@@ -68,6 +68,8 @@ export const PROJECT_IDS = "project-ids";
 export const DOOR_REPORTS = "door-reports";
 /** A host gives no container an address of a front door. Apps can only trust these addresses if all hosts have this. */
 export const DOOR_ADDRESSES = "door-addresses";
+/** A host replaces its own copies of the cluster's stolen keys (src/doors/certificates/stolen.ts). Only managers need this. */
+export const THEFT = "theft";
 /** A host can read networks with `weft.ports.masquerade`. */
 export const MASQUERADE = "ports-masquerade";
 /** A claim that doesn't mention that option accepts the network's value (controller/checks/network-claim.ts). Only managers need this. */
@@ -149,6 +151,7 @@ export const FEATURES: readonly Feature[] = [
   { name: OWNERS, what: "owners of projects' data", userIn: () => null },
   { name: PROJECT_IDS, what: "ids of projects", userIn: () => null },
   { name: DOOR_REPORTS, what: "private names in allowlists", userIn: () => null },
+  { name: THEFT, what: "replacement of stolen keys", userIn: () => null },
   { name: DOOR_ADDRESSES, what: "fixed addresses of front doors", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },
   {

@@ -32,6 +32,7 @@ import { ChallengeFiles } from "./certificates/challenge-files.ts";
 import { Issuer } from "./certificates/issuer.ts";
 import { KeyCopies } from "./certificates/key-copies.ts";
 import { Certificates, type Pair } from "./certificates/rows.ts";
+import { replaceStolenCopies } from "./certificates/stolen.ts";
 import { type Answers, accountFor, answersOf, guestAccounts, isClustersTurn, namesServedBy } from "./cluster/accounts.ts";
 import { forgetApart } from "./cluster/apart.ts";
 import { Brought } from "./cluster/brought.ts";
@@ -234,10 +235,11 @@ export class Reconciler {
     return this.#rounds.between(work);
   }
 
-  /** On a manager, gives each kind of domain the certificates that the other has for it. */
+  /** On a manager, gives each kind of domain the certificates that the other has for it. Any host first replaces stolen ones. */
   share(kinds: DomainKinds): Promise<void> {
     const { own, cluster } = this.#options;
     return this.#sharing.run(async () => {
+      await replaceStolenCopies(own, cluster.doorRows, () => kinds.certified(false));
       if (!cluster.doorRows.mayChange || !cluster.isConnected) return;
       await forgetApart(cluster.doorRows, cluster.self!.id);
       await shareCertificates(own, cluster.doorRows, kinds);

@@ -59,7 +59,7 @@ export const readPair = (value: Json | undefined): Pair | null => pair.safeParse
 export const keyRow = (id: string): string => DOOR_KEY_PREFIX + id;
 
 /** Rows of which there is one: what is public, and the key that belongs to it. */
-type Single = "account" | "authority";
+export type Single = "account" | "authority";
 
 /** The DNS names in a certificate, in lower case. */
 export const namesIn = ({ subjectAltName = "" }: X509Certificate): string[] =>
@@ -145,6 +145,10 @@ export class Certificates {
 
   putSingle(which: Single, publicPart: string, key: string): DoorRowChange[] {
     return [this.#change(CERTIFICATE_PREFIX + which, publicPart), this.#change(SECRET_PREFIX + which, key)];
+  }
+
+  removeSingle(which: Single): DoorRowChange[] {
+    return [this.#change(CERTIFICATE_PREFIX + which, null), this.#change(SECRET_PREFIX + which, null)];
   }
 
   /**
