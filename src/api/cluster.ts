@@ -13,6 +13,7 @@ import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { roamingAddress } from "../net/roaming-address.ts";
 import { DOOR_PORTS_LABEL } from "../records/doors.ts";
+import type { Replacement } from "../theft/replacement.ts";
 import { hasFounded, hasJoined } from "./cluster-repeats.ts";
 import type { ClusterAuthorityResponse } from "./generated/weft/v1/ClusterAuthorityResponse.ts";
 import type { ClusterNode } from "./generated/weft/v1/ClusterNode.ts";
@@ -218,6 +219,7 @@ export function clusterHandlers(
   cluster: ClusterAdmin,
   doors: Pick<DoorAdmin, "warningsAboutHost" | "aroundJoin">,
   ofHost: () => readonly Diagnostic[],
+  replacement: Pick<Replacement, "run">,
 ): AllHandlers["cluster"] {
   const status = (): ClusterStatusResponse => clusterStatusMessage(cluster.status());
   return {
@@ -290,6 +292,16 @@ export function clusterHandlers(
     async ReplaceAuthority() {
       const warnings = await cluster.replaceAuthority();
       return { authority: authorityMessage(cluster.authority()), warnings: [...warnings] };
+    },
+    async *ReplaceSecrets(_, { signal }) {
+      for await (const { beganAt, isFinished, steps, tasks } of replacement.run(signal)) {
+        yield {
+          beganAt,
+          finished: isFinished,
+          steps: steps.map((step) => ({ ...step, details: [...step.details] })),
+          tasks: tasks.map((task) => ({ ...task, subjects: [...task.subjects] })),
+        };
+      }
     },
     async CreateToken(request) {
       const { token, row } = await cluster.createToken(tokenRequest(request));

@@ -48,7 +48,7 @@ export function allHandlers(
     lease: leaseHandlers(controller),
     staticPeer: staticPeerHandlers(controller),
     key: keyHandlers(controller, keys, cluster),
-    cluster: clusterHandlers(cluster, doors, () => controller.warnings()),
+    cluster: clusterHandlers(cluster, doors, () => controller.warnings(), facts.replacement),
     diagnostics: diagnosticsHandlers(controller, datapath, keys, cluster, faults, facts.history ?? null, facts.observation ?? null),
   };
   return withShownNames(handlers, controller.names.shown);

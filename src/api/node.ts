@@ -5,6 +5,7 @@ import type { Controller } from "../controller/controller.ts";
 import type { DatapathService, DatapathStats } from "../datapath/datapath-api.ts";
 import type { History } from "../history/history.ts";
 import type { KeyService, RelayedPair } from "../keys/key-service.ts";
+import type { Replacement } from "../theft/replacement.ts";
 import { type WarningFacts, warningHandlers } from "./accepted-warnings.ts";
 import { clusterStatusMessage } from "./cluster.ts";
 import type { Observation } from "./connections/observed.ts";
@@ -39,6 +40,8 @@ export interface NodeFacts extends WarningFacts {
   readonly observation?: Observation;
   /** Turns that on or off. Returns what can't be observed all the same, or nothing. */
   observe(isOn: boolean): Promise<string>;
+  /** Replaces the cluster's secrets after a theft. */
+  readonly replacement: Pick<Replacement, "run">;
   /** Reports whether the daemon has been told to stop. */
   stopping(): boolean;
   /** Empties the DNS cache and returns how many answers it held. */

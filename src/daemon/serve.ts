@@ -8,6 +8,7 @@ import { job } from "../base/jobs.ts";
 import { type ClusterFigures, type ServiceFigures, serveMetrics } from "../base/metrics.ts";
 import { SERVES_HOST } from "../base/platform.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
+import type { Cluster } from "../cluster/cluster.ts";
 import { readBuild, VERSION } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
@@ -26,11 +27,13 @@ import { type Diagnosed, monitorDiagnostics } from "./diagnostics.ts";
 import { missingInterfaces } from "./host-warnings.ts";
 import { memoryWarnings } from "./memory.ts";
 import type { Teardown } from "./teardown.ts";
+import { createReplacement } from "./theft.ts";
 import type { HostUnderlay } from "./underlay.ts";
 
 export interface Served extends Diagnosed {
   readonly config: Config;
   readonly store: Store;
+  readonly cluster: Cluster;
   readonly datapath: WeftDatapath;
   readonly keys: Keys;
   readonly doors: DoorAdmin & Diagnosed["doors"];
@@ -118,6 +121,7 @@ export async function serve(served: Served): Promise<Serving> {
     configFile: config.file,
     metrics: config.metrics,
     ...served.facts,
+    replacement: createReplacement(config, controller, cluster),
     reconciled: () => controller.reconciled,
     diagnostics: () => monitor.current(),
     accepted,

@@ -113,6 +113,10 @@ async function useCluster(api: Api, worker: Api, successor: Api): Promise<void> 
   const before = await api.cluster.authority();
   await api.cluster.replaceAuthority();
   expect(await api.cluster.authority()).not.toEqual(before);
+  await expect.poll(async () => (await api.cluster.authority()).former).toEqual([]);
+  const finished: boolean[] = [];
+  for await (const progress of api.cluster.replaceSecrets()) finished.push(progress.finished);
+  expect(finished.at(-1)).toBe(true);
   await api.cluster.storeStatus();
   await expect(api.cluster.recover()).rejects.toThrow(/already/);
   await api.cluster.removeNode({ node: "worker", force: true });

@@ -174,6 +174,7 @@ export async function serveApi(at?: string, observation?: Observation): Promise<
     flushDns: () => 3,
     observe: async () => "",
     history,
+    replacement: { run: () => cluster.replaceSecrets() },
     ...(observation && { observation }),
     diagnostics: () => monitor.current(),
     accepted: await openAcceptedWarnings(store),

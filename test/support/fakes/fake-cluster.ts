@@ -1,5 +1,6 @@
 // The cluster's fake for tests of the API and the CLI. It keeps hosts and tokens in memory, talks to no other host, and refuses what the
 // API and the CLI have to report. The test sets how other hosts are seen.
+
 import { createHash } from "node:crypto";
 import { forbidden, notFound } from "../../../src/base/errors.ts";
 import {
@@ -15,6 +16,7 @@ import {
 import { withDeploy } from "../../../src/cluster/deploy.ts";
 import type { NodeUpdate } from "../../../src/cluster/protocol.ts";
 import type { NodeRole, TokenRow } from "../../../src/cluster/rows.ts";
+import type { Progress } from "../../../src/theft/replacement.ts";
 
 const CREATED_AT = "2026-01-02T03:04:05.000Z";
 const idOf = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 32);
@@ -112,6 +114,15 @@ export class FakeCluster implements ClusterAdmin {
     this.#member();
     this.signer = { ...this.signer, fingerprint: "9b1e", former: [this.signer.fingerprint] };
     return this.warned;
+  }
+
+  /** What `replaceSecrets` yields. */
+  progress: readonly Progress[] = [];
+
+  async *replaceSecrets(): AsyncGenerator<Progress> {
+    this.#arrive("replaceSecrets");
+    this.#member();
+    yield* this.progress;
   }
 
   status(): ClusterStatus {

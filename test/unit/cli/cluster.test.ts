@@ -118,13 +118,50 @@ describe("weft cluster", () => {
     expect(stdout).toMatch(
       /^fingerprint +9b1e\nstate +replaces an earlier CA, from which 1 host still has a certificate\nhost +db-1 \(down\): start it\n$/,
     );
-    expect(stderr).toBe("weft: warning: tokens are void\n");
+    expect(stderr).toMatch(/^weft: warning: tokens are void\nweft: .* after a theft, run `weft cluster ca --rotate --stolen`\n$/);
     expect(api.cluster.requests.at(-1)).toBe("replaceAuthority");
     expect(JSON.parse((await weft("swarm ca --format json")).stdout)).toEqual({
       ...{ Fingerprint: "9b1e", Certificate: "-----BEGIN CERTIFICATE-----\n", Former: ["7f0c"] },
       Waiting: [{ ID: view.node.id, Name: "db-1", State: "down", Remedy: "start it" }],
     });
     expect((await weft("cluster ca -q")).stdout).toBe("9b1e\n");
+  });
+
+  describe("ca --rotate --stolen", () => {
+    const waiting = { kind: "certificates", state: "waiting", text: "the keys", details: ["a.example: ordered"] } as const;
+    const tasks = [{ kind: "passwords", text: "Change these", subjects: ["anna"] }];
+    const begun = { beganAt: "then", isFinished: false, steps: [waiting], tasks };
+    const finished = { ...begun, isFinished: true, steps: [{ ...waiting, state: "replaced", details: [] } as const] };
+    beforeEach(() => weft("cluster init"));
+
+    it("shows the progress, and then what is left for the user", async () => {
+      api.cluster.progress = [begun, begun, finished];
+      expect(await weft("cluster ca --rotate --stolen")).toMatchObject({
+        code: 0,
+        stderr: "weft: replacing the keys\nweft:   a.example: ordered\nweft: replaced the keys\n",
+        stdout: "Weft has replaced:\n- the keys\n\nOnly you can do the rest:\n- Change these\n    anna\n",
+      });
+      expect(JSON.parse((await weft("cluster ca --rotate --stolen --format json")).stdout)).toEqual({
+        BeganAt: "then",
+        Finished: true,
+        Steps: [{ Kind: "certificates", State: "replaced", Text: "the keys", Details: [] }],
+        Tasks: [{ Kind: "passwords", Text: "Change these", Subjects: ["anna"] }],
+      });
+    });
+
+    it("fails if the daemon ends the call before everything is replaced", async () => {
+      api.cluster.progress = [begun];
+      expect(await weft("cluster ca --rotate --stolen")).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining("isn't finished"),
+        stdout: expect.stringMatching(/^Not replaced yet:\n- the keys\n {4}a.example: ordered\n/),
+      });
+    });
+
+    it("replaces nothing without --rotate", async () => {
+      expect(await weft("cluster ca --stolen")).toMatchObject({ code: 2, stderr: expect.stringContaining("add --rotate") });
+      expect(api.cluster.requests).not.toContain("replaceSecrets");
+    });
   });
 
   it("store status shows where the list is, and each member of an etcd", async () => {

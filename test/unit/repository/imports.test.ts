@@ -129,6 +129,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
     "policy",
     "faults",
     "doors",
+    "theft",
     "sleep",
     "dhcp",
     "discovery",
@@ -146,7 +147,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   remote: [],
   // The page of `weft map`, and the server that the command is for it. Readings come from the command.
   map: ["api"],
-  api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors", "remote", "history", "observe"],
+  api: ["controller", "cluster", "trust", "records", "datapath", "keys", "faults", "doors", "theft", "remote", "history", "observe"],
   // What Docker asks of a driver, over the same controller as the API.
   docker: ["controller", "projects", "records", "store", "netns", "nat", "policy"],
   // The same for the runtimes of CNI and for podman, which has Docker's API.
@@ -174,6 +175,8 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   cluster: ["projects", "trust", "gossip", "records", "store", "ipam"],
   // Domains that lead to services: it runs Caddy in sandboxes of the controller, and keeps certificates in the cluster's rows.
   doors: ["controller", "projects", "cluster", "trust", "records", "store", "netns"],
+  // What is replaced after a theft, and in which order. Its state is in the cluster's rows.
+  theft: ["cluster", "doors", "trust", "records", "store"],
   // When members of services fall asleep and wake, and how programs and machines do. The controller stores it.
   sleep: ["controller", "records", "datapath", "netns", "nat"],
   // A client of the LAN's DHCP server. The controller stores its leases.
