@@ -1,5 +1,5 @@
 // Runs the commands of the guides on stock machines (test/support/manual/pages.ts), and expects what the pages show. The remaining pages
-// are run by journey-tutorial.test.ts, and by pages.test.ts and clouds.test.ts of test/e2e.
+// are run by journey-tutorial.test.ts and cluster-theft-domains.test.ts, and by pages.test.ts and clouds.test.ts of test/e2e.
 // `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
 // @needs etcd
 // @reads docs/
@@ -18,7 +18,7 @@ import { StockMachine } from "../support/stock/stock-machine.ts";
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 100_000 });
 
 const PAGES = readdirSync(join(ROOT, "docs"))
-  .filter((name) => name.endsWith(".md") && !["nat.md", "recipes.md", "sandboxes.md", "tutorial.md"].includes(name))
+  .filter((name) => name.endsWith(".md") && !["nat.md", "recipes.md", "sandboxes.md", "theft.md", "tutorial.md"].includes(name))
   .map((name) => `docs/${name}`);
 
 const WITHOUT_COMMANDS = PAGES.filter((path) => OMISSIONS[path]?.hasNoCommands);
