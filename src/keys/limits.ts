@@ -12,7 +12,7 @@ const GUESSES_PER_SECOND = 16;
 
 /**
  * Selects the peers to test a datagram with an unknown key against: those at the sender's address, and in turn some of those that may be
- * anywhere. The latter are limited, because every datagram from a stranger would be tested against all of them.
+ * anywhere and have seeded keys. The latter are limited, because every datagram from a stranger would be tested against all of them.
  */
 export class CandidateSelector {
   readonly #guesses = new RateLimit(GUESSES_PER_SECOND);
@@ -25,7 +25,7 @@ export class CandidateSelector {
     for (const held of all) {
       const { address, roams, view } = held.peer;
       if (address === sender || view.remote?.address === sender) selected.push(held);
-      else if (roams) elsewhere.push(held);
+      else if (roams && !view.hasForwardSecrecy) elsewhere.push(held);
     }
     for (let i = 0; i < elsewhere.length && this.#guesses.take(nowMs); i++) selected.push(elsewhere[this.#turn++ % elsewhere.length]!);
     return selected;

@@ -68,6 +68,7 @@ export class ManualPeer implements Peer {
     return {
       address: this.address,
       kind: "hand",
+      hasForwardSecrecy: false,
       transport,
       vxlanPort: this.#vxlanPort,
       index: null,

@@ -9,7 +9,10 @@ import type { PathPeer, RouteHost } from "./paths/path-host.ts";
 
 /** What the service provides to its peers. */
 export interface PeerHost extends RouteHost {
-  readonly datapath: Pick<DatapathService, "declare" | "awaitPeer" | "probe" | "tell" | "dumpAssociations">;
+  readonly datapath: Pick<
+    DatapathService,
+    "declare" | "awaitPeer" | "expectHandshakes" | "sendHandshake" | "probe" | "tell" | "dumpAssociations"
+  >;
   readonly clock: Clock;
   readonly underlayAddresses: readonly string[];
   readonly limits: KeyLimits;
@@ -45,7 +48,7 @@ export interface Peer extends PathPeer {
   lose(): void;
   /** Starts a new session: stores its state first, then declares the associations. */
   renew(): Promise<void>;
-  /** Shows the peer a new session without waiting for traffic. Absent: the keys are the same in every session. */
+  /** Shows the peer a new session without waiting for traffic. Absent: it needn't be told. */
   announce?(): Promise<void>;
   /** When the association was built, on the monotonic clock; null if it isn't this peer's. */
   sinceMs(association: string): number | null;

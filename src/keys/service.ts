@@ -16,10 +16,11 @@ import { compareText } from "../base/text.ts";
 import { TrackedMap } from "../base/tracked.ts";
 import type { AssociationEntry, DatapathLog, DatapathService, EspEvent } from "../datapath/datapath-api.ts";
 import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
-import { ESP_EPOCH_KEY, espPairKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
+import { ESP_EPOCH_KEY, espAddressKey, espChoiceKey, espPairKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
 import type { Entry, Json, Put, Store } from "../store/store.ts";
 import { CopiedPeers } from "./copied-peers.ts";
 import { freshRandom, type RandomSources } from "./fresh-random.ts";
+import { HandshakePeer } from "./handshake/handshake-peer.ts";
 import {
   type AssociationView,
   type KeyedPeer,
@@ -32,12 +33,14 @@ import {
 import { CandidateSelector, FailureLog, KeyClaims } from "./limits.ts";
 import { ManualPeer } from "./manual-peer.ts";
 import { READING_INTERVAL_MS, TrafficLog } from "./paths/liveness.ts";
-import { encodeNote } from "./paths/notes.ts";
+import { encodeNote, isHostId } from "./paths/notes.ts";
 import { RelayDirectory, type RelaySettings } from "./paths/relay-directory.ts";
 import { Relaying, type RelayingHost } from "./paths/relaying.ts";
-import { type KeyLimits, ownerOf, type Peer, type PeerEvent } from "./peer.ts";
+import { type KeyLimits, ownerOf, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
+import { NegotiatedPeer, type NegotiatingHost } from "./seeded/negotiated-peer.ts";
 import { SeedUses } from "./seeded/seed-uses.ts";
-import { type SeededHost, SeededPeer } from "./seeded/seeded-peer.ts";
+import { SeededPeer } from "./seeded/seeded-peer.ts";
+import { choicePut, HANDSHAKES } from "./seeded/stored-choice.ts";
 import { EpochCounter, readStoredEpoch, readStoredRing } from "./seeded/stored-ring.ts";
 import { TestBudget } from "./seeded/test-budget.ts";
 import { readSecret, secretJson } from "./stored.ts";
@@ -52,10 +55,7 @@ const UNKNOWN_WAITING_MAX = 16;
 
 export interface KeysOptions extends RandomSources {
   readonly store: Store;
-  readonly datapath: Pick<
-    DatapathService,
-    "declare" | "awaitPeer" | "withdraw" | "probe" | "tell" | "dumpAssociations" | "dumpRelays" | "onEspEvent"
-  >;
+  readonly datapath: PeerHost["datapath"] & Pick<DatapathService, "withdraw" | "dumpRelays" | "onEspEvent">;
   readonly readRtc?: ReadRtc;
   readonly underlayAddresses: readonly string[];
   readonly limits: KeyLimits;
@@ -79,7 +79,7 @@ type Moved = EspEvent & { readonly kind: "moved" };
 export class Keys implements KeyService {
   readonly #options: KeysOptions;
   readonly #held = new TrackedMap<string, HeldPeer>();
-  readonly #host: SeededHost;
+  readonly #host: NegotiatingHost;
   readonly #epochs: EpochCounter;
   readonly #queue = new SerialQueue();
   /** Datagrams with unknown keys in the queue. */
@@ -94,6 +94,7 @@ export class Keys implements KeyService {
   readonly #relaying: Relaying;
   readonly #directory: RelayDirectory;
   #nextReadingMs = 0;
+  #serial = 0;
   readonly #jumps: TimeJumps;
 
   constructor(options: KeysOptions) {
@@ -132,6 +133,8 @@ export class Keys implements KeyService {
       list: async (prefix) => (await store.list(prefix)).map(({ value }) => value),
       put: (puts) => this.#commit(puts),
       epoch: () => this.#epochs.current(),
+      nextEpoch: () => this.#epochs.next(),
+      nextSerial: () => ++this.#serial,
       tests: new TestBudget(),
       directory: this.#directory,
     };
@@ -197,8 +200,10 @@ export class Keys implements KeyService {
   }
 
   #create(address: string, vxlanPort: number, secret: PeerSecret): Peer {
-    if (secret.kind === "seed") return new SeededPeer(this.#host, address, vxlanPort, secret);
-    return new ManualPeer(this.#host, address, vxlanPort, secret);
+    if (secret.kind === "hand") return new ManualPeer(this.#host, address, vxlanPort, secret);
+    if (secret.handshake === "always") return new HandshakePeer(this.#host, address, vxlanPort, secret);
+    const isOfCluster = isHostId(secret.localId) && isHostId(secret.peerId) && secret.localId !== secret.peerId;
+    return new (isOfCluster ? NegotiatedPeer : SeededPeer)(this.#host, address, vxlanPort, secret);
   }
 
   async stop(): Promise<void> {
@@ -235,12 +240,15 @@ export class Keys implements KeyService {
       if (!this.#seedUses.continues(peer)) await this.#epochs.next();
       this.#seedUses.note(peer);
       const key = peerSecretKey(address);
-      await this.#commit([{ key, value: secretJson(vxlanPort, secret) }, ...(isFooledByClone(peer) ? this.#copied.puts : [])]);
+      const puts: Put[] = [{ key, value: secretJson(vxlanPort, secret) }];
+      if (isFooledByClone(peer)) puts.push(...this.#copied.puts);
+      if (secret.kind === "seed" && secret.handshake === "negotiated") puts.push(choicePut(address, secret.seed, HANDSHAKES));
+      await this.#commit(puts);
       try {
         if (!this.#isHeldBack(peer)) await peer.renew();
       } catch (error) {
         await this.#commit([], [key]);
-        await this.#options.datapath.withdraw(ownerOf(address)).catch(() => {});
+        await this.#withdraw(address).catch(() => {});
         peer.destroy();
         throw error;
       }
@@ -263,16 +271,21 @@ export class Keys implements KeyService {
       this.#traffic.forget(address);
       this.#directory.forget(address);
       await this.#relaying.forget(address);
-      await this.#options.datapath.withdraw(ownerOf(address));
+      await this.#withdraw(address);
       held.peer.destroy();
     });
+  }
+
+  async #withdraw(address: string): Promise<void> {
+    await this.#options.datapath.withdraw(ownerOf(address));
+    await this.#options.datapath.expectHandshakes(address, null);
   }
 
   async forgetPeer(address: string): Promise<void> {
     await this.#queue.run(async () => {
       if (this.#held.has(address)) return;
       this.#seedUses.retire(address);
-      await this.#commit([], [espPairKey(address)]);
+      await this.#commit([], [espPairKey(address), espAddressKey(address), espChoiceKey(address)]);
       if (!this.#seedUses.isCrowded) return;
       await this.#epochs.next();
       this.#seedUses.forgetRetired();
@@ -356,8 +369,9 @@ export class Keys implements KeyService {
   async #readTraffic(): Promise<readonly AssociationEntry[]> {
     const { datapath, clock } = this.#options;
     const entries = await datapath.dumpAssociations();
-    // Paths are chosen by traffic, so it is read where a path may be needed. Reading takes a few microseconds per association.
-    const everyMs = this.#directory.isUsed ? Math.min(READING_INTERVAL_MS, Math.max(1, entries.length) * READING_MS) : READING_INTERVAL_MS;
+    // Paths and handshakes depend on a peer's silence, so traffic is read often for them. That takes a few microseconds per association.
+    const isNeeded = this.#directory.isUsed || [...this.#held.values()].some(({ peer }) => peer instanceof HandshakePeer);
+    const everyMs = isNeeded ? Math.min(READING_INTERVAL_MS, Math.max(1, entries.length) * READING_MS) : READING_INTERVAL_MS;
     this.#nextReadingMs = clock.monotonicMs() + everyMs;
     this.#traffic.read(entries, clock.nowIso());
     return entries;
@@ -401,7 +415,7 @@ export class Keys implements KeyService {
       this.#unknown(event);
       return;
     }
-    const held = this.#held.get(event.association.slice(0, event.association.indexOf("/")));
+    const held = this.#held.get(event.kind === "handshake" ? event.peer : event.association.slice(0, event.association.indexOf("/")));
     if (held === undefined) return;
     if (event.kind === "path-mtu") this.#narrowed(held.peer, event);
     else if (event.kind === "moved") this.#moved(held, event);

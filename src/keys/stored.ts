@@ -6,7 +6,7 @@ import { ALGORITHMS } from "../datapath/esp-algorithms.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
 import { PEER_SECRET_PREFIX } from "../store/keys.ts";
 import type { Entry, Json } from "../store/store.ts";
-import type { ManualAssociation, PeerSecret } from "./key-service.ts";
+import type { ManualAssociation, PeerSecret, SeedSecret } from "./key-service.ts";
 
 // ── secrets: JSON with the bytes in base64, in separate store entries, apart from everything that is shown ──
 
@@ -31,7 +31,8 @@ const peerSecret = z.strictObject({
   vxlanPort: z.int(),
   secret: z.discriminatedUnion("kind", [
     z.strictObject({
-      kind: z.literal("seed"),
+      /** "handshake": the seed may only authenticate handshakes. Version 0.6.0 refuses that kind, and so derives no keys from it. */
+      kind: z.literal(["seed", "handshake"]),
       seed: bytes,
       algorithm,
       transport,
@@ -62,7 +63,8 @@ export function secretJson(vxlanPort: number, secret: PeerSecret): Json {
     return { spi, algorithm, key: toBase64(key), esn, icvBytes, transport, port };
   };
   if (secret.kind === "hand") return { vxlanPort, secret: { kind: "hand", out: manualJson(secret.out), in: manualJson(secret.in) } };
-  const { kind, seed, algorithm, transport, localId, peerId } = secret;
+  const { seed, algorithm, transport, localId, peerId } = secret;
+  const kind = secret.handshake === "always" ? "handshake" : "seed";
   return { vxlanPort, secret: { kind, seed: toBase64(seed), algorithm: algorithm ?? DEFAULT_ALGORITHM, transport, localId, peerId } };
 }
 
@@ -73,7 +75,10 @@ export function readSecret({ key, value }: Entry): StoredSecret {
   if (!parsed.success)
     throw new WeftError("DATA_LOSS", `the stored secret of peer ${address} is damaged: remove the peer and add it again`);
   const { vxlanPort, secret } = parsed.data;
-  if (secret.kind === "seed") return { address, vxlanPort, secret: { ...secret, seed: fromBase64(secret.seed) } };
+  if (secret.kind !== "hand") {
+    const seeded: SeedSecret = { ...secret, kind: "seed", seed: fromBase64(secret.seed) };
+    return { address, vxlanPort, secret: secret.kind === "handshake" ? { ...seeded, handshake: "always" } : seeded };
+  }
   const read = (one: z.output<typeof manual>): ManualAssociation => ({ ...one, key: fromBase64(one.key) });
   return { address, vxlanPort, secret: { kind: "hand", out: read(secret.out), in: read(secret.in) } };
 }

@@ -33,6 +33,10 @@ export const PEER_SECRET_PREFIX = "secret/peer/";
 export const peerSecretKey = (address: string): string => `${PEER_SECRET_PREFIX}${address}`;
 /** The state of a pair's key ring. It remains when the peer is removed, because the same seed may be added again. */
 export const espPairKey = (address: string): string => `esp/pair/${address}`;
+/** Where a peer that makes handshakes was last heard. */
+export const espAddressKey = (address: string): string => `esp/address/${address}`;
+/** Whether a pair of a cluster makes handshakes. It remains too, because the pair mustn't come back with seeded keys. */
+export const espChoiceKey = (address: string): string => `esp/choice/${address}`;
 /** How far a manual key was used, by the key's fingerprint. It remains for the same reason. */
 export const espHandKey = (fingerprint: string): string => `esp/hand/${fingerprint}`;
 /** The SPI with which one host sends to another through this relay. */

@@ -37,7 +37,7 @@ const declaredKeys: { readonly spi: number; readonly key: Uint8Array }[] = [];
 function recording(datapath: WeftDatapath): WeftDatapath {
   const declare: WeftDatapath["declare"] = (owner, declaration) => {
     for (const { direction, spi, key } of declaration.associations ?? []) {
-      if (direction === "out" && key && !key.isDestroyed) declaredKeys.push({ spi, key: key.copy() });
+      if (direction === "out") declaredKeys.push({ spi, key: key.copy() });
     }
     return datapath.declare(owner, declaration);
   };

@@ -1,130 +1,14 @@
 // Hosts that can't call each other, with key services on a simulated network: which pairs get a path, by which kinds of NAT it is direct, and
 // what happens when relays and routers fail.
 import { describe, expect, it } from "vitest";
-import type { PeerAbility, PeerPath } from "../../src/keys/key-service.ts";
-import { roamingAddress } from "../../src/net/roaming-address.ts";
-import { random } from "../support/random.ts";
 import { sample } from "../support/sample.ts";
-import { SimHost, seedSecret, World } from "../support/sim/key-world.ts";
+import { isHandshake, KEYINGS } from "../support/sim/key-world.ts";
+import { Cluster, KEEPS, LOOSE, type Member, OPEN, SHIFTS } from "../support/sim/relay-cluster.ts";
 import { type NatKind, SimRouter } from "../support/sim/sim-router.ts";
 
-interface Member {
-  readonly host: SimHost;
-  readonly number: number;
-  readonly isRoaming: boolean;
-}
-
-const idOf = (number: number): string => String(number).padStart(32, "0");
-const KEEPS: NatKind = { shifts: false, admits: "place" };
-const OPEN: NatKind = { shifts: false, admits: "anybody" };
-const LOOSE: NatKind = { shifts: false, admits: "address" };
-const SHIFTS: NatKind = { shifts: true, admits: "place" };
-
-/** A cluster of servers that relay, and of laptops behind routers. */
-class Cluster {
-  readonly world: World;
-  readonly members: Member[] = [];
-  readonly relays = new Set<Member>();
-
-  constructor(seed: number) {
-    this.world = new World(random(seed));
-  }
-
-  async server(isRelay = true): Promise<Member> {
-    const number = this.members.length + 1;
-    const member = { host: new SimHost(this.world, `192.0.2.${number}`), number, isRoaming: false };
-    if (isRelay) this.relays.add(member);
-    member.host.relay.mbit = isRelay ? 50 : 0;
-    return await this.#add(member);
-  }
-
-  async laptop(kind: NatKind): Promise<Member> {
-    const number = this.members.length + 1;
-    const host = new SimHost(this.world, `10.0.${number}.15`);
-    this.world.routers.set(host.address, new SimRouter(`198.51.100.${number}`, kind));
-    return await this.#add({ host, number, isRoaming: true });
-  }
-
-  async #add(member: Member): Promise<Member> {
-    this.members.push(member);
-    await member.host.start();
-    return member;
-  }
-
-  nameOf({ host, number, isRoaming }: Member): string {
-    return isRoaming ? roamingAddress(number, 4) : host.address;
-  }
-
-  /** All get each other's keys, and know who relays. */
-  async meet(): Promise<void> {
-    for (const one of this.members) {
-      for (const other of this.members) {
-        if (one === other || one.host.keys!.hasPeer(this.nameOf(other))) continue;
-        const pair = [one.number, other.number].sort().join();
-        const seed = Uint8Array.from({ length: 32 }, (_, i) => pair.charCodeAt(i % pair.length) + i);
-        await one.host.keys!.setPeer(this.nameOf(other), 4789, seedSecret(seed, idOf(one.number), idOf(other.number)));
-      }
-      await this.tell(one);
-    }
-  }
-
-  /** Fails as long as the disk does. */
-  async start(one: Member): Promise<void> {
-    await one.host.start().catch(() => one.host.crash());
-    if (one.host.keys !== null) await this.tell(one);
-  }
-
-  async tell(one: Member): Promise<void> {
-    const abilities = new Map<string, PeerAbility>();
-    for (const other of this.members) {
-      const apart = one.isRoaming && other.isRoaming;
-      if (one !== other) abilities.set(this.nameOf(other), { apart, relays: this.relays.has(other), nearby: [] });
-    }
-    await one.host.keys!.setAbilities(abilities);
-  }
-
-  pathOf(from: Member, to: Member): PeerPath {
-    return from.host.keys!.peers().find(({ address }) => address === this.nameOf(to))!.path;
-  }
-
-  /** Seconds until both have heard each other, with a datagram in each of them. */
-  async talk(one: Member, other: Member, seconds: number): Promise<number> {
-    const counts = [one.host.received.length, other.host.received.length];
-    for (let second = 1; second <= seconds; second++) {
-      one.host.send(this.nameOf(other));
-      other.host.send(this.nameOf(one));
-      await this.world.second();
-      if (one.host.received.length > counts[0]! && other.host.received.length > counts[1]!) return second;
-    }
-    return Number.POSITIVE_INFINITY;
-  }
-
-  /** The same, but `to` only answers. */
-  async ping(from: Member, to: Member, seconds: number): Promise<number> {
-    const counts = [from.host.received.length, to.host.received.length];
-    for (let second = 1; second <= seconds; second++) {
-      from.host.send(this.nameOf(to));
-      if (to.host.received.length > counts[1]!) to.host.send(this.nameOf(from));
-      await this.world.second();
-      if (from.host.received.length > counts[0]!) return second;
-    }
-    return Number.POSITIVE_INFINITY;
-  }
-
-  async pass(seconds: number, ...pairs: readonly (readonly [Member, Member])[]): Promise<void> {
-    for (let second = 0; second < seconds; second++) {
-      for (const [one, other] of pairs) {
-        one.host.send(this.nameOf(other));
-        other.host.send(this.nameOf(one));
-      }
-      await this.world.second();
-    }
-  }
-}
-
-describe("two hosts behind NATs", () => {
+describe.each(KEYINGS)("with keys from %s, two hosts behind NATs", (keying) => {
   it("talk by the server that both reach, as soon as it has heard them", async () => {
-    const cluster = new Cluster(1);
+    const cluster = new Cluster(1, keying);
     const server = await cluster.server();
     const [a, b] = [await cluster.laptop(SHIFTS), await cluster.laptop(SHIFTS)];
     await cluster.meet();
@@ -145,7 +29,7 @@ describe("two hosts behind NATs", () => {
     ["let known places in, and shift ports", KEEPS, SHIFTS, "relayed"],
     ["both shift ports", SHIFTS, SHIFTS, "relayed"],
   ] as const)("that %s, use the best path", async (_, first, second, kind) => {
-    const cluster = new Cluster(2);
+    const cluster = new Cluster(2, keying);
     await cluster.server();
     const [a, b] = [await cluster.laptop(first), await cluster.laptop(second)];
     await cluster.meet();
@@ -156,9 +40,9 @@ describe("two hosts behind NATs", () => {
   });
 });
 
-describe("a pair with a relay", () => {
+describe.each(KEYINGS)("with keys from %s, a pair with a relay", (keying) => {
   async function relayed(...kinds: readonly [NatKind, NatKind]) {
-    const cluster = new Cluster(3);
+    const cluster = new Cluster(3, keying);
     const servers = [await cluster.server(), await cluster.server()] as const;
     const [a, b] = [await cluster.laptop(kinds[0]), await cluster.laptop(kinds[1])];
     await cluster.meet();
@@ -232,9 +116,9 @@ describe("a pair with a relay", () => {
   });
 });
 
-describe("a laptop and a server", () => {
+describe.each(KEYINGS)("with keys from %s, a laptop and a server", (keying) => {
   it("go on at once when the laptop wakes up, though the server has looked for other paths meanwhile", async () => {
-    const cluster = new Cluster(6);
+    const cluster = new Cluster(6, keying);
     const [server, relay] = [await cluster.server(), await cluster.server()];
     const laptop = await cluster.laptop(KEEPS);
     await cluster.meet();
@@ -250,14 +134,14 @@ describe("a laptop and a server", () => {
   });
 });
 
-describe("a laptop that was cut off and has another address", () => {
+describe.each(KEYINGS)("with keys from %s, a laptop that was cut off and has another address", (keying) => {
   // It changes its tag after about 8, 18 and 38 s of silence.
   it.each([
     ["a server", 1, 10],
     ["a server", 2, 45],
     ["a laptop", 2, 45],
   ])("reaches %s again, with %i relays after %i s", async (whom, relays, seconds) => {
-    const cluster = new Cluster(6);
+    const cluster = new Cluster(6, keying);
     const { world, members } = cluster;
     for (let i = 0; i < relays; i++) await cluster.server();
     const other = whom === "a server" ? members[0]! : await cluster.laptop(KEEPS);
@@ -276,7 +160,7 @@ describe("a laptop that was cut off and has another address", () => {
     ["answers", false],
     ["is silent", true],
   ])("can't be imitated with recorded datagrams while the real one %s", async (_, isSilent) => {
-    const cluster = new Cluster(6);
+    const cluster = new Cluster(6, keying);
     const { world } = cluster;
     const [server, laptop] = [await cluster.server(), await cluster.laptop(KEEPS)];
     await cluster.meet();
@@ -291,18 +175,19 @@ describe("a laptop that was cut off and has another address", () => {
       for (const sent of recorded) world.deliver({ ...sent, from: STRANGER });
       await cluster.pass(1, [server, laptop]);
     }
-    const answers = world.recorded.filter(({ to }) => to === STRANGER);
-    expect([answers.length > 0, answers.filter(({ payload }) => payload !== null)]).toEqual([isSilent, []]);
+    // A replayed initiation gets a response, which is useless without the initiator's ephemeral key.
+    const answers = world.recorded.filter((sent) => sent.to === STRANGER && !isHandshake(sent));
+    expect([answers.length > 0, answers.filter(({ payload }) => payload !== null)]).toEqual([isSilent && keying === "seeds", []]);
     expect(server.host.keys!.peers()[0]!.remote?.address).toBe(outside);
     expect(world.violations).toEqual([]);
   });
 });
 
-describe("a laptop on a busy machine", () => {
+describe.each(KEYINGS)("with keys from %s, a laptop on a busy machine", (keying) => {
   const seeds = Array.from({ length: 6 * Number(process.env.WEFT_SIMULATIONS ?? 1) }, (_, n) => n + 1);
 
   it.each(sample(3, seeds))("reaches the servers again after reboots, hangs and new addresses (seed %i)", async (seed) => {
-    const cluster = new Cluster(1000 + seed);
+    const cluster = new Cluster(1000 + seed, keying);
     const { world, members } = cluster;
     const dice = world.random;
     const servers = [await cluster.server(), await cluster.server(dice.chance(0.3))];
@@ -363,9 +248,9 @@ describe("a laptop on a busy machine", () => {
   });
 });
 
-describe("a laptop and a relay without traffic", () => {
+describe.each(KEYINGS)("with keys from %s, a laptop and a relay without traffic", (keying) => {
   it("soon keep one direct path, though their first datagrams were lost", async () => {
-    const cluster = new Cluster(7);
+    const cluster = new Cluster(7, keying);
     const servers = [await cluster.server(), await cluster.server()] as const;
     const laptop = await cluster.laptop(SHIFTS);
     const { outside } = cluster.world.routers.get(laptop.host.address)!;
@@ -383,9 +268,9 @@ describe("a laptop and a relay without traffic", () => {
   });
 });
 
-describe("two servers that don't reach each other", () => {
+describe.each(KEYINGS)("with keys from %s, two servers that don't reach each other", (keying) => {
   it("talk by a third one in the middle, and directly when they can again", async () => {
-    const cluster = new Cluster(4);
+    const cluster = new Cluster(4, keying);
     const [a, middle, b] = [await cluster.server(false), await cluster.server(), await cluster.server(false)];
     cluster.world.cut(a.host.address, b.host.address, Number.POSITIVE_INFINITY);
     await cluster.meet();
@@ -401,7 +286,7 @@ describe("two servers that don't reach each other", () => {
   });
 
   it("have no path by hosts that don't relay, and say so", async () => {
-    const cluster = new Cluster(5);
+    const cluster = new Cluster(5, keying);
     const [a, , b] = [await cluster.server(false), await cluster.server(false), await cluster.server(false)];
     cluster.world.cut(a.host.address, b.host.address, Number.POSITIVE_INFINITY);
     await cluster.meet();
@@ -410,11 +295,11 @@ describe("two servers that don't reach each other", () => {
   });
 });
 
-describe("two servers with a stream in each direction", () => {
+describe.each(KEYINGS)("with keys from %s, two servers with a stream in each direction", (keying) => {
   const STEP_MS = 100;
 
   async function pair(): Promise<[Cluster, Member, Member]> {
-    const cluster = new Cluster(6);
+    const cluster = new Cluster(6, keying);
     const [a, b] = [await cluster.server(), await cluster.server(false)];
     await cluster.meet();
     await cluster.pass(5, [a, b]);
@@ -462,9 +347,9 @@ describe("two servers with a stream in each direction", () => {
   });
 });
 
-describe("three servers that all relay", () => {
+describe.each(KEYINGS)("with keys from %s, three servers that all relay", (keying) => {
   it("keep the path between two of them while the third one is dead", async () => {
-    const cluster = new Cluster(6);
+    const cluster = new Cluster(6, keying);
     const [dead, b, c] = [await cluster.server(), await cluster.server(), await cluster.server()];
     await cluster.meet();
     await cluster.pass(5, [dead, b], [dead, c], [b, c]);
@@ -515,9 +400,9 @@ async function injectFault(cluster: Cluster): Promise<void> {
 const SEEDS = Array.from({ length: Math.ceil(Number(process.env.WEFT_SIMULATIONS ?? 4) / 4) }, (_, n) => n + 1);
 const ROUNDS = SEEDS.length > 2 ? 3 : 1;
 
-describe("hosts behind NATs and relays", () => {
+describe.each(KEYINGS)("with keys from %s, hosts behind NATs and relays", (keying) => {
   it.each(SEEDS)("reach each other again, whatever has happened (seed %i)", { timeout: 120_000 }, async (seed) => {
-    const cluster = new Cluster(100 + seed);
+    const cluster = new Cluster(100 + seed, keying);
     const { world, members } = cluster;
     const dice = world.random;
     for (const isRelay of [true, true, false]) await cluster.server(isRelay);

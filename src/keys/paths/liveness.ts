@@ -25,6 +25,10 @@ export interface Talk {
   readonly unheard: number;
 }
 
+/** After this many readings without an answer, the peer gets a ping, and after the second number it counts as silent. */
+export const UNHEARD_DOUBTFUL = 1;
+export const UNHEARD_MAX = 3;
+
 const QUIET: Talk = { isBusy: false, unheard: 0 };
 
 const SILENT: PeerTraffic = { heardAt: null, sentSince: 0 };
@@ -73,6 +77,12 @@ export class TrafficLog {
 
   talkWith(peer: string): Talk {
     return this.#peers.get(peer) ?? QUIET;
+  }
+
+  /** Ends a silence before the next reading does. */
+  heardFrom(peer: string): void {
+    const known = this.#peers.get(peer);
+    if (known !== undefined) this.#peers.set(peer, { ...known, unheard: 0 });
   }
 
   forget(peer: string): void {
@@ -165,6 +175,11 @@ export const homeOf = (address: string): SocketAddress => ({ address, port: ESP_
 export const isNowhere = ({ address }: SocketAddress): boolean => isRoamingAddress(address);
 
 export const isSameRemote = (a: SocketAddress, b: SocketAddress): boolean => a.address === b.address && a.port === b.port;
+
+/** Returns where the datagram of an event came from. */
+export function sourceOf(event: { readonly sender: string; readonly senderPort: number }): SocketAddress {
+  return { address: event.sender, port: event.senderPort };
+}
 
 /** Returns where to send from now on, after a datagram arrived from `source`. */
 export function followed(current: SocketAddress, source: SocketAddress, isNamed: boolean): SocketAddress {

@@ -26,6 +26,8 @@ export interface PathHost {
   ownPlaces(): OwnSocketAddresses;
   /** What was sent and received recently. */
   talkWith(address: string): Talk;
+  /** The peer has answered just now. */
+  heardFrom(address: string): void;
   tell(address: string, note: Note): Promise<void>;
   /** A note between a host and a relay, whichever of the two this host is. */
   relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: SocketAddress): Promise<void>;

@@ -8,16 +8,13 @@ import { createHash } from "node:crypto";
 import { compareText } from "../../base/text.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { PeerPath } from "../key-service.ts";
-import { homeOf, isNowhere, isSameRemote } from "./liveness.ts";
+import { homeOf, isNowhere, isSameRemote, UNHEARD_DOUBTFUL, UNHEARD_MAX } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
 import type { RouteHost } from "./path-host.ts";
 import { type Outgoing, Paths, type RelayAddress } from "./paths.ts";
 
-/** For how long a new session can be silent, and for how many readings a peer that was active before. */
+/** For how long a new session can be silent. */
 const PATIENCE_MS = 4000;
-const UNHEARD_MAX = 3;
-/** After this many, the peer gets a ping. */
-const UNHEARD_DOUBTFUL = 1;
 
 interface Session {
   readonly isHeard: boolean;
@@ -150,6 +147,12 @@ export class PathSearch {
     };
     const others = this.#host.directory.relays().filter(({ address }) => address !== this.peer.address);
     return others.sort((a, b) => compareText(scoreOf(a.id), scoreOf(b.id)));
+  }
+
+  /** Forgets what the search has found. */
+  restart(): void {
+    this.#paths = null;
+    this.#noted([]);
   }
 
   #begin(): Paths {

@@ -314,8 +314,12 @@ export class Paths {
     one.isOpen = refusal === "none";
     if (!one.isOpen) {
       one.forgetPings();
-      if (one === this.#current) this.#leave();
-      return [];
+      if (one !== this.#current) return [];
+      // A relay that has already accepted the pair isn't asked again, so no answer would select it.
+      const open = this.#relays.find(({ isOpen }) => isOpen);
+      if (open === undefined) this.#leave();
+      else this.#take(open);
+      return open === undefined ? [] : [this.#ping(open, nowMs)];
     }
     // If its pings were lost, only an answer shows that it works again.
     if (one === this.#current) return [this.#ping(one, nowMs)];

@@ -87,6 +87,10 @@ export class RelayDirectory implements PathHost {
     return this.#options.traffic.talkWith(address);
   }
 
+  heardFrom(address: string): void {
+    this.#options.traffic.heardFrom(address);
+  }
+
   tell(address: string, note: Note): Promise<void> {
     return this.#options.tell(address, note);
   }

@@ -1,8 +1,8 @@
 // Where ESP for one peer is sent, whatever its keys are: to its address, to where its datagrams come from, or where a search has found a way.
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { KeyedPeer, PeerPath, SeedSecret } from "../key-service.ts";
-import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule } from "./liveness.ts";
-import { encodeNote, isHostId } from "./notes.ts";
+import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, UNHEARD_DOUBTFUL, UNHEARD_MAX } from "./liveness.ts";
+import { encodeNote, isHostId, type Note } from "./notes.ts";
 import type { RouteHost } from "./path-host.ts";
 import { PathSearch } from "./path-search.ts";
 import type { Outgoing } from "./paths.ts";
@@ -64,6 +64,42 @@ export class Route {
     return this.isUdp && this.search?.takesOver(source) !== true ? followed(this.#remote, source, this.roams) : this.#remote;
   }
 
+  /** The same for a datagram that can't be a replay. While there is no other place, that is good enough even during a search. */
+  afterProof(source: SocketAddress): SocketAddress {
+    const place = this.after(source);
+    return this.isUdp && isNowhere(place) ? source : place;
+  }
+
+  /** Whether this host has sent for some time, and received nothing. */
+  get isSilent(): boolean {
+    return this.#host.directory.talkWith(this.#address).unheard >= UNHEARD_MAX;
+  }
+
+  /** Whether the peer may be about to count as silent, and no search asks it for an answer. */
+  get needsPing(): boolean {
+    const { directory } = this.#host;
+    const isSearched = this.search !== null && directory.abilityOf(this.#address) !== undefined;
+    return !isSearched && directory.talkWith(this.#address).unheard >= UNHEARD_DOUBTFUL;
+  }
+
+  /** Asks the peer for an answer, on the path that ESP takes. */
+  async ping(): Promise<void> {
+    await this.#host.datapath.tell(this.#address, encodeNote({ kind: "ping", number: 0 }));
+  }
+
+  /** Takes the peer's note, and returns what to send. Without a search, only a ping has an effect. `mayChange`: as for Paths. */
+  async told(note: Note, source: SocketAddress, nowMs: number, mayChange: boolean): Promise<readonly Outgoing[]> {
+    if (this.search !== null) return await this.search.told(note, source, nowMs, mayChange);
+    return note.kind === "ping" ? [{ to: "peer", place: source, note: { kind: "answer", number: note.number, seen: source } }] : [];
+  }
+
+  /** If a relay that this host doesn't use for the peer is at this place, asks it to pass on an answer. */
+  async registerWithRelayAt(source: SocketAddress, sessionSpi: number): Promise<void> {
+    if (this.search === null || isSameRemote(source, this.#remote)) return;
+    const relay = this.#host.directory.relays().find(({ address, place }) => address !== this.#address && isSameRemote(place, source));
+    if (relay !== undefined) await this.tell({ to: "relay", relay: relay.address }, sessionSpi);
+  }
+
   /**
    * A peer of another site has a placeholder address. ESP goes to its public one instead, unless it has shown a better way. Returns that
    * address once, when it is time to go there.
@@ -81,7 +117,7 @@ export class Route {
   /** Sends what the search wants to tell the peer or a relay. `sessionSpi`: as relays know this host's datagrams to the peer. */
   async tell(outgoing: Outgoing, sessionSpi: number): Promise<void> {
     const { datapath, directory } = this.#host;
-    if (outgoing.to === "peer") await datapath.tell(this.#address, encodeNote(outgoing.note), outgoing.place);
+    if (outgoing.to === "peer") await datapath.tell(this.#address, encodeNote(outgoing.note), this.isUdp ? outgoing.place : undefined);
     else await directory.tell(outgoing.relay, { kind: "register", spi: sessionSpi, host: this.search!.peer.id });
   }
 

@@ -15,7 +15,7 @@
 import type { AssociationDeclaration } from "../../datapath/declarations.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { SeedSecret } from "../key-service.ts";
-import { followed, isNowhere, isSameRemote, ProbeSchedule } from "../paths/liveness.ts";
+import { followed, isNowhere, isSameRemote, ProbeSchedule, sourceOf } from "../paths/liveness.ts";
 import { decodeNote } from "../paths/notes.ts";
 import type { PathSeeker } from "../paths/path-host.ts";
 import type { Outgoing } from "../paths/paths.ts";
@@ -99,7 +99,7 @@ export class SeededPeer implements Peer {
     const { kind, transport } = this.#secret;
     const index = this.#state?.index ?? null;
     const shown = { address: this.address, kind, transport, vxlanPort: this.#vxlanPort, index, since: this.#since, heard: this.#isHeard };
-    return { ...shown, ...this.#route.view };
+    return { ...shown, hasForwardSecrecy: false, ...this.#route.view };
   }
 
   get roams(): boolean {
@@ -235,7 +235,7 @@ export class SeededPeer implements Peer {
   }
 
   async event(event: PeerEvent): Promise<boolean> {
-    if (this.#state === null) return false;
+    if (this.#state === null || event.kind === "handshake") return false;
     if (event.kind === "unknown-spi") return await this.#testUnknown(event.spi, event.datagram, sourceOf(event));
     const key = ring.keysInUse(this.#state).find((one) => associationId(this.address, one) === event.association);
     if (key === undefined) return true;
@@ -405,7 +405,3 @@ export class SeededPeer implements Peer {
     this.#secret.seed.destroy();
   }
 }
-
-const sourceOf = ({ sender, senderPort }: { readonly sender: string; readonly senderPort: number }): SocketAddress => {
-  return { address: sender, port: senderPort };
-};

@@ -3,8 +3,11 @@
 // each other for a time, and each host has its own clocks, which jump.
 import { createCipheriv, createDecipheriv } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
-import type { AssociationEntry, EspEvent, EspListener } from "../../../src/datapath/datapath-api.ts";
+import { addressInUse } from "../../../src/base/errors.ts";
+import type { AssociationEntry, EspListener } from "../../../src/datapath/datapath-api.ts";
 import type { AssociationDeclaration, Declaration, RelayDeclaration } from "../../../src/datapath/declarations.ts";
+import { senderIdOf } from "../../../src/datapath/handshakes/envelope.ts";
+import { HandshakeFilter } from "../../../src/datapath/handshakes/filter.ts";
 import { KeyMaterial } from "../../../src/datapath/key-material.ts";
 import type { SeedSecret } from "../../../src/keys/key-service.ts";
 import type { RelaySettings } from "../../../src/keys/paths/relay-directory.ts";
@@ -29,6 +32,12 @@ export interface Sent {
   /** The text in a dummy. */
   readonly text?: Uint8Array;
 }
+
+export const isHandshake = ({ bytes }: Sent): boolean => senderIdOf(bytes) !== null;
+
+/** Where the keys of a pair come from. */
+export const KEYINGS = ["seeds", "handshakes"] as const;
+export type Keying = (typeof KEYINGS)[number];
 
 /** A store whose disk can fill up. */
 class FillableStore extends MemoryStore {
@@ -161,6 +170,7 @@ export class SimHost {
   #listener: EspListener = () => {};
   /** Whether ESP's port is open. The first association opens it. */
   #hears = false;
+  #filter = new HandshakeFilter();
   #counter = 0;
   /** What waits in the socket of a hung daemon, and how much fits. Null: it runs. */
   #backlog: { readonly waiting: Sent[]; readonly room: number } | null = null;
@@ -180,6 +190,11 @@ export class SimHost {
         declare: (owner, declaration) => this.#declare(owner, declaration),
         awaitPeer: async () => {
           this.#hears = true;
+        },
+        expectHandshakes: async (peer, sender) => this.#filter.expect(peer, sender),
+        sendHandshake: async (datagram, place) => {
+          this.#post(place, { bytes: Buffer.from(datagram), payload: null });
+          return true;
         },
         withdraw: async (owner) => {
           this.#owners.delete(owner);
@@ -219,6 +234,7 @@ export class SimHost {
     this.#hears = false;
     this.#owners.clear();
     this.#relays.clear();
+    this.#filter = new HandshakeFilter();
     this.#listener = () => {};
   }
 
@@ -270,6 +286,9 @@ export class SimHost {
     if (this.declareFails()) throw new Error("the worker died");
     for (const declared of relays) this.#relays.set(owner, { declared, packets: 0n });
     if (relays.length > 0) return;
+    const others = [...this.#owners].flatMap(([name, one]) => (name === owner ? [] : [...one.values()].map(({ declared }) => declared)));
+    const inbound = [...others, ...associations].flatMap(({ direction, spi }) => (direction === "in" ? spi : []));
+    if (new Set(inbound).size < inbound.length) throw addressInUse("an SPI is taken");
     const before = this.#owners.get(owner);
     const after = new Map<string, Standing>();
     for (const declared of associations) {
@@ -376,8 +395,10 @@ export class SimHost {
     const found = this.standing().find(({ declared }) => declared.direction === "in" && declared.spi === spi);
     if (found === undefined) {
       if (this.#passOn(sent)) return;
-      const event: EspEvent = { kind: "unknown-spi", spi, sender: from, senderPort: fromPort, local: this.address, datagram: bytes };
-      this.#listener(event);
+      const source = { sender: from, senderPort: fromPort };
+      const admitted = this.#filter.admit(bytes, this.world.nowMs);
+      if (admitted !== null) this.#listener({ kind: "handshake", peer: admitted.peer, message: admitted.message, ...source });
+      else if (!isHandshake(sent)) this.#listener({ kind: "unknown-spi", spi, ...source, local: this.address, datagram: bytes });
       return;
     }
     const number = bytes.readBigUInt64BE(8);
@@ -422,4 +443,10 @@ export const seedSecret = (seed: Uint8Array, localId: string | null = null, peer
   seed: new KeyMaterial(seed.slice()),
   localId,
   peerId,
+});
+
+/** The secret of a static peer. */
+export const secretFor = (keying: Keying, ...seedAndIds: Parameters<typeof seedSecret>): SeedSecret => ({
+  ...seedSecret(...seedAndIds),
+  ...(keying === "handshakes" && { handshake: "always" }),
 });

@@ -1,0 +1,436 @@
+// A peer whose keys come from handshakes. It decides when the session (session.ts) starts one, sends its messages, and declares its keys.
+//
+//   a handshake starts   without keys, each hour, near a key's limits, when the peer is silent, and before a change of path
+//   its initiation goes  where ESP goes. While no keys work, also to the peer's own address, and with each ping of the search for a path
+//   new keys are         confirmed by a ping, which the peer answers under them
+//
+// If a declaration fails, it is unknown what the datapath has. The peer is then stale, and `renew` starts without keys.
+import { hasCode } from "../../base/errors.ts";
+import type { AssociationDeclaration } from "../../datapath/declarations.ts";
+import { type HandshakeMessage, sealEnvelope } from "../../datapath/handshakes/envelope.ts";
+import type { SocketAddress } from "../../net/socket-address.ts";
+import type { SeedSecret } from "../key-service.ts";
+import { isNowhere, isSameRemote, ProbeSchedule, sourceOf } from "../paths/liveness.ts";
+import { decodeNote } from "../paths/notes.ts";
+import type { PathSeeker } from "../paths/path-host.ts";
+import type { Outgoing } from "../paths/paths.ts";
+import { Route } from "../paths/route.ts";
+import { BuiltAssociations, ownerOf, type Peer, type PeerEvent, type PeerHost } from "../peer.ts";
+import { RateLimit } from "../rate-limit.ts";
+import { fingerprint, seedClaims } from "../seeds.ts";
+import { PairSecrets } from "./pair-secrets.ts";
+import { type Now, Session, type SessionKeys } from "./session.ts";
+import { associationId, takeAssociation } from "./session-associations.ts";
+import { StoredAddress } from "./stored-address.ts";
+
+const REKEY_MAX_S = 3600;
+/** The host that doesn't lead waits so much longer, so that handshakes rarely cross. */
+const REKEY_LATER_MS = 5000;
+/** Keys that the peer hasn't confirmed by then are replaced. */
+const CONFIRM_MS = 3000;
+/** An initiation is repeated at each tick for the first time, and then with the second as its pause. */
+const EAGER_MS = 10_000;
+const RETRY_MS = 5000;
+/** How often the peer's traffic under lost keys repeats it, per second. */
+const REPEATS_PER_SECOND = 5;
+/** How long a change of path waits for its new keys. */
+const MOVE_MS = 500;
+
+export interface HandshakeHost extends PeerHost {
+  /** Returns a number that no keys have had in this process. */
+  nextSerial(): number;
+}
+
+export class HandshakePeer implements Peer {
+  readonly address: string;
+  readonly claims: readonly string[];
+  isStale = true;
+  readonly #host: HandshakeHost;
+  readonly #vxlanPort: number;
+  readonly #secret: SeedSecret;
+  readonly #built: BuiltAssociations;
+  readonly #route: Route;
+  readonly #storedAddress: StoredAddress;
+  readonly #probes = new ProbeSchedule();
+  readonly #repeats = new RateLimit(REPEATS_PER_SECOND);
+  /** The number of the last ping to each place that the current initiation has gone with. */
+  readonly #pings = new Map<string, number>();
+  /** Null before the first `renew`. */
+  #session: Session | null = null;
+  #isHeard = false;
+  /** How many keys the peer has confirmed. */
+  #confirmations = 0;
+  #since: string | null = null;
+  #begunMs = 0;
+  #initiatedMs = 0;
+  /** When ESP takes the search's new path even without new keys. */
+  #moveMs: number | null = null;
+
+  /** `remote`: where the peer is now. By default, where it was last heard. */
+  constructor(host: HandshakeHost, address: string, vxlanPort: number, secret: SeedSecret, remote: SocketAddress | null = null) {
+    this.address = address;
+    this.#host = host;
+    this.#vxlanPort = vxlanPort;
+    this.#secret = secret;
+    this.claims = seedClaims(secret, address, host.underlayAddresses);
+    this.#built = new BuiltAssociations(host.clock);
+    this.#route = new Route(host, address, secret);
+    this.#storedAddress = new StoredAddress(host, this.#route.home, fingerprint(secret.seed));
+    if (remote !== null) this.#route.moveTo(remote);
+  }
+
+  get view(): Peer["view"] {
+    return {
+      address: this.address,
+      kind: "seed",
+      hasForwardSecrecy: true,
+      transport: this.#secret.transport,
+      vxlanPort: this.#vxlanPort,
+      index: this.#confirmations,
+      since: this.#since,
+      heard: this.#isHeard,
+      ...this.#route.view,
+    };
+  }
+
+  get roams(): boolean {
+    return this.#route.roams;
+  }
+
+  get directPlace(): SocketAddress | null {
+    return this.#isHeard ? this.#route.directPlace : null;
+  }
+
+  get seeker(): PathSeeker | null {
+    const { search } = this.#route;
+    if (search === null) return null;
+    return {
+      id: search.peer.id,
+      spi: this.#session?.spi ?? null,
+      registered: async (relay, refusal) => {
+        if (this.isStale) return;
+        if (refusal === "taken") await this.#changeSpi();
+        await this.#go(search.registered(relay, refusal, this.#nowMs()));
+      },
+      greet: async () => {
+        await this.#followPublic();
+        if (isNowhere(this.#route.remote)) await this.#seek();
+        else if (this.#session!.current === null) await this.#sendInitiation(this.#route.remote);
+        else await this.#route.ping();
+      },
+      comesBy: async (relay) => {
+        search.comesBy(relay);
+        if (!this.isStale) await this.#seek();
+      },
+    };
+  }
+
+  sinceMs(association: string): number | null {
+    return this.#built.sinceMs(association);
+  }
+
+  /** Whether ESP arrives under the current keys. */
+  get #isWorking(): boolean {
+    return this.#session!.isConfirmed && !this.#route.isSilent;
+  }
+
+  // ── keys ──
+
+  async renew(): Promise<void> {
+    const { datapath, clock, underlayAddresses } = this.#host;
+    const secrets = new PairSecrets(this.#secret, this.address, underlayAddresses);
+    const isFirst = this.#session === null;
+    this.#session?.destroy();
+    this.#session = new Session(secrets, this.#host);
+    this.#isHeard = false;
+    this.#since = clock.nowIso();
+    this.#begunMs = this.#nowMs();
+    this.#pings.clear();
+    this.#probes.settle();
+    // Without keys, no traffic shows that a path is needed. So the search begins as after a start.
+    this.#route.search?.restart();
+    await this.#whileStale(async () => {
+      await this.#apply([]);
+      if (isFirst) {
+        const stored = await this.#storedAddress.read();
+        if (isSameRemote(this.#route.remote, this.#route.home)) this.#route.moveTo(stored);
+      }
+      await datapath.expectHandshakes(this.address, secrets.peerSender);
+      await datapath.awaitPeer(this.address, this.#secret.transport);
+    });
+    await this.rotate();
+    await this.#seek();
+  }
+
+  /** The peer stays stale if the work fails, or if the worker dies in the meantime. */
+  async #whileStale(work: () => Promise<void>): Promise<void> {
+    const { losses } = this.#built;
+    this.isStale = true;
+    await work();
+    this.isStale = losses !== this.#built.losses;
+  }
+
+  async #apply(associations: readonly AssociationDeclaration[]): Promise<void> {
+    await this.#host.datapath.declare(ownerOf(this.address), { associations });
+    this.#built.keepOnly(associations);
+  }
+
+  /** Declares the session's keys, and sends ESP to `remote` from now on. */
+  async #declare(remote: SocketAddress = this.#route.remote): Promise<void> {
+    if (this.isStale) return;
+    this.#route.moveTo(remote);
+    await this.#whileStale(() => this.#apply(this.#associations()));
+  }
+
+  #associations(): AssociationDeclaration[] {
+    const { accepted, current, secrets } = this.#session!;
+    const { isUdp, home, remote } = this.#route;
+    const terms = { peer: this.address, vxlanPort: this.#vxlanPort, udpPort: isUdp ? home.port : null, ...this.#host.limits };
+    const build = (keys: SessionKeys, direction: "in" | "out"): AssociationDeclaration =>
+      this.#built.ensure(associationId(this.address, direction, keys), () => takeAssociation(keys, direction, secrets.algorithm, terms));
+    const inbound = accepted.map((keys) => build(keys, "in"));
+    if (current === null || isNowhere(remote)) return inbound;
+    const outbound = build(current, "out");
+    // The destination isn't protected by the association, and may change while it is in use.
+    return [...inbound, isUdp ? { ...outbound, udpPort: remote.port, remote: remote.address } : outbound];
+  }
+
+  /** Starts a handshake. The current keys stay in use until it is complete. */
+  async rotate(): Promise<void> {
+    if (this.isStale) return;
+    this.#session!.initiate(this.#now());
+    await this.#sendInitiation(this.#route.remote);
+  }
+
+  async #changeSpi(): Promise<void> {
+    this.#session!.changeSpi(this.#now());
+    this.#pings.clear();
+    const { path } = this.#route.view;
+    if (path.kind === "relayed") await this.#route.tell({ to: "relay", relay: path.by }, this.#session!.spi);
+  }
+
+  async #send(message: HandshakeMessage, place: SocketAddress): Promise<void> {
+    if (this.isStale || isNowhere(place)) return;
+    const { secrets, spi } = this.#session!;
+    const to = this.#route.isUdp ? place : { address: this.address, port: 0 };
+    await this.#host.datapath.sendHandshake(sealEnvelope(secrets.ownSender, spi, message), to);
+  }
+
+  async #sendInitiation(place: SocketAddress): Promise<void> {
+    const { attempt } = this.#session!;
+    if (attempt === null) return;
+    if (isSameRemote(place, this.#route.remote)) this.#initiatedMs = this.#nowMs();
+    await this.#send(attempt.message, place);
+  }
+
+  // ── events ──
+
+  async event(event: PeerEvent): Promise<boolean> {
+    if (event.kind === "unknown-spi") {
+      await this.#remind(sourceOf(event));
+      return false;
+    }
+    if (event.kind === "handshake") await this.#receive(event.message, sourceOf(event));
+    else if (event.kind === "nearly-exhausted") await this.#exhausted(event.association);
+    else await this.#arrived(event);
+    return true;
+  }
+
+  /** A peer that still sends under the keys from before this host's start hasn't got the initiation. */
+  async #remind(source: SocketAddress): Promise<void> {
+    const isFromPeer = source.address === this.#route.remote.address;
+    const isNew = this.#session!.current === null && this.#nowMs() - this.#begunMs < EAGER_MS;
+    if (isFromPeer && isNew && this.#repeats.take(this.#nowMs())) await this.#sendInitiation(source);
+  }
+
+  async #exhausted(association: string): Promise<void> {
+    const { current } = this.#session!;
+    if (current !== null && association === associationId(this.address, "out", current)) await this.rotate();
+  }
+
+  async #receive(message: HandshakeMessage, source: SocketAddress): Promise<void> {
+    const session = this.#session!;
+    const wasWorking = this.#isWorking;
+    const outcome = session.receive(message, this.#now());
+    if (outcome.kind === "ignored") return;
+    if (outcome.kind === "completed") return await this.#completed(source, wasWorking);
+    if (outcome.kind === "answered") {
+      if (!(await this.#declareNext())) return;
+      await this.#route.registerWithRelayAt(source, session.spi);
+    }
+    await this.#send(outcome.reply, source);
+  }
+
+  /** Returns false if another peer has the SPI. That changes nothing in the datapath, and the initiator will choose another. */
+  async #declareNext(): Promise<boolean> {
+    let isDeclared = true;
+    await this.#whileStale(async () => {
+      await this.#apply(this.#associations()).catch((error: unknown) => {
+        if (!hasCode(error, "ADDRESS_IN_USE")) throw error;
+        isDeclared = false;
+      });
+    });
+    if (!isDeclared) this.#session!.dropNext();
+    return isDeclared;
+  }
+
+  /** A response can't be a replay, so it shows that its path works. */
+  async #completed(source: SocketAddress, wasWorking: boolean): Promise<void> {
+    const route = this.#route;
+    const number = this.#pings.get(placeKey(source));
+    this.#pings.clear();
+    if (number !== undefined) await route.search?.told({ kind: "answer", number, seen: source }, source, this.#nowMs(), false);
+    const followed = wasWorking ? route.remote : route.afterProof(source);
+    await this.#declare(route.search?.place ?? followed);
+    if (!this.isStale) await route.ping();
+  }
+
+  async #arrived(event: PeerEvent & { readonly kind: "first-use" | "told" | "moved" }): Promise<void> {
+    const session = this.#session!;
+    const keys = session.accepted.find((one) => associationId(this.address, "in", one) === event.association);
+    if (keys === undefined) return;
+    const before = session.current;
+    const wasConfirmed = session.isConfirmed;
+    session.heard(keys, this.#now());
+    const isNew = keys === session.current && (keys !== before || !wasConfirmed);
+    if (isNew) this.#confirmed();
+
+    const remote = this.#remoteAfter(event, keys === session.current, isNew);
+    const hasMoved = !isSameRemote(remote, this.#route.remote);
+    if (session.current !== before || hasMoved) await this.#declare(remote);
+    // Shows the initiator that its keys work, also if its ping was lost.
+    if (session.current !== before && !this.isStale) await this.#host.datapath.probe(this.address, "dummy");
+    if (event.kind === "told") await this.#told(event.text, sourceOf(event));
+    if (hasMoved) await this.#storeAddress();
+  }
+
+  #confirmed(): void {
+    this.#isHeard = true;
+    this.#confirmations++;
+    this.#since = this.#host.clock.nowIso();
+    this.#host.directory.heardFrom(this.address);
+  }
+
+  /** Only the newest datagram under the current keys moves a peer, unless this host doesn't know yet where to answer. */
+  #remoteAfter(event: PeerEvent, isCurrent: boolean, isNew: boolean): SocketAddress {
+    const route = this.#route;
+    const isFollowed = event.kind === "moved" || (event.kind === "told" && isNowhere(route.remote));
+    const followed = isCurrent && isFollowed ? route.afterProof(sourceOf(event)) : route.remote;
+    return isNew ? (route.search?.place ?? followed) : followed;
+  }
+
+  async #told(text: Uint8Array, source: SocketAddress): Promise<void> {
+    const note = decodeNote(text);
+    if (note === null) return;
+    const isSettled = this.#isWorking && this.#session!.attempt === null;
+    await this.#go(await this.#route.told(note, source, this.#nowMs(), isSettled));
+  }
+
+  // ── time ──
+
+  async tick(): Promise<void> {
+    const session = this.#session!;
+    const now = this.#now();
+    if (session.expire(now)) await this.#declare();
+    if (this.#isWorking) this.#probes.settle();
+    else if (this.#probes.takeTag(now.monotonicMs)) await this.#changeSpi();
+    if (this.#needsKeys(now.monotonicMs)) session.initiate(now);
+    await this.#followPublic();
+    await this.#seek();
+    await this.#repeatInitiation(now.monotonicMs);
+    if (this.isStale) return;
+    if (session.current !== null && (!session.isConfirmed || this.#route.needsPing)) await this.#route.ping();
+    await this.#route.keepNatOpen(now.monotonicMs);
+    await this.#storeAddress();
+  }
+
+  #needsKeys(nowMs: number): boolean {
+    const { current, isConfirmed, secrets } = this.#session!;
+    if (current === null) return true;
+    const ageMs = nowMs - current.madeMs;
+    if (!isConfirmed) return ageMs >= CONFIRM_MS;
+    const rekeyMs = Math.min(this.#host.limits.rekeyS, REKEY_MAX_S) * 1000;
+    return this.#route.isSilent || ageMs >= rekeyMs + (secrets.leads ? 0 : REKEY_LATER_MS);
+  }
+
+  async #repeatInitiation(nowMs: number): Promise<void> {
+    const { attempt } = this.#session!;
+    if (attempt === null || this.#initiatedMs >= nowMs) return;
+    if (nowMs - attempt.begunMs >= EAGER_MS && nowMs - this.#initiatedMs < RETRY_MS) return;
+    const { remote, home } = this.#route;
+    await this.#sendInitiation(remote);
+    if (!this.#isWorking && !isSameRemote(remote, home)) await this.#sendInitiation(home);
+  }
+
+  // ── paths ──
+
+  async #followPublic(): Promise<void> {
+    const place = this.#route.takePublicPlace(this.#isHeard);
+    if (place === null) return;
+    await this.#declare(place);
+    await this.#sendInitiation(place);
+    if (!this.isStale) await this.#host.datapath.probe(this.address, "dummy");
+  }
+
+  /** Looks for a path if one has to be found. */
+  async #seek(): Promise<void> {
+    const session = { isHeard: this.#isHeard, ageMs: this.#nowMs() - this.#begunMs, remote: this.#route.remote };
+    await this.#go(this.#route.search?.tick(this.#nowMs(), session) ?? []);
+  }
+
+  /** Takes the path that the search has chosen, then sends what it wants to tell. */
+  async #go(outgoing: readonly Outgoing[]): Promise<void> {
+    await this.#followSearch();
+    for (const one of outgoing) {
+      if (this.isStale) return;
+      await this.#route.tell(one, this.#session!.spi);
+      if (one.to !== "peer" || one.note.kind !== "ping" || this.#isWorking || this.#session!.attempt === null) continue;
+      this.#pings.set(placeKey(one.place), one.note.number);
+      await this.#sendInitiation(one.place);
+    }
+  }
+
+  /** A new path gets new keys. Otherwise datagrams on a faster one would push those in flight out of the replay window. */
+  async #followSearch(): Promise<void> {
+    const place = this.#route.search?.place ?? null;
+    if (this.isStale || place === null || isSameRemote(place, this.#route.remote)) {
+      this.#moveMs = null;
+    } else if (this.#isWorking && this.#moveMs === null) {
+      this.#moveMs = this.#nowMs() + MOVE_MS;
+      this.#session!.initiate(this.#now());
+      await this.#sendInitiation(place);
+    } else if (!this.#isWorking || this.#nowMs() >= this.#moveMs!) {
+      this.#moveMs = null;
+      await this.#declare(place);
+    }
+  }
+
+  async #storeAddress(): Promise<void> {
+    if (this.#isHeard) await this.#storedAddress.write(this.#route.remote);
+  }
+
+  #nowMs(): number {
+    return this.#host.clock.monotonicMs();
+  }
+
+  #now(): Now {
+    return { monotonicMs: this.#nowMs(), wallMs: Date.parse(this.#host.clock.nowIso()) };
+  }
+
+  lose(): void {
+    this.isStale = true;
+    this.#built.lose();
+  }
+
+  async stop(): Promise<void> {
+    await this.#storeAddress();
+  }
+
+  destroy(): void {
+    this.#session?.destroy();
+    this.#built.keepOnly([]);
+    this.#secret.seed.destroy();
+  }
+}
+
+const placeKey = ({ address, port }: SocketAddress): string => `${address} ${port}`;

@@ -1,0 +1,279 @@
+// The keys of one pair, and the handshakes that replace them. It is pure: time and randomness are parameters, and the caller sends the
+// messages and declares the keys. docs/handshake.md gives the reasons for the rules.
+//
+//   attempt ── a response ────────────────┐
+//                                         ├──> current ── replaced ──> retired ── 10 s after the confirmation ──> erased
+//   an initiation ──> next ── ESP arrives ┘
+//
+// This host only sends with `current`, and receives with all three. An initiation may be a replay, so it only ever changes `next`.
+import type { HandshakeMessage } from "../../datapath/handshakes/envelope.ts";
+import type { KeyMaterial } from "../../datapath/key-material.ts";
+import { Initiator, Responder } from "./noise.ts";
+import type { PairSecrets } from "./pair-secrets.ts";
+import { keySpisOf, sessionSpiFrom, spiIn, spiPayload } from "./spis.ts";
+
+/** For datagrams in flight. */
+export const RETIRED_MS = 10_000;
+const RETIRED_MAX = 4;
+/** For so long, an initiation that isn't the newest can't replace `next`. */
+export const NEXT_PROTECTED_MS = 5000;
+export const NEXT_MS = 60_000;
+/** How long the host that leads insists on its own handshake. */
+export const INSIST_MS = 2000;
+/** Keys that no handshake could replace are erased at this age. */
+export const KEYS_MAX_MS = 3 * 3_600_000;
+
+export interface Now {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+export interface DirectionKey {
+  readonly spi: number;
+  readonly key: KeyMaterial;
+}
+
+/** The result of one handshake. */
+export interface SessionKeys {
+  /** Unique in this process. */
+  readonly serial: number;
+  readonly in: DirectionKey;
+  readonly out: DirectionKey;
+  readonly madeMs: number;
+}
+
+interface Attempt {
+  readonly initiator: Initiator;
+  readonly message: HandshakeMessage;
+  readonly outSpi: number;
+  readonly begunMs: number;
+  /** When the peer's own initiation first arrived. */
+  crossedMs: number | null;
+}
+
+interface Answered {
+  readonly keys: SessionKeys;
+  readonly initiation: Uint8Array;
+  readonly response: HandshakeMessage;
+}
+
+export type Outcome =
+  | { readonly kind: "ignored" }
+  /** Send this to the message's source. */
+  | { readonly kind: "repeated"; readonly reply: HandshakeMessage }
+  /** The same, but first declare the keys, because `next` is new. */
+  | { readonly kind: "answered"; readonly reply: HandshakeMessage }
+  /** `current` is new. Declare it, and send something with it. */
+  | { readonly kind: "completed" };
+
+const IGNORED: Outcome = { kind: "ignored" };
+
+export interface SessionSources {
+  /** Returns 32 new bytes. */
+  random(): Buffer;
+  nextSerial(): number;
+}
+
+export class Session {
+  readonly secrets: PairSecrets;
+  readonly #sources: SessionSources;
+  #spi: number;
+  #attempt: Attempt | null = null;
+  #next: Answered | null = null;
+  #current: SessionKeys | null = null;
+  /** When ESP first arrived under `current`. */
+  #confirmedMs: number | null = null;
+  /** The oldest come first. */
+  #retired: SessionKeys[] = [];
+  /** The times in the newest messages, each by its sender's clock. */
+  #ownTimeMs = 0;
+  #peerTimeMs = -1;
+
+  constructor(secrets: PairSecrets, sources: SessionSources) {
+    this.secrets = secrets;
+    this.#sources = sources;
+    this.#spi = sessionSpiFrom(sources.random());
+  }
+
+  /** As relays know this host's datagrams to the peer. */
+  get spi(): number {
+    return this.#spi;
+  }
+
+  get current(): SessionKeys | null {
+    return this.#current;
+  }
+
+  /** Whether the peer has shown that it has the current keys. */
+  get isConfirmed(): boolean {
+    return this.#confirmedMs !== null;
+  }
+
+  /** All keys under which ESP is accepted. */
+  get accepted(): SessionKeys[] {
+    return [...this.#retired, this.#current, this.#next?.keys].filter((keys) => keys !== null && keys !== undefined);
+  }
+
+  /** This host's handshake that has no response yet. */
+  get attempt(): Pick<Attempt, "message" | "begunMs"> | null {
+    return this.#attempt;
+  }
+
+  /** Starts a handshake, unless one is in progress. */
+  initiate(now: Now): void {
+    if (this.#attempt !== null) return;
+    const outSpi = this.#freeSpi(this.#next?.keys.out.spi);
+    const initiator = new Initiator(this.secrets.asInitiator, this.#sources.random(), spiPayload(outSpi));
+    const message = this.#message("initiation", initiator.message, now);
+    this.#attempt = { initiator, message, outSpi, begunMs: now.monotonicMs, crossedMs: null };
+  }
+
+  /** Starts a handshake with other SPIs, because a relay or the peer may use these for something else. */
+  changeSpi(now: Now): void {
+    this.#spi = sessionSpiFrom(this.#sources.random());
+    this.#attempt = null;
+    this.#retireNext();
+    this.initiate(now);
+  }
+
+  /** Returns an SPI for new outbound keys. It avoids those of retired keys if it can, because the peer may still need them. */
+  #freeSpi(reserved: number | undefined): number {
+    const free = keySpisOf(this.#spi).filter((spi) => spi !== this.#current?.out.spi && spi !== reserved);
+    const lastUse = (spi: number): number => this.#retired.findLastIndex(({ out }) => out.spi === spi);
+    return free.sort((a, b) => lastUse(a) - lastUse(b))[0]!;
+  }
+
+  #message(type: HandshakeMessage["type"], body: Uint8Array, { wallMs }: Now): HandshakeMessage {
+    this.#ownTimeMs = Math.max(wallMs, this.#ownTimeMs + 1);
+    return { type, timeMs: this.#ownTimeMs, body };
+  }
+
+  /** Takes a message whose envelope is authentic. */
+  receive(message: HandshakeMessage, now: Now): Outcome {
+    return message.type === "initiation" ? this.#answer(message, now) : this.#complete(message, now);
+  }
+
+  #answer({ timeMs, body }: HandshakeMessage, now: Now): Outcome {
+    if (this.#next !== null && Buffer.compare(body, this.#next.initiation) === 0) return { kind: "repeated", reply: this.#next.response };
+    if (this.#insists(now)) return { kind: "repeated", reply: this.#attempt!.message };
+    const responder = Responder.read(this.secrets.asResponder, body);
+    const inSpi = responder === null ? null : spiIn(responder.payload);
+    if (responder === null || inSpi === null || !this.#mayBeNext(inSpi, timeMs, now)) return IGNORED;
+    const outSpi = this.#freeSpi(this.#attempt?.outSpi);
+    const response = responder.respond(this.#sources.random(), spiPayload(outSpi));
+    if (response === null) return IGNORED;
+
+    this.dropNext();
+    this.#dropRetired((keys) => keys.in.spi === inSpi);
+    const { initiatorKey, responderKey } = response.result;
+    const keys = this.#keys({ spi: inSpi, key: initiatorKey }, { spi: outSpi, key: responderKey }, now);
+    const reply = this.#message("response", response.message, now);
+    this.#next = { keys, initiation: body, response: reply };
+    this.#peerTimeMs = Math.max(this.#peerTimeMs, timeMs);
+    return { kind: "answered", reply };
+  }
+
+  /** Reports whether this host sends its own initiation in place of a response. It gives way if the peer doesn't answer that. */
+  #insists({ monotonicMs }: Now): boolean {
+    if (this.#attempt === null || !this.secrets.leads) return false;
+    this.#attempt.crossedMs ??= monotonicMs;
+    return monotonicMs - this.#attempt.crossedMs < INSIST_MS;
+  }
+
+  /** An initiation with an earlier time is a replay, or the peer's clock has gone back. It is answered if that costs nothing. */
+  #mayBeNext(inSpi: number, timeMs: number, { monotonicMs }: Now): boolean {
+    if (inSpi === this.#current?.in.spi) return false;
+    if (timeMs > this.#peerTimeMs) return true;
+    const isNextProtected = this.#next !== null && monotonicMs - this.#next.keys.madeMs < NEXT_PROTECTED_MS;
+    return !isNextProtected && !this.#retired.some((keys) => keys.in.spi === inSpi);
+  }
+
+  #complete({ body }: HandshakeMessage, now: Now): Outcome {
+    const result = this.#attempt?.initiator.readResponse(body) ?? null;
+    const inSpi = result === null ? null : spiIn(result.payload);
+    if (result === null || inSpi === null) return IGNORED;
+    const keys = this.#keys({ spi: inSpi, key: result.responderKey }, { spi: this.#attempt!.outSpi, key: result.initiatorKey }, now);
+    // If both handshakes complete, the hosts mustn't each change to the other's keys.
+    this.#retireNext();
+    this.#makeCurrent(keys);
+    this.#dropRetired((retired) => retired.in.spi === inSpi);
+    return { kind: "completed" };
+  }
+
+  #keys(inbound: { spi: number; key: Buffer }, outbound: { spi: number; key: Buffer }, now: Now): SessionKeys {
+    return {
+      serial: this.#sources.nextSerial(),
+      in: { spi: inbound.spi, key: this.secrets.espKey(inbound.key) },
+      out: { spi: outbound.spi, key: this.secrets.espKey(outbound.key) },
+      madeMs: now.monotonicMs,
+    };
+  }
+
+  /** Notes that authentic ESP has arrived under these keys. If they are `next`, they become `current`. */
+  heard(keys: SessionKeys, { monotonicMs }: Now): void {
+    if (keys === this.#next?.keys) {
+      this.#next = null;
+      this.#makeCurrent(keys);
+    }
+    if (keys === this.#current) this.#confirmedMs ??= monotonicMs;
+  }
+
+  #makeCurrent(keys: SessionKeys): void {
+    if (this.#current !== null) this.#retire(this.#current);
+    this.#current = keys;
+    this.#confirmedMs = null;
+    this.#attempt = null;
+  }
+
+  #retire(keys: SessionKeys): void {
+    keys.out.key.destroy();
+    this.#retired.push(keys);
+    if (this.#retired.length > RETIRED_MAX) erase(this.#retired.shift()!);
+  }
+
+  #retireNext(): void {
+    if (this.#next !== null) this.#retire(this.#next.keys);
+    this.#next = null;
+  }
+
+  /** Erases the keys that an initiation has made and no ESP has confirmed. */
+  dropNext(): void {
+    if (this.#next !== null) erase(this.#next.keys);
+    this.#next = null;
+  }
+
+  #dropRetired(isDropped: (keys: SessionKeys) => boolean): void {
+    for (const keys of this.#retired.filter(isDropped)) erase(keys);
+    this.#retired = this.#retired.filter((keys) => !isDropped(keys));
+  }
+
+  #dropCurrent(): void {
+    if (this.#current !== null) erase(this.#current);
+    this.#current = null;
+    this.#confirmedMs = null;
+  }
+
+  /** Erases the keys whose time is over, and reports whether there were any. */
+  expire({ monotonicMs }: Now): boolean {
+    const before = this.accepted.length;
+    const isOlderThan = (ms: number, keys: SessionKeys | null | undefined): boolean => monotonicMs - (keys?.madeMs ?? monotonicMs) >= ms;
+    const isInFlightOver = this.#confirmedMs !== null && monotonicMs - this.#confirmedMs >= RETIRED_MS;
+    this.#dropRetired((keys) => isInFlightOver || isOlderThan(KEYS_MAX_MS, keys));
+    if (isOlderThan(NEXT_MS, this.#next?.keys)) this.dropNext();
+    if (isOlderThan(KEYS_MAX_MS, this.#current)) this.#dropCurrent();
+    return this.accepted.length < before;
+  }
+
+  /** Erases all keys, and the attempt. */
+  destroy(): void {
+    this.#attempt = null;
+    this.dropNext();
+    this.#dropCurrent();
+    this.#dropRetired(() => true);
+  }
+}
+
+function erase(keys: SessionKeys): void {
+  keys.in.key.destroy();
+  keys.out.key.destroy();
+}
