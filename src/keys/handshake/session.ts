@@ -188,7 +188,7 @@ export class Session {
     return !isNextProtected && !this.#retired.some((keys) => keys.in.spi === inSpi);
   }
 
-  #complete({ body }: HandshakeMessage, now: Now): Outcome {
+  #complete({ timeMs, body }: HandshakeMessage, now: Now): Outcome {
     const result = this.#attempt?.initiator.readResponse(body) ?? null;
     const inSpi = result === null ? null : spiIn(result.payload);
     if (result === null || inSpi === null) return IGNORED;
@@ -197,6 +197,7 @@ export class Session {
     this.#retireNext();
     this.#makeCurrent(keys);
     this.#dropRetired((retired) => retired.in.spi === inSpi);
+    this.#peerTimeMs = Math.max(this.#peerTimeMs, timeMs);
     return { kind: "completed" };
   }
 

@@ -15,6 +15,7 @@ import { makeOnce } from "../../../scripts/make-once.mjs";
 import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
 import * as errors from "../../../src/base/errors.ts";
 import { ROOT } from "../../../src/base/paths.ts";
+import type { Keys } from "../../../src/keys/service.ts";
 import type { Version } from "./data-stories.ts";
 import type { Release } from "./sim-compose.ts";
 import * as simProcess from "./sim-process.ts";
@@ -30,6 +31,7 @@ const OF_TODAY: Readonly<Record<string, unknown>> = {
 
 const ENTRY = `
   export { Resolvers } from "./src/dns/resolvers.ts";
+  export { Keys } from "./src/keys/service.ts";
   export { startControlled } from "./test/support/sim/cluster-controllers.ts";
   export { SimHost } from "./test/support/sim/cluster-world.ts";
 `;
@@ -57,7 +59,7 @@ async function bundle(commit: Commit, folder: string): Promise<void> {
 }
 
 /** The types are today's, so a call that the version lacks only fails when it is made. */
-export async function earlierVersion(release: Earlier = "0.5.0"): Promise<Version> {
+export async function earlierVersion(release: Earlier = "0.5.0"): Promise<Version & { readonly Keys: typeof Keys }> {
   const commit = COMMITS[release];
   const recipe = createHash("sha256")
     .update([ENTRY, ...Object.keys(OF_TODAY)].join())
@@ -68,5 +70,5 @@ export async function earlierVersion(release: Earlier = "0.5.0"): Promise<Versio
   const exports = {};
   const load = compileFunction(readFileSync(filename, "utf8"), ["exports", "require", "__filename"], { filename });
   load(exports, (name: string) => OF_TODAY[name] ?? requirePackage(name), filename);
-  return { ...(exports as Version), release };
+  return { ...(exports as Version & { readonly Keys: typeof Keys }), release };
 }

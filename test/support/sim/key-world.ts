@@ -146,6 +146,8 @@ export class SimHost {
   readonly world: World;
   store = new FillableStore();
   keys: Keys | null = null;
+  /** The key service that the next start runs. It may be an earlier version's. */
+  version: typeof Keys = Keys;
   declareFails: () => boolean = () => false;
   /** Whether the worker dies while associations are declared to it. */
   diesDeclaring: () => boolean = () => false;
@@ -155,6 +157,8 @@ export class SimHost {
   rtcAheadMs: number | null = 0;
   /** The state directory before the last start; null: there is no copy. */
   copy: readonly Entry[] | null = null;
+  /** The age at which keys are replaced, from the next start on. */
+  rekeyS = 600;
   /** Peers to which dummies and keepalives were sent. */
   readonly probed: string[] = [];
   /** Payloads received in all lives. */
@@ -184,7 +188,7 @@ export class SimHost {
   }
 
   async start(): Promise<void> {
-    this.keys = new Keys({
+    this.keys = new this.version({
       store: this.store,
       datapath: {
         declare: (owner, declaration) => this.#declare(owner, declaration),
@@ -220,7 +224,7 @@ export class SimHost {
       randomBytes: (count) => this.randomBytes(count),
       underlayAddresses: [this.address],
       relay: this.relay,
-      limits: { rekeyS: 600, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
+      limits: { rekeyS: this.rekeyS, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
       log: (level, message, fields) => void this.world.logged.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`),
     });
     await this.keys.start();
@@ -398,7 +402,8 @@ export class SimHost {
       const source = { sender: from, senderPort: fromPort };
       const admitted = this.#filter.admit(bytes, this.world.nowMs);
       if (admitted !== null) this.#listener({ kind: "handshake", peer: admitted.peer, message: admitted.message, ...source });
-      else if (!isHandshake(sent)) this.#listener({ kind: "unknown-spi", spi, ...source, local: this.address, datagram: bytes });
+      else if (this.version !== Keys || !isHandshake(sent))
+        this.#listener({ kind: "unknown-spi", spi, ...source, local: this.address, datagram: bytes });
       return;
     }
     const number = bytes.readBigUInt64BE(8);

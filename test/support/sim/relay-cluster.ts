@@ -23,8 +23,8 @@ export class Cluster {
   readonly members: Member[] = [];
   readonly relays = new Set<Member>();
 
-  /** What the rows say about the members' versions. */
-  keying: Keying;
+  /** What the rows say about the members' versions. "unknown": no manager answers. */
+  keying: Keying | "unknown";
 
   constructor(seed: number, keying: Keying) {
     this.keying = keying;
@@ -77,11 +77,12 @@ export class Cluster {
   }
 
   async tell(one: Member): Promise<void> {
-    const handshakes = this.keying === "handshakes";
     const abilities = new Map<string, PeerAbility>();
     for (const other of this.members) {
       const apart = one.isRoaming && other.isRoaming;
-      if (one !== other) abilities.set(this.nameOf(other), { apart, relays: this.relays.has(other), nearby: [], handshakes });
+      const handshakes = this.keying === "handshakes" && other.host.version === one.host.version;
+      const ability = { apart, relays: this.relays.has(other), nearby: [] };
+      if (one !== other) abilities.set(this.nameOf(other), this.keying === "unknown" ? ability : { ...ability, handshakes });
     }
     await one.host.keys!.setAbilities(abilities);
   }
