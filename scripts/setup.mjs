@@ -57,6 +57,8 @@ export const TEST_PACKAGES = {
   openssl: "openssl", // creates certificates for plugins
   "python3-protobuf": null, // reads reflection descriptors as strictly as protoc
   "python3-scapy": null, // builds frames independently of this project's code
+  "python3-dissononce": null, // a Noise library that completes handshakes with the daemon
+  "python3-cryptography": null, // seals and opens ESP with their keys
   passt: "pasta", // connects a rootless daemon
   "openssh-client": "ssh", // connects to sockets in virtual machines
   "python3-asyncssh": null, // the server for these connections
