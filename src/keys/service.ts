@@ -21,6 +21,8 @@ import type { Entry, Json, Put, Store } from "../store/store.ts";
 import { CopiedPeers } from "./copied-peers.ts";
 import { freshRandom, type RandomSources } from "./fresh-random.ts";
 import { HandshakePeer } from "./handshake/handshake-peer.ts";
+import { MessageClock } from "./handshake/message-clock.ts";
+import { PeerSessions } from "./handshake/spis.ts";
 import {
   type AssociationView,
   type KeyedPeer,
@@ -52,6 +54,8 @@ const RETRY_FIRST_MS = 1000;
 const RETRY_LAST_MS = 60_000;
 /** Datagrams with unknown keys that may wait in the queue, in addition to one for each peer. */
 const UNKNOWN_WAITING_MAX = 16;
+/** Messages of handshakes that may wait for each peer. A real one comes on a dozen paths at most. */
+const HANDSHAKES_WAITING_MAX = 16;
 
 export interface KeysOptions extends RandomSources {
   readonly store: Store;
@@ -72,6 +76,8 @@ interface HeldPeer {
   retry: { readonly atMs: number; readonly waitMs: number } | null;
   /** The latest move of each association. Earlier moves that still wait in the queue don't matter. */
   readonly moves: Map<string, Moved>;
+  /** Those that wait in the queue. A flood of replays displaces the oldest. */
+  readonly handshakes: PeerEvent[];
 }
 
 type Moved = EspEvent & { readonly kind: "moved" };
@@ -135,6 +141,8 @@ export class Keys implements KeyService {
       epoch: () => this.#epochs.current(),
       nextEpoch: () => this.#epochs.next(),
       nextSerial: () => ++this.#serial,
+      messageClock: new MessageClock(store, clock),
+      peerSessions: new PeerSessions(),
       tests: new TestBudget(),
       directory: this.#directory,
     };
@@ -148,6 +156,7 @@ export class Keys implements KeyService {
     const { entries, damaged } = await this.#options.store.survey(PEER_SECRET_PREFIX);
     for (const entry of entries) this.#read(entry);
     for (const { key } of damaged) this.#read({ key, value: null, revision: 0 });
+    await this.#host.messageClock.start();
     this.#options.datapath.onEspEvent((event) => this.#event(event));
     await this.#queue.run(async () => {
       const exposed = [...this.#held.values()].flatMap(({ peer }) => (isFooledByClone(peer) ? peer.address : []));
@@ -196,7 +205,7 @@ export class Keys implements KeyService {
 
   #hold(peer: Peer): void {
     this.#claims.take(peer);
-    this.#held.set(peer.address, { peer, retry: null, moves: new Map() });
+    this.#held.set(peer.address, { peer, retry: null, moves: new Map(), handshakes: [] });
   }
 
   #create(address: string, vxlanPort: number, secret: PeerSecret): Peer {
@@ -391,6 +400,7 @@ export class Keys implements KeyService {
       if (this.#held.size > 0 && now >= this.#nextReadingMs) await this.#readTraffic().catch(() => {});
       for (const { peer } of this.#held.values()) if (!peer.isStale) await this.#failures.repeat(peer, "tick");
       await this.#relaying.tick(now, this.#options.relay.mbit > 0).catch(() => {});
+      await this.#host.messageClock.store().catch(() => {});
     });
   }
 
@@ -419,7 +429,15 @@ export class Keys implements KeyService {
     if (held === undefined) return;
     if (event.kind === "path-mtu") this.#narrowed(held.peer, event);
     else if (event.kind === "moved") this.#moved(held, event);
+    else if (event.kind === "handshake") this.#handshake(held, event);
     else void this.#queue.run(() => this.#deliver(held, event));
+  }
+
+  #handshake(held: HeldPeer, event: PeerEvent): void {
+    const { handshakes } = held;
+    handshakes.push(event);
+    if (handshakes.length > HANDSHAKES_WAITING_MAX) handshakes.shift();
+    else void this.#queue.run(() => this.#deliver(held, handshakes.shift()!));
   }
 
   #narrowed({ address }: Peer, { router, bytes }: EspEvent & { kind: "path-mtu" }): void {

@@ -27,6 +27,8 @@ export const CLIENT_LEASE_PREFIX = "client-lease/";
 
 /** How often this host has started new sessions with peers that share a seed. */
 export const ESP_EPOCH_KEY = "esp/epoch";
+/** About the latest time in this host's handshakes. */
+export const ESP_TIME_KEY = "esp/time";
 /** The machine on which the keys of static peers were stored. */
 export const ESP_MACHINE_KEY = "esp/machine";
 export const PEER_SECRET_PREFIX = "secret/peer/";

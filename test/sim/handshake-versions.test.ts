@@ -88,9 +88,11 @@ describe.each([
     expect(a.host.received).toHaveLength(before);
   });
 
-  it("don't fall back while the peer makes handshakes, although its row is out of date", async () => {
+  it("don't fall back because of a row that a handshake has shown to be out of date", async () => {
     const { cluster, a, b } = await upgraded();
     await announce(cluster, "seeds", a, b);
+    await cluster.pass(5, [a, b]);
+    b.host.hang(0);
     await cluster.pass(60, [a, b]);
     expect([viewOf(cluster, a, b).hasForwardSecrecy, viewOf(cluster, b, a).hasForwardSecrecy]).toEqual([true, true]);
   });
@@ -98,6 +100,7 @@ describe.each([
   it("fall back after a downgrade, ignore replayed initiations, and change again after the next upgrade", async () => {
     const { cluster, a, b } = await upgraded();
     for (let turn = 0; turn < 3; turn++) {
+      await announce(cluster, "handshakes", a, b);
       await b.host.keys!.rotate();
       await cluster.pass(2, [a, b]);
       await announce(cluster, "seeds", a);

@@ -213,7 +213,7 @@ describe("after a restart", () => {
   describe.each(["a", "b"] as const)("of %s, replays of all former handshakes", (name) => {
     it.each([
       ["don't delay the pair", 0, 0],
-      ["only delay it if its clock has gone back", -100 * DAY_MS, 10],
+      ["nor if its clock has gone back", -100 * DAY_MS, 0],
     ])("%s", async (_, clockStepMs, withinS) => {
       const pair = await HandshakePair.working();
       for (const host of pair.hosts) host.ahead.wallMs = 200 * DAY_MS;
@@ -236,7 +236,37 @@ describe("after a restart", () => {
   });
 });
 
-it("stores nothing but the seed, and no epoch that a restored disk could repeat", async () => {
+describe("a hundred replays a second", () => {
+  const flood = (pair: HandshakePair, sent: Sent) => async (): Promise<void> => {
+    for (let count = 0; count < 100; count++) await pair.deliver({ ...sent, from: STRANGER });
+  };
+  const fromA = (pair: HandshakePair): Sent[] => pair.recordedHandshakes.filter(({ from }) => from === pair.a.address);
+
+  it("don't keep out a host whose clock goes back while it runs", async () => {
+    const pair = await workingAnd("a initiates");
+    pair.a.ahead.wallMs = DAY_MS;
+    await pair.pass(2);
+    const replay = flood(pair, fromA(pair)[0]!);
+    pair.a.ahead.wallMs = 0;
+    await replay();
+    await pair.a.keys!.tick();
+    expect(await pair.secondsToTalk(replay)).toBe(0);
+  });
+
+  it("of a pending initiation don't keep out its next copy", async () => {
+    const pair = await HandshakePair.working();
+    pair.b.crash();
+    await pair.a.keys!.rotate();
+    await pair.pass(700);
+    const replay = flood(pair, fromA(pair).at(-1)!);
+    // Only a can reach b from now on.
+    pair.world.nat.set(pair.a.address, { address: pair.a.address, port: 61000 });
+    await pair.b.start();
+    expect(await pair.secondsToTalk(replay)).toBeLessThanOrEqual(5);
+  });
+});
+
+it("stores no key, and no counter that a restored disk could repeat", async () => {
   const pair = await HandshakePair.working();
   const before = await pair.a.store.list("");
   for (const fault of ["a initiates", "b restarts", "a restarts"]) {
@@ -262,6 +292,8 @@ it("lets a peer in whose SPI another peer has, and leaves that one alone", async
   }
   expect(server.keys!.peers().map(({ heard }) => heard)).toEqual([true, false]);
   for (let seconds = 1; seconds <= 10; seconds++) {
+    await server.keys!.rotate();
+    await world.exchange();
     first.send(server.address);
     await world.second();
     expect(server.received).toHaveLength(seconds);

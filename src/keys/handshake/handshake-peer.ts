@@ -18,9 +18,11 @@ import { Route } from "../paths/route.ts";
 import { BuiltAssociations, ownerOf, type Peer, type PeerEvent, type PeerHost } from "../peer.ts";
 import { RateLimit } from "../rate-limit.ts";
 import { fingerprint, seedClaims } from "../seeds.ts";
+import type { MessageClock } from "./message-clock.ts";
 import { PairSecrets } from "./pair-secrets.ts";
-import { type Now, Session, type SessionKeys } from "./session.ts";
+import { Session, type SessionKeys } from "./session.ts";
 import { associationId, takeAssociation } from "./session-associations.ts";
+import type { PeerSessions } from "./spis.ts";
 import { StoredAddress } from "./stored-address.ts";
 
 const REKEY_MAX_S = 3600;
@@ -39,6 +41,8 @@ const MOVE_MS = 500;
 export interface HandshakeHost extends PeerHost {
   /** Returns a number that no keys have had in this process. */
   nextSerial(): number;
+  readonly messageClock: MessageClock;
+  readonly peerSessions: PeerSessions;
 }
 
 export class HandshakePeer implements Peer {
@@ -141,7 +145,12 @@ export class HandshakePeer implements Peer {
     const secrets = new PairSecrets(this.#secret, this.address, underlayAddresses);
     const isFirst = this.#session === null;
     this.#session?.destroy();
-    this.#session = new Session(secrets, this.#host);
+    this.#session = new Session(secrets, {
+      random: () => this.#host.random(),
+      nextSerial: () => this.#host.nextSerial(),
+      nextTimeMs: () => this.#host.messageClock.next(),
+      isSpiFree: (spi) => this.#host.peerSessions.isFreeFor(this.address, spi),
+    });
     this.#isHeard = false;
     this.#since = clock.nowIso();
     this.#begunMs = this.#nowMs();
@@ -172,6 +181,12 @@ export class HandshakePeer implements Peer {
 
   async #apply(associations: readonly AssociationDeclaration[]): Promise<void> {
     await this.#host.datapath.declare(ownerOf(this.address), { associations });
+    this.#keepOnly(associations);
+  }
+
+  #keepOnly(associations: readonly AssociationDeclaration[]): void {
+    const inSpis = associations.flatMap(({ direction, spi }) => (direction === "in" ? spi : []));
+    this.#host.peerSessions.hold(this.address, inSpis);
     this.#built.keepOnly(associations);
   }
 
@@ -198,12 +213,12 @@ export class HandshakePeer implements Peer {
   /** Starts a handshake. The current keys stay in use until it is complete. */
   async rotate(): Promise<void> {
     if (this.isStale) return;
-    this.#session!.initiate(this.#now());
+    this.#session!.initiate(this.#nowMs());
     await this.#sendInitiation(this.#route.remote);
   }
 
   async #changeSpi(): Promise<void> {
-    this.#session!.changeSpi(this.#now());
+    this.#session!.changeSpi(this.#nowMs());
     this.#pings.clear();
     const { path } = this.#route.view;
     if (path.kind === "relayed") await this.#route.tell({ to: "relay", relay: path.by }, this.#session!.spi);
@@ -217,10 +232,10 @@ export class HandshakePeer implements Peer {
   }
 
   async #sendInitiation(place: SocketAddress): Promise<void> {
-    const { attempt } = this.#session!;
-    if (attempt === null) return;
+    const initiation = this.#session!.initiation();
+    if (initiation === null) return;
     if (isSameRemote(place, this.#route.remote)) this.#initiatedMs = this.#nowMs();
-    await this.#send(attempt.message, place);
+    await this.#send(initiation, place);
   }
 
   // ── events ──
@@ -251,7 +266,7 @@ export class HandshakePeer implements Peer {
   async #receive(message: HandshakeMessage, source: SocketAddress): Promise<void> {
     const session = this.#session!;
     const wasWorking = this.#isWorking;
-    const outcome = session.receive(message, this.#now());
+    const outcome = session.receive(message, this.#nowMs());
     if (outcome.kind === "ignored") return;
     if (outcome.kind === "completed") return await this.#completed(source, wasWorking);
     if (outcome.kind === "answered") {
@@ -261,7 +276,7 @@ export class HandshakePeer implements Peer {
     await this.#send(outcome.reply, source);
   }
 
-  /** Returns false if another peer has the SPI. That changes nothing in the datapath, and the initiator will choose another. */
+  /** Returns false if other keys, such as seeded ones, have the SPI. That changes nothing in the datapath, and the initiator will choose another. */
   async #declareNext(): Promise<boolean> {
     let isDeclared = true;
     await this.#whileStale(async () => {
@@ -291,7 +306,7 @@ export class HandshakePeer implements Peer {
     if (keys === undefined) return;
     const before = session.current;
     const wasConfirmed = session.isConfirmed;
-    session.heard(keys, this.#now());
+    session.heard(keys, this.#nowMs());
     const isNew = keys === session.current && (keys !== before || !wasConfirmed);
     if (isNew) this.#confirmed();
 
@@ -330,17 +345,17 @@ export class HandshakePeer implements Peer {
 
   async tick(): Promise<void> {
     const session = this.#session!;
-    const now = this.#now();
-    if (session.expire(now)) await this.#declare();
+    const nowMs = this.#nowMs();
+    if (session.expire(nowMs)) await this.#declare();
     if (this.#isWorking) this.#probes.settle();
-    else if (this.#probes.takeTag(now.monotonicMs)) await this.#changeSpi();
-    if (this.#needsKeys(now.monotonicMs)) session.initiate(now);
+    else if (this.#probes.takeTag(nowMs)) await this.#changeSpi();
+    if (this.#needsKeys(nowMs)) session.initiate(nowMs);
     await this.#followPublic();
     await this.#seek();
-    await this.#repeatInitiation(now.monotonicMs);
+    await this.#repeatInitiation(nowMs);
     if (this.isStale) return;
     if (session.current !== null && (!session.isConfirmed || this.#route.needsPing)) await this.#route.ping();
-    await this.#route.keepNatOpen(now.monotonicMs);
+    await this.#route.keepNatOpen(nowMs);
     await this.#storeAddress();
   }
 
@@ -397,7 +412,7 @@ export class HandshakePeer implements Peer {
       this.#moveMs = null;
     } else if (this.#isWorking && this.#moveMs === null) {
       this.#moveMs = this.#nowMs() + MOVE_MS;
-      this.#session!.initiate(this.#now());
+      this.#session!.initiate(this.#nowMs());
       await this.#sendInitiation(place);
     } else if (!this.#isWorking || this.#nowMs() >= this.#moveMs!) {
       this.#moveMs = null;
@@ -413,10 +428,6 @@ export class HandshakePeer implements Peer {
     return this.#host.clock.monotonicMs();
   }
 
-  #now(): Now {
-    return { monotonicMs: this.#nowMs(), wallMs: Date.parse(this.#host.clock.nowIso()) };
-  }
-
   lose(): void {
     this.isStale = true;
     this.#built.lose();
@@ -428,7 +439,7 @@ export class HandshakePeer implements Peer {
 
   destroy(): void {
     this.#session?.destroy();
-    this.#built.keepOnly([]);
+    this.#keepOnly([]);
     this.#secret.seed.destroy();
   }
 }

@@ -1,4 +1,4 @@
-// Noise_NNpsk0_25519_AESGCM_SHA256, by revision 34 of the Noise Protocol Framework, on Node's primitives. The names are the specification's.
+// Noise_NNpsk0_25519_AESGCM_SHA256 on Node's primitives. Names and sections are those of the Noise Protocol Framework, revision 34.
 //
 //   -> psk, e
 //   <- e, ee

@@ -13,20 +13,15 @@ import type { PairSecrets } from "./pair-secrets.ts";
 import { keySpisOf, sessionSpiFrom, spiIn, spiPayload } from "./spis.ts";
 
 /** For datagrams in flight. */
-export const RETIRED_MS = 10_000;
+const RETIRED_MS = 10_000;
 const RETIRED_MAX = 4;
 /** For so long, an initiation that isn't the newest can't replace `next`. */
-export const NEXT_PROTECTED_MS = 5000;
-export const NEXT_MS = 60_000;
+const NEXT_PROTECTED_MS = 5000;
+const NEXT_MS = 60_000;
 /** How long the host that leads insists on its own handshake. */
-export const INSIST_MS = 2000;
+const INSIST_MS = 2000;
 /** Keys that no handshake could replace are erased at this age. */
-export const KEYS_MAX_MS = 3 * 3_600_000;
-
-export interface Now {
-  readonly monotonicMs: number;
-  readonly wallMs: number;
-}
+const KEYS_MAX_MS = 3 * 3_600_000;
 
 export interface DirectionKey {
   readonly spi: number;
@@ -44,7 +39,6 @@ export interface SessionKeys {
 
 interface Attempt {
   readonly initiator: Initiator;
-  readonly message: HandshakeMessage;
   readonly outSpi: number;
   readonly begunMs: number;
   /** When the peer's own initiation first arrived. */
@@ -54,7 +48,9 @@ interface Attempt {
 interface Answered {
   readonly keys: SessionKeys;
   readonly initiation: Uint8Array;
-  readonly response: HandshakeMessage;
+  readonly response: Uint8Array;
+  /** When the peer last sent that initiation, as far as this host can tell it from a replay. */
+  askedMs: number;
 }
 
 export type Outcome =
@@ -72,6 +68,10 @@ export interface SessionSources {
   /** Returns 32 new bytes. */
   random(): Buffer;
   nextSerial(): number;
+  /** Returns a time for a message, which is later than all before it. */
+  nextTimeMs(): number;
+  /** Reports whether the peer may send with this SPI. */
+  isSpiFree(spi: number): boolean;
 }
 
 export class Session {
@@ -86,7 +86,7 @@ export class Session {
   /** The oldest come first. */
   #retired: SessionKeys[] = [];
   /** The times in the newest messages, each by its sender's clock. */
-  #ownTimeMs = 0;
+  #ownTimeMs: number | null = null;
   #peerTimeMs = -1;
 
   constructor(secrets: PairSecrets, sources: SessionSources) {
@@ -115,25 +115,29 @@ export class Session {
   }
 
   /** This host's handshake that has no response yet. */
-  get attempt(): Pick<Attempt, "message" | "begunMs"> | null {
+  get attempt(): Pick<Attempt, "begunMs"> | null {
     return this.#attempt;
   }
 
   /** Starts a handshake, unless one is in progress. */
-  initiate(now: Now): void {
+  initiate(nowMs: number): void {
     if (this.#attempt !== null) return;
     const outSpi = this.#freeSpi(this.#next?.keys.out.spi);
     const initiator = new Initiator(this.secrets.asInitiator, this.#sources.random(), spiPayload(outSpi));
-    const message = this.#message("initiation", initiator.message, now);
-    this.#attempt = { initiator, message, outSpi, begunMs: now.monotonicMs, crossedMs: null };
+    this.#attempt = { initiator, outSpi, begunMs: nowMs, crossedMs: null };
+  }
+
+  /** Returns the attempt's message. Each copy has a new time, so that replays of earlier ones don't compete with it. */
+  initiation(): HandshakeMessage | null {
+    return this.#attempt === null ? null : this.#message("initiation", this.#attempt.initiator.message, true);
   }
 
   /** Starts a handshake with other SPIs, because a relay or the peer may use these for something else. */
-  changeSpi(now: Now): void {
+  changeSpi(nowMs: number): void {
     this.#spi = sessionSpiFrom(this.#sources.random());
     this.#attempt = null;
     this.#retireNext();
-    this.initiate(now);
+    this.initiate(nowMs);
   }
 
   /** Returns an SPI for new outbound keys. It avoids those of retired keys if it can, because the peer may still need them. */
@@ -143,22 +147,28 @@ export class Session {
     return free.sort((a, b) => lastUse(a) - lastUse(b))[0]!;
   }
 
-  #message(type: HandshakeMessage["type"], body: Uint8Array, { wallMs }: Now): HandshakeMessage {
-    this.#ownTimeMs = Math.max(wallMs, this.#ownTimeMs + 1);
+  #message(type: HandshakeMessage["type"], body: Uint8Array, hasNewTime: boolean): HandshakeMessage {
+    if (hasNewTime || this.#ownTimeMs === null) this.#ownTimeMs = this.#sources.nextTimeMs();
     return { type, timeMs: this.#ownTimeMs, body };
   }
 
   /** Takes a message whose envelope is authentic. */
-  receive(message: HandshakeMessage, now: Now): Outcome {
-    return message.type === "initiation" ? this.#answer(message, now) : this.#complete(message, now);
+  receive({ type, timeMs, body }: HandshakeMessage, nowMs: number): Outcome {
+    const isNewest = timeMs > this.#peerTimeMs;
+    this.#peerTimeMs = Math.max(this.#peerTimeMs, timeMs);
+    return type === "initiation" ? this.#answer(body, isNewest, nowMs) : this.#complete(body, nowMs);
   }
 
-  #answer({ timeMs, body }: HandshakeMessage, now: Now): Outcome {
-    if (this.#next !== null && Buffer.compare(body, this.#next.initiation) === 0) return { kind: "repeated", reply: this.#next.response };
-    if (this.#insists(now)) return { kind: "repeated", reply: this.#attempt!.message };
-    const responder = Responder.read(this.secrets.asResponder, body);
-    const inSpi = responder === null ? null : spiIn(responder.payload);
-    if (responder === null || inSpi === null || !this.#mayBeNext(inSpi, timeMs, now)) return IGNORED;
+  /** What answers a possible replay gets no new time, so that it can't be used to overtake a real message. */
+  #answer(initiation: Uint8Array, isNewest: boolean, nowMs: number): Outcome {
+    if (this.#next !== null && Buffer.compare(initiation, this.#next.initiation) === 0) {
+      if (isNewest) this.#next.askedMs = nowMs;
+      return { kind: "repeated", reply: this.#message("response", this.#next.response, isNewest) };
+    }
+    if (this.#insists(nowMs)) return { kind: "repeated", reply: this.#message("initiation", this.#attempt!.initiator.message, isNewest) };
+    const responder = Responder.read(this.secrets.asResponder, initiation);
+    const inSpi = responder === null ? null : this.#spiOfPeer(responder.payload);
+    if (responder === null || inSpi === null || !this.#mayBeNext(inSpi, isNewest, nowMs)) return IGNORED;
     const outSpi = this.#freeSpi(this.#attempt?.outSpi);
     const response = responder.respond(this.#sources.random(), spiPayload(outSpi));
     if (response === null) return IGNORED;
@@ -166,57 +176,60 @@ export class Session {
     this.dropNext();
     this.#dropRetired((keys) => keys.in.spi === inSpi);
     const { initiatorKey, responderKey } = response.result;
-    const keys = this.#keys({ spi: inSpi, key: initiatorKey }, { spi: outSpi, key: responderKey }, now);
-    const reply = this.#message("response", response.message, now);
-    this.#next = { keys, initiation: body, response: reply };
-    this.#peerTimeMs = Math.max(this.#peerTimeMs, timeMs);
-    return { kind: "answered", reply };
+    const keys = this.#keys({ spi: inSpi, key: initiatorKey }, { spi: outSpi, key: responderKey }, nowMs);
+    this.#next = { keys, initiation, response: response.message, askedMs: nowMs };
+    return { kind: "answered", reply: this.#message("response", response.message, isNewest) };
+  }
+
+  /** Null: the payload names no SPI that the peer may use. */
+  #spiOfPeer(payload: Buffer): number | null {
+    const spi = spiIn(payload);
+    return spi !== null && this.#sources.isSpiFree(spi) ? spi : null;
   }
 
   /** Reports whether this host sends its own initiation in place of a response. It gives way if the peer doesn't answer that. */
-  #insists({ monotonicMs }: Now): boolean {
+  #insists(nowMs: number): boolean {
     if (this.#attempt === null || !this.secrets.leads) return false;
-    this.#attempt.crossedMs ??= monotonicMs;
-    return monotonicMs - this.#attempt.crossedMs < INSIST_MS;
+    this.#attempt.crossedMs ??= nowMs;
+    return nowMs - this.#attempt.crossedMs < INSIST_MS;
   }
 
   /** An initiation with an earlier time is a replay, or the peer's clock has gone back. It is answered if that costs nothing. */
-  #mayBeNext(inSpi: number, timeMs: number, { monotonicMs }: Now): boolean {
+  #mayBeNext(inSpi: number, isNewest: boolean, nowMs: number): boolean {
     if (inSpi === this.#current?.in.spi) return false;
-    if (timeMs > this.#peerTimeMs) return true;
-    const isNextProtected = this.#next !== null && monotonicMs - this.#next.keys.madeMs < NEXT_PROTECTED_MS;
+    if (isNewest) return true;
+    const isNextProtected = this.#next !== null && nowMs - this.#next.askedMs < NEXT_PROTECTED_MS;
     return !isNextProtected && !this.#retired.some((keys) => keys.in.spi === inSpi);
   }
 
-  #complete({ timeMs, body }: HandshakeMessage, now: Now): Outcome {
-    const result = this.#attempt?.initiator.readResponse(body) ?? null;
-    const inSpi = result === null ? null : spiIn(result.payload);
+  #complete(response: Uint8Array, nowMs: number): Outcome {
+    const result = this.#attempt?.initiator.readResponse(response) ?? null;
+    const inSpi = result === null ? null : this.#spiOfPeer(result.payload);
     if (result === null || inSpi === null) return IGNORED;
-    const keys = this.#keys({ spi: inSpi, key: result.responderKey }, { spi: this.#attempt!.outSpi, key: result.initiatorKey }, now);
+    const keys = this.#keys({ spi: inSpi, key: result.responderKey }, { spi: this.#attempt!.outSpi, key: result.initiatorKey }, nowMs);
     // If both handshakes complete, the hosts mustn't each change to the other's keys.
     this.#retireNext();
     this.#makeCurrent(keys);
     this.#dropRetired((retired) => retired.in.spi === inSpi);
-    this.#peerTimeMs = Math.max(this.#peerTimeMs, timeMs);
     return { kind: "completed" };
   }
 
-  #keys(inbound: { spi: number; key: Buffer }, outbound: { spi: number; key: Buffer }, now: Now): SessionKeys {
+  #keys(inbound: { spi: number; key: Buffer }, outbound: { spi: number; key: Buffer }, nowMs: number): SessionKeys {
     return {
       serial: this.#sources.nextSerial(),
       in: { spi: inbound.spi, key: this.secrets.espKey(inbound.key) },
       out: { spi: outbound.spi, key: this.secrets.espKey(outbound.key) },
-      madeMs: now.monotonicMs,
+      madeMs: nowMs,
     };
   }
 
   /** Notes that authentic ESP has arrived under these keys. If they are `next`, they become `current`. */
-  heard(keys: SessionKeys, { monotonicMs }: Now): void {
+  heard(keys: SessionKeys, nowMs: number): void {
     if (keys === this.#next?.keys) {
       this.#next = null;
       this.#makeCurrent(keys);
     }
-    if (keys === this.#current) this.#confirmedMs ??= monotonicMs;
+    if (keys === this.#current) this.#confirmedMs ??= nowMs;
   }
 
   #makeCurrent(keys: SessionKeys): void {
@@ -255,13 +268,13 @@ export class Session {
   }
 
   /** Erases the keys whose time is over, and reports whether there were any. */
-  expire({ monotonicMs }: Now): boolean {
+  expire(nowMs: number): boolean {
     const before = this.accepted.length;
-    const isOlderThan = (ms: number, keys: SessionKeys | null | undefined): boolean => monotonicMs - (keys?.madeMs ?? monotonicMs) >= ms;
-    const isInFlightOver = this.#confirmedMs !== null && monotonicMs - this.#confirmedMs >= RETIRED_MS;
-    this.#dropRetired((keys) => isInFlightOver || isOlderThan(KEYS_MAX_MS, keys));
-    if (isOlderThan(NEXT_MS, this.#next?.keys)) this.dropNext();
-    if (isOlderThan(KEYS_MAX_MS, this.#current)) this.#dropCurrent();
+    const isTooOld = (keys: SessionKeys): boolean => nowMs - keys.madeMs >= KEYS_MAX_MS;
+    const isInFlightOver = this.#confirmedMs !== null && nowMs - this.#confirmedMs >= RETIRED_MS;
+    this.#dropRetired((keys) => isInFlightOver || isTooOld(keys));
+    if (this.#next !== null && (nowMs - this.#next.askedMs >= NEXT_MS || isTooOld(this.#next.keys))) this.dropNext();
+    if (this.#current !== null && isTooOld(this.#current)) this.#dropCurrent();
     return this.accepted.length < before;
   }
 

@@ -27,3 +27,22 @@ export function spiIn(payload: Buffer): number | null {
   const spi = payload.length === 4 ? payload.readUInt32BE() : 0;
   return spi >= FIRST_BIT && spi < FIRST_BIT + KEY_INDEXES.length * INDEX_STEP ? spi : null;
 }
+
+/** The sessions under which peers send to this host. Anyone can see one, so another peer could otherwise take the SPIs of its next keys. */
+export class PeerSessions {
+  readonly #peers = new Map<number, string>();
+  readonly #sessions = new Map<string, readonly number[]>();
+
+  isFreeFor(peer: string, spi: number): boolean {
+    return (this.#peers.get(spi % INDEX_STEP) ?? peer) === peer;
+  }
+
+  /** Replaces the peer's sessions with those of these SPIs. */
+  hold(peer: string, spis: readonly number[]): void {
+    for (const session of this.#sessions.get(peer) ?? []) this.#peers.delete(session);
+    const sessions = spis.map((spi) => spi % INDEX_STEP);
+    for (const session of sessions) this.#peers.set(session, peer);
+    if (sessions.length > 0) this.#sessions.set(peer, sessions);
+    else this.#sessions.delete(peer);
+  }
+}

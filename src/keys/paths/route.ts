@@ -1,4 +1,4 @@
-// Where ESP for one peer is sent, whatever its keys are: to its address, to where its datagrams come from, or where a search has found a way.
+// Where ESP for one peer is sent, whatever its keys are: to its address, to where its datagrams come from, or along a search's path.
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { KeyedPeer, PeerPath, SeedSecret } from "../key-service.ts";
 import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, UNHEARD_DOUBTFUL, UNHEARD_MAX } from "./liveness.ts";

@@ -14,9 +14,8 @@ import type { Peer, PeerEvent } from "../peer.ts";
 import { type SeededHost, SeededPeer } from "./seeded-peer.ts";
 import { type Choice, choicePut, HANDSHAKES, readChoice } from "./stored-choice.ts";
 
-/** A row may be out of date, so the peer gets this long to answer a handshake. If it does, it is tested again after the second time. */
+/** A row may be out of date, so the peer gets this long to answer a handshake. If it does, that row never causes a fallback. */
 const TEST_MS = 3000;
-const RETEST_MS = 10_000;
 
 export interface NegotiatingHost extends SeededHost, HandshakeHost {
   /** Begins a new epoch for seeded keys. */
@@ -133,21 +132,23 @@ export class NegotiatedPeer implements Peer {
 
   async tick(): Promise<void> {
     if (!this.#isChoiceStored) await this.#storeChoice().catch(() => {});
-    if (this.#isSeeded && this.#rowsListFeature === true) await this.#upgrade();
-    else if (!this.#isSeeded && this.#rowsListFeature === false) await this.#testPeer();
-    else this.#test = null;
+    if (!this.#isSeeded) await this.#testPeer();
+    else if (this.#rowsListFeature === true) await this.#upgrade();
     if (!this.isStale) await this.#inner.tick();
   }
 
   async #testPeer(): Promise<void> {
     const nowMs = this.#host.clock.monotonicMs();
     const { index: confirmations } = this.#inner.view;
-    const test = this.#test;
-    if (test !== null && test.confirmations === confirmations) {
-      if (nowMs - test.begunMs >= TEST_MS) await this.#fallBack();
-    } else if (test === null || nowMs - test.begunMs >= RETEST_MS) {
+    const isRowWrong = this.#test !== null && this.#test.confirmations !== confirmations;
+    if (isRowWrong && this.#rowsListFeature !== true) return;
+    if (this.#rowsListFeature !== false) {
+      this.#test = null;
+    } else if (this.#test === null) {
       this.#test = { begunMs: nowMs, confirmations };
       await this.#inner.rotate();
+    } else if (nowMs - this.#test.begunMs >= TEST_MS) {
+      await this.#fallBack();
     }
   }
 

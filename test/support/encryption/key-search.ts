@@ -76,10 +76,13 @@ function readingsOf(content: Buffer): Buffer[] {
 /** A random key has many different bytes, and not only printable ones. This leaves out text and free space. */
 const looksRandom = (bytes: Buffer): boolean => bytes.some((byte) => byte > 127) && new Set(bytes).size >= MATERIAL_BYTES / 2;
 
+/** A namespace, and the megabyte of random bytes that holds disk space for the store. */
+const WITHOUT_RECORDS = ["cables", "reserve"];
+
 /** Whole files are read, so this includes deleted records on the store's free pages. */
 function candidatesIn(stateDir: string): Buffer[] {
   const files = readdirSync(stateDir, { recursive: true, withFileTypes: true }).filter(
-    (entry) => entry.isFile() && !entry.parentPath.endsWith("/netns") && entry.name !== "cables",
+    (entry) => entry.isFile() && !entry.parentPath.endsWith("/netns") && !WITHOUT_RECORDS.includes(entry.name),
   );
   const candidates = new Map<string, Buffer>();
   for (const bytes of files.flatMap((entry) => readingsOf(readFileSync(join(entry.parentPath, entry.name))))) {
