@@ -5,10 +5,11 @@ import { join, resolve } from "node:path";
 import { importSupport } from "../scripts/tests/import-support.mjs";
 import { serveHttp } from "./balancers.mjs";
 import { soon } from "./mesh.mjs";
+import { silence } from "./restart.mjs";
 import { measure as roundTrips } from "./rtt.mjs";
 import { newConnections } from "./service.mjs";
 import { throughput } from "./tcp.mjs";
-import { kernelOverlay, lab, weftPair } from "./topology.mjs";
+import { kernelOverlay, lab, startDaemon, weftPair } from "./topology.mjs";
 
 /** @typedef {import("./topology.mjs").Subject} Subject */
 
@@ -25,6 +26,7 @@ export const metrics = {
   secretGbps: { title: "encrypted: TCP, 1 stream", unit: "Gbit/s", digits: 2 },
   secondsPerGb: { title: "encrypted: CPU time of both daemons for a GB", unit: "s", digits: 3 },
   p50Us: { title: "encrypted: request and response, p50", unit: "us", digits: 1 },
+  restartSeconds: { title: "encrypted: without traffic while a daemon is stopped and started", unit: "s", digits: 3 },
 };
 
 /** Returns the folder of a build, which is named by that folder or by its commit. @param {string} name */
@@ -48,6 +50,13 @@ async function prepare() {
   return paths;
 }
 
+/** Stops and starts the daemon of the server's host. @param {number} at the build's index @param {Subject} path */
+async function restartServer(at, path) {
+  const daemons = /** @type {[number, number]} */ (path.daemons);
+  await lab.end(daemons[1]);
+  daemons[1] = await startDaemon(`o${at}b`, `10.225.${at}.2`);
+}
+
 /** @type {ReturnType<typeof prepare> | undefined} */
 let prepared;
 
@@ -63,5 +72,6 @@ export async function measure(subject, { seconds }) {
     secretGbps: gbps,
     secondsPerGb: daemonSecondsPerGb,
     p50Us: (await roundTrips(encrypted, { seconds: seconds / 2 })).p50Us,
+    restartSeconds: await silence(encrypted, () => restartServer(subjects.indexOf(subject), encrypted)),
   };
 }

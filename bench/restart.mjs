@@ -42,14 +42,16 @@ async function prepare(subject) {
   }
 }
 
-/** Returns the longest silence in seconds while `work` replaces the daemon. @param {Fleet} fleet @param {() => Promise<number>} work */
-async function silence(fleet, work) {
-  const echo = await serve(fleet.server, [SENDER, "echo", fleet.address, PORT], /^ready\n/);
+/**
+ * Returns the longest silence in seconds while `work` replaces a daemon.
+ * @param {{ client: string, server: string, address: string }} path @param {() => Promise<void>} work
+ */
+export async function silence({ client, server, address }, work) {
+  const echo = await serve(server, [SENDER, "echo", address, PORT], /^ready\n/);
   try {
-    const argv = [process.execPath, join(ROOT, "bench/silence.mjs"), fleet.address, PORT];
-    const listener = await serve(fleet.client, argv, /^ready\n/);
+    const listener = await serve(client, [process.execPath, join(ROOT, "bench/silence.mjs"), address, PORT], /^ready\n/);
     await wait(SETTLE_MS);
-    fleet.daemon = await work();
+    await work();
     await wait(SETTLE_MS);
     return Number(await listener.end()) / 1000;
   } finally {
@@ -65,11 +67,11 @@ export async function measure(subject) {
     const next = await startIn(fleet.key, ["--replace"]); // the old daemon may still have answered
     while (existsSync(`/proc/${fleet.daemon}`)) await wait(10);
     await serves(fleet.key);
-    return next;
+    fleet.daemon = next;
   });
   const restartSeconds = await silence(fleet, async () => {
     await lab.end(fleet.daemon);
-    return await startIn(fleet.key);
+    fleet.daemon = await startIn(fleet.key);
   });
   return { replaceSeconds, restartSeconds };
 }

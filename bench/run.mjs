@@ -46,6 +46,7 @@ import * as ports from "./ports.mjs";
 import * as programs from "./programs.mjs";
 import * as publish from "./publish.mjs";
 import * as rate from "./rate.mjs";
+import * as rekeys from "./rekeys.mjs";
 import * as relayed from "./relayed.mjs";
 import { print } from "./report.mjs";
 import * as restart from "./restart.mjs";
@@ -76,6 +77,7 @@ const OWN_QUESTIONS = {
   fdb,
   command,
   start,
+  rekeys,
   restart,
   outage,
   siteGaps,

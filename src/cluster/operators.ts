@@ -176,7 +176,7 @@ function roleAdvice(node: NodeRow, replica: Replica): Partial<Omit<UpdatedNode, 
   const ofTwo = (text: string) => (replica.managers.size === 2 ? { ofCluster: [text] } : {});
   if (node.role === "worker") {
     return ofHost(
-      "had the key that signs the cluster's certificates. If you no longer trust that host, removing it isn't enough: replace the key with `weft cluster ca --rotate`",
+      "had the key that signs the cluster's certificates. If you no longer trust that host, removing it isn't enough: replace the key with `weft cluster ca --rotate`, and add `--stolen` to replace the keys of domains too",
     );
   }
   const store = replica.cluster?.store;

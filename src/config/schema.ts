@@ -224,7 +224,11 @@ export const schema = z.strictObject({
     .prefault({}),
   keys: z
     .strictObject({
-      rekeyS: z.int().min(1).default(43_200).describe("rekey encrypted overlays after this many seconds"),
+      rekeyS: z
+        .int()
+        .min(1)
+        .default(43_200)
+        .describe("rekey after this many seconds; pairs with handshakes rekey after 3600 at the latest"),
       packetLimit: z.int().min(1024).max(PACKETS_MAX).default(PACKETS_MAX).describe("rekey after this many packets"),
       byteLimit: z.int().min(65_536).max(BYTES_MAX).default(BYTES_MAX).describe("rekey after this many bytes"),
       keepaliveS: z.int().min(0).max(3600).default(20).describe("seconds between NAT keepalives; 0: disabled"),

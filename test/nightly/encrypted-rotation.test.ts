@@ -112,7 +112,7 @@ test(`${RATE_GBPS} Gbit/s for ${SECONDS} s, new keys every ${TURN_MS} ms`, { tim
   expect((await indexOf(a)) - first).toBeGreaterThanOrEqual(turns);
   // These counters include associations that are removed.
   for (const [i, daemon] of [a, b].entries()) {
-    const refused = Object.keys(lost[i]!).filter((name) => name.startsWith("esp-") && name !== "esp-dummy"); // prints which keys are in use
+    const refused = Object.keys(lost[i]!).filter((name) => name.startsWith("esp-") && !["esp-dummy", "esp-handshake"].includes(name));
     expect(refused).toEqual([]);
     await daemon.law();
     for (const { replayed, late, forged } of (await daemon.api.call("key", "Associations", {})).associations)

@@ -276,7 +276,7 @@ export class HandshakePeer implements Peer {
     await this.#send(outcome.reply, source);
   }
 
-  /** Returns false if other keys, such as seeded ones, have the SPI. That changes nothing in the datapath, and the initiator will choose another. */
+  /** Returns false if other keys, such as seeded ones, have the SPI. The datapath is unchanged, and the peer will choose another. */
   async #declareNext(): Promise<boolean> {
     let isDeclared = true;
     await this.#whileStale(async () => {

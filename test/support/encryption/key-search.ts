@@ -1,7 +1,7 @@
 // Searches state directories for keys that open captured ESP: those that the stored seeds give, and those that are stored themselves.
 // A key counts if node:crypto accepts a datagram's tag with it.
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { open } from "lmdb";
 import { senderIdOf } from "../../../src/datapath/handshakes/envelope.ts";
 import { decodeSpi, deriveKey, EPOCH_MODULUS, isSealedBy } from "../../../src/keys/seeded/derived-keys.ts";
@@ -79,13 +79,22 @@ const looksRandom = (bytes: Buffer): boolean => bytes.some((byte) => byte > 127)
 /** A namespace, and the megabyte of random bytes that holds disk space for the store. */
 const WITHOUT_RECORDS = ["cables", "reserve"];
 
+/** The store's file ends with a reserve of random bytes too, which no page has used yet. */
+function usedBytesOf(path: string): Buffer {
+  if (basename(path) !== STORE_FILE) return readFileSync(path);
+  const store = open({ path, ...LMDB_OPTIONS, readOnly: true });
+  const { lastPageNumber, pageSize } = store.getStats() as { lastPageNumber: number; pageSize: number };
+  void store.close();
+  return readFileSync(path).subarray(0, (lastPageNumber + 1) * pageSize);
+}
+
 /** Whole files are read, so this includes deleted records on the store's free pages. */
 function candidatesIn(stateDir: string): Buffer[] {
   const files = readdirSync(stateDir, { recursive: true, withFileTypes: true }).filter(
     (entry) => entry.isFile() && !entry.parentPath.endsWith("/netns") && !WITHOUT_RECORDS.includes(entry.name),
   );
   const candidates = new Map<string, Buffer>();
-  for (const bytes of files.flatMap((entry) => readingsOf(readFileSync(join(entry.parentPath, entry.name))))) {
+  for (const bytes of files.flatMap((entry) => readingsOf(usedBytesOf(join(entry.parentPath, entry.name))))) {
     for (let at = 0; at + MATERIAL_BYTES <= bytes.length; at++) {
       if (bytes.readUInt32BE(at) === 0) continue;
       const window = bytes.subarray(at, at + MATERIAL_BYTES);
