@@ -30,7 +30,7 @@ export interface SeedSecret {
    * How the pair gets its keys from the seed. Absent: it derives them, without forward secrecy.
    *
    *   always       by a handshake. Earlier versions can't read such a secret once it is stored
-   *   negotiated   by a handshake, unless the peer's row says that it can't (`PeerAbility`). Pairs of a cluster also get there from absent
+   *   negotiated   by a handshake, unless the peer's row says that it can't (`setAbilities`). Pairs of a cluster also get there from absent
    */
   readonly handshake?: "always" | "negotiated";
 }
@@ -75,8 +75,6 @@ export interface PeerAbility {
   readonly nearby: readonly string[];
   /** Where it accepts ESP from this host, if that isn't just its address: at a public one in front of it. */
   readonly places?: readonly SocketAddress[];
-  /** True: the rows of both hosts list the feature. False: a manager answers, and the peer's row lacks it. Absent: neither. */
-  readonly handshakes?: boolean;
 }
 
 /** One direction between two other hosts whose ESP this host relays. */
@@ -143,8 +141,11 @@ export interface KeyService {
   hasPeer(address: string): boolean;
   /** Sends a datagram to each of these peers of the cluster from which nothing has arrived yet, and returns their addresses. */
   greet(addresses: readonly string[]): Promise<readonly string[]>;
-  /** The peers of the cluster, by address. Call this whenever they change. Other peers are only reached directly. */
-  setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void>;
+  /**
+   * The peers of the cluster, by address. Call this whenever they change. Peers without an ability are only reached directly.
+   * `handshakes` has true if the rows of both hosts list that feature, and false if a manager answers and the peer's row lacks it.
+   */
+  setAbilities(abilities: ReadonlyMap<string, PeerAbility>, handshakes: ReadonlyMap<string, boolean>): Promise<void>;
   /** Calls the listener when the kind of some peer's path changes. */
   onPath(listener: () => void): void;
   /** What this host relays for others. */

@@ -101,6 +101,7 @@ export class Keys implements KeyService {
   readonly #directory: RelayDirectory;
   #nextReadingMs = 0;
   #serial = 0;
+  #handshakes: ReadonlyMap<string, boolean> = new Map();
   readonly #jumps: TimeJumps;
 
   constructor(options: KeysOptions) {
@@ -140,6 +141,7 @@ export class Keys implements KeyService {
       put: (puts) => this.#commit(puts),
       epoch: () => this.#epochs.current(),
       nextEpoch: () => this.#epochs.next(),
+      rowsListHandshake: (address) => this.#handshakes.get(address),
       nextSerial: () => ++this.#serial,
       messageClock: new MessageClock(store, clock),
       peerSessions: new PeerSessions(),
@@ -333,7 +335,8 @@ export class Keys implements KeyService {
     return this.#held.has(address);
   }
 
-  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void> {
+  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>, handshakes: ReadonlyMap<string, boolean>): Promise<void> {
+    this.#handshakes = handshakes;
     this.#directory.setAbilities(abilities);
   }
 

@@ -20,7 +20,7 @@ const KILLS = Number(process.env.WEFT_KILLS ?? 4);
 const RESUME_MS = 15_000;
 const REPLAY = ["/usr/bin/python3", fileURLToPath(new URL("../support/encryption/replay.py", import.meta.url))];
 /** The reasons under which replayed datagrams may be dropped. */
-const REFUSALS = ["esp-unknown-spi", "esp-replayed", "esp-late", "esp-forged"];
+const REFUSALS = ["esp-unknown-spi", "esp-replayed", "esp-late", "esp-forged", "esp-handshake"];
 
 let lab: Lab;
 beforeEach(() => {

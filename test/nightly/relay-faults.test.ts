@@ -115,11 +115,10 @@ describe("two laptops that reach each other directly", () => {
     await near.laptop.rebind(addressOf(61), "shut");
     await eventually("it says that there is no path", async () => (await pathTo(near, far)) === "none", 60_000);
     expect((await near.daemon.cli(["doctor"])).stdout).toMatch(/UDP port 4500/);
-    // The relays have never seen its new address. Now they can't know its SPIs either.
-    const openAfter = Date.now();
-    await eventually("it has new keys for both relays", async () => {
+    // The relays have never seen its new address. It only sends them handshakes from now on, with SPIs that they can't know either.
+    await eventually("it has given up on both relays", async () => {
       const { peers } = await near.daemon.api.call("key", "List", {});
-      return [0, 1].every((at) => peers.some(({ address, since }) => address === addressOf(at) && Date.parse(since) > openAfter));
+      return [0, 1].every((at) => peers.some(({ address, way }) => address === addressOf(at) && way?.kind === "none"));
     });
     await near.laptop.rebind(addressOf(61), "keeps");
     await reaches(near, far);

@@ -20,6 +20,8 @@ const TEST_MS = 3000;
 export interface NegotiatingHost extends SeededHost, HandshakeHost {
   /** Begins a new epoch for seeded keys. */
   nextEpoch(): Promise<number>;
+  /** Undefined: it is unknown. */
+  rowsListHandshake(address: string): boolean | undefined;
 }
 
 export class NegotiatedPeer implements Peer {
@@ -63,9 +65,8 @@ export class NegotiatedPeer implements Peer {
     return this.#inner instanceof SeededPeer;
   }
 
-  /** Undefined: it is unknown. */
   get #rowsListFeature(): boolean | undefined {
-    return this.#host.directory.abilityOf(this.address)?.handshakes;
+    return this.#host.rowsListHandshake(this.address);
   }
 
   async renew(): Promise<void> {

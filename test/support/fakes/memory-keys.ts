@@ -34,6 +34,7 @@ export class MemoryKeys implements KeyService {
 
   /** What the cluster reported about the peers. */
   abilities: ReadonlyMap<string, PeerAbility> = new Map();
+  handshakes: ReadonlyMap<string, boolean> = new Map();
   /** What this host relays. */
   pairs: readonly RelayedPair[] = [];
   /** The peers that went back to derived keys. */
@@ -91,9 +92,10 @@ export class MemoryKeys implements KeyService {
     });
   }
 
-  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void> {
+  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>, handshakes: ReadonlyMap<string, boolean>): Promise<void> {
+    this.handshakes = handshakes;
     this.abilities = abilities;
-    for (const [address, { handshakes }] of abilities) if (handshakes !== undefined) this.#negotiate(address, handshakes);
+    for (const [address, makes] of handshakes) this.#negotiate(address, makes);
   }
 
   /** Unlike the real service, this falls back at once. */

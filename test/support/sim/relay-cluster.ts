@@ -78,13 +78,13 @@ export class Cluster {
 
   async tell(one: Member): Promise<void> {
     const abilities = new Map<string, PeerAbility>();
-    for (const other of this.members) {
-      const apart = one.isRoaming && other.isRoaming;
-      const handshakes = this.keying === "handshakes" && other.host.version === one.host.version;
-      const ability = { apart, relays: this.relays.has(other), nearby: [] };
-      if (one !== other) abilities.set(this.nameOf(other), this.keying === "unknown" ? ability : { ...ability, handshakes });
+    const handshakes = new Map<string, boolean>();
+    for (const other of this.members.filter((member) => member !== one)) {
+      const name = this.nameOf(other);
+      abilities.set(name, { apart: one.isRoaming && other.isRoaming, relays: this.relays.has(other), nearby: [] });
+      if (this.keying !== "unknown") handshakes.set(name, this.keying === "handshakes" && other.host.version === one.host.version);
     }
-    await one.host.keys!.setAbilities(abilities);
+    await one.host.keys!.setAbilities(abilities, handshakes);
   }
 
   pathOf(from: Member, to: Member): PeerPath {

@@ -1,6 +1,6 @@
 // What the key service is told about handshakes with other hosts, and what users are told about pairs without forward secrecy.
 import { beforeEach, describe, expect, it } from "vitest";
-import { FEATURES, type Feature, HANDSHAKE } from "../../../src/cluster/features.ts";
+import { FEATURES, type Feature, HANDSHAKE, RELAY } from "../../../src/cluster/features.ts";
 import type { Diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { MemoryKeys } from "../../support/fakes/memory-keys.ts";
@@ -47,7 +47,7 @@ describe("two hosts of this version", () => {
 
   it("make handshakes from the start, without a note", () => {
     expect(b.keys.stored.get(AT_C)?.secret).toMatchObject({ handshake: "negotiated" });
-    expect(b.keys.abilities.get(AT_C)?.handshakes).toBe(true);
+    expect(b.keys.handshakes.get(AT_C)).toBe(true);
     expect(reported(b)).toEqual([]);
   });
 
@@ -55,13 +55,22 @@ describe("two hosts of this version", () => {
     manager.host.crash();
     b = await restart(b, FEATURES);
     await cluster.compare();
-    expect(b.keys.abilities.get(AT_C)?.handshakes).toBe(true);
+    expect(b.keys.handshakes.get(AT_C)).toBe(true);
     expect(reported(b)).toEqual([]);
+  });
+
+  it("also fall back for a version that is too old for relays", async () => {
+    c = await restart(
+      c,
+      OLDER.filter(({ name }) => name !== RELAY),
+    );
+    expect(b.keys.abilities.has(AT_C)).toBe(false);
+    expect(b.keys.handshakes.get(AT_C)).toBe(false);
   });
 
   it("have a warning while one of them is downgraded", async () => {
     c = await restart(c, OLDER);
-    expect(b.keys.abilities.get(AT_C)?.handshakes).toBe(false);
+    expect(b.keys.handshakes.get(AT_C)).toBe(false);
     expect(sentences(reported(b))).toEqual([
       expect.stringMatching(/^encrypted traffic with host3 has lost its forward secrecy, because Weft was downgraded there: upgrade it/),
     ]);
@@ -82,7 +91,7 @@ describe("a pair with an older host", () => {
 
   it("derives its keys, and has a note until that host is upgraded", async () => {
     expect(b.keys.stored.get(AT_C)?.secret).not.toHaveProperty("handshake");
-    expect(b.keys.abilities.get(AT_C)?.handshakes).toBe(false);
+    expect(b.keys.handshakes.get(AT_C)).toBe(false);
     expect(sentences(reported(b))).toEqual([
       "encrypted traffic with host3 has no forward secrecy, because Weft is older there: install a newer version there",
     ]);
@@ -91,22 +100,22 @@ describe("a pair with an older host", () => {
       () => reported(b),
       () => restart(c, FEATURES),
     );
-    expect(b.keys.abilities.get(AT_C)?.handshakes).toBe(true);
+    expect(b.keys.handshakes.get(AT_C)).toBe(true);
   });
 
   it("only trusts that host's row while a manager answers", async () => {
     manager.host.crash();
     await cluster.world.time.pass(20_000);
-    expect(b.keys.abilities.get(AT_C)).not.toHaveProperty("handshakes");
+    expect(b.keys.handshakes.has(AT_C)).toBe(false);
     await restart(manager, FEATURES);
     await cluster.world.time.pass(20_000);
-    expect(b.keys.abilities.get(AT_C)?.handshakes).toBe(false);
+    expect(b.keys.handshakes.get(AT_C)).toBe(false);
   });
 
   it("doesn't switch while the own row lacks the feature, and says so once no manager has answered for a while", async () => {
     manager.host.crash();
     c = await restart(c, FEATURES);
-    expect(c.keys.abilities.get("192.0.2.2")).not.toHaveProperty("handshakes");
+    expect(c.keys.handshakes.has("192.0.2.2")).toBe(false);
     expect(reported(c)).toEqual([]);
     await cluster.compare();
     expect(sentences(reported(c))).toEqual([expect.stringMatching(/ host1, host2 has no forward secrecy, and no manager answers /)]);
@@ -118,6 +127,6 @@ describe("a pair with an older host", () => {
         await cluster.world.time.pass(20_000);
       },
     );
-    expect(c.keys.abilities.get("192.0.2.2")?.handshakes).toBe(true);
+    expect(c.keys.handshakes.get("192.0.2.2")).toBe(true);
   });
 });

@@ -78,8 +78,8 @@ describe("two hosts behind NATs", () => {
     expect([...b!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", atC]);
     expect([...c!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", "240.0.0.2"]);
     expect(Object.fromEntries(b!.keys.abilities)).toEqual({
-      "192.0.2.1": { apart: false, relays: true, nearby: [], handshakes: true },
-      [atC]: { apart: true, relays: false, nearby: [], handshakes: true },
+      "192.0.2.1": { apart: false, relays: true, nearby: [] },
+      [atC]: { apart: true, relays: false, nearby: [] },
     });
   });
 

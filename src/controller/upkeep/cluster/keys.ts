@@ -34,15 +34,15 @@ function hostsByAddress(context: Context, cluster: ClusterView): Map<string, Nod
 
 const listsHandshake = (node: NodeRow | undefined): boolean => node?.features?.includes(HANDSHAKE) === true;
 
-/** Without a manager, the peer's row may be from before its upgrade, so it doesn't prove that the peer lacks the feature. */
-function handshakesWith(cluster: ClusterView, node: NodeRow): Pick<PeerAbility, "handshakes"> {
-  if (!listsHandshake(node)) return cluster.isConnected ? { handshakes: false } : {};
-  return listsHandshake(cluster.node(cluster.self?.id ?? "")) ? { handshakes: true } : {};
+/** Undefined: it is unknown. Without a manager, the peer's row may be from before its upgrade, so that doesn't prove that it can't. */
+function makesHandshakes(cluster: ClusterView, node: NodeRow): boolean | undefined {
+  if (!listsHandshake(node)) return cluster.isConnected ? false : undefined;
+  return listsHandshake(cluster.node(cluster.self?.id ?? "")) ? true : undefined;
 }
 
 /**
  * Tells the key service which hosts relay traffic, where hosts may be near, and which make handshakes. Hosts whose versions don't know
- * relays are left out.
+ * relays get no ability.
  */
 export async function followAbilities(context: Context, cluster: ClusterView): Promise<void> {
   const { keys } = context;
@@ -52,7 +52,13 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
   // Many laptops have the same private address, so it is only meaningful to hosts on the same link.
   const isNear = (text: string): boolean =>
     !attached.addresses.includes(text) && attached.subnets.some((subnet) => containsAddress(subnet, parseAddress(text)));
-  const able = [...hostsByAddress(context, cluster)].filter(([, { features }]) => features?.includes(RELAY));
+  const hosts = hostsByAddress(context, cluster);
+  const handshakes = new Map<string, boolean>();
+  for (const [address, node] of hosts) {
+    const makes = makesHandshakes(cluster, node);
+    if (makes !== undefined) handshakes.set(address, makes);
+  }
+  const able = [...hosts].filter(([, { features }]) => features?.includes(RELAY));
   const abilities = able.map(([address, node]): [string, PeerAbility] => {
     const isOfPair = (one: { readonly address: string }): boolean => isIpv6(one.address) === isIpv6(address);
     const calls = callAddresses(node, self).filter((one) => isOfPair(one) && one.address !== address);
@@ -61,9 +67,9 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
     const apart = isRoamingAddress(address) && calls.length === 0 && !isCalled;
     const nearby = node.addresses.filter((one) => !isRoamingAddress(one) && isNear(one));
     const places = calls.length === 0 ? {} : { places: calls.map((one) => ({ address: one.address, port: one.espPort })) };
-    return [address, { apart, relays: node.relays ?? false, nearby, ...places, ...handshakesWith(cluster, node) }];
+    return [address, { apart, relays: node.relays ?? false, nearby, ...places }];
   });
-  await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities)));
+  await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities), handshakes));
 }
 
 /** Keys stay for this long after their last use, because the next sandbox often follows soon. */
@@ -157,7 +163,7 @@ export class PairKeys {
       const seed = new KeyMaterial(cluster.pairSeed(node));
       const names = { localId: cluster.self!.id, peerId: node.id };
       const seeded: SeedSecret = { kind: "seed", seed, transport: "udp", ...names };
-      const secret: SeedSecret = handshakesWith(cluster, node).handshakes ? { ...seeded, handshake: "negotiated" } : seeded;
+      const secret: SeedSecret = makesHandshakes(cluster, node) ? { ...seeded, handshake: "negotiated" } : seeded;
       const isSet = await attempt(context, `setting the keys of ${node.name}`, () =>
         context.keys!.setPeer(address, node.vxlanPort, secret),
       );
