@@ -1,5 +1,6 @@
 // KeyService: the keys of peers and the security associations, without anything secret.
 
+import { pause, systemTimers } from "../base/clock.ts";
 import { compareText } from "../base/text.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
@@ -65,11 +66,25 @@ function networksWithoutPeers(controller: Controller): string[] {
   return views.filter(({ encrypted, peers }) => encrypted && peers.length === 0).map(({ network }) => network.name);
 }
 
+const HANDSHAKE_LOOKS = 200;
+const HANDSHAKE_LOOK_MS = 10;
+
+/** Returns the peers whose handshake hasn't succeeded. Seeded keys change without an answer. */
+async function rotateAndWait(keys: KeyService): Promise<KeyedPeer[]> {
+  const before = new Map(keys.peers().map(({ address, index }) => [address, index]));
+  const unchanged = (): KeyedPeer[] => keys.peers().filter((peer) => peer.hasForwardSecrecy && peer.index === before.get(peer.address));
+  await keys.rotate();
+  for (let looks = 0; looks < HANDSHAKE_LOOKS && unchanged().length > 0; looks++) await pause(systemTimers, HANDSHAKE_LOOK_MS);
+  return unchanged();
+}
+
 export function keyHandlers(controller: Controller, keys: KeyService, cluster: ClusterAdmin): AllHandlers["key"] {
   return {
     async Rotate() {
-      await keys.rotate();
-      return { pairs: keys.peers().filter(({ kind }) => kind === "seed").length };
+      const silent = await rotateAndWait(keys);
+      const hosts = otherHosts(cluster);
+      const pairs = keys.peers().filter(({ kind }) => kind === "seed").length - silent.length;
+      return { pairs, unanswered: silent.map(({ address }) => hosts.get(address) ?? address) };
     },
     async List() {
       await keys.list();

@@ -17,6 +17,8 @@ function staticPeerMessage(record: PeerView, networks: readonly NetworkRecord[])
     encryption: encryptionText(record.keyed),
     forwardSecrecy: record.keyed?.hasForwardSecrecy ?? false,
     espTransport: record.keyed?.transport ?? "",
+    localId: record.keyed?.localId ?? "",
+    peerId: record.keyed?.peerId ?? "",
     leftOutOf: [...record.leftOutOf],
     espRemote: espRemoteText(record.keyed),
   };

@@ -6,6 +6,7 @@ import type { Association__Output } from "../api/generated/weft/v1/Association.t
 import type { KeyedPeer__Output } from "../api/generated/weft/v1/KeyedPeer.ts";
 import { HANDSHAKE_PREFIX } from "../api/key-file.ts";
 import { type Phrase, remedy, render, say } from "../base/phrase.ts";
+import { someOf } from "../base/text.ts";
 import { isRoamingAddress } from "../net/roaming-address.ts";
 import { pathText } from "./cluster-state.ts";
 import { addCommand, addGroup } from "./command.ts";
@@ -19,9 +20,10 @@ const OLD_KIND =
   "this kind of key file gives no forward secrecy: use `weft cluster keys new --handshake`, unless one of the two hosts has Weft 0.6.0 or earlier";
 
 const NEVER_HEARD = "has sent nothing with these keys yet:";
+const NO_HANDSHAKE = "hasn't completed a handshake yet:";
 /** A peer with a different seed, or the other kind of key file, can't be distinguished from one that is down. */
 const OF_STATIC_PEER =
-  "run `weft peer add --key-file FILE` there with this host's address and the same key file (one made with --handshake doesn't work with one made without), and open UDP port 4500 between the hosts (IP protocol 50 with --esp-transport raw)";
+  "run `weft peer add --key-file FILE` there with this host's address and the same key file (one made with --handshake doesn't work with one made without), give both hosts the same --local-id and --peer-id, swapped, or none, and open UDP port 4500 between the hosts (IP protocol 50 with --esp-transport raw)";
 
 const OF_HOST = "check that its daemon is running, and that UDP port 4500 is open in both directions";
 
@@ -51,7 +53,7 @@ export function silentPeer(peer: KeyedPeer__Output, nowMs: number): Phrase | nul
   // Hosts of a cluster get their keys at almost the same time, and then greet each other.
   const isNew = peer.since === "" || nowMs - Date.parse(peer.since) < SILENCE_MS;
   if (peer.node !== "" && isNew) return null;
-  return say`${peerText(peer)} ${NEVER_HEARD} ${remedy`${peer.node === "" ? OF_STATIC_PEER : OF_HOST}`}`;
+  return say`${peerText(peer)} ${peer.forwardSecrecy ? NO_HANDSHAKE : NEVER_HEARD} ${remedy`${peer.node === "" ? OF_STATIC_PEER : OF_HOST}`}`;
 }
 
 const peerRow = (peer: KeyedPeer__Output) => ({
@@ -61,7 +63,7 @@ const peerRow = (peer: KeyedPeer__Output) => ({
   ForwardSecrecy: peer.forwardSecrecy,
   Transport: peer.espTransport,
   Index: peer.index === undefined ? null : Number(peer.index),
-  Since: peer.since,
+  Since: peer.forwardSecrecy && !peer.heard ? "" : peer.since,
   Heard: peer.heard,
   Remote: peer.espRemote,
   HeardAt: peer.heardAt,
@@ -106,8 +108,13 @@ function registerRotate(parent: Command, host: CliRun): void {
     summary: "Change the keys of all peers that have a seed, without losing packets",
     examples: ["weft cluster keys rotate"],
     async run(session) {
-      const { pairs } = await session.client.call("key", "Rotate", {});
-      session.printObject({ Pairs: pairs }, () => `${pairs} ${pairs === 1 ? "pair has a new key" : "pairs have new keys"}\n`);
+      const { pairs, unanswered } = await session.client.call("key", "Rotate", {});
+      session.printObject(
+        { Pairs: pairs, Unanswered: unanswered },
+        () => `${pairs} ${pairs === 1 ? "pair has a new key" : "pairs have new keys"}\n`,
+      );
+      if (unanswered.length > 0)
+        session.report(`warning: no answer from ${someOf(unanswered)}, whose keys only change with one: see \`weft cluster keys ls\``);
     },
   });
 }

@@ -17,6 +17,8 @@ const row = (peer: StaticPeer__Output) => ({
   ForwardSecrecy: peer.forwardSecrecy,
   Transport: peer.espTransport,
   Remote: peer.espRemote,
+  LocalId: peer.localId,
+  PeerId: peer.peerId,
   LeftOutOf: [...peer.leftOutOf],
   CreatedAt: peer.createdAt,
 });

@@ -101,6 +101,9 @@ export interface KeyedPeer extends PeerTraffic {
   /** Set if they did, until the peer's row said that it has an older version again. */
   readonly hasFallenBack?: true;
   readonly transport: EspTransport;
+  /** As in its secret. */
+  readonly localId?: string | null;
+  readonly peerId?: string | null;
   /** UDP port on which the peer's tunnel listens, inside ESP. */
   readonly vxlanPort: number;
   /** Index of the key that seals; null for a peer that is keyed by hand. */

@@ -84,3 +84,29 @@ test("the state directories of two hosts of a cluster give none of their keys", 
   expect(openedBySeed(datagrams, a.stateDir, b.stateDir)).toEqual([]);
   expect(openedByStoredKey(datagrams, [a.stateDir, b.stateDir])).toEqual([]);
 });
+
+test("the note's commands keep a static peer's names and network", async () => {
+  const { a, b, seed, sandboxes } = await encryptedHosts(lab, "ipv4");
+  const network = "safe";
+  const names = ["b", "a"];
+  for (const [at, daemon] of [b, a].entries()) {
+    const options = ["--network", network, "--local-id", names[at]!, "--peer-id", names[1 - at]!];
+    await daemon.must("peer", "rm", UNDERLAYS.ipv4[at]!);
+    expect(await daemon.cli(["peer", "add", "--key-file", "-", ...options, UNDERLAYS.ipv4[at]!], { input: seed })).toMatchObject({
+      code: 0,
+    });
+  }
+  const input = await a.must("cluster", "keys", "new", "--handshake");
+  const follow = async (daemon: Daemon): Promise<void> => {
+    const [note] = await secrecyDiagnostics(daemon);
+    for (const step of note!.remedy.match(/weft peer [^`]*/g)!)
+      expect(await daemon.cli(step.replace("FILE", "-").split(" ").slice(1), { input })).toMatchObject({ code: 0 });
+  };
+  await follow(a);
+  expect(await a.json("cluster", "keys", "rotate")).toEqual({ Pairs: 0, Unanswered: [UNDERLAYS.ipv4[1]] });
+  expect(await a.json("cluster", "keys", "ls")).toMatchObject([{ Since: "", Heard: false }]);
+  await follow(b);
+  expect(await sandboxes.sa.reaches(ADDRESSES.sb[0])).toBe(true);
+  expect(await a.json("peer", "ls")).toMatchObject([{ Network: network, LocalId: "a", PeerId: "b", ForwardSecrecy: true }]);
+  expect(await a.json("cluster", "keys", "rotate")).toEqual({ Pairs: 1, Unanswered: [] });
+});

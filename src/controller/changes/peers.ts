@@ -61,7 +61,11 @@ export async function removePeer(context: Context, addressText: string, networkR
     const network = findPeerNetwork(context, networkReference);
     const key = peerKey(network?.id ?? null, address);
     const peer = context.state.peers.get(key);
-    if (peer === undefined) throw notFound(`peer ${address} ${scopeOf(network)} not found`);
+    if (peer === undefined) {
+      const hasOtherScope = [...context.state.peers.values()].some((other) => other.address === address);
+      const hint = hasOtherScope ? ": use the same --network as when it was added, which `weft peer ls` shows" : "";
+      throw notFound(`peer ${address} ${scopeOf(network)} not found${hint}`);
+    }
     await commit(context, [], [key]);
     try {
       await applyPeers(context, network);

@@ -1,6 +1,7 @@
 // Names the pairs whose keys are derived from a stored seed, and so have no forward secrecy. Each cause has its own remedy. Peers with
 // --sa-file aren't named, because there is none for them.
 
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { HANDSHAKE } from "../../cluster/features.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
@@ -55,7 +56,7 @@ export function forwardSecrecyNotes(context: SecrecyContext): Diagnostic[] {
   const staticPeers = peers.filter(({ address }) => !context.state.clusterPeers.has(address));
   const hosts = hostsAmong(context, peers);
   const hostNotes = context.cluster?.isConnected ? olderHostNotes(hosts) : cutOffNotes(context, hosts);
-  return [...hostNotes, ...keyFileNotes(staticPeers)];
+  return [...hostNotes, ...staticPeers.map((peer) => keyFileNote(context, peer))];
 }
 
 /** If the peer's row lists the feature, the pair is about to switch. */
@@ -76,13 +77,24 @@ function cutOffNotes({ clock }: SecrecyContext, hosts: readonly SeededHost[]): D
   ];
 }
 
-function keyFileNotes(peers: readonly KeyedPeer[]): Diagnostic[] {
-  if (peers.length === 0) return [];
-  const named = `${peers.length === 1 ? "peer" : "peers"} ${someOf(peers.map(({ address }) => address))}`;
-  const create = command("weft cluster keys new --handshake");
-  const remove = command("weft peer rm ADDRESS");
-  const add = command("weft peer add --key-file FILE ADDRESS");
-  return [
-    missing`encrypted traffic with ${named} has no forward secrecy, because the key file was of the old kind: ${remedy`once both hosts are newer than 0.6.0, create a file for the pair with ${create}, and run ${remove} and ${add} on both`}`,
+/** The commands repeat all options: without its names a pair stays down, and without its networks it gets all of them. */
+function keyFileNote({ state }: SecrecyContext, peer: KeyedPeer): Diagnostic {
+  const { address, transport, vxlanPort, localId, peerId } = peer;
+  const option = (name: string, value: string | null | undefined): string => (value ? ` ${name} ${shellWord(value)}` : "");
+  const scopes = [...state.peers.values()]
+    .filter((record) => record.address === address)
+    .map(({ networkId }) => option("--network", networkId && (state.networks.get(networkId)?.name ?? networkId)));
+  const keyOptions = [
+    " --key-file FILE",
+    option("--esp-transport", transport === "udp" ? null : transport),
+    option("--local-id", localId),
+    option("--peer-id", peerId),
+  ].join("");
+  const steps = [
+    ...scopes.map((scope) => `weft peer rm${scope} ${address}`),
+    ...scopes.map((scope, at) => `weft peer add${at === 0 ? keyOptions : ""}${scope} --port ${vxlanPort} ${address}`),
   ];
+  const create = command("weft cluster keys new --handshake");
+  const replace = steps.flatMap((step, at) => (at === 0 ? [command(step)] : [" and ", command(step)]));
+  return missing`encrypted traffic with peer ${address} has no forward secrecy, because the key file was of the old kind: ${remedy`once both hosts are newer than 0.6.0, create a file for the pair with ${create}, and copy it to the peer. Then run ${replace} here, and what this note says there`}`;
 }

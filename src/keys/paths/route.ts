@@ -18,7 +18,8 @@ export class Route {
   readonly search: PathSearch | null;
   readonly #host: RouteHost;
   readonly #address: string;
-  readonly #hasLocalId: boolean;
+  readonly #localId: string | null;
+  readonly #peerId: string | null;
   readonly #keepalives = new ProbeSchedule();
   #remote: SocketAddress;
   /** The peer's public place, as last known. Null: it has none. */
@@ -27,7 +28,8 @@ export class Route {
   constructor(host: RouteHost, address: string, { transport, localId: self, peerId: id }: Terms) {
     this.#host = host;
     this.#address = address;
-    this.#hasLocalId = self !== null;
+    this.#localId = self;
+    this.#peerId = id;
     this.home = homeOf(address);
     this.#remote = this.home;
     this.isUdp = transport === "udp";
@@ -46,12 +48,17 @@ export class Route {
     this.#remote = remote;
   }
 
-  get view(): Pick<KeyedPeer, "remote" | "path"> {
+  get view(): Pick<KeyedPeer, "remote" | "path" | "localId" | "peerId"> {
     const isKnown = !isNowhere(this.#remote);
     const unsearched: PeerPath = isKnown
       ? { kind: "direct", roundTripMs: null }
       : { kind: "none", reason: "it hasn't contacted this host yet", shut: "there" };
-    return { remote: this.isUdp && isKnown ? this.#remote : null, path: this.search?.path ?? unsearched };
+    return {
+      remote: this.isUdp && isKnown ? this.#remote : null,
+      path: this.search?.path ?? unsearched,
+      localId: this.#localId,
+      peerId: this.#peerId,
+    };
   }
 
   /** Null: ESP goes nowhere, or to a relay. */
@@ -124,7 +131,7 @@ export class Route {
   /** RFC 3948 section 4, where a NAT is possible. The pair with the relay itself keeps the path to the relay open. */
   async keepNatOpen(nowMs: number): Promise<void> {
     const { keepaliveS } = this.#host.limits;
-    const isBehindNat = this.#hasLocalId || !isSameRemote(this.#remote, this.home);
+    const isBehindNat = this.#localId !== null || !isSameRemote(this.#remote, this.home);
     if (!this.isUdp || !isBehindNat || keepaliveS === 0 || this.search?.isByRelay === true) return;
     const kind = this.#keepalives.takeKeepalive(nowMs, keepaliveS * 1000);
     if (kind !== null) await this.#host.datapath.probe(this.#address, kind);

@@ -150,7 +150,7 @@ describe("a static peer without forward secrecy", () => {
       "forward-secrecy-missing",
       () => api.controller.notes(),
       async ({ steps }) => {
-        const [create, ...others] = steps.map(({ text }) => text.replace("ADDRESS", "192.0.2.2").split(" ").slice(1));
+        const [create, ...others] = steps.map(({ text }) => text.split(" ").slice(1));
         const path = keyFile(0o600, (await weft(create!)).stdout);
         for (const words of others) expect(await weft(words.map((word) => (word === "FILE" ? path : word)))).toMatchObject({ code: 0 });
       },

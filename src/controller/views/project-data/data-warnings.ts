@@ -114,7 +114,8 @@ function ofDownOwner(context: Records, placed: Placed, entry: Ownership): Diagno
   // The warning about a running spare already says this.
   if (owner !== "" && context.cluster!.node(owner) === undefined && !here.part.copies.get(name)?.isRunning)
     return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`${toRestore(placed, name, moveStep(project, name, here.part.name))}`}`;
-  if (!isDown(owner)) return undefined;
+  // If only encrypted traffic fails, another warning names the port, and the data mustn't be moved by force.
+  if (context.cluster!.distances().get(owner) !== Number.POSITIVE_INFINITY || !isDown(owner)) return undefined;
   const host = hostName(context, owner);
   const move = command(`weft project move --force ${shellWord(`${project}/${name}`)} ${here.part.name}`);
   return warn`${project}/${name} can't be reached, because its data is on host ${host}, which is down or unreachable: ${remedy`start that host. If it is gone for good, ${toRestore(placed, name, say`run ${move} on a manager`)}`}`;
