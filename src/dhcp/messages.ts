@@ -1,12 +1,14 @@
 // The frames of a DHCPv4 client (RFC 2131), and the answers of servers.
 import { addressBytes, parseAddress } from "../net/address.ts";
 import { CHADDR_AT, COOKIE, COOKIE_AT, FLAG_BROADCAST, MESSAGE_BYTES_MIN, OPTION, optionsOf, TYPE } from "../net/dhcp.ts";
-import { complement, sum } from "../net/internet-checksum.ts";
+import { macBytes } from "../net/mac.ts";
+import { completeFrame, composeDatagram, UDP, withVlan } from "../net/packets.ts";
 import { formatPrefix, prefixOf } from "../net/prefix.ts";
 import { readDomains } from "./domains.ts";
 import type { DhcpRoute } from "./types.ts";
 
-const [SERVER_PORT, CLIENT_PORT, UDP] = [67, 68, 17];
+const SERVER_PORT = 67;
+const CLIENT_PORT = 68;
 const [BOOTREQUEST, BOOTREPLY, ETHERNET] = [1, 2, 1];
 const EVERYWHERE = { mac: "ff:ff:ff:ff:ff:ff", address: "255.255.255.255" };
 const NOWHERE = "0.0.0.0";
@@ -17,9 +19,7 @@ const ASKED = Buffer.of(
 );
 const ROUTES_MAX = 64;
 
-const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
 const bytesOf = (address: string): Uint8Array => addressBytes(parseAddress(address));
-const u16 = (value: number): Buffer => Buffer.of(value >>> 8, value);
 
 export interface Request {
   readonly type: (typeof TYPE)["DISCOVER" | "REQUEST" | "DECLINE" | "RELEASE"];
@@ -64,13 +64,9 @@ export function requestFrame({ type, id, mac, from, vid, hostname, elapsedS = 0,
     ...options.flatMap(([code, data]) => (data ? [Buffer.of(code, data.length), data] : [])),
     Buffer.of(OPTION.END),
   ]);
-  const length = 8 + Math.max(message.length, MESSAGE_BYTES_MIN);
-  const datagram = Buffer.concat([u16(CLIENT_PORT), u16(SERVER_PORT), u16(length), u16(0), message], length);
-  const ends = Buffer.concat([bytesOf(own ?? NOWHERE), bytesOf(to.address)]);
-  datagram.writeUInt16BE(complement(sum(ends) + length + UDP + sum(datagram)) || 0xffff, 6);
-  const header = Buffer.concat([Buffer.of(0x45, 0), u16(20 + length), Buffer.of(0, 0, 0, 0, 64, UDP, 0, 0), ends]);
-  header.writeUInt16BE(complement(sum(header)), 10);
-  return Buffer.concat([macBytes(to.mac), macBytes(from), ...(vid === 0 ? [] : [u16(0x8100), u16(vid)]), u16(0x0800), header, datagram]);
+  const datagram = composeDatagram(CLIENT_PORT, SERVER_PORT, Buffer.concat([message], Math.max(message.length, MESSAGE_BYTES_MIN)));
+  const header = { source: bytesOf(own ?? NOWHERE), destination: bytesOf(to.address), protocol: UDP };
+  return withVlan(completeFrame({ ...header, sourceMac: macBytes(from), destinationMac: macBytes(to.mac) }, datagram), vid);
 }
 
 export interface Answer {

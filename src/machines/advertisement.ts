@@ -6,7 +6,8 @@
 // The router may be a different station from the service interface. Then the advertisement has the router's address as its source, and its
 // MAC in an option, where the client looks for it. A router that is no longer advertised is withdrawn immediately, with lifetimes of 0,
 // because the client would otherwise use it for half an hour.
-import { icmpv6Frame, u16, u32 } from "./frames.ts";
+import { u16, u32 } from "../net/packets.ts";
+import { icmpFrame } from "./frames.ts";
 import { type Lease, namesWithin, SERVICE } from "./lease.ts";
 
 export const SOLICITATION = 133;
@@ -59,7 +60,7 @@ function advertisement(lease: Lease, lasts: boolean): Buffer | null {
     option(DNS_SERVER, u16(0), lifetime(ROUTER_S), SERVICE.resolverIpv6),
     ...(names.length > 0 ? [option(SEARCH, u16(0), lifetime(ROUTER_S), names)] : []),
   ]);
-  return icmpv6Frame({ source: sourceOf(lease), ...ALL_NODES }, message);
+  return icmpFrame({ source: sourceOf(lease), ...ALL_NODES }, message);
 }
 
 /** An option's length is in units of eight bytes. */

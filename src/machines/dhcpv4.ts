@@ -19,7 +19,8 @@ import {
   SNAME_AT,
   TYPE,
 } from "../net/dhcp.ts";
-import { type Addressing, datagramFrame, u16, u32 } from "./frames.ts";
+import { u16, u32 } from "../net/packets.ts";
+import { type Addressing, datagramFrame } from "./frames.ts";
 import { compressedNames, type Lease, type Notice, SERVICE } from "./lease.ts";
 
 export const SERVER_PORT = 67;

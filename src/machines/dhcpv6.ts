@@ -5,7 +5,8 @@
 //
 // A client requests one address for each identity association (IA). The machine has one address, so its first association gets it, and the
 // others are told that there is none.
-import { datagramFrame, type Packet, u16, u32 } from "./frames.ts";
+import { addressAt, type Packet, u16, u32 } from "../net/packets.ts";
+import { datagramFrame } from "./frames.ts";
 import { type Lease, type Notice, SERVICE } from "./lease.ts";
 
 export const SERVER_PORT = 547;
@@ -62,13 +63,14 @@ interface Option {
 type Ipv6 = NonNullable<Lease["ipv6"]>;
 
 /** Returns null for anything that isn't answered: malformed and relayed messages, and those for another server. */
-export function answerDhcpv6(message: Buffer, { source, destination }: Packet, lease: Lease, notice: Notice): Buffer | null {
+export function answerDhcpv6(message: Buffer, packet: Packet, lease: Lease, notice: Notice): Buffer | null {
+  const source = addressAt(packet, "source");
   const type = message[0];
   const options = readOptions(message.subarray(HEADER_BYTES));
   const canReceive = source[0] !== 0xff && !source.equals(NOWHERE);
   if (type === undefined || options === null || lease.ipv6 === null || !canReceive || !isForUs(type, options)) return null;
 
-  const isForGroup = destination[0] === 0xff;
+  const isForGroup = addressAt(packet, "destination")[0] === 0xff;
   // None of our answers tells clients to send to the server's own address, so they may not (section 18.4).
   if (!isForGroup && !FOR_ONE.includes(type)) return null;
   const body = isForGroup ? bodyFor(type, options, lease, lease.ipv6) : [status(USE_MULTICAST)];

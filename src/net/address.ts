@@ -93,6 +93,12 @@ export function unmapped(address: Address): Address {
   return { family: 4, value: address.value & 0xffffffffn };
 }
 
+/** Reports whether a single host can have this address. IPv4-mapped addresses never appear in packets. */
+export function isUnicast({ family, value }: Address): boolean {
+  if (family === 4) return value >> 24n !== 0n && value >> 28n < 14n;
+  return value !== 0n && value >> 120n !== 0xffn && value >> 32n !== 0xffffn;
+}
+
 export const sameAddress = (a: Address, b: Address): boolean => a.family === b.family && a.value === b.value;
 
 /** Returns the canonical spelling of an address. Throws like parseAddress. */

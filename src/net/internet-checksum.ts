@@ -1,5 +1,4 @@
-// The Internet checksum (RFC 1071) for packets composed by the host: probes, answers to virtual machines, and the outer headers of captured
-// datagrams. wasm/core/checksum.ts computes the checksums of traffic.
+// The Internet checksum (RFC 1071) for the packets of packets.ts. wasm/core/checksum.ts computes the checksums of the engine's traffic.
 
 /** Sums big-endian 16-bit words without folding. An odd last byte is the high half of a word. */
 export function sum(bytes: Uint8Array, from = 0, length = bytes.length - from): number {

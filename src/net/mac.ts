@@ -29,6 +29,8 @@ export function tryParseMac(text: string): string | null {
   }
 }
 
+export const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
+
 export const macToNumber = (mac: string): number => Number.parseInt(mac.replaceAll(":", ""), 16);
 
 /**

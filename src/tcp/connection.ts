@@ -5,7 +5,7 @@ import type { Errno } from "./errors.ts";
 import type { Holds } from "./holds.ts";
 import type { Link } from "./link.ts";
 import { type Instance, STATUS, WISH } from "./module.ts";
-import type { Flow } from "./packets.ts";
+import type { Flow } from "./segments.ts";
 
 const CHUNK_BYTES = 65536;
 /** How long the peer may be silent while it owes an acknowledgement. */

@@ -1,24 +1,14 @@
 // The TCP connections of a stack, and the instance of the module that has them. Only connections with something to do are visited.
 import type { Clock, Timers } from "../base/clock.ts";
 import { type Address, sameAddress } from "../net/address.ts";
+import { hasValidChecksum, type Packet, replyHeader, TCP } from "../net/packets.ts";
 import { Connection, type Surroundings } from "./connection.ts";
 import type { Errno } from "./errors.ts";
 import type { Holds } from "./holds.ts";
 import type { Link } from "./link.ts";
 import { Instance, Trap } from "./module.ts";
-import {
-  type Flow,
-  flowOf,
-  hasValidChecksum,
-  keyOfFlow,
-  keyOfPacket,
-  type Packet,
-  replyHeader,
-  resetFor,
-  TCP,
-  TCP_FLAG,
-} from "./packets.ts";
 import { choosePort } from "./ports.ts";
+import { type Flow, flowOf, keyOfFlow, keyOfPacket, resetFor, TCP_FLAG } from "./segments.ts";
 
 /** WebAssembly's memory never shrinks, so a larger instance ends with its last connection. */
 const KEPT_MEMORY_BYTES = 8 << 20;

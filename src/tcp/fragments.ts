@@ -2,7 +2,7 @@
 // size, and need no timer: they expire when another fragment arrives.
 import { randomInt } from "node:crypto";
 import type { Clock } from "../base/clock.ts";
-import { composeFrame, type Header, IP_HEADER_BYTES, IPV6_FRAGMENT, type Packet } from "./packets.ts";
+import { composeFrame, familyOf, type Header, IP_HEADER_BYTES, IPV6_FRAGMENT, type Packet } from "../net/packets.ts";
 
 const MOST_INCOMPLETE = 64;
 /** Enough for 64 KiB at an MTU of 576. */
@@ -11,18 +11,18 @@ const LIFETIME_MS = 30_000;
 
 /** Returns the frames of a packet: one, or its fragments. */
 export function framesOf(header: Header, payload: Buffer, mtuBytes: number): Buffer[] {
-  const { family } = header.source;
+  const family = familyOf(header.source);
   const room = mtuBytes - IP_HEADER_BYTES[family];
   // Routers may fragment IPv4 further, so it always needs an id.
   const id = randomInt(family === 4 ? 2 ** 16 : 2 ** 32);
-  if (payload.length <= room) return [composeFrame(header, payload, family === 4 ? id * 2 ** 16 : 0)];
+  if (payload.length <= room) return [composeFrame(family === 4 ? { ...header, fragmentWord: id * 2 ** 16 } : header, payload)];
   const step = (family === 4 ? room : room - 8) & ~7;
   const frames: Buffer[] = [];
   for (let offset = 0; offset < payload.length; offset += step) {
     const part = payload.subarray(offset, offset + step);
     const more = offset + step < payload.length ? 1 : 0;
     if (family === 4) {
-      frames.push(composeFrame(header, part, id * 2 ** 16 + more * 0x2000 + offset / 8));
+      frames.push(composeFrame({ ...header, fragmentWord: id * 2 ** 16 + more * 0x2000 + offset / 8 }, part));
     } else {
       const extension = Buffer.alloc(8);
       extension[0] = header.protocol;

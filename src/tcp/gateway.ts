@@ -1,10 +1,11 @@
 // The connections that guests open through a stack that is their router. A SYN isn't answered until the caller has decided, so a guest sees
 // a refusal outside as a refusal. Until then, only the SYN is kept. A router also connects to guests, in the name of any client.
 import { parseAddress } from "../net/address.ts";
+import type { Packet } from "../net/packets.ts";
 import { Connection } from "./connection.ts";
 import { type Connections, PASSIVE_HANDSHAKE_MS, type Transport } from "./connections.ts";
 import type { Place } from "./errors.ts";
-import { flowOf, keyOfPacket, type Packet } from "./packets.ts";
+import { flowOf, keyOfPacket } from "./segments.ts";
 import { DEFAULT_BACKLOG } from "./server.ts";
 import { Socket } from "./socket.ts";
 import type { TcpSocket, TcpSocketOptions } from "./types.ts";

@@ -2,32 +2,36 @@
 // packets go to the handlers. smoltcp ignores ICMP errors for TCP, so they are read here.
 import type { Clock, Timers } from "../base/clock.ts";
 import { type Address, type Family, formatAddress } from "../net/address.ts";
-import type { Errno } from "./errors.ts";
-import { framesOf, Reassembly } from "./fragments.ts";
-import { ADVERTISEMENT, Neighbours, SOLICITATION } from "./neighbours.ts";
+import { type NeighbourMessage, readNeighbourMessage } from "../net/neighbour-messages.ts";
 import {
   destinationOf,
   ETHER_TYPE,
   ETHERNET_BYTES,
-  type Flow,
+  familyOf,
   fillChecksum,
   type Header,
   hasValidChecksum,
+  hasValidHeader,
   ICMP,
   type Packet,
+  packetOf,
   parsePacket,
+  readAddress,
   replyHeader,
   sourceOf,
   TCP,
   UDP,
-} from "./packets.ts";
+} from "../net/packets.ts";
+import { answerNeighbour, answerPing, type Station } from "../net/responder.ts";
+import type { Errno } from "./errors.ts";
+import { framesOf, Reassembly } from "./fragments.ts";
+import { Neighbours } from "./neighbours.ts";
 import type { Routes } from "./routes.ts";
+import type { Flow } from "./segments.ts";
 
 export const SMALLEST_MTU_BYTES = { 4: 576, 6: 1280 } as const;
 const MOST_PATHS = 1024;
 const PATH_LIFETIME_MS = 600_000;
-const ECHO_REQUEST = { 4: 8, 6: 128 } as const;
-const ECHO_REPLY = { 4: 0, 6: 129 } as const;
 const UNREACHABLE = { 4: 3, 6: 1 } as const;
 const PORT_UNREACHABLE = { 4: 3, 6: 4 } as const;
 const TIME_EXCEEDED = { 4: 11, 6: 3 } as const;
@@ -68,8 +72,9 @@ export interface LinkOptions {
 export class Link {
   routes: Routes;
   mtuBytes: number;
+  readonly neighbours: Neighbours;
   readonly #options: LinkOptions;
-  readonly #neighbours: Neighbours;
+  readonly #station: Station;
   readonly #reassembly: Reassembly;
   /** Destinations whose path has a smaller MTU than the link. */
   readonly #paths = new Map<string, { readonly mtuBytes: number; readonly learnedMs: number }>();
@@ -78,7 +83,8 @@ export class Link {
     this.routes = routes;
     this.mtuBytes = mtuBytes;
     this.#options = options;
-    this.#neighbours = new Neighbours({ ...options, routes: () => this.routes });
+    this.#station = { mac: options.mac, isRouter: options.isRouter, has: (address) => this.routes.isOwn(readAddress(address)) };
+    this.neighbours = new Neighbours({ ...options, routes: () => this.routes });
     this.#reassembly = new Reassembly(options.clock);
   }
 
@@ -87,14 +93,12 @@ export class Link {
     const { mac } = this.#options;
     const isMulticast = (frame[0]! & 1) === 1;
     if (!isMulticast && (frame.readUInt32BE(2) !== mac.readUInt32BE(2) || frame.readUInt16BE(0) !== mac.readUInt16BE(0))) return;
-    const etherType = frame.readUInt16BE(12);
-    const content = frame.subarray(ETHERNET_BYTES);
-    if (etherType === ETHER_TYPE.arp) this.#neighbours.receiveArp(content);
-    if (etherType !== ETHER_TYPE[4] && etherType !== ETHER_TYPE[6]) return;
-    const part = parsePacket(etherType === ETHER_TYPE[4] ? 4 : 6, content);
-    const packet = part === undefined || isMulticast ? part : this.#reassembly.add(part);
+    const part = packetOf(frame);
+    if (part === undefined) this.#receiveNeighbour(readNeighbourMessage(frame, undefined));
+    if (part === undefined || !hasValidHeader(part)) return;
+    const packet = isMulticast ? part : this.#reassembly.add(part);
     if (packet === undefined || packet.fragment !== undefined || packet.payload.length < 8) return;
-    if (packet.protocol === ICMP[packet.family]) this.#receiveIcmp(packet, frame.subarray(6, 12));
+    if (packet.protocol === ICMP[packet.family]) this.#receiveIcmp(frame, packet);
     else if (isMulticast) return;
     else if (packet.protocol === TCP && packet.payload.length >= 20) this.#options.tcp(packet);
     else if (packet.protocol === UDP) this.#options.udp(packet);
@@ -118,7 +122,8 @@ export class Link {
   /** Sends a payload of TCP, UDP or ICMP, whose checksum it fills in. Reports whether there is a route. */
   send(header: Header, payload: Buffer): boolean {
     fillChecksum(header, payload);
-    return this.sendFrames(header.source, header.destination, framesOf(header, payload, this.mtuTo(header.destination)));
+    const destination = readAddress(header.destination);
+    return this.sendFrames(readAddress(header.source), destination, framesOf(header, payload, this.mtuTo(destination)));
   }
 
   /** Sends complete IP packets. Reports whether there is a route. Without one they are lost, and TCP sends them again later. */
@@ -126,7 +131,7 @@ export class Link {
     const nextHop = this.routes.nextHop(destination);
     if (nextHop === undefined || !this.maySendFrom(source)) return false;
     if (!this.routes.isOwn(destination)) {
-      this.#neighbours.send(nextHop, frames);
+      this.neighbours.send(nextHop, frames);
       return true;
     }
     for (const frame of frames) {
@@ -145,22 +150,24 @@ export class Link {
   }
 
   close(): void {
-    this.#neighbours.close();
+    this.neighbours.close();
   }
 
-  #receiveIcmp(packet: Packet, senderMac: Buffer): void {
+  #receiveNeighbour(message: NeighbourMessage | undefined): void {
+    if (message === undefined) return;
+    const answer = answerNeighbour(message, this.#station);
+    // A solicitation for another station changes no entry (RFC 4861 section 7.2.3).
+    if (answer === undefined && message.isQuestion && familyOf(message.target) === 6) return;
+    this.neighbours.learn(readAddress(message.sender), message.senderMac, answer !== undefined);
+    if (answer !== undefined) this.#options.send(answer);
+  }
+
+  #receiveIcmp(frame: Buffer, packet: Packet): void {
     if (!hasValidChecksum(packet)) return;
-    const { family, payload } = packet;
-    const type = payload[0];
-    if (family === 6 && (type === SOLICITATION || type === ADVERTISEMENT)) {
-      this.#neighbours.receiveDiscovery(packet, senderMac);
-    } else if (type !== ECHO_REQUEST[family]) {
-      this.#receiveError(packet);
-    } else if (this.routes.isOwn(destinationOf(packet))) {
-      const reply = Buffer.from(payload).fill(0, 0, 4);
-      reply[0] = ECHO_REPLY[family];
-      if (family === 6 || reply.length <= 0xffff - 20) this.send(replyHeader(packet, ICMP[family]), reply);
-    }
+    this.#receiveNeighbour(readNeighbourMessage(frame, packet));
+    this.#receiveError(packet);
+    const echo = answerPing(packet, this.#station);
+    if (echo !== undefined) this.send(replyHeader(packet, packet.protocol), echo);
   }
 
   #receiveError({ family, payload }: Packet): void {

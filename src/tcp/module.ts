@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { unavailable } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import { addressBytes } from "../net/address.ts";
-import type { Flow } from "./packets.ts";
+import type { Flow } from "./segments.ts";
 
 export const TCP_MODULE_PATH = join(ROOT, "build", "wasm", "tcp.wasm");
 

@@ -1,8 +1,7 @@
 // The addresses and routes of a stack, and what follows from them: the next hop and the source address for a destination.
 import { invalidArgument } from "../base/errors.ts";
-import { type Address, type Family, parseAddress, sameAddress } from "../net/address.ts";
+import { type Address, type Family, isUnicast, parseAddress, sameAddress } from "../net/address.ts";
 import { containsAddress, type InterfaceAddress, lastAddress, type Prefix, parseInterfaceAddress, parsePrefix } from "../net/prefix.ts";
-import { isUnicast } from "./packets.ts";
 
 export interface Route {
   /** A prefix, such as "0.0.0.0/0". */

@@ -6,14 +6,15 @@
 import { type Clock, systemClock, systemTimers, type Timers } from "../base/clock.ts";
 import { invalidArgument } from "../base/errors.ts";
 import { parseMac } from "../net/mac.ts";
+import { type Packet, TCP, UDP } from "../net/packets.ts";
 import { Connections } from "./connections.ts";
 import { checkPort, type Errno, type Place } from "./errors.ts";
 import { Gateway, type GatewayOptions } from "./gateway.ts";
 import { Holds } from "./holds.ts";
 import { Link, type Quote, SMALLEST_MTU_BYTES } from "./link.ts";
 import { compiledModule } from "./module.ts";
-import { flowOf, type Packet, TCP, UDP } from "./packets.ts";
 import { type Route, Routes } from "./routes.ts";
+import { flowOf } from "./segments.ts";
 import { Server } from "./server.ts";
 import { Socket } from "./socket.ts";
 import type { TcpConnectOptions, TcpListenOptions, TcpServer, TcpSocket, TcpSocketOptions } from "./types.ts";

@@ -1,9 +1,10 @@
 // UDP of a stack. Nothing is queued: a datagram goes to its port's callback, or to the gateway's, or is refused.
-import { type Address, formatAddress, parseAddress, unmapped } from "../net/address.ts";
+import { type Address, addressBytes, formatAddress, parseAddress, unmapped } from "../net/address.ts";
+import { composeDatagram, hasValidChecksum, type Packet, UDP } from "../net/packets.ts";
 import { checkPort, type Errno, type Place, socketError } from "./errors.ts";
 import type { Link } from "./link.ts";
-import { type Flow, flowOf, hasValidChecksum, type Packet, UDP } from "./packets.ts";
 import { choosePort } from "./ports.ts";
+import { type Flow, flowOf } from "./segments.ts";
 
 const MOST_DATA_BYTES = { 4: 65507, 6: 65527 } as const;
 
@@ -72,11 +73,9 @@ export class Udp {
     const destination = unmapped(parseAddress(to.address));
     if (source.family !== destination.family || !this.#link.maySendFrom(source)) throw socketError("send", "EADDRNOTAVAIL", from);
     if (data.length > MOST_DATA_BYTES[source.family]) throw socketError("send", "EMSGSIZE", to);
-    const payload = Buffer.concat([Buffer.alloc(8), data]);
-    payload.writeUInt16BE(checkPort(from.port, 0), 0);
-    payload.writeUInt16BE(checkPort(to.port, 1), 2);
-    payload.writeUInt16BE(payload.length, 4);
-    if (!this.#link.send({ source, destination, protocol: UDP }, payload)) throw socketError("send", "ENETUNREACH", to);
+    const payload = composeDatagram(checkPort(from.port, 0), checkPort(to.port, 1), data);
+    const header = { source: addressBytes(source), destination: addressBytes(destination), protocol: UDP };
+    if (!this.#link.send(header, payload)) throw socketError("send", "ENETUNREACH", to);
   }
 
   receive(packet: Packet): void {

@@ -5,8 +5,9 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { parseAddress } from "../../src/net/address.ts";
-import { composeFrame, ETHER_TYPE, fillChecksum, TCP, UDP } from "../../src/tcp/packets.ts";
+import { addressBytes, parseAddress } from "../../src/net/address.ts";
+import { macBytes } from "../../src/net/mac.ts";
+import { completeFrame, TCP, UDP } from "../../src/net/packets.ts";
 import type { TcpSocket } from "../../src/tcp/types.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { temporaryFolder } from "../support/folders.ts";
@@ -71,16 +72,11 @@ async function talking(guest: TcpGuest, address: string): Promise<TcpSocket> {
 
 /** Sends a SYN to port 80 and a datagram to port 9 through the guest's router, even where no stack would. */
 function sendRaw(guest: TcpGuest, router: Buffer, to: string, from: string): void {
-  const ends = { source: parseAddress(from), destination: parseAddress(to) };
+  const ends = { source: addressBytes(parseAddress(from)), destination: addressBytes(parseAddress(to)) };
   const syn = Buffer.from("9c400050000000010000000050020400" + "00000000", "hex");
   const datagram = Buffer.concat([Buffer.from([0x9c, 0x40, 0, 9, 0, 8 + to.length, 0, 0]), Buffer.from(to)]);
   for (const [protocol, payload] of [[TCP, syn] as const, [UDP, datagram] as const]) {
-    fillChecksum({ ...ends, protocol }, payload);
-    const frame = composeFrame({ ...ends, protocol }, payload);
-    router.copy(frame);
-    frame.write(guest.mac.replaceAll(":", ""), 6, "hex");
-    frame.writeUInt16BE(ETHER_TYPE[ends.source.family], 12);
-    guest.send(frame);
+    guest.send(completeFrame({ ...ends, protocol, sourceMac: macBytes(guest.mac), destinationMac: router }, payload));
   }
 }
 

@@ -7,13 +7,10 @@
 //
 // ESP as IP protocol 50 has only an IP header, which raw sockets deliver for received IPv4. There is no Ethernet header, because the MACs
 // are unknown; LINKTYPE_RAW needs none.
-import { IP_PROTOCOL_UDP, IPV4_HEADER_LENGTH, IPV6_HEADER_LENGTH, UDP_HEADER_LENGTH } from "../../../wasm/shared/protocol.ts";
-import { complement, sum } from "../../net/internet-checksum.ts";
+import { composeDatagram, composeHeader, fillChecksum, type Header, UDP, UDP_BYTES } from "../../net/packets.ts";
 
-const HOPS = 64;
 const IPV4_MAPPED_PREFIX = 12;
-/** The largest value of an IPv4 total length, an IPv6 payload length and a UDP length. */
-const LENGTH_MAX = 0xffff;
+const NO_DATA = new Uint8Array(0);
 
 export interface OuterHeaders {
   /** Addresses in their 16-byte form, IPv4 as ::ffff:a.b.c.d. */
@@ -37,41 +34,19 @@ export function isMapped(address: Uint8Array): boolean {
   return address.subarray(0, 10).every((byte) => byte === 0) && address[10] === 0xff && address[11] === 0xff;
 }
 
-/** Composes an IP header for a payload of `protocol`. */
-export function ipHeader({ source, destination, protocol, payloadLength }: IpEnds): Uint8Array<ArrayBuffer> {
-  const header = new Uint8Array(isMapped(source) ? IPV4_HEADER_LENGTH : IPV6_HEADER_LENGTH);
-  const view = new DataView(header.buffer);
-  if (isMapped(source)) {
-    header[0] = 0x45;
-    view.setUint16(2, Math.min(IPV4_HEADER_LENGTH + payloadLength, LENGTH_MAX));
-    header[8] = HOPS;
-    header[9] = protocol;
-    header.set(source.subarray(IPV4_MAPPED_PREFIX, 16), 12);
-    header.set(destination.subarray(IPV4_MAPPED_PREFIX, 16), 16);
-    view.setUint16(10, complement(sum(header, 0, IPV4_HEADER_LENGTH)));
-  } else {
-    header[0] = 0x60;
-    view.setUint16(4, Math.min(payloadLength, LENGTH_MAX));
-    header[6] = protocol;
-    header[7] = HOPS;
-    header.set(source, 8);
-    header.set(destination, 24);
-  }
-  return header;
+function headerOf(source: Uint8Array, destination: Uint8Array, protocol: number): Header {
+  const from = isMapped(source) ? IPV4_MAPPED_PREFIX : 0;
+  return { source: source.subarray(from, 16), destination: destination.subarray(from, 16), protocol };
 }
+
+/** Composes an IP header for a payload of `protocol`. */
+export const ipHeader = ({ source, destination, protocol, payloadLength }: IpEnds): Uint8Array =>
+  composeHeader(headerOf(source, destination, protocol), payloadLength);
 
 /** Composes the IP and UDP headers. */
 export function outerHeaders(outer: OuterHeaders): Uint8Array<ArrayBuffer> {
-  const udpLength = Math.min(UDP_HEADER_LENGTH + outer.payloadLength, LENGTH_MAX);
-  const ip = ipHeader({ ...outer, protocol: IP_PROTOCOL_UDP, payloadLength: udpLength });
-  const headers = new Uint8Array(ip.length + UDP_HEADER_LENGTH);
-  headers.set(ip);
-  const view = new DataView(headers.buffer);
-  view.setUint16(ip.length, outer.sourcePort);
-  view.setUint16(ip.length + 2, outer.destinationPort);
-  view.setUint16(ip.length + 4, udpLength);
-  const addresses = isMapped(outer.source) ? sum(headers, 12, 8) : sum(headers, 8, 32);
-  const checksum = complement(addresses + IP_PROTOCOL_UDP + udpLength + sum(headers, ip.length, 6) + outer.payloadSum);
-  view.setUint16(ip.length + 6, checksum === 0 ? 0xffff : checksum); // 0 means "no checksum" (RFC 768)
-  return headers;
+  const header = headerOf(outer.source, outer.destination, UDP);
+  const udp = composeDatagram(outer.sourcePort, outer.destinationPort, NO_DATA, outer.payloadLength);
+  fillChecksum(header, udp, outer.payloadSum);
+  return new Uint8Array(Buffer.concat([composeHeader(header, UDP_BYTES + outer.payloadLength), udp]));
 }

@@ -2,14 +2,17 @@
 //
 // Sources don't count, as RFC 4541 allows: a station that wants a group from one source gets it from all.
 import { type Address, addressBytes, type Family, formatAddress, parseAddress } from "../../net/address.ts";
-import { complement, sum } from "../../net/internet-checksum.ts";
+import { macBytes } from "../../net/mac.ts";
+import { completeFrame, DONT_FRAGMENT, hasValidChecksum, ICMP, IGMP, packetOf } from "../../net/packets.ts";
 
-const ETHERNET_BYTES = 14;
-const IPV6_BYTES = 40;
-const [IGMP, ICMPV6] = [2, 58];
 /** The source of Weft's queries. It has no address in the subnet, and a router's querier wins the election against both of these. */
 const QUERIER_MAC = Buffer.from("027765667451", "hex");
 const QUERIER_IPV6 = addressBytes(parseAddress("fe80::ffff:ffff:ffff:ffff"));
+/** The options are the router alert. */
+const HEADERS = {
+  4: { source: Buffer.alloc(4), protocol: IGMP, options: Buffer.of(0x94, 4, 0, 0), typeOfService: 0xc0, fragmentWord: DONT_FRAGMENT },
+  6: { source: QUERIER_IPV6, protocol: ICMP[6], options: Buffer.of(ICMP[6], 0, 5, 2, 0, 0, 1, 0) },
+} as const;
 const ALL_NODES = { 4: "224.0.0.1", 6: "ff02::1" };
 const ALL_ROUTERS = { 4: "224.0.0.22", 6: "ff02::16" };
 const ALL_SNOOPERS = { 4: "224.0.0.106", 6: "ff02::6a" };
@@ -38,9 +41,12 @@ export type Message =
 /** Null: it is neither, or its checksum is wrong. */
 export function readMessage(bytes: Uint8Array, family: Family): Message | null {
   const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const message = contentOf(frame.subarray(ETHERNET_BYTES), family);
+  const packet = packetOf(frame);
+  if (packet?.protocol !== HEADERS[family].protocol || packet.payload.length < 8 || !hasValidChecksum(packet)) return null;
+  // MLD starts with a hop-by-hop header, for the router alert.
+  if (packet.fragment !== undefined || (family === 6 && packet.bytes[6] !== 0)) return null;
+  const message = packet.payload;
   const types = TYPES[family];
-  if (message === null || message.length < 8) return null;
   const groupAt = (at: number): Address => ({ family, value: BigInt(`0x0${message.toString("hex", at, at + types.addressBytes)}`) });
   const [type, sender] = [message[0]!, frame.readUIntBE(6, 6)];
   if (type === types.records) return { kind: "report", sender, isOld: false, changes: recordsOf(message, types.addressBytes, groupAt) };
@@ -53,17 +59,6 @@ export function readMessage(bytes: Uint8Array, family: Family): Message | null {
   const isMember = (types.joins as readonly number[]).includes(type);
   if (!isMember && type !== types.leave) return null;
   return { kind: "report", sender, isOld: true, changes: [{ group, step: isMember ? "join" : "leave" }] };
-}
-
-function contentOf(packet: Buffer, family: Family): Buffer | null {
-  if (family === 4) {
-    const content = packet.subarray((packet[0]! & 15) * 4, packet.readUInt16BE(2));
-    return complement(sum(content)) === 0 ? content : null;
-  }
-  // MLD has exactly one extension header, with the router alert.
-  if (packet[6] !== 0 || packet[IPV6_BYTES] !== ICMPV6) return null;
-  const content = packet.subarray(IPV6_BYTES + 8 * (packet[IPV6_BYTES + 1]! + 1), IPV6_BYTES + packet.readUInt16BE(4));
-  return complement(sum(packet.subarray(8, IPV6_BYTES)) + content.length + ICMPV6 + sum(content)) === 0 ? content : null;
 }
 
 function recordsOf(message: Buffer, addressBytes: number, groupAt: (at: number) => Address): Change[] {
@@ -104,34 +99,10 @@ export function groupsReport(family: Family, groups: readonly Address[]): Buffer
 export const routerAdvertisement = (family: Family): Buffer =>
   frameOf(ALL_SNOOPERS[family], Buffer.of(TYPES[family].router, QUERY_INTERVAL_S, 0, 0, 0, QUERY_INTERVAL_S, 0, ROBUSTNESS));
 
-const twoBytes = (value: number): number[] => [value >> 8, value & 0xff];
-
-/** Puts the message into a packet with a hop limit of 1 and the router alert. In IPv4, its source is 0.0.0.0. */
 function frameOf(groupText: string, message: Buffer): Buffer {
   const group = parseAddress(groupText);
-  const to = addressBytes(group);
-  const checked = (bytes: Buffer, at: number, pseudo = 0): Buffer => {
-    bytes.writeUInt16BE(complement(pseudo + sum(bytes)), at);
-    return bytes;
-  };
-  const macs = [Buffer.from(groupMac(group).replaceAll(":", ""), "hex"), QUERIER_MAC];
-  if (group.family === 4) {
-    const header = [
-      Buffer.of(0x46, 0xc0, ...twoBytes(24 + message.length), 0, 0, 0x40, 0, 1, IGMP, 0, 0),
-      Buffer.alloc(4),
-      to,
-      Buffer.of(0x94, 4, 0, 0),
-    ];
-    return Buffer.concat([...macs, Buffer.of(0x08, 0), checked(Buffer.concat(header), 10), checked(message, 2)]);
-  }
-  const alert = Buffer.of(ICMPV6, 0, 5, 2, 0, 0, 1, 0);
-  const header = [Buffer.of(0x60, 0, 0, 0, ...twoBytes(alert.length + message.length), 0, 1), QUERIER_IPV6, to, alert];
-  return Buffer.concat([
-    ...macs,
-    Buffer.of(0x86, 0xdd),
-    ...header,
-    checked(message, 2, sum(QUERIER_IPV6) + sum(to) + message.length + ICMPV6),
-  ]);
+  const macs = { sourceMac: QUERIER_MAC, destinationMac: macBytes(groupMac(group)) };
+  return completeFrame({ ...HEADERS[group.family], ...macs, destination: addressBytes(group), hopLimit: 1 }, message);
 }
 
 /** RFC 1112 section 6.4, and RFC 2464 section 7. */

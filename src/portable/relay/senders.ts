@@ -2,9 +2,8 @@
 // engine binds each MAC to its port, and this binds each address to its MAC.
 import type { Sender } from "../../nat/types.ts";
 import { addressBytes, parseAddress } from "../../net/address.ts";
+import { addressAt, packetOf } from "../../net/packets.ts";
 import type { MemoryInterface } from "../stations/interface.ts";
-import { packetOf } from "../stations/offloads.ts";
-import { addressAt } from "../stations/translation.ts";
 
 /** What the controller knows. */
 export interface SenderRecords {
@@ -49,10 +48,11 @@ export class Senders {
     this.#byAddress = new Map(records.sendersAt(this.gateway.name).map((sender) => [sender.address, sender]));
     this.#macsByAddress = new Map();
     for (const sender of this.#byAddress.values()) {
-      const address = Buffer.from(addressBytes(parseAddress(sender.address)));
+      const address = parseAddress(sender.address);
+      const key = Buffer.from(addressBytes(address)).toString("hex");
       const mac = sender.mac.replaceAll(":", "");
-      this.#macsByAddress.set(address.toString("hex"), mac);
-      if (before.get(address.toString("hex")) !== mac) this.gateway.sockets.learn(address, Buffer.from(mac, "hex"));
+      this.#macsByAddress.set(key, mac);
+      if (before.get(key) !== mac) this.gateway.sockets.learn(address, Buffer.from(mac, "hex"));
     }
   }
 }

@@ -1,15 +1,17 @@
 // A network interface in memory, where the Linux daemon has a TAP: a gateway of this host, or the interface that serves a machine. It
 // answers ARP, neighbour solicitations and pings itself, as the kernel would, and passes other frames to its sockets and its listeners.
 import type { TapPortDeclaration } from "../../datapath/declarations.ts";
+import { icmpFrame } from "../../machines/frames.ts";
 import { type Address, addressBytes, formatAddress } from "../../net/address.ts";
-import { macToNumber } from "../../net/mac.ts";
+import { macBytes, macToNumber } from "../../net/mac.ts";
+import { isUnspecified, readNeighbourMessage } from "../../net/neighbour-messages.ts";
+import { addressAt, familyOf, packetOf, replyHeader } from "../../net/packets.ts";
 import { containsAddress, type Prefix, parseInterfaceAddress } from "../../net/prefix.ts";
+import { answerNeighbour, answerPing, type Station } from "../../net/responder.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { InterfaceConfig, RouteConfig } from "../../ports/native.ts";
-import { ETHER_TYPE, ETHERNET_BYTES } from "../../tcp/packets.ts";
 import { Channel, SENT } from "../io/channel.ts";
 import { plainFrames } from "./offloads.ts";
-import { type Identity, owns, replyTo } from "./replies.ts";
 import { InterfaceSockets } from "./sockets.ts";
 
 const LINK_LOCAL = 0xfe80n << 112n;
@@ -27,7 +29,7 @@ export class MemoryInterface extends Channel {
   /** With prefix lengths. */
   addresses: readonly string[] = [];
   routes: readonly RouteConfig[] = [];
-  #identity!: Identity;
+  #station!: Station;
   #onLink: readonly Prefix[] = [];
   readonly #closed: () => void;
 
@@ -47,10 +49,8 @@ export class MemoryInterface extends Channel {
     this.isUp = up;
     if (addresses !== undefined) this.addresses = withLinkLocal(addresses, mac);
     this.routes = [...this.routes.filter((old) => !routes.some(({ destination }) => destination === old.destination)), ...routes];
-    this.#identity = {
-      mac: Buffer.from(mac.replaceAll(":", ""), "hex"),
-      addresses: this.addresses.map((text) => Buffer.from(addressBytes(parseInterfaceAddress(text).address))),
-    };
+    const own = this.addresses.map((text) => addressBytes(parseInterfaceAddress(text).address));
+    this.#station = { mac: macBytes(mac), isRouter: true, has: (address) => own.some((one) => address.equals(one)) };
     const direct = this.routes.flatMap(({ destination, gateway }) => (gateway === undefined ? destination : []));
     this.#onLink = [...this.addresses, ...direct].map((text) => parseInterfaceAddress(text).prefix);
     this.sockets.follow();
@@ -63,13 +63,13 @@ export class MemoryInterface extends Channel {
 
   /** Takes the bytes of an address. */
   has(address: Buffer): boolean {
-    return owns(this.#identity, address);
+    return this.#station.has(address);
   }
 
   /** Reports whether the frame is an IP packet for another host. */
   isForOthers(frame: Buffer): boolean {
-    const destination = destinationOf(frame);
-    return destination !== null && !this.has(destination);
+    const packet = packetOf(frame);
+    return packet !== undefined && !this.has(addressAt(packet, "destination"));
   }
 
   /** Sends a frame to the engine. */
@@ -79,11 +79,24 @@ export class MemoryInterface extends Channel {
 
   send(bytes: Buffer): number {
     for (const frame of this.isUp ? plainFrames(bytes, this.forward !== null) : []) {
-      const reply = replyTo(frame, this.#identity);
-      if (reply !== null) this.transmit(reply);
+      const reply = this.#replyTo(frame);
+      if (reply !== undefined) this.transmit(reply);
       else if (!this.forward?.(frame)) this.#pass(frame);
     }
     return SENT;
+  }
+
+  #replyTo(frame: Buffer): Buffer | undefined {
+    const packet = packetOf(frame);
+    const message = readNeighbourMessage(frame, packet);
+    if (message !== undefined) {
+      // No guest chooses its IPv6 address itself, so its test for a duplicate needs no answer.
+      const isTest = familyOf(message.sender) === 6 && isUnspecified(message.sender);
+      return isTest ? undefined : answerNeighbour(message, this.#station);
+    }
+    const echo = packet && answerPing(packet, this.#station);
+    if (packet === undefined || echo === undefined) return undefined;
+    return icmpFrame({ ...replyHeader(packet, packet.protocol), mac: frame.subarray(6, 12), sourceMac: this.#station.mac }, echo);
   }
 
   #pass(frame: Buffer): void {
@@ -97,13 +110,6 @@ export class MemoryInterface extends Channel {
     this.sockets.close();
     this.#closed();
   }
-}
-
-/** Null: it isn't IP. */
-function destinationOf(frame: Buffer): Buffer | null {
-  const type = frame.length < ETHERNET_BYTES ? 0 : frame.readUInt16BE(12);
-  const packet = frame.subarray(ETHERNET_BYTES);
-  return type === ETHER_TYPE[4] ? packet.subarray(16, 20) : type === ETHER_TYPE[6] ? packet.subarray(24, 40) : null;
 }
 
 /** Adds a link-local address if there is IPv6. Machines and their IPv6 routers reach each other by such addresses. */

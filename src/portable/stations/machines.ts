@@ -3,10 +3,10 @@
 import { SOLICITATION } from "../../machines/advertisement.ts";
 import { SERVER_PORT as DHCPV4_PORT } from "../../machines/dhcpv4.ts";
 import { SERVER_PORT as DHCPV6_PORT } from "../../machines/dhcpv6.ts";
-import { ICMPV6, readDatagram, readIp } from "../../machines/frames.ts";
 import { LeasedMachines } from "../../machines/leased.ts";
 import type { MachineServicesOptions } from "../../machines/machines.ts";
 import type { MachineService } from "../../machines/served.ts";
+import { ICMP, packetOf, readDatagram } from "../../net/packets.ts";
 import type { Id } from "../../records/records.ts";
 import type { MemoryInterface } from "./interface.ts";
 import type { MemoryNamespaces } from "./namespaces.ts";
@@ -16,10 +16,10 @@ import { route } from "./router.ts";
 const WAITING_MAX = 20;
 
 function isRequest(frame: Buffer): boolean {
-  const packet = readIp(frame);
-  if (packet === null) return false;
-  if (packet.protocol === ICMPV6) return packet.content[0] === SOLICITATION;
-  return readDatagram(packet, packet.source.length === 4 ? DHCPV4_PORT : DHCPV6_PORT) !== null;
+  const packet = packetOf(frame);
+  if (packet === undefined) return false;
+  if (packet.protocol === ICMP[6]) return packet.payload[0] === SOLICITATION;
+  return readDatagram(packet, packet.family === 4 ? DHCPV4_PORT : DHCPV6_PORT) !== undefined;
 }
 
 interface Requests {

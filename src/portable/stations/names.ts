@@ -12,8 +12,9 @@ import type { Resolver } from "../../dns/resolver.ts";
 import { Resolvers } from "../../dns/resolvers.ts";
 import { hostExchange } from "../../dns/transport.ts";
 import type { ChangingHost } from "../../host/host-watch.ts";
-import { datagramFrame, readDatagram, readIp, UDP } from "../../machines/frames.ts";
+import { datagramFrame } from "../../machines/frames.ts";
 import { SERVICE } from "../../machines/lease.ts";
+import { addressAt, packetOf, readDatagram, replyHeader, UDP } from "../../net/packets.ts";
 import { SERVICE_IPV4, SERVICE_MAC, SERVICE_RESOLVER_IPV6 } from "../../net/service-addresses.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import type { Accept } from "../../tcp/gateway.ts";
@@ -39,7 +40,7 @@ function tcpHandler(service: MemoryInterface, resolver: Resolver): Handler {
     );
   };
   return {
-    wants: (frame) => !service.isForOthers(frame) && readIp(frame)?.protocol !== UDP,
+    wants: (frame) => !service.isForOthers(frame) && packetOf(frame)?.protocol !== UDP,
     async connection({ destination: { address, port } }) {
       if (port !== DNS_PORT || ![SERVICE_IPV4, SERVICE_RESOLVER_IPV6].includes(address) || count === CONNECTIONS_MAX) return null;
       count++;
@@ -132,13 +133,13 @@ export class PortableNames implements NameService {
   }
 
   async #answer(id: Id, resolver: Resolver, service: MemoryInterface, frame: Buffer): Promise<void> {
-    const packet = readIp(frame);
-    if (packet === null || ![SERVICE.ipv4, SERVICE.resolverIpv6].some((own) => own.equals(packet.destination))) return;
+    const packet = packetOf(frame);
+    if (packet === undefined || ![SERVICE.ipv4, SERVICE.resolverIpv6].some((own) => own.equals(addressAt(packet, "destination")))) return;
     const query = readDatagram(packet, DNS_PORT);
-    if (query === null || this.#records.sandbox(id) === undefined) return;
+    if (query === undefined || this.#records.sandbox(id) === undefined) return;
     const answer = await resolver.answer(query, false);
-    const back = { mac: frame.subarray(6, 12), source: packet.destination, destination: packet.source };
-    if (answer !== null) service.transmit(datagramFrame(back, DNS_PORT, packet.content.readUInt16BE(0), answer));
+    const back = { ...replyHeader(packet, UDP), mac: frame.subarray(6, 12) };
+    if (answer !== null) service.transmit(datagramFrame(back, DNS_PORT, packet.payload.readUInt16BE(0), answer));
   }
 
   refresh(sandbox: SandboxRecord): Promise<void> {

@@ -6,14 +6,13 @@
 
 import { SERVICE } from "../../machines/lease.ts";
 import type { MachineService } from "../../machines/served.ts";
-import { addressBytes, parseAddress } from "../../net/address.ts";
+import { addressBytes, isUnicast, parseAddress } from "../../net/address.ts";
+import { addressAt, destinationOf, type End, type Packet, packetOf } from "../../net/packets.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
-import { destinationOf, isUnicast, type Packet } from "../../tcp/packets.ts";
 import type { MemoryInterface } from "./interface.ts";
 import type { MemoryNamespaces } from "./namespaces.ts";
-import { packetOf } from "./offloads.ts";
 import { type Handler, hasTcp } from "./sockets.ts";
-import { addressAt, type End, translate } from "./translation.ts";
+import { translate } from "./translation.ts";
 
 /** Where packets of one family go next, and the address that the machine has there. */
 interface Side {
@@ -72,8 +71,8 @@ export function route(namespaces: MemoryNamespaces, namespacePath: string, { lea
   };
   for (const service of new Set(ways.map(({ inside }) => inside.through))) {
     service.forward = (frame) => {
-      const packet = SERVICE.mac.equals(frame.subarray(0, 6)) && service.isForOthers(frame) ? packetOf(frame) : undefined;
-      if (packet === undefined || !isUnicast(destinationOf(packet))) return false;
+      const packet = SERVICE.mac.equals(frame.subarray(0, 6)) ? packetOf(frame) : undefined;
+      if (packet === undefined || service.has(addressAt(packet, "destination")) || !isUnicast(destinationOf(packet))) return false;
       const way = ways.find(({ inside }) => inside.through === service && inside.address.equals(addressAt(packet, "source")));
       return way !== undefined && send(frame, packet, "source", way.outside);
     };

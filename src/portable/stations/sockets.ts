@@ -3,7 +3,7 @@
 import { orNull } from "../../base/errors.ts";
 import type { Config } from "../../config/load.ts";
 import { asksForEgress, withoutEgress } from "../../config/portable.ts";
-import { formatAddress, parseAddress } from "../../net/address.ts";
+import { type Address, formatAddress, parseAddress } from "../../net/address.ts";
 import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
 import type { Place } from "../../tcp/errors.ts";
 import type { GatewayOptions } from "../../tcp/gateway.ts";
@@ -11,7 +11,6 @@ import { SMALLEST_MTU_BYTES } from "../../tcp/link.ts";
 import { compiledModule } from "../../tcp/module.ts";
 import { Stack, type StackSettings } from "../../tcp/stack.ts";
 import type { TcpSocket, TcpSocketOptions } from "../../tcp/types.ts";
-import { announcement } from "./replies.ts";
 
 /** Reports whether this build has the TCP module. */
 export const hasTcp = (): boolean => orNull(compiledModule) !== null;
@@ -96,8 +95,8 @@ export class InterfaceSockets {
   }
 
   /** Corrects a neighbour's MAC. The stack never sees the neighbour's own questions, so it would keep that of an address's last owner. */
-  learn(address: Buffer, mac: Buffer): void {
-    this.#running?.stack.receive(announcement(address, mac));
+  learn(address: Address, mac: Buffer): void {
+    this.#running?.stack.connections.link.neighbours.learn(address, mac, false);
   }
 
   /** Returns the interface's address for this neighbour: one in its subnet, or else one that isn't only valid on the link. */

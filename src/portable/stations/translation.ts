@@ -1,19 +1,13 @@
 // Replaces an address in an IP packet, as a NAT does, and corrects the checksums (RFC 1624). The packet that an ICMP error quotes gets
 // the same change at its other end.
 import { complement, sum } from "../../net/internet-checksum.ts";
-import { ICMP, type Packet, parsePacket, TCP, UDP } from "../../tcp/packets.ts";
+import { addressAt, type End, ICMP, type Packet, parsePacket, TCP, UDP } from "../../net/packets.ts";
 
 const ICMP_BYTES = 8;
 /** Unreachable, time exceeded and parameter problem; in IPv6 also "packet too big". */
 const ERRORS = { 4: [3, 11, 12], 6: [1, 2, 3, 4] } as const;
 /** Where the protocols have their checksums, if these include the addresses. */
 const CHECKSUM_AT: Readonly<Record<number, number>> = { [TCP]: 16, [UDP]: 6, [ICMP[6]]: 2 };
-
-export type End = "source" | "destination";
-
-/** Returns a view of the address. */
-export const addressAt = ({ addresses }: Packet, end: End): Buffer =>
-  end === "source" ? addresses.subarray(0, addresses.length / 2) : addresses.subarray(addresses.length / 2);
 
 /** `change`: the sum of the new bytes, less that of the old ones. */
 function correct(bytes: Buffer, at: number, change: number): void {

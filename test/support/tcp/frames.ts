@@ -1,9 +1,7 @@
 // Reads the frames of a stack, and composes what a router or a firewall would answer.
-import { composeFrame, fillChecksum, ICMP, type Packet, parsePacket, replyHeader, TCP } from "../../../src/tcp/packets.ts";
+import { composeFrame, fillChecksum, ICMP, packetOf, replyHeader, TCP } from "../../../src/net/packets.ts";
 
-export function packetOf(frame: Buffer): Packet | undefined {
-  return frame.length < 34 ? undefined : parsePacket(frame.readUInt16BE(12) === 0x0800 ? 4 : 6, frame.subarray(14));
-}
+export { packetOf };
 
 /** Returns the frame's TCP segment, if it has one. */
 export function segmentOf(frame: Buffer): Buffer | undefined {

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { complement, sum } from "../../../src/net/internet-checksum.ts";
+import { addressAt, fillChecksum, TCP, UDP } from "../../../src/net/packets.ts";
 import { compileModule, Instance } from "../../../src/tcp/module.ts";
-import { destinationOf, fillChecksum, sourceOf, TCP, UDP } from "../../../src/tcp/packets.ts";
 import type { TcpSocket } from "../../../src/tcp/types.ts";
 import { stoppedTimers } from "../../support/fakes/stopped-timers.ts";
 import { random } from "../../support/random.ts";
@@ -38,7 +38,7 @@ function repairChecksums(frame: Buffer): void {
   if (packet === undefined || packet.payload.length < (packet.protocol === TCP ? 20 : 8)) return;
   const { protocol, payload } = packet;
   payload.writeUInt16BE(0, { [TCP]: 16, [UDP]: 6 }[protocol] ?? 2);
-  fillChecksum({ source: sourceOf(packet), destination: destinationOf(packet), protocol }, payload);
+  fillChecksum({ source: addressAt(packet, "source"), destination: addressAt(packet, "destination"), protocol }, payload);
 }
 
 describe.each(FAMILIES)("IPv%i", (family) => {

@@ -19,7 +19,8 @@ const UPLINK = 9;
 
 function frameOf(message: Buffer, sender: number): Buffer {
   message.writeUInt16BE(complement(sum(message)), 2);
-  return Buffer.concat([Buffer.alloc(11), Buffer.of(sender, 8, 0, 0x45, 0, 0, 20 + message.length), Buffer.alloc(16), message]);
+  const header = Buffer.concat([Buffer.of(0x45, 0, 0, 20 + message.length, 0, 0, 0, 0, 1, 2)], 20);
+  return Buffer.concat([Buffer.alloc(11), Buffer.of(sender, 8, 0), header, message]);
 }
 
 /** An IGMPv3 report about 239.0.X.Y, from the MAC that ends with `sender`. */
@@ -218,9 +219,7 @@ it("reads any message with a valid checksum without throwing", () => {
   fc.assert(
     fc.property(types, fc.uint8Array({ minLength: 4, maxLength: 60 }), (type, rest) => {
       const message = Buffer.concat([Buffer.of(type, 0, 0, 0), rest]);
-      message.writeUInt16BE(complement(sum(message)), 2);
-      const frame = Buffer.concat([Buffer.alloc(14), Buffer.of(0x45, 0, 0, 20 + message.length), Buffer.alloc(16), message]);
-      expect(readMessage(frame, 4)?.kind).toBe(type === 0x11 ? "query" : "report");
+      expect(readMessage(frameOf(message, 0), 4)?.kind).toBe(type === 0x11 ? "query" : "report");
     }),
   );
 });
