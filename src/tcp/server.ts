@@ -3,10 +3,10 @@
 import { EventEmitter } from "node:events";
 import type { AddressInfo } from "node:net";
 import { onAbort } from "../base/waiting.ts";
+import type { Packet } from "../net/packets.ts";
 import { Connection } from "./connection.ts";
 import { type Connections, STACK_CLOSED, type Transport } from "./connections.ts";
 import { checkPort, socketError } from "./errors.ts";
-import type { Packet } from "./packets.ts";
 import { choosePort } from "./ports.ts";
 import { Socket } from "./socket.ts";
 import type { TcpListenOptions, TcpServer } from "./types.ts";
