@@ -19,7 +19,7 @@ import { connectOutside } from "./internet/tcp.ts";
 import { datagramsOutside } from "./internet/udp.ts";
 import { Clients } from "./published-ports/clients.ts";
 import { Listeners } from "./published-ports/listeners.ts";
-import { type Budget, budgetOf, Flows } from "./relay/flows.ts";
+import { type Budget, budgetOf, Flows, GATEWAY_CONNECTIONS_MAX } from "./relay/flows.ts";
 import { listedAddresses } from "./relay/own-addresses.ts";
 import { type SenderRecords, Senders } from "./relay/senders.ts";
 import { reset } from "./relay/splice.ts";
@@ -124,6 +124,7 @@ export class PortableNat implements HostNat {
     const senders = new Senders(gateway, () => this.#records);
     this.#senders.set(gateway, senders);
     gateway.sockets.handler = {
+      maxConnections: GATEWAY_CONNECTIONS_MAX,
       wants: (frame) => !senders.isForged(frame),
       connection: (request) => connectOutside(this.#guards, this.#outgoing, senders, request),
       datagram: datagramsOutside(this.#guards, this.#outgoing, senders, systemClock),

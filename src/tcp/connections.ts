@@ -20,6 +20,14 @@ export interface Refusal {
   readonly reason?: string | undefined;
 }
 
+/** A refusal because of a limit. A peer only gets a reset, so somebody else has to be told. */
+export interface LimitRefusal extends Refusal {
+  /** The two halves of the reason. */
+  readonly cause: string;
+  readonly advice: string;
+  readonly atMs: number;
+}
+
 export const STACK_CLOSED: Refusal = { code: "ECONNABORTED", reason: "the network interface was closed" };
 
 export interface ConnectionsOptions {
@@ -53,6 +61,7 @@ export class Connections implements Surroundings {
   readonly #inTimeWait = new Set<Connection>();
   readonly #drainWaiters: (() => void)[] = [];
   #instance: Instance | undefined;
+  #lastRefusal: LimitRefusal | undefined;
   #isClosed = false;
 
   constructor(options: ConnectionsOptions) {
@@ -71,8 +80,8 @@ export class Connections implements Surroundings {
     return this.#instance?.memoryBytes ?? 0;
   }
 
-  get isFull(): boolean {
-    return this.#all.size - this.#inTimeWait.size >= this.#options.maxConnections;
+  get lastRefusal(): LimitRefusal | undefined {
+    return this.#lastRefusal;
   }
 
   get hasIpv6(): boolean {
@@ -81,6 +90,19 @@ export class Connections implements Surroundings {
 
   hasRoute(remote: Address): boolean {
     return this.link.routes.sourceFor(remote) !== undefined;
+  }
+
+  /** Records that a limit has refused a connection. */
+  noteRefusal(code: Errno, cause: string, advice: string): Refusal {
+    this.#lastRefusal = { code, reason: `${cause}, so ${advice}`, cause, advice, atMs: this.clock.monotonicMs() };
+    return this.#lastRefusal;
+  }
+
+  /** Returns the refusal of a further connection, or undefined if there is room for it. */
+  checkRoom(): Refusal | undefined {
+    const { maxConnections } = this.#options;
+    if (this.#all.size - this.#inTimeWait.size < maxConnections) return undefined;
+    return this.noteRefusal("EMFILE", `too many connections: ${maxConnections} may be open at a time`, "close some");
   }
 
   /** Only a gateway chooses `source`. */
@@ -211,11 +233,11 @@ export class Connections implements Surroundings {
   }
 
   #open(flow: Flow, syn: Buffer | undefined, handshakeMs: number): Connection | Refusal {
-    const { maxConnections } = this.#options;
     if (this.#isClosed) return STACK_CLOSED;
-    if (this.isFull) return { code: "EMFILE", reason: `too many connections: ${maxConnections} may be open at a time, so close some` };
+    const refusal = this.checkRoom();
+    if (refusal !== undefined) return refusal;
     const [oldest] = this.#inTimeWait;
-    if (this.#all.size >= maxConnections) oldest?.remove();
+    if (this.#all.size >= this.#options.maxConnections) oldest?.remove();
     let opened: Connection | Refusal = { code: "ENOMEM", reason: "the TCP module can't open a connection" };
     this.guard(() => {
       this.#instance ??= new Instance();

@@ -57,7 +57,7 @@ export class Gateway {
     // The guest repeats its SYN.
     if (this.#undecided.has(key)) return;
     if (this.#runningCount >= MOST_RUNNING || this.#runningFrom.get(sourceKey(packet)) === DEFAULT_BACKLOG) return;
-    if (this.#connections.isFull) this.#connections.refuse(packet);
+    if (this.#connections.checkRoom() !== undefined) this.#connections.refuse(packet);
     else void this.#decide(key, packet);
   }
 

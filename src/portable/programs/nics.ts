@@ -3,6 +3,7 @@
 import type { MachineLease } from "../../machines/lease.ts";
 import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../../net/service-addresses.ts";
 import { bareAddress } from "../../net/text.ts";
+import type { Connections } from "../../tcp/connections.ts";
 import type { Multihomed } from "../../tcp/multihomed.ts";
 import type { Stack, StackSettings } from "../../tcp/stack.ts";
 import type { MachineChannel } from "../io/machine-channel.ts";
@@ -37,6 +38,11 @@ export class ProgramNics {
 
   get addresses(): string[] {
     return this.#leases.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((address) => (address === null ? [] : bareAddress(address))));
+  }
+
+  /** Those of each NIC. */
+  get connections(): Connections[] {
+    return [...this.#attached.values()].map(({ stack }) => stack.connections);
   }
 
   /** The domains in which short names are looked up. */

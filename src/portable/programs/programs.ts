@@ -15,6 +15,7 @@ import { parseAddress } from "../../net/address.ts";
 import { machineSockets } from "../../net/machine-sockets.ts";
 import type { Id } from "../../records/records.ts";
 import { isProgram } from "../../records/roles.ts";
+import type { Connections } from "../../tcp/connections.ts";
 import { compiledModule } from "../../tcp/module.ts";
 import { Multihomed } from "../../tcp/multihomed.ts";
 import { atExit } from "../at-exit.ts";
@@ -108,6 +109,11 @@ export class Programs {
     };
     // A spread would read the agents, which throws on some runtimes.
     return Object.defineProperties(calls, Object.getOwnPropertyDescriptors(own)) as Calls & typeof own;
+  }
+
+  /** Returns none for a sandbox that is no program. */
+  connectionsOf(id: Id): Connections[] {
+    return this.#running.get(id)?.nics.connections ?? [];
   }
 
   /** Removes their sandboxes. Their sockets stay until `destroySockets`. */

@@ -4,10 +4,12 @@ import type { Clock } from "../../base/clock.ts";
 import { descriptorLimit } from "../../config/defaults.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 
-/** As many as a stack can have. */
+/** For each direction. */
 const FLOWS_MAX = 4096;
+/** A gateway's stack needs room for both directions, and for connections that are still closing after their flows have ended. */
+export const GATEWAY_CONNECTIONS_MAX = 3 * FLOWS_MAX;
 /** How long the warning stays after the last refusal. */
-const WARNING_MS = 60_000;
+export const WARNING_MS = 60_000;
 
 export interface Flow {
   /** The sandbox's address on the gateway's network, or the service's. */

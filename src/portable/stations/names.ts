@@ -42,7 +42,15 @@ function tcpHandler(service: MemoryInterface, resolver: Resolver): Handler {
   return {
     wants: (frame) => !service.isForOthers(frame) && packetOf(frame)?.protocol !== UDP,
     async connection({ destination: { address, port } }) {
-      if (port !== DNS_PORT || ![SERVICE_IPV4, SERVICE_RESOLVER_IPV6].includes(address) || count === CONNECTIONS_MAX) return null;
+      if (port !== DNS_PORT || ![SERVICE_IPV4, SERVICE_RESOLVER_IPV6].includes(address)) return null;
+      if (count === CONNECTIONS_MAX) {
+        service.sockets.connections?.noteRefusal(
+          "EMFILE",
+          `too many connections for DNS: ${CONNECTIONS_MAX} may be open at a time`,
+          "close some",
+        );
+        return null;
+      }
       count++;
       return accept;
     },

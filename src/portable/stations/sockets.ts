@@ -5,6 +5,7 @@ import type { Config } from "../../config/load.ts";
 import { asksForEgress, withoutEgress } from "../../config/portable.ts";
 import { type Address, formatAddress, parseAddress } from "../../net/address.ts";
 import { containsAddress, parseInterfaceAddress } from "../../net/prefix.ts";
+import type { Connections } from "../../tcp/connections.ts";
 import type { Place } from "../../tcp/errors.ts";
 import type { GatewayOptions } from "../../tcp/gateway.ts";
 import { SMALLEST_MTU_BYTES } from "../../tcp/link.ts";
@@ -23,6 +24,7 @@ export function usableConfig(config: Config): Config {
 
 /** What answers at an interface. */
 export interface Handler extends Pick<GatewayOptions, "connection" | "datagram"> {
+  readonly maxConnections?: number;
   /** Reports whether the frame is for the stack. */
   wants(frame: Buffer): boolean;
 }
@@ -50,6 +52,11 @@ export class InterfaceSockets {
     this.#interface = of;
   }
 
+  /** Undefined: it has no stack yet. */
+  get connections(): Connections | undefined {
+    return this.#running?.stack.connections;
+  }
+
   get #settings(): StackSettings {
     const { addresses, routes, mtuBytes } = this.#interface;
     return { addresses, routes, mtuBytes: Math.max(Math.min(mtuBytes, this.#mostMtuBytes), SMALLEST_MTU_BYTES[4]) };
@@ -61,6 +68,7 @@ export class InterfaceSockets {
     const stack = new Stack({
       ...this.#settings,
       mac,
+      maxConnections: this.handler?.maxConnections,
       send: (frame) => this.#interface.transmit(frame),
       gateway: {
         connection: async (request) => (await this.handler?.connection(request)) ?? null,
@@ -96,7 +104,7 @@ export class InterfaceSockets {
 
   /** Corrects a neighbour's MAC. The stack never sees the neighbour's own questions, so it would keep that of an address's last owner. */
   learn(address: Address, mac: Buffer): void {
-    this.#running?.stack.connections.link.neighbours.learn(address, mac, false);
+    this.connections?.link.neighbours.learn(address, mac, false);
   }
 
   /** Returns the interface's address for this neighbour: one in its subnet, or else one that isn't only valid on the link. */
