@@ -42,6 +42,7 @@ import { PortableIo } from "./datapath-io.ts";
 import { PortableNat } from "./nat.ts";
 import { FollowedMachines } from "./programs/leases.ts";
 import { Programs } from "./programs/programs.ts";
+import { stackWarnings } from "./stack-warnings.ts";
 import { lockPortableState } from "./state-dir.ts";
 import { portableProbe } from "./stations/health.ts";
 import { PortableNames } from "./stations/names.ts";
@@ -145,7 +146,12 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     isService: false,
     inheritedFd: null,
     socketMode: PRIVATE_SOCKET,
-    ownWarnings: () => [...config.warnings, ...portableWarnings(controller, cluster, nat), ...noticeWarnings()],
+    ownWarnings: () => [
+      ...config.warnings,
+      ...portableWarnings(controller, cluster, nat),
+      ...stackWarnings(controller, namespaces, programs),
+      ...noticeWarnings(),
+    ],
     facts: {
       host: { portable: true, resolvConf: resolve(config.resolvConf) },
       startedAt,
