@@ -19,6 +19,7 @@ import { readFileSync } from "node:fs";
 import v8 from "node:v8";
 import { ABI_VERSION } from "../../wasm/shared/abi.ts";
 import { MEMORY_PAGES } from "../../wasm/shared/layout.ts";
+import { OutOfMemory } from "../base/address-space.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { readCompiled, storeCompiled } from "./compiled-engine.ts";
 import type { EngineExports } from "./engine.ts";
@@ -56,9 +57,13 @@ function compile(bytes: Buffer<ArrayBuffer>): WebAssembly.Module {
   }
 }
 
-/** Creates a memory that never grows, so views and native code's pointer into it stay valid. */
+/** Creates a memory that never grows, so views and native code's pointer into it stay valid. Throws RESOURCE_EXHAUSTED. */
 export function createMemory(): WebAssembly.Memory {
-  return new WebAssembly.Memory({ initial: MEMORY_PAGES, maximum: MEMORY_PAGES });
+  try {
+    return new WebAssembly.Memory({ initial: MEMORY_PAGES, maximum: MEMORY_PAGES });
+  } catch (cause) {
+    throw new OutOfMemory(cause);
+  }
 }
 
 /** Creates an engine with this memory. The caller calls `reset`. */

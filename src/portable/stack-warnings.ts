@@ -12,7 +12,7 @@ export function refusalWarnings(owner: string, stacks: readonly (Connections | u
   return stacks.flatMap((connections) => {
     const refusal = connections?.lastRefusal;
     if (refusal === undefined || connections!.clock.monotonicMs() - refusal.atMs > WARNING_MS) return [];
-    const warn = diagnostic("portable-socket-limit");
+    const warn = diagnostic(refusal.code === "ENOMEM" ? "portable-memory-limit" : "portable-socket-limit");
     return warn`connections of ${owner} were refused: ${refusal.cause}, so ${remedy`${refusal.advice}`}`;
   });
 }

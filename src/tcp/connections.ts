@@ -1,4 +1,5 @@
 // The TCP connections of a stack, and the instance of the module that has them. Only connections with something to do are visited.
+import { OutOfMemory } from "../base/address-space.ts";
 import type { Clock, Timers } from "../base/clock.ts";
 import { type Address, sameAddress } from "../net/address.ts";
 import { hasValidChecksum, type Packet, replyHeader, TCP } from "../net/packets.ts";
@@ -12,6 +13,8 @@ import { type Flow, flowOf, keyOfFlow, keyOfPacket, resetFor, TCP_FLAG } from ".
 
 /** WebAssembly's memory never shrinks, so a larger instance ends with its last connection. */
 const KEPT_MEMORY_BYTES = 8 << 20;
+/** V8 collects all garbage several times before it refuses memory. If each SYN caused that, the process would seem to hang. */
+const OUT_OF_MEMORY_PAUSE_MS = 5000;
 export const PASSIVE_HANDSHAKE_MS = 30_000;
 
 /** Why no connection could be opened. */
@@ -103,6 +106,13 @@ export class Connections implements Surroundings {
     const { maxConnections } = this.#options;
     if (this.#all.size - this.#inTimeWait.size < maxConnections) return undefined;
     return this.noteRefusal("EMFILE", `too many connections: ${maxConnections} may be open at a time`, "close some");
+  }
+
+  /** Starts the module before the first connection needs it. Throws OutOfMemory. */
+  reserveMemory(): Instance {
+    this.#instance ??= new Instance();
+    if (this.#lastRefusal?.code === "ENOMEM") this.#lastRefusal = undefined;
+    return this.#instance;
   }
 
   /** Only a gateway chooses `source`. */
@@ -234,16 +244,23 @@ export class Connections implements Surroundings {
 
   #open(flow: Flow, syn: Buffer | undefined, handshakeMs: number): Connection | Refusal {
     if (this.#isClosed) return STACK_CLOSED;
+    const last = this.#lastRefusal;
+    if (last?.code === "ENOMEM" && this.clock.monotonicMs() - last.atMs < OUT_OF_MEMORY_PAUSE_MS) return last;
     const refusal = this.checkRoom();
     if (refusal !== undefined) return refusal;
     const [oldest] = this.#inTimeWait;
     if (this.#all.size >= this.#options.maxConnections) oldest?.remove();
     let opened: Connection | Refusal = { code: "ENOMEM", reason: "the TCP module can't open a connection" };
-    this.guard(() => {
-      this.#instance ??= new Instance();
-      opened = new Connection(this, this.#instance, flow, syn, handshakeMs);
-      this.#all.set(keyOfFlow(flow), opened);
-    });
+    try {
+      this.guard(() => {
+        opened = new Connection(this, this.reserveMemory(), flow, syn, handshakeMs);
+        this.#all.set(keyOfFlow(flow), opened);
+      });
+    } catch (error) {
+      if (!(error instanceof OutOfMemory)) throw error;
+      this.#options.trapped(error);
+      return this.noteRefusal("ENOMEM", error.shortage, error.advice);
+    }
     return opened;
   }
 

@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { OutOfMemory } from "../base/address-space.ts";
 import { unavailable } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import { addressBytes } from "../net/address.ts";
@@ -60,12 +61,14 @@ export class Instance {
   readonly #input: number;
   #view = new Uint8Array(0);
 
+  /** Throws OutOfMemory or Trap. */
   constructor() {
     try {
       const { exports } = new WebAssembly.Instance(compiledModule());
       this.#functions = exports as unknown as Functions;
       this.#memory = exports.memory as WebAssembly.Memory;
     } catch (cause) {
+      if (cause instanceof RangeError) throw new OutOfMemory(cause);
       throw new Trap(`the TCP module can't start: ${(cause as Error).message}`, { cause });
     }
     this.#input = this.#call((functions) => functions.start());

@@ -38,6 +38,7 @@ export const HOST = {
   "portable-port-closed": ["error", "host", "A portable host can't listen on a published port."],
   "portable-cluster-ports": ["note", "host", "A portable worker doesn't open the published ports of the cluster's services."],
   "portable-socket-limit": ["warning", "host", "A portable host has refused connections, because too many were open."],
+  "portable-memory-limit": ["warning", "host", "A portable host has refused connections, because it is out of memory or address space."],
   "portable-manager": ["error", "host", "A portable host is a manager of Linux hosts."],
   "vm-wrong-mac": ["warning", "sandbox", "A virtual machine gets no addresses, because its NIC has another MAC than its endpoint."],
 } as const;

@@ -55,6 +55,7 @@ const KEEP_A_SITE_DOWN = [
   "member-unreachable",
   "parent-empty",
   "port-not-listening",
+  "portable-memory-limit",
   "portable-socket-limit",
   "portable-without-tcp",
   "ports-docker-proxy",

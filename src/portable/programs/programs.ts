@@ -4,6 +4,7 @@
 //   sockets (calls.ts) ─ a stack for each NIC (nics.ts) ─ engine
 //         `─ names (lookup.ts) ─ the sandbox's resolver
 import type { Weft } from "../../api/library.ts";
+import { addressSpaceLimitBytes } from "../../base/address-space.ts";
 import { systemTimers, within } from "../../base/clock.ts";
 import { forbidden, notFound, WeftError } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
@@ -97,6 +98,13 @@ export class Programs {
     this.#running.set(id, { namespacePath, sockets, nics, remove });
     this.#forgetExit ??= atExit(() => this.#hangUpAll());
     this.#follow(id);
+    try {
+      // Under a limit, it fails now instead of refusing its clients later. Otherwise a program without connections needs no memory.
+      if (addressSpaceLimitBytes() !== null) for (const connections of nics.connections) connections.reserveMemory();
+    } catch (error) {
+      await close();
+      throw error;
+    }
     const asker = this.#askerOf(id, nics);
     const calls = callsOf(sockets, (wanted) => lookUp(asker, wanted));
     const own = {

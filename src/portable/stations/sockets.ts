@@ -70,6 +70,8 @@ export class InterfaceSockets {
       mac,
       maxConnections: this.handler?.maxConnections,
       send: (frame) => this.#interface.transmit(frame),
+      // An embedded host logs nothing by default, and its program would only see resets.
+      trapped: (error) => process.emitWarning(`the host refuses or ends TCP connections: ${error.message}`, "WeftWarning"),
       gateway: {
         connection: async (request) => (await this.handler?.connection(request)) ?? null,
         datagram: (datagram, refuse) => this.handler?.datagram(datagram, refuse),

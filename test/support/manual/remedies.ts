@@ -162,6 +162,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "port-not-listening": "Make the two ports match, and listen on all addresses.",
   "portable-cluster-ports": "Connect to a Linux host or a manager.",
   "portable-manager": "Demote it on a Linux manager.",
+  "portable-memory-limit": "Raise [the limit](portable.md#address-space).",
   "portable-port-closed": OTHER_PORT,
   "portable-socket-limit": "Close some, or raise the limit of open files.",
   "portable-unsupported": "Change the service, or run its members on Linux.",
