@@ -173,6 +173,20 @@ describe.each(BUILDS)("faults (%s)", (build) => {
     expect(engine.lawDifference()).toBe(0);
   });
 
+  it.each([
+    { flag: 0, arrivesAt: [] },
+    { flag: abi.FAULT_FLAG_RESET, arrivesAt: [2] },
+  ])("let a reset pass a cut only if they shall (flag $flag)", ({ flag, arrivesAt }) => {
+    const engine = network(build, abi.FAULT_FLAG_CUT | abi.FAULT_FLAG_REJECT | flag);
+    const portsAfter = (flags: number): number[] => {
+      const frame = ethernet({ source: MACS[1]!, destination: MACS[2]! }, v4(1, 2, tcp({ source: 40000, destination: 80, flags })));
+      return engine.run([{ port: 1, frame }]).map(({ port }) => port);
+    };
+    expect(portsAfter(4)).toEqual(arrivesAt);
+    expect(portsAfter(16)).toEqual([1]);
+    expect(engine.lawDifference()).toBe(0);
+  });
+
   it("refuse what is none", () => {
     const { faultSet, faultSideSet } = network(build).exports;
     expect([

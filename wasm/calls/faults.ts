@@ -1,7 +1,7 @@
 // Calls that write faults, and say whom they hit.
 //
 import {
-  DONE, FAULT_FLAG_BOTH, FAULT_FLAG_CUT, FAULT_FLAG_REJECT, FAULT_FLAG_SET, FAULT_REMOTE_BY_IP, FAULT_REMOTE_BY_MAC,
+  DONE, FAULT_FLAG_BOTH, FAULT_FLAG_CUT, FAULT_FLAG_REJECT, FAULT_FLAG_RESET, FAULT_FLAG_SET, FAULT_REMOTE_BY_IP, FAULT_REMOTE_BY_MAC,
   FAULT_REMOTE_OUTSIDE, FAULT_SIDE_RECEIVES, FAULT_SIDE_SENDS, REFUSED_FULL, REFUSED_RANGE, REFUSED_UNKNOWN,
 } from "../shared/abi";
 import { ARGUMENTS } from "../shared/layout";
@@ -12,7 +12,7 @@ import * as faults from "../tables/fault";
 import * as remotes from "../tables/fault-remote";
 import * as ports from "../tables/port";
 
-const FLAGS: u32 = FAULT_FLAG_SET | FAULT_FLAG_BOTH | FAULT_FLAG_CUT | FAULT_FLAG_REJECT;
+const FLAGS: u32 = FAULT_FLAG_SET | FAULT_FLAG_BOTH | FAULT_FLAG_CUT | FAULT_FLAG_REJECT | FAULT_FLAG_RESET;
 
 /** Apart from `fault`, the arguments are fields of an entry (shared/abi). */
 export function faultSet(fault: u32, kind: u32, range: u32, endsAtMs: u32, loss: u32, delayMs: u32, seed: u32): u32 {

@@ -13,7 +13,7 @@
 // out  the same packet, as often as something of it remains
 //
 // @ts-nocheck: AssemblyScript's decorators
-import { FAULT_FLAG_CUT, FAULT_FLAG_REJECT } from "../shared/abi";
+import { FAULT_FLAG_CUT, FAULT_FLAG_REJECT, FAULT_FLAG_RESET } from "../shared/abi";
 import { COUNTER_CLONED, DROP_ENGINE_FULL, DROP_FAULT_CUT, DROP_FAULT_LOSS } from "../shared/counters";
 import { FAULT_DELAY_MAX_MS } from "../shared/limits";
 import { IP_PROTOCOL_ICMP, IP_PROTOCOL_ICMPV6, IP_PROTOCOL_TCP } from "../shared/protocol";
@@ -72,6 +72,7 @@ export function start(packet: Packet, errors: u32): bool {
   for (let left = faults.thatHit(sender, receiver, packet); left != 0; left &= left - 1) {
     const fault = faults.at(<u32>ctz(left));
     if ((fault.kind & FAULT_FLAG_REJECT) != 0 && (packet.flags & FROM_UNDERLAY) != 0 && tellsSender(packet)) continue;
+    if ((fault.kind & FAULT_FLAG_RESET) != 0 && isReset(packet)) continue;
     if ((fault.kind & FAULT_FLAG_CUT) != 0) {
       if ((fault.kind & FAULT_FLAG_REJECT) != 0 && errors != 0) reject(packet, errors);
       drop(packet, DROP_FAULT_CUT);
@@ -144,12 +145,16 @@ function reject(packet: Packet, errors: u32): void {
   tell(packet, errors);
 }
 
+function isReset(packet: Packet): bool {
+  return packet.l4 != 0 && <u32>packet.protocol == <u32>IP_PROTOCOL_TCP && (tcp.flags(<usize>packet.offset + packet.l4) & tcp.RST) != 0;
+}
+
 /** Reports whether the packet may be another host's error for a local sender that is cut off from there. */
 function tellsSender(packet: Packet): bool {
   if (packet.l4 == 0) return false;
   const l4 = <usize>packet.offset + packet.l4;
   const protocol: u32 = packet.protocol;
-  if (protocol == <u32>IP_PROTOCOL_TCP) return (tcp.flags(l4) & tcp.RST) != 0;
+  if (protocol == <u32>IP_PROTOCOL_TCP) return isReset(packet);
   if (protocol == <u32>IP_PROTOCOL_ICMP) return icmp.isError(icmp.type(l4));
   return protocol == <u32>IP_PROTOCOL_ICMPV6 && icmpv6.isError(icmpv6.type(l4));
 }

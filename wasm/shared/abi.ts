@@ -435,6 +435,8 @@ export const FAULT_FLAG_BOTH = 2;
 export const FAULT_FLAG_CUT = 4;
 /** Senders are notified that nothing arrives, with an ICMP error or a reset. */
 export const FAULT_FLAG_REJECT = 8;
+/** TCP resets pass, so both ends learn that a connection was reset. */
+export const FAULT_FLAG_RESET = 16;
 /** For each port: the faults, as bits, that hit what its sandbox sends and what it receives, and a number for the sandbox's name. */
 export const FAULT_SIDES_LENGTH = 24;
 export const FAULT_SENDS = 0; // u64 each

@@ -36,6 +36,8 @@ export interface FaultDeclaration {
   readonly cut: boolean;
   /** With `cut`: senders get an error. */
   readonly reject: boolean;
+  /** With `cut`: TCP resets pass. */
+  readonly reset?: boolean | undefined;
   /** The fraction of packets that are lost, from 0 to 1. */
   readonly loss: number;
   /** How much later the remaining packets arrive. */
@@ -111,9 +113,9 @@ export const faults: Table<"faults", FaultDeclaration, FaultCalls> = {
     if (!(loss >= 0 && loss <= 1)) throw invalidArgument(`a loss of ${loss} is not from 0 to 1`);
   },
   key: ({ id }) => id,
-  rows({ id, both, cut, reject, protocol, first, last, endsAtMs, loss, delayMs, seed }, { index }) {
+  rows({ id, both, cut, reject, reset, protocol, first, last, endsAtMs, loss, delayMs, seed }, { index }) {
     const flags = (both ? abi.FAULT_FLAG_BOTH : 0) | (cut ? abi.FAULT_FLAG_CUT : 0) | (reject ? abi.FAULT_FLAG_REJECT : 0);
-    const kind = abi.FAULT_FLAG_SET | flags | (PROTOCOLS[protocol] << 8);
+    const kind = abi.FAULT_FLAG_SET | flags | (reset ? abi.FAULT_FLAG_RESET : 0) | (PROTOCOLS[protocol] << 8);
     const lost = Math.min(LOSS_ALL - 1, Math.round(loss * LOSS_ALL));
     return [faultRow(index(FAULT_INDEXES, id), [kind, ((first << 16) | last) >>> 0, endsAtMs, lost, delayMs, seed])];
   },
