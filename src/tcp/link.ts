@@ -186,7 +186,7 @@ export class Link {
     if (!this.#options.hasSent(quote)) return;
     if (isTooBig) this.#learnMtu(flow.remote, family === 4 ? payload.readUInt16BE(6) : payload.readUInt32BE(4));
     else if (type === UNREACHABLE[family] && code === PROHIBITED[family])
-      this.#options.refused(quote, "EHOSTUNREACH", "an allowlist, a policy or a firewall forbids the connection");
+      this.#options.refused(quote, "EHOSTUNREACH", "an allowlist, a policy, a firewall or an injected fault forbids the connection");
     else this.#options.refused(quote, (type === UNREACHABLE[family] ? ERRNOS[family][code] : undefined) ?? "EHOSTUNREACH");
   }
 

@@ -108,7 +108,7 @@ describe("as a sandbox", () => {
     const worker = await api.createProgram({ name: "worker", network: "lab", egress: ["db:7"] });
     expect(await say(worker, "db", "allowed")).toBe("allowed");
     expect((await errorOf(worker.connect(22, "db"))).message).toBe(
-      `connect EHOSTUNREACH ${db.addresses[0]}:22: an allowlist, a policy or a firewall forbids the connection`,
+      `connect EHOSTUNREACH ${db.addresses[0]}:22: an allowlist, a policy, a firewall or an injected fault forbids the connection`,
     );
     expect((await errorOf(worker.connect(80, "example.org"))).message).toMatch(/ENOTFOUND example.org: .*allowlist/);
     await api.sandbox.update({ sandbox: "db", ingress: ["app", "worker"] });
