@@ -35,6 +35,8 @@ export interface PlacedStation {
   readonly network: string;
   /** The endpoint's id, which is also its port's. Null: it has no port on this host. */
   readonly endpoint: string | null;
+  /** Whether it is a program of an embedded host. */
+  readonly isProgram?: boolean | undefined;
   /** Absent: it is on this host. */
   readonly elsewhere?: {
     /** The id of its host. */
