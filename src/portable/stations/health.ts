@@ -13,6 +13,7 @@ export function portableProbe(namespaces: MemoryNamespaces): HealthProbe {
     const sockets = served.find((one) => one.isOnLink(parseAddress(address)))?.sockets;
     const source = sockets?.sourceFor(address);
     if (sockets === undefined || source === undefined) throw new Error(`its NIC with the address ${address} isn't ready`);
+    await namespaces.checkLocalServer(namespacePath, port, timeoutMs);
     const socket = sockets.connect(source, { address, port }, { timeoutMs });
     await once(socket, "connect");
     return socket;

@@ -161,6 +161,9 @@ export class MemoryNamespaces implements NetworkNamespaces {
   /** Only programs have connections here, and programs.ts replaces this. */
   abortConnections = async (_path: string, _peers: readonly string[]): Promise<number> => 0;
 
+  /** Rejects if a program passes the port on to a local server, and that is down. programs.ts replaces this too. */
+  checkLocalServer = async (_path: string, _port: number, _timeoutMs: number): Promise<void> => {};
+
   readonly writeSysctls = needsKernel("change kernel settings");
   readonly limitRate = needsKernel("limit bandwidth");
   readonly setReturnRoutes = needsKernel("set routing rules");
