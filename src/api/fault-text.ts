@@ -9,6 +9,7 @@ export interface DescribedFault {
   readonly both: boolean;
   readonly cut: boolean;
   readonly reject: boolean;
+  readonly reset?: boolean | undefined;
   readonly loss: number;
   readonly delayMs: number;
   readonly seed: number;
@@ -20,13 +21,13 @@ const names = (all: readonly string[]): string => (all.length < 2 ? all.join("")
 const percent = (loss: number): string => `${Number((loss * 100).toPrecision(6))}%`;
 
 /** "nothing from api arrives at db (host b), 5432", "2% of the packets from api to db are lost (seed 7)" */
-export function effectText({ hosts, both, cut, reject, loss, delayMs, seed, ports, ...ends }: DescribedFault): string {
+export function effectText({ hosts, both, cut, reject, reset, loss, delayMs, seed, ports, ...ends }: DescribedFault): string {
   const placed = (name: string): string => (Object.hasOwn(hosts, name) ? `${name} (host ${hosts[name]})` : name);
   const side = (all: readonly string[], role: string): string[] => (all.length === 0 ? [`its ${role} (none is running)`] : all.map(placed));
   const [from, to] = [side(ends.from, "senders"), side(ends.to, "receivers")];
   const where = ports === null ? "" : `, ${formatPorts(ports)}`;
   if (cut) {
-    const told = reject ? ", and senders get an error" : "";
+    const told = reset ? ", and connections are reset" : reject ? ", and senders get an error" : "";
     return both
       ? `no traffic passes between ${names(from)} and ${names(to)}${where}${told}`
       : `no traffic from ${names(from)} reaches ${names(to)}${where}${told}`;

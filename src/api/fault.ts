@@ -89,6 +89,7 @@ export async function faultsOnPath(faults: Faults, sender = "", destination?: st
 const messageOf = ({ id, hits, ports, startedAtMs, endsAtMs, durationMs, full, notes, ...fault }: Fault): FaultMessage => ({
   ...{ id, from: [...hits.from], to: [...hits.to], hosts: { ...hits.hosts }, both: fault.both, cut: fault.cut, by: byOf(fault) },
   ...{ reject: fault.reject, loss: fault.loss, delayMs: fault.delayMs, seed: fault.seed, full: String(full), notes: [...notes] },
+  reset: fault.reset ?? false,
   ...(ports === ANY_PORTS ? {} : { ports: { ...ports } }),
   ...{ startedAt: new Date(startedAtMs).toISOString(), endsAt: new Date(endsAtMs).toISOString(), endsWithCall: durationMs === null },
 });

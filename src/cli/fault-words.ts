@@ -66,19 +66,23 @@ export interface EffectFlags {
   readonly both?: boolean;
   readonly cut?: boolean;
   readonly reject?: boolean;
+  readonly reset?: boolean;
   readonly loss?: string;
   readonly delay?: string;
   readonly seed?: string;
 }
 
 /** What the fault does. */
-export function effectOf({ both = false, cut = false, reject = false, loss, delay, seed }: EffectFlags): AddFaultRequest {
-  if (!cut && loss === undefined && delay === undefined)
+export function effectOf({ both = false, cut = false, reject = false, reset = false, loss, delay, seed }: EffectFlags): AddFaultRequest {
+  if (!cut && !reset && loss === undefined && delay === undefined)
     throw new UsageError("choose what the fault does: --cut, --loss 2% or --delay 200ms");
   const number = seed === undefined ? null : wholeNumber("--seed", seed);
   if (number !== null && number < 0) throw new UsageError(`invalid --seed "${seed}": use a whole number, 0 or more`);
   return {
-    ...{ both, cut, reject },
+    both,
+    cut,
+    reject,
+    ...(reset ? { reset } : {}),
     ...(loss === undefined ? {} : { loss: lossOf(loss) }),
     ...(delay === undefined ? {} : { delayMs: delayOf(delay) }),
     ...(number === null ? {} : { seed: number }),

@@ -71,6 +71,7 @@ const withCommonOptions = (command: Command): Command =>
 const document = (fault: Fault__Output) => ({
   ...{ ID: fault.id, From: fault.from, To: fault.to, Hosts: fault.hosts, Both: fault.both, Effect: effectText(fault) },
   ...{ Cut: fault.cut, Reject: fault.reject, Loss: fault.loss, DelayMs: fault.delayMs, Seed: fault.seed, Full: Number(fault.full) },
+  Reset: fault.reset,
   ...{ By: fault.by, StartedAt: fault.startedAt, EndsAt: fault.endsAt, EndsWithCommand: fault.endsWithCall },
 });
 
@@ -103,6 +104,7 @@ export function register(program: Command, host: CliRun): void {
     .option("--both", "affect both directions")
     .option("--cut", "drop all packets")
     .option("--reject", "with --cut: answer senders with an ICMP error or a reset")
+    .option("--reset", "like --cut --reject, and also reset the open connections of programs on embedded hosts")
     .option("--loss <percent>", "drop this percentage of the packets: 2%")
     .option("--delay <duration>", "delay packets by this time: 200ms")
     .option("--seed <number>", "with --loss: drop the same packets as an earlier run with this seed");

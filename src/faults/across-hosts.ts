@@ -203,10 +203,15 @@ export class FaultElsewhere {
     }
   }
 
+  /** Resolves when all hosts that answer have renewed it. */
+  async renewNow(withinMs = SILENCE_MS): Promise<void> {
+    const asked = this.#hosts.map((host) => this.#ask(host, () => {}));
+    await within(systemTimers, withinMs, Promise.all(asked));
+  }
+
   /** How many delayed packets these hosts have dropped for lack of room. */
   async full(): Promise<bigint> {
-    const asked = this.#hosts.map((host) => this.#ask(host, () => {}));
-    await within(systemTimers, FAREWELL_MS, Promise.all(asked));
+    await this.renewNow(FAREWELL_MS);
     return this.#hosts.reduce((sum, { full }) => sum + full, 0n);
   }
 

@@ -25,6 +25,7 @@ import { doTalk, type Hits, hitsOf, type PlacedStation, partnersOf, type Side, s
 import { byLabels, checkLabels, type Found, foundHere, unlabelled, withNames } from "./labels.ts";
 import { withinProjects } from "./projects.ts";
 import { checkEffect, type FaultRequest, LONGEST_MS } from "./request.ts";
+import { checkHasProgram, type Resetter, resetBy } from "./resets.ts";
 
 export interface Fault extends FaultRequest {
   readonly id: string;
@@ -102,6 +103,8 @@ export class Faults {
   readonly #active = new TrackedMap<string, Active>();
   #sandboxes: Sandboxes = { stations: () => [], follow: async () => {}, others: ALONE, addresses: () => NO_ADDRESSES };
   #next = 1;
+  /** Only an embedded host has programs. */
+  #resetter: Resetter | undefined;
   /** Thousands of connections may be diagnosed in one turn of the event loop. */
   #stationsInTurn: readonly PlacedStation[] | null = null;
 
@@ -116,6 +119,11 @@ export class Faults {
     this.#sandboxes = sandboxes;
   }
 
+  /** Lets faults reset the connections of this host's programs. */
+  resetWith(resetter: Resetter): void {
+    this.#resetter = resetter;
+  }
+
   /** Returns what the fault would affect. Throws if it can't start here. `home`: the host where it is set; null: this host. */
   plan(request: FaultRequest, home: string | null = null): Fault {
     const { durationMs } = request;
@@ -124,6 +132,7 @@ export class Faults {
     if (home === null) {
       checkLabels(request, stations);
       checkEnds(request, stations, this.#sandboxes.addresses());
+      if (request.reset) checkHasProgram(request, stations);
     } else if (!doTalk(request, stations)) {
       // Its home has checked the names. This host doesn't have to know all of them.
       throw notFound("this host doesn't know the sandboxes of the fault");
@@ -196,11 +205,12 @@ export class Faults {
   }
 
   async #begin(planned: Fault, elsewhere: FaultElsewhere | null): Promise<Fault> {
-    const { id, both, cut, reject, loss, delayMs, seed, ports } = planned;
+    const { id, both, cut, reject, reset, loss, delayMs, seed, ports } = planned;
     const fullBefore = await this.#fullSoFar();
     const lastsMs = planned.endsAtMs - planned.startedAtMs;
     const { hits: _hits, full: _full, notes: _notes, ...fault } = planned;
-    const declaration = { ...{ id, both, cut, reject, loss, delayMs, seed }, ...ports, endsAtMs: Math.floor(threadsMs() + lastsMs) >>> 0 };
+    const endsAtMs = Math.floor(threadsMs() + lastsMs) >>> 0;
+    const declaration = { id, both, cut, reject, reset, loss, delayMs, seed, ...ports, endsAtMs };
     const timer = setTimeout(() => void this.#end([id], "its time is over"), lastsMs);
     this.#active.set(id, { fault, fullBefore, declaration, timer, elsewhere, end: new AbortController() });
     try {
@@ -210,7 +220,20 @@ export class Faults {
       throw error;
     }
     this.#log("info", "started a fault", { fault: id, from: planned.hits.from, to: planned.hits.to, by: planned.by });
+    if (reset && planned.home === null) {
+      this.resetConnections(id);
+      await elsewhere?.renewNow();
+    }
     return planned;
+  }
+
+  /**
+   * Resets the connections of this host's programs, if the fault asks for that. It must be active on all hosts by now, or a client could
+   * reconnect and then wait for ever. So other hosts do this when the fault is renewed.
+   */
+  resetConnections(id: string): void {
+    const fault = this.#active.get(id)?.fault;
+    if (fault?.reset) this.#resetter?.(resetBy(fault, this.#stations(), this.#sandboxes.addresses()), id);
   }
 
   /** Aborts with the reason when the fault ends. */

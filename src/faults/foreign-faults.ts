@@ -38,6 +38,7 @@ export class ForeignFaults {
       this.#forget(id);
       throw notFound("it was removed there, or the daemon has restarted");
     }
+    this.#faults.resetConnections(id);
     const full = await this.#faults.fullHere(id);
     this.#wait(id, home);
     return full;

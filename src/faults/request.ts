@@ -17,6 +17,8 @@ export interface FaultRequest extends Ends {
   readonly cut: boolean;
   /** With `cut`: senders get an error. */
   readonly reject: boolean;
+  /** With `cut` and `reject`: the open TCP connections of programs are reset. */
+  readonly reset?: boolean | undefined;
   /** The fraction of packets that are lost, from 0 to 1. */
   readonly loss: number;
   /** How much later the remaining packets arrive. */
@@ -35,10 +37,12 @@ export interface FaultRequest extends Ends {
 export const anySeed = (): number => randomInt(1, 2 ** 31);
 
 /** Throws unless the fault has an effect, within limits. */
-export function checkEffect({ cut, reject, loss, delayMs, durationMs }: FaultRequest): void {
+export function checkEffect({ cut, reject, reset, loss, delayMs, ports, durationMs }: FaultRequest): void {
   if (!cut && loss === 0 && delayMs === 0) throw invalidArgument("the fault has no effect: give it a cut, or a loss or a delay above 0");
   if (cut && (loss > 0 || delayMs > 0))
-    throw invalidArgument("with a cut, nothing arrives, so it can't be combined with a loss or a delay");
+    throw invalidArgument(`with a ${reset ? "reset" : "cut"}, nothing arrives, so it can't be combined with a loss or a delay`);
+  if (reset && !["any", "tcp"].includes(ports.protocol))
+    throw invalidArgument(`only TCP connections can be reset: for ${ports.protocol} ports, use a cut with reject`);
   if (reject && !cut) throw invalidArgument("--reject only works with a cut: add --cut");
   if (!(loss >= 0 && loss <= 1)) throw invalidArgument(`a loss of ${loss * 100}% isn't possible: use 0% to 100%`);
   if (delayMs > FAULT_DELAY_MAX_MS) throw invalidArgument(`a delay of ${delayMs} ms is too long: the longest is a minute`);

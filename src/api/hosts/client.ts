@@ -1,7 +1,7 @@
 // This host's requests to others in its cluster.
 
 import { randomBytes } from "node:crypto";
-import type { WeftError } from "../../base/errors.ts";
+import { forbidden, type WeftError } from "../../base/errors.ts";
 import type { Said } from "../../base/phrase.ts";
 import { managerAt } from "../../cluster/manager-place.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
@@ -264,8 +264,12 @@ export function connectPeer(address: string, identity: () => Identity, peer: Pee
     faults: {
       find: async (selectors) =>
         (await caller.call("peer", "FindSandboxes", { selectors: selectors.map(selectorMessage) })).found.map(({ names }) => names),
-      begin: async ({ id, home, request }, isTrial) =>
-        void (await caller.call("peer", "BeginFault", { id, home, fault: { ...faultRequest(request), dryRun: isTrial } })),
+      async begin({ id, home, request }, isTrial) {
+        const fault = { ...faultRequest(request), dryRun: isTrial };
+        const { supportsReset } = await caller.call("peer", "BeginFault", { id, home, fault });
+        if (request.reset && !supportsReset)
+          throw forbidden("its version of Weft can't reset connections: install this host's version there");
+      },
       renew: async (id) => BigInt((await caller.call("peer", "RenewFault", { id, ends: false })).full),
       end: async (id) => void (await caller.call("peer", "RenewFault", { id, ends: true })),
     },

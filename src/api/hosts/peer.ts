@@ -113,7 +113,7 @@ export function peerHandlers(options: PeerOptions): Handlers<typeof BETWEEN.peer
     async BeginFault({ id, home, fault }) {
       if (faults === undefined || fault === null) throw unavailable("this host doesn't accept faults from other hosts");
       await faults.begin({ id, home, request: faultRequestOf(fault) }, fault.dryRun);
-      return {};
+      return { supportsReset: true };
     },
     async RenewFault({ id, ends }) {
       if (!ends) return { full: String((await faults?.renew(id)) ?? 0n) };

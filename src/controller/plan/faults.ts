@@ -5,6 +5,7 @@ import { HOST, type PlacedStation } from "../../policy/stations.ts";
 import { composeLabel } from "../../records/compose-references.ts";
 import { labelKeys } from "../../records/policies.ts";
 import type { NetworkRecord } from "../../records/records.ts";
+import { isProgram } from "../../records/roles.ts";
 import { networkOwner } from "../state/declared.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { networkDeclaration } from "./networks.ts";
@@ -25,7 +26,12 @@ const stationsHere = ({ absent, state }: Records, { id: network }: NetworkRecord
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return [];
     const hasPort = endpoint.interfaceName !== null && !absent.has(endpoint.id);
-    return { station: ownStation({ state }, sandbox, endpoint), network, endpoint: hasPort ? endpoint.id : null };
+    return {
+      station: ownStation({ state }, sandbox, endpoint),
+      network,
+      endpoint: hasPort ? endpoint.id : null,
+      isProgram: isProgram(sandbox),
+    };
   });
 
 /** On overlays, frames have the sender's MAC. On routed networks, packets arrive through the host. */
@@ -40,7 +46,7 @@ function stationElsewhere({ cluster, drivers, state }: Records, network: Network
     told.label(key) ?? composeLabel(key, row) ?? (labelKeys(network.policies ?? []).includes(key) ? null : told.label(key));
   const station = { ...told, label };
   const elsewhere = { node: row.node, host, domain: driver.domain(network, row), addresses };
-  return [{ station, network: network.id, endpoint: null, elsewhere }];
+  return [{ station, network: network.id, endpoint: null, isProgram: row.isProgram, elsewhere }];
 }
 
 function hostStation(context: Records, network: NetworkRecord): PlacedStation[] {

@@ -114,6 +114,7 @@ export class MapScene {
       loss: 0,
       delayMs: 0,
       reject: false,
+      reset: false,
       seed: 1,
       full: "0",
       ports,
