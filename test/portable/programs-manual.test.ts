@@ -10,7 +10,7 @@ import { temporaryFolder } from "../support/folders.ts";
 import { codeOf } from "../support/manual/pages.ts";
 
 const EXAMPLES = codeOf("docs/programs.md").filter(({ language }) => language === "js");
-const OUTPUTS = { "Serve HTTP": "hello\n", "Other clients": "+PONG\n", "Test a partition": "AbortError\nup\n" };
+const OUTPUTS = { "Serve HTTP": "hello\n", "Ports at localhost": "fetch failed\nhello\n", "Test a partition": "AbortError\nup\n" };
 
 it("has no example of more than 15 lines, and none without a test", () => {
   expect(EXAMPLES.map(({ section }) => section)).toEqual(["Reach a database", ...Object.keys(OUTPUTS)]);

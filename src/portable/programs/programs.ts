@@ -11,6 +11,7 @@ import type { Logger } from "../../base/log.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { NamedAttachment } from "../../dns/names.ts";
+import type { IsMeant } from "../../faults/resets.ts";
 import type { MachineLease } from "../../machines/lease.ts";
 import { parseAddress } from "../../net/address.ts";
 import { machineSockets } from "../../net/machine-sockets.ts";
@@ -18,7 +19,7 @@ import type { Id } from "../../records/records.ts";
 import { isProgram } from "../../records/roles.ts";
 import type { Connections } from "../../tcp/connections.ts";
 import { compiledModule } from "../../tcp/module.ts";
-import { Multihomed } from "../../tcp/multihomed.ts";
+import type { Multihomed } from "../../tcp/multihomed.ts";
 import { atExit } from "../at-exit.ts";
 import type { PortableIo } from "../datapath-io.ts";
 import type { MachineChannel } from "../io/machine-channel.ts";
@@ -26,10 +27,12 @@ import type { Program, ProgramOptions } from "../library/program.ts";
 import type { PortableNames } from "../stations/names.ts";
 import type { MemoryNamespaces } from "../stations/namespaces.ts";
 import { type Calls, callsOf } from "./calls.ts";
+import { Forwarding } from "./forwarding/forwarding.ts";
 import type { FollowedMachines } from "./leases.ts";
 import { type Asker, lookUp } from "./lookup.ts";
 import { ProgramNics } from "./nics.ts";
 import { sandboxRequest } from "./options.ts";
+import { ResettableSockets } from "./resets.ts";
 
 /** No kernel sends a program's last data after it has closed, so closing waits for that. */
 const DRAIN_MS = 2000;
@@ -46,7 +49,8 @@ export interface ProgramsParts {
 
 interface Running {
   readonly namespacePath: string;
-  readonly sockets: Multihomed;
+  readonly sockets: ResettableSockets;
+  readonly forwarding: Forwarding;
   readonly nics: ProgramNics;
   remove(): Promise<void>;
 }
@@ -62,10 +66,18 @@ export class Programs {
   constructor(parts: ProgramsParts) {
     this.#parts = parts;
     parts.machines.onChange = (id) => this.#follow(id);
-    parts.namespaces.abortConnections = async (path, peers) => {
-      const program = [...this.#running.values()].find(({ namespacePath }) => namespacePath === path);
-      return program?.sockets.abortTo(peers.map((peer) => parseAddress(peer))) ?? 0;
-    };
+    parts.namespaces.abortConnections = async (path, peers) =>
+      this.#at(path)?.sockets.abortTo(peers.map((peer) => parseAddress(peer))) ?? 0;
+    parts.namespaces.checkLocalServer = async (path, port, timeoutMs) => await this.#at(path)?.forwarding.checkServer(port, timeoutMs);
+  }
+
+  #at(path: string): Running | undefined {
+    return [...this.#running.values()].find(({ namespacePath }) => namespacePath === path);
+  }
+
+  /** Resets the connections that the fault with this id selects. */
+  resetConnections(isMeant: IsMeant, fault: string): void {
+    for (const { sockets } of this.#running.values()) sockets.reset(isMeant, `fault ${fault} has reset the connection`);
   }
 
   /** Removes the programs of an earlier process, so that their names and ports are free again. */
@@ -86,16 +98,20 @@ export class Programs {
     this.#checkOpen();
     const { id, name } = (await api.sandbox.create(request).catch((error: unknown) => this.#explain(error))).sandbox!;
     this.#checkOpen();
-    const sockets = new Multihomed();
+    const sockets = new ResettableSockets();
     const nics = new ProgramNics(sockets, (error) => this.#parts.log.error({ sandbox: name, err: error }, "TCP has failed"));
+    const asker = this.#askerOf(id, nics);
+    const calls = callsOf(sockets, (wanted) => lookUp(asker, wanted));
+    const forwarding = new Forwarding(calls);
     let removed: Promise<void> | undefined;
     const remove = (): Promise<void> => {
+      forwarding.close();
       removed ??= this.#remove(id, sockets, nics);
       return removed;
     };
     const close = (): Promise<void> => remove().finally(() => sockets.close());
     const { namespacePath } = this.#parts.controller.sandboxes.inspect(id).sandbox;
-    this.#running.set(id, { namespacePath, sockets, nics, remove });
+    this.#running.set(id, { namespacePath, sockets, forwarding, nics, remove });
     this.#forgetExit ??= atExit(() => this.#hangUpAll());
     this.#follow(id);
     try {
@@ -105,10 +121,10 @@ export class Programs {
       await close();
       throw error;
     }
-    const asker = this.#askerOf(id, nics);
-    const calls = callsOf(sockets, (wanted) => lookUp(asker, wanted));
     const own = {
       name,
+      forward: forwarding.forward.bind(forwarding),
+      serve: forwarding.serve.bind(forwarding),
       get addresses() {
         return nics.addresses;
       },
@@ -174,6 +190,7 @@ export class Programs {
     const leases = this.#parts.machines.leases.get(id);
     if (leases === undefined) {
       this.#running.delete(id);
+      program.forwarding.close();
       program.sockets.close();
     }
     const nics = new Map<MachineChannel, MachineLease>();
