@@ -118,6 +118,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   nat.follow(controller.allowlists);
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
   const programs = new Programs({ controller, cluster, io, machines, names, namespaces, log });
+  faults.resetWith((isMeant, fault) => programs.resetConnections(isMeant, fault));
   await programs.removeLeftovers();
   await startUpkeep(startup, controller, host);
   const history = await openHistory(startup, controller, () => undefined);
