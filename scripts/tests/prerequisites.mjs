@@ -15,6 +15,7 @@ import { acmeProgram, cniTool, oldestCaddy, policyOracle } from "./go-programs.m
 import { importSupport } from "./import-support.mjs";
 import { oauth2Proxy } from "./oauth2-proxy.mjs";
 import { oidcProvider } from "./oidc-provider.mjs";
+import { programClientsFolder } from "./program-clients.mjs";
 import { LATEST_RELEASE, RELEASES, UNRELEASED } from "./releases.mjs";
 import { otherRuntimes } from "./runtimes.mjs";
 import { socketIoFolder } from "./socket-io.mjs";
@@ -51,6 +52,7 @@ const FIXED = {
   "oauth2-proxy": { name: "oauth2-proxy", seconds: 20, make: oauth2Proxy },
   "oidc-provider": { name: "an OpenID Connect provider", seconds: 10, make: oidcProvider },
   "socket.io": { name: "socket.io", seconds: 10, make: socketIoFolder },
+  "program-clients": { name: "clients for programs", seconds: 40, make: programClientsFolder },
   "other-runtimes": { name: "Bun and Deno", seconds: 20, make: otherRuntimes },
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },
