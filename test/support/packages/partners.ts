@@ -59,6 +59,7 @@ export const PARTNERS = {
   nginx: both("nginx"),
   proxies: both("nginx", "haproxy"),
   databases: both("postgresql", "redis-server"),
+  mariadb: both("mariadb-server"),
   clients: both(
     "apt",
     "python3-pip",

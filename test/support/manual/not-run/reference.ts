@@ -47,6 +47,7 @@ export const REFERENCE: Omissions = {
     hasNoCommands: true,
   },
   "docs/programs.md": { hasNoExample: true, hasNoCommands: true },
+  "docs/program-clients.md": { hasNoExample: true, hasNoCommands: true },
   "docs/cli.md": {
     notRun: [
       {
