@@ -2,10 +2,12 @@
 // with `port` instead of `ports` would cover all ports.
 //
 // Programs also pass what a response gave them, such as a network to `create`. Such an object may keep the fields of its own message.
+
 import type { IEnum, IField, IMapField, IType } from "protobufjs/light.js";
 import { invalidArgument, type WeftError } from "../../base/errors.ts";
 import { nearest } from "../../base/nearest.ts";
 import { DEFINITIONS } from "../proto.ts";
+import { integerWanted } from "./integers.ts";
 
 const TYPO_DISTANCE = 2;
 /** An object is a copy of a message if it has at least this many of the message's fields, and this share of them. */
@@ -52,6 +54,11 @@ function unknownField(name: string, type: IType, key: string, prefix: string): W
   return refused(`unknown field ${prefix}${key}: ${remedy}`);
 }
 
+function checkRange(type: string, value: unknown, path: string): void {
+  const wanted = integerWanted(type, value);
+  if (wanted !== null) throw refused(`${path} is ${isObject(value) ? String(value) : shown(value)}: write ${wanted}`);
+}
+
 function checkValue(type: string, value: unknown, path: string): void {
   if (value === undefined || value === null) return;
   const definition = DEFINITIONS[type] as IType | IEnum | undefined;
@@ -59,10 +66,12 @@ function checkValue(type: string, value: unknown, path: string): void {
   if (definition === undefined) {
     // A 64-bit integer may be an object of the package `long`, which prints as its number.
     if (NUMBER.test(type) && typeof value !== "boolean" && Number.isNaN(Number(String(value)))) throw wrong("a number");
+    checkRange(type, value, path);
     if (type === "string" && String(value) === "[object Object]") throw wrong("a string");
   } else if ("values" in definition) {
     if (typeof value !== "number" && !Object.hasOwn(definition.values, String(value)))
       throw wrong(`one of ${Object.keys(definition.values).join(", ")}`);
+    if (typeof value === "number") checkRange("int32", value, path);
   } else {
     if (!isObject(value) || Array.isArray(value)) throw wrong(`an object such as { ${Object.keys(definition.fields).join(", ")} }`);
     checkFields(type, value, `${path}.`);
@@ -92,7 +101,7 @@ function checkFields(name: string, message: object, prefix: string): void {
   }
 }
 
-/** Throws INVALID_ARGUMENT if a part of the request would be dropped. `name`: that of its message. */
+/** Throws INVALID_ARGUMENT if a part of the request would be dropped, or a number would wrap. `name`: that of its message. */
 export function checkRequest(name: string, request: unknown): void {
   if (!isObject(request) || Array.isArray(request)) checkValue(name, request, "the argument");
   else checkFields(name, request, "");

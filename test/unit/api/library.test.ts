@@ -111,12 +111,21 @@ describe("a request", () => {
     [{ ports: [5432] }, "ports is a list: write an object such as { protocol, first, last }"],
     [{ to: ["db"] }, 'to[0] is "db": write an object such as'],
     [{ durationMs: "5s" }, 'durationMs is "5s": write a number'],
+    [{ durationMs: 2 ** 32 + 5 }, "durationMs is 4294967301: write an integer from 0 to 4294967295"],
+    [{ durationMs: Number.POSITIVE_INFINITY }, "durationMs is Infinity: write an integer from 0 to 4294967295"],
+    [{ ports: { first: -1 } }, "ports.first is -1: write an integer from 0 to 4294967295"],
     [{ by: {} }, "by is an object: write a string"],
     ["web", 'the argument is "web": write an object'],
   ])("%j is refused, awaited or in a loop", async (request, message) => {
     const refusal = { code: "INVALID_ARGUMENT", message: expect.stringContaining(message) };
     await expect(weft.fault.add(request as never)).rejects.toMatchObject(refusal);
     await expect(weft.fault.add(request as never).next()).rejects.toMatchObject(refusal);
+  });
+
+  it("starts no lease whose grace period would wrap", async () => {
+    const message = "invalid request: graceMs is 5184000000: write an integer from 0 to 4294967295";
+    await expect(weft.lease.acquire({ graceMs: 60 * 24 * 3600_000 })).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message });
+    expect(await api.store.list("client-lease/")).toEqual([]);
   });
 
   it("with an unknown field changes nothing", async () => {
