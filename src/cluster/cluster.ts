@@ -26,6 +26,7 @@ import {
 import { authorityOf, authorityWarnings, replaceAuthority } from "./authority.ts";
 import { bringBack, makeBackup, readBackup } from "./backup.ts";
 import { ClusterDoorRows, type ClusterDoorRowsOptions } from "./door-rows.ts";
+import { ClusterFormerNames } from "./former-names.ts";
 import { HostChanges } from "./host-changes.ts";
 import { Joining, type JoiningOptions, type JoinOrder } from "./joining.ts";
 import { checkLeaving, disconnectionWarnings, type Handover, handOverAll, sayFarewell, signOff } from "./leaving.ts";
@@ -86,6 +87,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
   readonly #changes: HostChanges;
   readonly doorRows: ClusterDoorRows;
   readonly projectRows: ClusterProjectRows;
+  readonly formerNames: ClusterFormerNames;
   readonly networkClaims = new OwnNetworkClaims({
     agent: () => this.#require(),
     call: (request) => this.#call(request, true),
@@ -174,6 +176,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     };
     this.doorRows = new ClusterDoorRows(ofRows);
     this.projectRows = new ClusterProjectRows(ofRows);
+    this.formerNames = new ClusterFormerNames(ofRows);
   }
 
   /** Never fails: a host that can't read its membership keeps its networks as they are. */

@@ -8,6 +8,7 @@ import type { Timers } from "../base/clock.ts";
 import { nextGeneration } from "../base/generation.ts";
 import { OWNER_PREFIX, type Owners, readOwners } from "../projects/data-records.ts";
 import { CLAIM_PREFIX, type Claim, PROJECT_PREFIX, type Project, readClaim, readProject } from "../projects/records.ts";
+import { FORMER_NAME_PREFIX, FormerNames } from "../records/former-names.ts";
 import { differOnlyInPolicies, type Id, type NetworkRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
 import type { Needs } from "./features.ts";
@@ -107,6 +108,7 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
   [NEEDS_KEY, readNeeds],
   [STORE_KEY, readStoreId],
   [RING_KEY, readRing],
+  [FORMER_NAME_PREFIX, (value) => value],
   [CERTIFICATE_PREFIX, (value) => value],
   [SECRET_PREFIX, (value) => value],
 ];
@@ -138,6 +140,7 @@ export class Replica {
   readonly doorRows = new Map<string, Json>();
   /** Projects, claims and owners, by key. */
   readonly projectRows = new Map<string, Project | Claim | Owners>();
+  readonly formerNames = new FormerNames();
   /** Networks and services that were removed. */
   readonly gone = new Set<Id>();
   /** Increases with every change of a host, network, service or endpoint. */
@@ -333,6 +336,9 @@ export class Replica {
       case GONE_PREFIX:
         if (row === null) this.gone.delete(owner);
         else this.gone.add(owner);
+        return;
+      case FORMER_NAME_PREFIX:
+        this.formerNames.note(key, row !== null);
         return;
       case IN_USE_PREFIX:
         replace(this.inUse, owner, row as InUse | null);

@@ -17,6 +17,7 @@
 //   project/<name>              what users have attached to a project that is down: see src/projects/records.ts
 //   claim/<name>/<id>           what a host's containers of that project ask for
 //   owner/<name>                which host has the data of each of its services: see src/projects/data-records.ts
+//   former-name/<...>           a name that a network or project has had: see src/records/former-names.ts
 //   in-use/<id>                 the subnets and ports that a host uses for other things. Only managers read it
 //   network-claim/<id>          the names of the projects' networks that a host needs: see manager/network-claims.ts
 //   gone/<id>                   a removed network or service. If one is only missing, it may be newer than a restored store
@@ -27,8 +28,10 @@
 //
 // Rows don't expire, except for those of short-lived hosts (short-lived.ts). A row exists until its owner or an administrator removes it.
 // Fields added by later versions are kept.
+
 import { z } from "zod";
 import { PORT_MAX, PROTOCOLS } from "../net/port-spec.ts";
+import type { NameHolder } from "../records/former-names.ts";
 import { address, interfaceAddressOf, mac, readBy, readRecord, row, WEIGHT_MAX } from "../records/read.ts";
 import { type EndpointRecord, type Id, MEMBER_STATES, type NetworkRecord, type ServiceRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
@@ -288,6 +291,12 @@ export const hostSandboxId = (node: NodeId): Id => node.repeat(2);
 /** Reports whether the endpoint belongs to a host itself. */
 export const isOfHost = ({ node, sandboxId }: Pick<EndpointRow, "node" | "sandboxId">): boolean =>
   sandboxId.startsWith(node) && sandboxId === hostSandboxId(node);
+
+/** The names that the endpoint gives to its sandbox. A host's own endpoint has none. */
+export function holderOf(row: EndpointRow): NameHolder {
+  const { networkId, project, name, aliases, hostname } = row;
+  return { networkId, project, names: isOfHost(row) ? [] : [name, ...aliases, hostname] };
+}
 
 export interface ServiceRow {
   readonly service: ServiceRecord;

@@ -97,6 +97,8 @@ export interface ClusterView {
   pathsChanged(): void;
   /** Absent: the cluster has no rows for projects. */
   readonly projectRows?: ProjectRows;
+  /** Absent: the cluster remembers no names. */
+  readonly formerNames?: FormerNameRows;
   /** Assigns addresses to endpoints on the cluster's networks. */
   readonly pools: NetworkPools;
   /** Tells the managers that this host only keeps these addresses, which are all that it keeps on their network. */
@@ -168,6 +170,17 @@ export interface ClusterHost extends Grantor, HostAnswers {
   overlays(): readonly NetworkRecord[];
   /** Those of them that can stay on this host, whatever networks a cluster has. */
   keptOverlays?(): readonly Id[];
+}
+
+/** See src/records/former-names.ts. */
+export interface FormerNameRows {
+  has(key: string): boolean;
+  /** `wanted`: a scope, or one key. */
+  within(wanted: string): readonly string[];
+  /** Reports whether this host has got the network's names, present and former. */
+  isKnown(networkId: Id): boolean;
+  /** For managers. `wanted`: a project's scope, or one of its keys. */
+  forget(wanted: string): Promise<void>;
 }
 
 export interface ProjectRows {

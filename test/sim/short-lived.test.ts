@@ -8,6 +8,7 @@ import { Ledger } from "../../src/cluster/manager/ledger.ts";
 import { PORTABLE_FEATURE } from "../../src/cluster/portable-hosts.ts";
 import { RING_KEY, readRing } from "../../src/cluster/rows.ts";
 import { SHORT_LIVED_FEATURE } from "../../src/cluster/short-lived.ts";
+import { networkScope } from "../../src/records/former-names.ts";
 import { partOf } from "../../src/store/part.ts";
 import { overlayRecord } from "../support/fakes/cluster.ts";
 import { MemoryStore } from "../support/fakes/memory-store.ts";
@@ -76,7 +77,9 @@ describe("a short-lived host that is gone", () => {
     expect(isMember(host)).toBe(false);
     expect(worker.cluster!.endpointsOf(NETWORK.id)).toEqual([]);
     expect(world.logged.filter((line) => /"level":[45]0/.test(line) && !line.includes(` ${host.name} {`))).toEqual([]);
-    expect((await keys()).filter((key) => !before.keys.includes(key))).toEqual(["guard/exposed-ring"]);
+    // The network remembers its sandboxes' names, up to a limit.
+    const added = (await keys()).filter((key) => !before.keys.includes(key) && !key.startsWith(networkScope(NETWORK.id)));
+    expect(added).toEqual(["guard/exposed-ring"]);
     expect(await ring()).toEqual(before.ring);
 
     const lasting = [worker, await join([...FEATURES, PORTABLE_FEATURE]), await join([...FEATURES, SHORT_LIVED_FEATURE])];

@@ -1,5 +1,6 @@
 // Finds the workers that a change of a row concerns. They get it immediately. The others get it a little later, together with further
 // changes (`newsMs`), or never if it is outside their part (parts.ts).
+import { FORMER_NAME_PREFIX } from "../../records/former-names.ts";
 import type { Id } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
 import type { Replica } from "../replica.ts";
@@ -48,6 +49,8 @@ export function concernedBy(changes: readonly Changed[], { services }: Pick<Repl
   };
   for (const change of changes) {
     const { key, before, value } = change;
+    // The hosts on its network get it with the endpoint's change, and others with their next batch.
+    if (key.startsWith(FORMER_NAME_PREFIX)) continue;
     const host = key.startsWith(NODE_PREFIX) ? key.slice(NODE_PREFIX.length) : hostOf(key, value ?? before);
     if (host !== null) concerned.hosts.add(host);
     if (isEndpoint(key)) {

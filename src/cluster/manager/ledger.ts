@@ -1,6 +1,7 @@
 // The cluster's rows in a manager's memory, fed by the store's watch, and the only function that changes them: a plan is computed from the
 // rows as they are, and committed if none of those that it read has changed in between. Otherwise it is computed again. So only the store
 // decides, and any number of calls and managers can make plans at the same time.
+
 import { notFound, unavailable, WeftError } from "../../base/errors.ts";
 import { CLAIM_PREFIX, PROJECT_PREFIX } from "../../projects/records.ts";
 import type { Change, Check, Entry, Json, Store } from "../../store/store.ts";
@@ -26,6 +27,7 @@ import {
   type StoreMark,
 } from "../rows.ts";
 import { withDeployRule } from "./deploy-rule.ts";
+import { withFormerNames } from "./former-names.ts";
 import { type Changed, Journal } from "./journal.ts";
 import { withNeeds } from "./needs.ts";
 import { isPast, type Openings, opened, readOpenings } from "./store-openings.ts";
@@ -206,7 +208,7 @@ export class Ledger {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const current = plan();
       const judged = this.knowsDeploy ? withDeployRule(this, current, attempt < ATOMIC_ATTEMPTS) : current;
-      if (await this.commit(withNeeds(this.#features, this, judged))) return current.result;
+      if (await this.commit(withNeeds(this.#features, this, withFormerNames(this, judged)))) return current.result;
     }
     throw unavailable(`other hosts are changing the cluster state in ${this.#store.description} too quickly: try again`);
   }

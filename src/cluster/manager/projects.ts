@@ -4,16 +4,19 @@ import { isDeepStrictEqual } from "node:util";
 import { forbidden, invalidArgument } from "../../base/errors.ts";
 import { OWNER_PREFIX, ownerKey, readOwners } from "../../projects/data-records.ts";
 import { CLAIM_LIMITS, CLAIM_PREFIX, claimKey, projectIn, projectKey, readClaim, readProject } from "../../projects/records.ts";
+import { isOfProjectScope } from "../../records/former-names.ts";
 import type { Json } from "../../store/store.ts";
 import type { DoorRowChange } from "../protocol.ts";
 import { type NodeRow, nodeKey } from "../rows.ts";
 import { changedElsewhere } from "./door-rows.ts";
+import { forgettingNames } from "./former-names.ts";
 import type { Ledger } from "./ledger.ts";
 
 /** `member` returns the calling host's row, and throws if it was removed. */
 export async function changeProject(ledger: Ledger, member: () => NodeRow, { key, before, after }: DoorRowChange): Promise<void> {
   await ledger.change(() => {
     const caller = member();
+    if (isOfProjectScope(key) && after === null) return { ...forgettingNames(ledger, caller, key), result: undefined };
     const current = ledger.replica.projectRows.get(key) ?? null;
     if (key.startsWith(CLAIM_PREFIX)) checkClaim(ledger, caller, key, after);
     else {
