@@ -168,7 +168,8 @@ export function sandboxHandlers(
       // `weft run` asks as soon as its program has ended, perhaps because of the last refusal.
       await datapath.refusalsHeard();
       const { wanted, callers } = controller.allowlists.refused(request.sandbox);
-      const warnings = messagesOf(controller.allowlists.oneOffWarnings(request.sandbox), controller.names);
+      const ofOneOffs = messagesOf(controller.allowlists.oneOffWarnings(request.sandbox), controller.names);
+      const warnings = [...ofOneOffs, ...controller.allowlists.goneNameWarnings(request.sandbox)];
       return { destinations: wanted.map((one) => ({ ...one })), callers: callers.map((one) => ({ ...one })), warnings };
     },
   };

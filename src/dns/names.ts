@@ -59,10 +59,18 @@ export interface NamedAttachment {
   readonly named: boolean;
 }
 
+/**
+ * What a name means under an allowlist. container: the list has it, and a network or project has it or has had it. unknown: this host
+ * hasn't got the cluster's names yet.
+ */
+export type ListedName = "container" | "unknown" | "outside";
+
 /** What a sandbox with an egress list can look up. */
 export interface LookupLimits {
   /** False: its lists are only audited. */
   readonly isEnforced?: boolean;
+  /** Called for each name that Weft has no answer to. Other servers are only asked for one that is "outside". */
+  meaningOf?(name: string): ListedName;
   /** Called for each answer from outside that has records. Other lookups would end the same way if they were refused. */
   answered?(name: string, isForKeys: boolean): void;
   /**
@@ -101,6 +109,8 @@ export interface NameService {
   lookUp?(sandboxId: Id, names: readonly string[]): Promise<void>;
   /** Looks up where a name leads, in the same way as the sandbox's programs. It opens nothing. Null: no server has answered. */
   whereTo?(sandboxId: Id, question: WhereTo): Promise<{ readonly addresses: readonly string[]; readonly ttlS: number } | null>;
+  /** The addresses that a name leads to in the sandbox, if it is one of Weft's. */
+  addressesOf?(sandboxId: Id, name: string): readonly string[];
   /** The names that sandboxes recently looked up to get an external address, the latest first. */
   namesOf?(address: string): readonly string[];
   /** Reports whether the sandbox's files were ever written, which is the last step of its creation. */

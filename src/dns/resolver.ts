@@ -7,6 +7,7 @@
 //   as example.com), asked for anything else than
 //   its addresses and how to connect there        ─> upstream servers: the alias only replaces the public name's addresses
 //   an address on its networks, reversed          ─> the name
+//   a container in its allowlist that is gone     ─> no such name
 //   anything else                                 ─> cache, then upstream servers; SERVFAIL if none answers
 import type { SandboxRecord } from "../records/records.ts";
 import { addressesIn, blockedAnswer, targetsIn } from "./allowlists.ts";
@@ -107,11 +108,16 @@ export class Resolver {
     const limits = this.#options.limits?.() ?? null;
     const local = this.#local(query, limit);
     if (local !== null) return limits === null ? local : this.#opened(limits, query, local, true);
+    const meaning = limits?.meaningOf?.(query.name) ?? "outside";
+    if (meaning === "container") return blockedAnswer(query);
+    if (meaning === "unknown") return encodeAnswer(query, RCODE.SERVFAIL, 0, [], [], limit);
     if (limits !== null && !limits.mayAsk(query.name, OF_KEYS.includes(query.type))) return blockedAnswer(query);
     const answer = this.#outside(query, overTcp, limit);
     if (limits === null) return answer;
     const isForgeable = this.#isForgeable;
     return answer.then((bytes) => {
+      // A container may have got the name in the meantime. The program asks again.
+      if (limits.meaningOf?.(query.name) === "container") return encodeAnswer(query, RCODE.SERVFAIL, 0, [], [], limit);
       if (u16(bytes, 6) > 0) limits.answered?.(query.name, OF_KEYS.includes(query.type));
       return isForgeable ? bytes : this.#opened(limits, query, bytes, false);
     });

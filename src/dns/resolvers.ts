@@ -250,6 +250,11 @@ export class Resolvers {
     return limits !== null && limits.isEnforced !== false;
   }
 
+  /** Reports whether the sandbox's allowlist takes the name for a container's. */
+  meansContainer(id: Id, name: string): boolean {
+    return this.#options.limits(id)?.meaningOf?.(name) === "container";
+  }
+
   isNeighbour(id: Id, name: string): boolean {
     const engine = this.#options.engineView(id);
     return (engine !== undefined && isOnNetworks(engine, name)) || this.view(id).project?.isDeclared(name) === true;

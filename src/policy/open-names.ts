@@ -102,6 +102,11 @@ export class OpenNames {
     return this.#all().filter((one) => one.isLocal && !leadsThere(one));
   }
 
+  /** Addresses that other servers have given, as far as they match. */
+  outside(matches: (open: OpenAddress) => boolean): OpenAddress[] {
+    return this.#all().filter((one) => !one.isLocal && matches(one));
+  }
+
   /** Addresses of external names whose last answer is old, or soon will be, and addresses closed because the name led elsewhere. */
   doubtful(among: readonly OpenAddress[] = this.#all()): OpenAddress[] {
     const [fromMs, toMs] = [this.nowMs + KEPT_MS / 10, this.nowMs + KEPT_MS];

@@ -135,7 +135,7 @@ beforeAll(async () => {
   const settings = [`resolvConf=${folder}/resolv.conf`, `docker.plugin=${folder}/weft.sock`, `docker.api=${folder}/api.sock`];
   daemon = await Daemon.start(lab, host, { args: settings.flatMap((one) => ["--set", one]) });
   for (const [NetworkID, subnet, more] of [
-    [LIMITED, "10.74.0", { "weft.egress": "allowed.test" }],
+    [LIMITED, "10.74.0", { "weft.egress": "allowed.test,db,nas" }],
     [OPEN, "10.75.0", {}],
   ] as const) {
     const Options = { "com.docker.network.generic": { "weft.driver": "bridge", ...more } };
@@ -194,6 +194,17 @@ test("a container keeps its --dns, and gets no other names because of a second n
     "198.51.100.8 198.51.100.8",
     "unknown unknown",
   ]);
+  await driver("DeleteEndpoint", place);
+});
+
+test("a listed name that the network has had isn't looked up outside", async () => {
+  const container = await lab.host("later");
+  const { place } = await joinNetwork(LIMITED, container.path);
+  describe(place.EndpointID);
+  await listsKnown(container);
+  await daemon.must("sandbox", "create", "--network", `docker-${LIMITED.slice(0, 12)}`, "db");
+  await daemon.must("sandbox", "rm", "db");
+  expect([await ask(container, "db"), await ask(container, "nas")]).toEqual(["unknown unknown", "198.51.100.7 198.51.100.7"]);
   await driver("DeleteEndpoint", place);
 });
 

@@ -1,4 +1,5 @@
 // What a sandbox with an allowlist may look up, what the answers open, and which refused lookups its user hears of.
+
 import type { LookupLimits } from "../../dns/names.ts";
 import { asEnforced, auditedBy } from "../../policy/audit.ts";
 import { serviceHost } from "../../policy/led-names.ts";
@@ -8,6 +9,7 @@ import { hiddenBy, isLimited, mayAskKeys, mayLookUp, opensName } from "../plan/a
 import { isInside } from "../plan/dns-rebinding.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
+import { meaningOfQuery } from "../views/listed-names.ts";
 import { openAddresses } from "./open-names.ts";
 import { reportAttempt, reportLookup, reportResolved } from "./refused-attempts.ts";
 
@@ -26,6 +28,8 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
   };
   return {
     isEnforced,
+    // The sandbox may be removed while another server answers.
+    meaningOf: (name) => (context.state.sandboxes.has(id) ? meaningOfQuery(context, sandbox, name) : "outside"),
     mayAsk: (name, isForKeys) => {
       const isListed = mayResolve(context, sandbox, name, isForKeys);
       // A grant's db.shop means the network's db, even while that doesn't run and other servers know the name.

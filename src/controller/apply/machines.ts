@@ -47,6 +47,7 @@ export function withMachines(names: NameService, context: () => ServiceContext):
     extraHosts: (sandbox) => names.extraHosts?.(sandbox) ?? [],
     lookUp: async (id, wanted) => names.lookUp?.(id, wanted),
     whereTo: async (id, question) => (await names.whereTo?.(id, question)) ?? null,
+    addressesOf: (id, name) => names.addressesOf?.(id, name) ?? [],
     namesOf: (address) => names.namesOf?.(address) ?? [],
     searchOf: (id) => names.searchOf?.(id) ?? [],
     isNeighbour: (id, name) => names.isNeighbour?.(id, name) ?? false,

@@ -19,6 +19,7 @@ import type { ApplyContext } from "../state/context.ts";
 import { endpointOwner, nameOwner, neighboursOwner } from "../state/declared.ts";
 import { featureState } from "../state/features.ts";
 import { HOST_PART } from "../state/inputs.ts";
+import { meaningOf } from "../views/listed-names.ts";
 import { requireRules } from "./host-rules.ts";
 import { allInUse, excess, OverShare, oldest } from "./name-shares.ts";
 import { settleOwners } from "./settle.ts";
@@ -43,6 +44,7 @@ export async function openAddresses(
   // The sandbox's lists may have changed since its query.
   const sandbox = state.sandboxes.get(id);
   if (sandbox === undefined || addresses.length === 0) return;
+  if (!isLocal && meaningOf(context, sandbox, name) !== "outside") return;
   const isSite = addresses.some((address) => isOwnSite(context, id, name, address));
   if (!isSite && !opensName(context, sandbox, name, isLocal)) return;
   const looked = addresses.map((address) => ({ name, address, isLocal }));
@@ -164,7 +166,7 @@ function warn({ log, warnings }: ApplyContext, { name: sandbox }: SandboxRecord,
 
 /**
  * Closes the addresses of Weft's own names that lead elsewhere. `leadsTo`: where they lead. A sandbox's address stays open as long as it
- * has the name.
+ * has the name. Also closes what a name has opened outside before a container got it.
  */
 export async function closeNames(context: ApplyContext, leadsTo: (sandbox: Id, name: string) => readonly string[]): Promise<void> {
   const { openNames, state } = context;
@@ -175,7 +177,11 @@ export async function closeNames(context: ApplyContext, leadsTo: (sandbox: Id, n
       leadsTo(sandbox, name).includes(address) || belongsTo(context, asker, name, address) || isOwnSite(context, sandbox, name, address)
     );
   });
-  await close(context, ended);
+  const taken = openNames.outside(({ sandbox, name }) => {
+    const asker = state.sandboxes.get(sandbox);
+    return asker !== undefined && meaningOf(context, asker, name) === "container";
+  });
+  await close(context, [...ended, ...taken]);
 }
 
 /**
@@ -191,7 +197,9 @@ export async function checkNames(context: ApplyContext): Promise<void> {
     const sandbox = state.sandboxes.get(id);
     const isConnected = sandbox !== undefined && viewEndpoints(context, sandbox).length > 0;
     if (!isConnected) return void nameChecks.heard(question, null);
-    if (!opensName(context, sandbox, name, false)) return await close(context, openNames.ofName(id, name));
+    const meaning = meaningOf(context, sandbox, name);
+    if (meaning === "unknown") return void nameChecks.heard(question, null);
+    if (meaning === "container" || !opensName(context, sandbox, name, false)) return await close(context, openNames.ofName(id, name));
     const answer = await names.whereTo?.(id, { name, family, isThorough: isAgain }).catch(() => null);
     const outcome = nameChecks.heard(question, answer ?? null);
     over.push(...outcome.over);

@@ -1,4 +1,5 @@
 // The controller's calls for users, by the kind of object.
+import { hasCode } from "../../base/errors.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import type { Caller, Destination, Refused } from "../../policy/refusals.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
@@ -40,6 +41,7 @@ import { endsOfSandbox, isOwnAddress, judge, listEnds, openConnections, outsideN
 import { explain } from "../views/explain.ts";
 import { explainFailure } from "../views/explain-failure.ts";
 import { explainResolved, resolveExplained } from "../views/explain-name.ts";
+import { goneNameWarnings } from "../views/listed-names.ts";
 import { listNames } from "../views/names.ts";
 import { inspectNetwork, listNetworks } from "../views/networks.ts";
 import { oneOffWarnings } from "../views/one-offs.ts";
@@ -173,6 +175,16 @@ export const ALLOWLISTS = {
   onRefusedLookup,
   onResolvedName,
   oneOffWarnings,
+  /** None if the sandbox itself is gone. */
+  goneNameWarnings(context: Context, reference: string): string[] {
+    const replicas = reference.includes("/") ? composeSandboxes(context, reference) : [];
+    try {
+      return goneNameWarnings(context, replicas[0] ?? findShownSandbox(context, reference));
+    } catch (error) {
+      if (hasCode(error, "NOT_FOUND")) return [];
+      throw error;
+    }
+  },
   closeNames,
   checkNames,
   /** The host has moved to another network. */

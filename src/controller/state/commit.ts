@@ -2,6 +2,7 @@
 //
 // Creating commits first and applies afterwards (`commitThenApply`). Removing withdraws first and commits afterwards. A crash between the
 // two steps leaves at worst stored objects that aren't applied, and the next start applies them (upkeep/restore.ts).
+
 import { WeftError } from "../../base/errors.ts";
 import { endpointLeases, networkLeases } from "../../ipam/leases.ts";
 import { readRecord, storedForm } from "../../records/read.ts";
@@ -9,6 +10,7 @@ import type { EndpointRecord, Id } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, IPAM_PREFIX, NETWORK_PREFIX } from "../../store/keys.ts";
 import type { Json, Put } from "../../store/store.ts";
 import type { Context } from "./context.ts";
+import { formerNameChanges, namesLostBy } from "./former-names.ts";
 import { keptKey } from "./leases.ts";
 import type { State } from "./state.ts";
 
@@ -100,11 +102,14 @@ export const put = (key: string, record: Parameters<typeof storedForm>[0]): Put 
 /**
  * Writes to the store, unless one of the entries has changed since it was read. Deleting a network or sandbox also deletes its endpoints
  * that are set aside. IPAM entries are written in any case: they are hints, and commits of one pool may overtake each other.
+ *
+ * The same transaction stores the names that the change takes away. `isRevert`: it undoes a failed change, whose names don't count.
  */
 export async function commit(
   context: Pick<Context, "state" | "store">,
   puts: readonly Put[],
   deletes: readonly string[] = [],
+  isRevert = false,
 ): Promise<Revert> {
   const { state, store } = context;
   const allDeletes = [...new Set([...deletes, ...state.setAside.endpointKeysOf(deletes)])];
@@ -112,11 +117,16 @@ export async function commit(
   const before = keys.map((key) => ({ key, record: state.record(key) }));
   const checks = keys.map((key) => ({ key, revision: state.revision(key) }));
   const leases = leaseChanges(state, puts, allDeletes);
-  const result = await store.commit({ checks, puts: [...puts, ...leases.puts], deletes: [...allDeletes, ...leases.deletes] });
+  const names = formerNameChanges(state, isRevert ? [] : namesLostBy(state, puts, allDeletes), allDeletes);
+  const result = await store.commit({
+    checks,
+    puts: [...puts, ...leases.puts, ...names.puts],
+    deletes: [...allDeletes, ...leases.deletes, ...names.deletes],
+  });
   if (!result.committed) throw new WeftError("UNAVAILABLE", `${result.conflict} has just changed: try again`);
   const former = before.flatMap(({ key, record }) => (record === undefined ? [] : put(key, record)));
   const added = before.flatMap(({ key, record }) => (record === undefined ? key : []));
-  return () => commit(context, former, added);
+  return () => commit(context, former, added, true);
 }
 
 /**

@@ -6,6 +6,7 @@
 import { nextGeneration } from "../../base/generation.ts";
 import type { Drivers } from "../../drivers/driver.ts";
 import { loginsOf } from "../../records/domains.ts";
+import { FORMER_NAME_PREFIX, FormerNames } from "../../records/former-names.ts";
 import { parseRecordAhead, type RecordKind, readBy, readRecord, storedForm } from "../../records/read.ts";
 import type { EndpointRecord, Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import {
@@ -34,6 +35,7 @@ export interface StoredRecords
     State,
     | "generation"
     | "revision"
+    | "formerNames"
     | "networkByName"
     | "sandboxByName"
     | "serviceByName"
@@ -79,6 +81,7 @@ export class State {
   readonly #members: Index<SandboxRecord> = new Map();
   /** The published ports of all sandboxes and services. */
   readonly ports = new PortBook();
+  readonly formerNames = new FormerNames();
   readonly setAside = new SetAsideRecords();
   /** Called after each change of a record. */
   onChange: (key: string, before: StoredRecord, after: StoredRecord) => void = () => {};
@@ -89,6 +92,7 @@ export class State {
     const { entries, damaged } = await store.survey("");
     for (const { key, text } of damaged) {
       if (!key.startsWith(CLUSTER_ROWS_PREFIX)) state.setAside.add(key, text, "its checksum is wrong");
+      if (key.startsWith(FORMER_NAME_PREFIX)) state.formerNames.note(key, true);
     }
     for (const entry of entries) {
       try {
@@ -261,6 +265,9 @@ export class State {
         else this.clusterPeers.delete(address);
         return;
       }
+      case FORMER_NAME_PREFIX:
+        this.formerNames.note(key, value !== null);
+        return;
       case IPAM_PREFIX:
         if (value === null) this.ipam.delete(key);
         else this.ipam.set(key, value);

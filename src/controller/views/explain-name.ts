@@ -1,5 +1,6 @@
 // Explains a connection to a name outside by the addresses that the client would get for it. The name alone doesn't decide: `internet`
 // doesn't allow a name that leads to the LAN, and no public name opens this host.
+
 import { unlessAborted } from "../../base/waiting.ts";
 import { addressRange, parseAddress, tryParseAddress } from "../../net/address.ts";
 import { bracketed } from "../../net/text.ts";
@@ -15,6 +16,7 @@ import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext, ViewContext } from "../state/context.ts";
 import type { ExplainedStep, Explanation } from "../types.ts";
 import { type ExplainRequest, explain, explainedEnds, isStation, namedSandbox } from "./explain.ts";
+import { meaningOf } from "./listed-names.ts";
 import { findNetwork } from "./networks.ts";
 import { isHostAddress, pathTo } from "./paths.ts";
 
@@ -52,7 +54,7 @@ export async function resolveExplained(context: Records, request: ExplainRequest
   if (client === undefined || tryParseAddress(name) !== null) return [];
   const given = (context.names.extraHosts?.(client) ?? []).flatMap((one) => (one.name.toLowerCase() === name ? one.address : []));
   if (given.length > 0) return given;
-  if (isStation(context, name)) return [];
+  if (isStation(context, name) || meaningOf(context, client, name) !== "outside") return [];
   const [recorded, [asked]] = [recordedOf(client, request), askedAs(context, client, name)];
   if (recorded?.isDirect) return recorded.calledAddresses ?? [];
   // Otherwise a short name is more likely that of a sandbox that doesn't run.

@@ -1,7 +1,9 @@
 // A fake name service, which only notes which sandboxes it serves. Like the real one it ends with its daemon, but the files of sandboxes
 // stay.
 
+import { addressText } from "../../../src/dns/allowlists.ts";
 import type { NameRecords, NameService, WhereTo } from "../../../src/dns/names.ts";
+import { addressesOf, findHosts, networkNames } from "../../../src/dns/zone.ts";
 import type { SandboxRecord } from "../../../src/records/records.ts";
 import type { MemoryNamespaces } from "./memory-namespaces.ts";
 
@@ -50,6 +52,15 @@ export class MemoryNames implements NameService {
   async whereTo(_: string, question: WhereTo): Promise<{ addresses: readonly string[]; ttlS: number } | null> {
     const addresses = this.outside(question);
     return addresses === null ? null : { addresses, ttlS: 30 };
+  }
+
+  addressesOf(id: string, name: string): string[] {
+    const records = this.records!;
+    const zones = records
+      .attachments(id)
+      .map(({ network }) => networkNames(network, records.members(network.id), records.services?.(network.id)));
+    const found = findHosts(zones, name) ?? [];
+    return [...addressesOf(found, "ipv4"), ...addressesOf(found, "ipv6")].map(addressText);
   }
 
   hasFiles(id: string): boolean {

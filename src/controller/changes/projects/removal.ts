@@ -16,6 +16,7 @@ import { allClaims, listProjects } from "../../views/projects.ts";
 import { changePolicies } from "../networks/policies.ts";
 import { removeService } from "../services/change.ts";
 import { followContainers } from "./claims.ts";
+import { forgetNames, formerNamesOf } from "./former-names.ts";
 import { storeOwners } from "./owners.ts";
 
 /**
@@ -28,7 +29,8 @@ export function removeProject(context: Context, reference: string, force: boolea
   return context.locks.run([exclusive(LABELS_LOCK)], async () => {
     const { state, cluster } = context;
     await followContainers(context, () => false);
-    refuseUnknown(context, name, service);
+    const names = formerNamesOf(context, name, service);
+    if (!names.areHere && !names.areShared) refuseUnknown(context, name, service);
     const hosts = hostsWith(context, name, service);
     if (hosts.length > 0 && !force)
       throw forbidden(
@@ -50,8 +52,8 @@ export function removeProject(context: Context, reference: string, force: boolea
     const parts = [
       ...[...services, ...networks].map((one) => one.cluster),
       ...[...kept, ...stored].map(({ isShared }) => isShared),
-      ...(forgetsOwners ? [true] : []),
-      ...(isRemembered || isRememberedByEngine ? [false] : []),
+      ...(forgetsOwners || names.areShared ? [true] : []),
+      ...(isRemembered || isRememberedByEngine || names.areHere ? [false] : []),
     ];
     if (whyNoManager !== null && parts.length > 0 && parts.every(Boolean))
       throw forbidden(`${reference} can't be removed here: ${whyNoManager}`);
@@ -65,6 +67,7 @@ export function removeProject(context: Context, reference: string, force: boolea
       await storeOwners(context, name, { owners: staying, ...(service !== undefined && row.id !== undefined && { id: row.id }) });
     if (isRemembered) await changeSharing(context, name, () => null);
     if (service === undefined) for (const plugin of enginesOf(context).plugins) await plugin.forgetProject?.(name);
+    await forgetNames(context, names);
     context.log("info", "project removed", { name: reference });
     projectsOf(context).changed();
     return parts.every(may)

@@ -21,6 +21,7 @@ import { attempt, commitThenApply, put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
 import { exclusive, type LockRequest, networkLock, PORTS_LOCK, sandboxLock, serviceLock, shared } from "../../state/locks.ts";
 import type { CreateSandboxRequest, SandboxView } from "../../types.ts";
+import { goneNameWarnings } from "../../views/listed-names.ts";
 import { refuseTakenName, viewSandbox } from "../../views/sandboxes.ts";
 import { heldService } from "../../views/services.ts";
 import { withEgress } from "../endpoints/gwbridge.ts";
@@ -134,7 +135,7 @@ async function storeAndApply(
   });
   context.log("info", "sandbox created", { name, id: shortId(id), networks: endpoints.map(({ network }) => network.name) });
   const ofPorts = sandbox.stack.kind === "host" ? discardedPorts(request) : unpublishedPorts(sandbox.ports, endpoints);
-  const discarded = [...ofPorts, ...unknownNames(context, sandbox)];
+  const discarded = [...ofPorts, ...unknownNames(context, sandbox), ...goneNameWarnings(context, sandbox)];
   return { ...viewSandbox(context, sandbox), discarded };
 }
 

@@ -1,5 +1,6 @@
 // Changes existing sandboxes: publishes and unpublishes ports, changes membership of services and the lists of `--egress` and `--ingress`,
 // and renames.
+
 import { invalidArgument } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import type { SandboxRecord } from "../../../records/records.ts";
@@ -21,6 +22,7 @@ import type { Context } from "../../state/context.ts";
 import { exclusive, PORTS_LOCK, sandboxLock, serviceLock, shared } from "../../state/locks.ts";
 import { checkName } from "../../state/names.ts";
 import type { SandboxView, UpdateSandboxRequest } from "../../types.ts";
+import { goneNameWarnings } from "../../views/listed-names.ts";
 import { changedMembership } from "../../views/membership.ts";
 import { findSandbox, findShownSandbox, heldSandbox, refuseTakenName, viewSandbox } from "../../views/sandboxes.ts";
 import { findService } from "../../views/services.ts";
@@ -83,7 +85,8 @@ async function updateHeld(context: Context, sandbox: SandboxRecord, request: Upd
   followMember(context, changed);
   await settleRest(context);
   context.log("info", "sandbox updated", { name, added: added.length, ports: changed.ports.length });
-  const discarded = [...unpublishedPorts(added, endpoints), ...(changesLists ? unknownNames(context, changed) : [])];
+  const ofLists = changesLists ? [...unknownNames(context, changed), ...goneNameWarnings(context, changed)] : [];
+  const discarded = [...unpublishedPorts(added, endpoints), ...ofLists];
   return { ...viewSandbox(context, changed), discarded };
 }
 

@@ -27,6 +27,7 @@ import { projectsOf } from "../../state/projects.ts";
 import { hasMoved, isReachedAnew } from "../../state/tracked-rows.ts";
 import { Due, isArrival } from "./due.ts";
 import { EndedPrograms } from "./ended-programs.ts";
+import { rememberListedNames } from "./former-names.ts";
 import { HostDrain } from "./host-drain.ts";
 import { followAbilities, PairKeys } from "./keys.ts";
 import { HostPaths } from "./paths.ts";
@@ -91,6 +92,8 @@ export class ClusterFollower {
     const { nodes, networks, policies, services, endpoints } = changes;
     const { cluster, keyPartners, rows } = this.#context;
     rows?.rowsChanged(changes);
+    const remembered = rememberListedNames(this.#context, endpoints);
+    if (remembered !== null) void this.#queue.run(() => remembered);
     if (nodes.size + (changes.projects?.size ?? 0) > 0) {
       projectsOf(this.#context).touch();
       projectsOf(this.#context).changed();
