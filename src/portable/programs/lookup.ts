@@ -12,6 +12,9 @@ import { nameNotFound } from "../../tcp/errors.ts";
 const NEWS_MS = 2000;
 const NEWS_STEP_MS = 10;
 
+const WAS_CONTAINER =
+  "A container or program has had it, so the allowlist doesn't look it up outside: start that, or use the outside server's full name";
+
 /** What a lookup needs to know about the program. */
 export interface Asker {
   readonly resolver: Resolver;
@@ -24,6 +27,8 @@ export interface Asker {
   /** Reports whether something on its networks has this name. */
   knows(name: string): boolean;
   hasAllowlist(): boolean;
+  /** Reports whether its allowlist takes the name for a container's, so that it never resolves outside. */
+  meansContainer(name: string): boolean;
 }
 
 /** IPv4 comes first. Null: no server has answered. */
@@ -40,6 +45,7 @@ async function askWithSearch(asker: Asker, name: string): Promise<string[]> {
   for (const candidate of [name, ...domains.map((domain) => `${name}.${domain}`)]) {
     const addresses = await ask(asker, candidate);
     if (addresses?.length) return addresses;
+    if (asker.meansContainer(name)) break;
   }
   return [];
 }
@@ -64,6 +70,8 @@ export async function lookUp(asker: Asker, given: string): Promise<readonly stri
   }
   if (addresses?.length) return addresses;
   if (addresses === null) throw nameNotFound(given, "EAI_AGAIN", "no DNS server answers, or the program's networks are all internal");
-  if (isLocal) throw nameNotFound(given, "ENOTFOUND", `nothing has this name on the program's networks (${networks.join(", ")})`);
+  const absent = `nothing has this name on the program's networks (${networks.join(", ")})`;
+  if (asker.meansContainer(name)) throw nameNotFound(given, "ENOTFOUND", `${absent}. ${WAS_CONTAINER}`);
+  if (isLocal) throw nameNotFound(given, "ENOTFOUND", absent);
   throw nameNotFound(given, "ENOTFOUND", asker.hasAllowlist() ? "it doesn't exist, or the program's allowlist lacks it" : undefined);
 }

@@ -212,6 +212,7 @@ export class Programs {
       spansHosts: () => this.#endpointsOf(id).some(({ network }) => network.cluster),
       knows: (name) => names.addressesOf(id, name).length > 0,
       hasAllowlist: () => names.isRestricted(id),
+      meansContainer: (name) => names.meansContainer(id, name),
     };
   }
 }

@@ -175,6 +175,10 @@ export class PortableNames implements NameService {
     return this.#resolvers.isRestricted(id);
   }
 
+  meansContainer(id: Id, name: string): boolean {
+    return this.#resolvers.meansContainer(id, name);
+  }
+
   addressesOf(id: Id, name: string): string[] {
     return this.#resolvers.addressesOf(id, name);
   }
