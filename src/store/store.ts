@@ -10,7 +10,8 @@
 //     is updated by a watch is never older than what its owner knows to be written.
 //   - `list` is ordered by key (code units).
 //
-// lmdb.ts implements the store of one host in a file, and etcd/ one that several managers of a cluster share.
+// lmdb.ts implements the store of one host in a file, and etcd/ one that several managers of a cluster share. memory.ts is for a host whose
+// state ends with its process.
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };

@@ -1,4 +1,4 @@
-// The common tests for both stores, and then those for files.
+// The common tests for the stores of one host, and then those for files.
 // @needs bundle
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -24,9 +24,9 @@ import { ROOT } from "../../../src/base/paths.ts";
 import { LMDB_OPTIONS, openLmdbStore, readAhead } from "../../../src/store/lmdb.ts";
 import { lmdbFailure } from "../../../src/store/lmdb-failures.ts";
 import { probeLmdb } from "../../../src/store/lmdb-probe.ts";
+import { MemoryStore } from "../../../src/store/memory.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { storeCompliance } from "../../compliance/store.ts";
-import { MemoryStore } from "../../support/fakes/memory-store.ts";
 
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-store-`));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -48,6 +48,25 @@ storeCompliance("part of a store", async () => {
     return result;
   };
   return part;
+});
+
+it.each([
+  ["memory", async () => new MemoryStore()],
+  ["lmdb", () => openLmdbStore(newPath())],
+])("in %s keeps the order for all watchers if one of them commits, and writes nothing of a bad transaction", async (_, make) => {
+  const store = await make();
+  onTestFinished(() => store.close());
+  let second: Promise<unknown> | undefined;
+  const heard: string[] = [];
+  store.watch("first", () => {
+    second = store.commit({ puts: [{ key: "second", value: 2 }] });
+  });
+  store.watch("", (changes) => heard.push(...changes.map(({ key }) => key)));
+  await store.commit({ puts: [{ key: "first", value: 1 }] });
+  await second;
+  expect(heard).toEqual(["first", "second"]);
+  await expect(store.commit({ deletes: ["first"], puts: [{ key: "third", value: 3n as never }] })).rejects.toThrow("BigInt");
+  expect((await store.list("")).map(({ key }) => key)).toEqual(["first", "second"]);
 });
 
 it("leaves the whole store open when a part is closed", async () => {
