@@ -4,12 +4,11 @@ import { invalidArgument } from "../base/errors.ts";
 import { localSocketPath } from "../config/socket.ts";
 import { chosenHost, parseHost } from "../remote/host.ts";
 import { ApiClient, type RemoteDaemon } from "./client.ts";
-import type { CallOptions, Services } from "./generated/library.ts";
-import { type Events, withFollow } from "./library/events.ts";
-import { type Faults, withHandles } from "./library/faults.ts";
-import { checkRequest, remember } from "./library/fields.ts";
-import { type Leases, withAcquire } from "./library/leases.ts";
-import { requestTypeOf, SERVICES } from "./proto.ts";
+import type { Services } from "./generated/library.ts";
+import type { Events } from "./library/events.ts";
+import type { Faults } from "./library/faults.ts";
+import type { Leases } from "./library/leases.ts";
+import { typedApi } from "./library/typed-api.ts";
 
 export { WeftError } from "../base/errors.ts";
 
@@ -43,23 +42,6 @@ function daemonOf(options: ConnectOptions): string | RemoteDaemon {
   return chosen === null ? localSocketPath(socket, process.env) : { host: chosen };
 }
 
-function methodsOf(client: ApiClient, service: keyof Services): object {
-  const methods = Object.entries(SERVICES[service]).map(([name, { path, responseStream }]) => {
-    // The generated types relate names, requests and responses.
-    const [method, key] = [name as never, name.replace(/^./, (letter) => letter.toLowerCase())];
-    async function call(request = {}, { signal }: CallOptions = {}): Promise<unknown> {
-      checkRequest(requestTypeOf(path), request);
-      return remember(await client.call(service, method, request as never, { signal }));
-    }
-    async function* stream(request = {}, { signal }: CallOptions = {}): AsyncGenerator<unknown> {
-      checkRequest(requestTypeOf(path), request);
-      for await (const response of client.stream(service, method, request as never, signal)) yield remember(response);
-    }
-    return [key, responseStream ? stream : call];
-  });
-  return Object.fromEntries(methods);
-}
-
 /** Connects to a daemon, and resolves once it has answered. A call after a lost connection connects again. Throws WeftError. */
 export async function connect(options: ConnectOptions = {}): Promise<Weft> {
   const client = new ApiClient(daemonOf(options), undefined, "connect({ host })");
@@ -69,13 +51,5 @@ export async function connect(options: ConnectOptions = {}): Promise<Weft> {
     client.close();
     throw error;
   }
-  const names = Object.keys(SERVICES) as (keyof typeof SERVICES)[];
-  const services = Object.fromEntries(names.map((name) => [name, methodsOf(client, name)])) as unknown as Services;
-  return {
-    ...services,
-    fault: withHandles(services.fault, client.closed),
-    event: withFollow(services.event, client),
-    lease: withAcquire(services.lease, client),
-    close: () => client.close(),
-  };
+  return { ...typedApi(client), close: () => client.close() };
 }
