@@ -87,7 +87,8 @@ export function kernelParts({ config, log }: Startup, store: Store, given: Pick<
 }
 
 /** Creates the controller, which restores the stored networks and sandboxes. */
-export async function startController({ config, log, teardown }: Common, subsystems: Subsystems, parts: HostParts): Promise<CnmController> {
+export async function startController(common: Common, subsystems: Subsystems, parts: HostParts): Promise<CnmController> {
+  const { config, log, teardown, isShortLived } = common;
   const { host, datapath } = subsystems;
   const { names } = parts;
   const { stateDir } = config;
@@ -98,7 +99,7 @@ export async function startController({ config, log, teardown }: Common, subsyst
     ipam: new IpamRegistry([new EmbeddedIpam(), new NullIpam()], parts.ipamPlugins, subsystems.cluster.pools),
     nameServers: () => hostNameServers(config.resolvConf),
     door: { listed: config.door.private },
-    openNames: new OpenNames(openNamesPath(resolve(config.socket)), systemClock),
+    openNames: new OpenNames(isShortLived ? null : openNamesPath(resolve(config.socket)), systemClock),
     cipher: () => datapath.info().cipher,
     defaultBridge: config.bridge,
     egress: config.egress,

@@ -22,6 +22,8 @@ interface Needs {
   readonly config: Pick<Config, "history" | "stateDir">;
   readonly log: Pick<Logger, "warn">;
   readonly teardown: Pick<Teardown, "push">;
+  /** Whether the history stays in memory. */
+  readonly isShortLived?: boolean;
 }
 
 /** Returns the name under which observation records a container of Docker. Undefined: it doesn't know the container. */
@@ -76,7 +78,7 @@ export async function openHistory(
   controller: Pick<CnmController, "allowlists" | "events">,
   observed: Observed,
 ): Promise<History | null> {
-  const { config, log, teardown } = needs;
+  const { config, log, teardown, isShortLived } = needs;
   const path = historyPath(config.stateDir);
   if (!config.history) {
     const deleting = job("history", () => deleteHistory(path));
@@ -84,13 +86,13 @@ export async function openHistory(
     teardown.push("history", () => deleting.end());
     return null;
   }
-  const history = new History(Date.now, await readHistory(path, (message) => log.warn(message)));
+  const history = new History(Date.now, isShortLived ? undefined : await readHistory(path, (message) => log.warn(message)));
   history.noticed = (row) => controller.events.report("connection", "new", row.service, eventAttributes(row));
   controller.allowlists.onRefusedAttempt((attempt) => recordRefusal(history, attempt, observed));
   controller.allowlists.onResolvedName(({ sandbox, name }) =>
     history.forgetLookup(serviceOf(composeNamesOf(sandbox), sandbox.name, observed), name),
   );
-  const saver = new Saver(history, (contents) => writeHistory(path, contents), systemClock.monotonicMs);
+  const saver = new Saver(history, async (contents) => (isShortLived ? 0 : await writeHistory(path, contents)), systemClock.monotonicMs);
   const saves = job("history", () => saver.saveIfDue(), { everyMs: CHECK_MS });
   teardown.push("history", async () => {
     await saves.end();

@@ -54,6 +54,8 @@ export interface Served extends Diagnosed {
   readonly restrict?: (handlers: AllHandlers) => AllHandlers;
   /** The mode of the API's socket, if its group mustn't use it. */
   readonly socketMode?: number;
+  /** Takes the place of the server on the API's socket. */
+  readonly startApi?: typeof startApi;
 }
 
 const serviceFigures = async (controller: CnmController): Promise<ServiceFigures[]> =>
@@ -127,7 +129,7 @@ export async function serve(served: Served): Promise<Serving> {
     accepted,
   });
   await controller.leases.restore();
-  const api = await startApi({
+  const api = await (served.startApi ?? startApi)({
     socketPath: config.socket,
     mode: served.socketMode,
     inheritedFd,

@@ -25,7 +25,10 @@ export interface Startup {
 }
 
 /** What the steps need that a portable daemon shares. */
-export type Common = Pick<Startup, "config" | "log" | "teardown">;
+export interface Common extends Pick<Startup, "config" | "log" | "teardown"> {
+  /** Whether its state ends with its process, and so is written to no file. Absent: it doesn't. */
+  readonly isShortLived?: boolean;
+}
 
 export const logTo =
   (log: Logger): DatapathLog =>

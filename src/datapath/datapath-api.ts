@@ -46,6 +46,8 @@ export interface DatapathOptions {
   readonly crypto?: CryptoChoice;
   /** The parent of the folder `traps/`, which stores the batches that trapped the engine. */
   readonly stateDir: string;
+  /** False: those batches aren't stored. */
+  readonly savesTraps?: boolean;
   /** The file that keeps flows to VIPs across a restart, on an in-memory file system. Absent: they are lost with the process. */
   readonly flowsPath?: string;
   readonly log?: DatapathLog;

@@ -255,7 +255,7 @@ export interface WorkerStart {
   readonly secondPort: boolean;
   readonly relayMbit: number;
   readonly crypto: CryptoChoice;
-  readonly trapsFolder: string;
+  readonly trapsFolder: string | null;
   /** The file for flows to VIPs; null: they aren't saved. */
   readonly flowsPath: string | null;
   /** The worker's number, from 0. */

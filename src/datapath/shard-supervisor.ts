@@ -81,7 +81,7 @@ export class ShardSupervisor {
       secondPort: settings.options.secondPort === true,
       relayMbit,
       crypto,
-      trapsFolder: join(stateDir, "traps"),
+      trapsFolder: settings.options.savesTraps === false ? null : join(stateDir, "traps"),
       flowsPath: number === 0 ? flowsPath : null,
       number,
       workers: settings.workers,

@@ -66,7 +66,7 @@ export interface ShardOptions {
   readonly secondPort?: boolean;
   readonly fastPath?: boolean;
   readonly relayMbit?: number;
-  readonly trapsFolder: string;
+  readonly trapsFolder: string | null;
   readonly flowsPath: string | null;
   /** The worker's number and how many there are, with their shared memory. Absent: it is the only one. */
   readonly workers?: { readonly number: number; readonly count: number; readonly learned: SharedArrayBuffer };
@@ -317,7 +317,7 @@ export class Shard {
     const reason = trap.message;
     let file: string | null = null;
     try {
-      if (this.#batch > 0) {
+      if (this.#batch > 0 && this.#options.trapsFolder !== null) {
         const timeNs = this.#options.wallNs();
         file = saveTrap(this.#options.trapsFolder, {
           views: this.#views,
