@@ -3,9 +3,9 @@
 //
 // A service with a domain is asked as the door would ask it, because Django and Rails refuse other names, and many programs redirect plain
 // requests before they are ready. After a status of 4xx, it is asked by address too, so a new domain can't make members unhealthy.
-import { request } from "node:http";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { nodeClientRequest } from "../base/client-request.ts";
 import { bracketed } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import type { MemberCheck } from "../records/domains.ts";
@@ -62,7 +62,8 @@ async function askHttp(plain: Duplex, { path, site, timeoutMs }: MemberCheck, gi
     return await new Promise((resolve, reject) => {
       timer = setTimeout(() => reject(new Error(`no answer within ${timeoutMs} ms`)), leftMs);
       const headers = { ...given, "user-agent": "weft-health-check", connection: "close" };
-      const call = request({ createConnection: () => socket, path, headers }, ({ statusCode = 0 }) => resolve(statusCode));
+      const ClientRequest = nodeClientRequest();
+      const call = new ClientRequest({ createConnection: () => socket, path, headers }, ({ statusCode = 0 }) => resolve(statusCode));
       call.on("error", (error) => reject(error.message.includes("SSL routines") ? new Error(NO_TLS) : error));
       call.end();
     });
