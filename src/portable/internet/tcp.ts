@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { Socket } from "node:net";
 import { onAbort } from "../../base/waiting.ts";
 import type { Accept, ConnectionRequest } from "../../tcp/gateway.ts";
+import { pastMocks } from "../io/past-mocks.ts";
 import type { Flow, Flows } from "../relay/flows.ts";
 import type { Senders } from "../relay/senders.ts";
 import { reset, splice } from "../relay/splice.ts";
@@ -27,7 +28,9 @@ export async function connectOutside(guards: Guards, flows: Flows, senders: Send
   try {
     admitted = await guards.admit({ senders, protocol: "tcp", source, destination });
     if (admitted !== null && !outside.destroyed) {
-      await once(outside.connect(admitted.target.port, admitted.target.address), "connect", { signal: closed.signal });
+      const { port, address } = admitted.target;
+      pastMocks(() => outside.connect(port, address));
+      await once(outside, "connect", { signal: closed.signal });
       return (inside) => splice(outside, inside);
     }
   } catch {
