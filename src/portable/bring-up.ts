@@ -6,7 +6,7 @@
 import { rmdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { hostWatch } from "../api/connections/watch.ts";
-import type { AllHandlers } from "../api/server.ts";
+import { type AllHandlers, type ApiOptions, type ApiServer, startApi } from "../api/server.ts";
 import { checkSocketPath } from "../api/socket-path.ts";
 import { systemClock } from "../base/clock.ts";
 import { whyCpuIsTooOld } from "../base/cpu.ts";
@@ -34,11 +34,14 @@ import { resolverFiles } from "../dns/resolv-conf.ts";
 import { Faults } from "../faults/faults.ts";
 import { ForeignFaults } from "../faults/foreign-faults.ts";
 import { HostWatch } from "../host/host-watch.ts";
+import { MemoryStore } from "../store/memory.ts";
+import type { Store } from "../store/store.ts";
 import { withEntering } from "./api/entering.ts";
 import { checkedHandlers, NO_DOORS } from "./api/handlers.ts";
 import { waitingForNews } from "./api/news.ts";
 import { checksOf } from "./api/refusals.ts";
 import { PortableIo } from "./datapath-io.ts";
+import { refusingMachines } from "./library/no-folder.ts";
 import { PortableNat } from "./nat.ts";
 import { FollowedMachines } from "./programs/leases.ts";
 import { Programs } from "./programs/programs.ts";
@@ -61,6 +64,8 @@ const PRIVATE_SOCKET = 0o600;
 export interface PortableStartup extends Common, HostKind {
   /** Reports whether it has been told to stop. */
   stopping(): boolean;
+  /** Why a short-lived host has no folder, and so no Unix sockets. Absent: it has one. */
+  readonly whyNoFolder?: string | undefined;
 }
 
 export interface PortableHost {
@@ -69,17 +74,21 @@ export interface PortableHost {
   readonly controller: CnmController;
   readonly cluster: Cluster;
   readonly programs: Programs;
+  /** What the API serves. */
+  readonly handlers: AllHandlers;
 }
 
 /** Starts a complete daemon, and resolves when the API is open. Throws the reason if a step fails; the caller then runs the teardown. */
 export async function bringUpPortable(startup: PortableStartup): Promise<PortableHost> {
-  const { log, teardown, stopping, hasFreePorts } = startup;
+  const { log, teardown, stopping, hasFreePorts, whyNoFolder } = startup;
   const config = usableConfig(startup.config);
   const startedAt = systemClock.nowIso();
   const jobs = new JobWatch(log, stopping);
   teardown.push("watch of jobs", () => jobs.end());
-  await prepareFolders(startup);
-  const store = await openStoreFile(startup, null);
+  const oldCpu = whyCpuIsTooOld();
+  if (oldCpu !== null) throw unavailable(oldCpu);
+  if (whyNoFolder === undefined) await prepareFolders(startup);
+  const store = await openStore(startup);
   const host = watchHost(startup);
 
   const link = new LoopbackLink();
@@ -91,7 +100,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   await underlay.recall(store, log);
 
   const namespaces = new MemoryNamespaces(mtuBytes);
-  const io = new PortableIo(udp, namespaces);
+  const io = new PortableIo(udp, namespaces, whyNoFolder === undefined);
   const datapath = await startDatapath(startup, io, underlay.addresses);
   const faults = new Faults(datapath, () => config.faults.allowed ?? cluster.self === null, logTo(log));
   let diagnostics = (): Promise<Shown[]> => Promise.reject(unavailable("its daemon is still starting"));
@@ -131,6 +140,11 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     const entering = withEntering(handlers.cluster, { link, hasFreePorts, hasAddresses: !underlay.isAutomatic });
     return waitingForNews(checkedHandlers({ ...handlers, cluster: entering }, checksOf(controller)), controller, cluster);
   };
+  let served!: AllHandlers;
+  const openApi = async (options: ApiOptions): Promise<ApiServer> => {
+    served = whyNoFolder === undefined ? options.handlers : refusingMachines(options.handlers, whyNoFolder);
+    return whyNoFolder === undefined ? await startApi(options) : { address: "", close: async () => {} };
+  };
   const { current, monitor, accepted } = await serve({
     ...startup,
     store,
@@ -142,6 +156,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     jobs,
     underlay,
     restrict,
+    startApi: openApi,
     doors: NO_DOORS,
     kubernetes: undefined,
     isService: false,
@@ -165,12 +180,17 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   });
   diagnostics = current;
   noticeWarnings = await startNotices(startup, { history, store, monitor, accepted, cluster });
-  return { io, datapath, controller, cluster, programs };
+  return { io, datapath, controller, cluster, programs, handlers: served };
+}
+
+async function openStore(startup: Common): Promise<Store> {
+  if (!startup.isShortLived) return await openStoreFile(startup, null);
+  const store = new MemoryStore();
+  startup.teardown.push("store", () => store.close());
+  return store;
 }
 
 async function prepareFolders({ config, teardown }: Common): Promise<void> {
-  const oldCpu = whyCpuIsTooOld();
-  if (oldCpu !== null) throw unavailable(oldCpu);
   teardown.push("lock", await lockPortableState(config.stateDir));
   await checkSocketPath(config.socket, "stop it");
   // The API reports a folder that can't be created.
@@ -188,7 +208,8 @@ function watchHost({ config, teardown }: Common): HostWatch {
   return host;
 }
 
-async function startDatapath({ config, log, teardown }: Common, io: PortableIo, addresses: readonly string[]): Promise<WeftDatapath> {
+async function startDatapath(startup: Common, io: PortableIo, addresses: readonly string[]): Promise<WeftDatapath> {
+  const { config, log, teardown, isShortLived } = startup;
   const datapath = new WeftDatapath(io);
   teardown.push("datapath", () => datapath.stop({ keepInterfaces: true }));
   await datapath.start({
@@ -204,7 +225,7 @@ async function startDatapath({ config, log, teardown }: Common, io: PortableIo, 
     relayMbit: config.relay.mbit ?? RELAY_MBIT_MANAGER,
     delayedMib: config.faults.mib,
     stateDir: config.stateDir,
-    flowsPath: flowsPath(config.socket),
+    ...(isShortLived ? { savesTraps: false } : { flowsPath: flowsPath(config.socket) }),
     log: logTo(log),
   });
   return datapath;

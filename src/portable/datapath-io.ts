@@ -30,10 +30,13 @@ export class PortableIo implements DatapathIo {
   readonly #channels = new Map<number, Channel>();
   /** By the paths of their stream sockets. */
   readonly #machines = new Map<string, MachineChannel>();
+  readonly #hasFolder: boolean;
   #lastNumber = 0;
   #shard: EventLoopShard | undefined;
 
-  constructor(udp: UdpPorts, namespaces: MemoryNamespaces) {
+  /** Without a folder, NICs have no sockets, and only this process can attach to them. */
+  constructor(udp: UdpPorts, namespaces: MemoryNamespaces, hasFolder = true) {
+    this.#hasFolder = hasFolder;
     this.#udp = udp;
     this.#namespaces = namespaces;
   }
@@ -90,9 +93,12 @@ export class PortableIo implements DatapathIo {
     if (port.kind === "tap") return { fd: this.#add(this.#namespaces.addInterface(port)), veth: 0 };
     if (port.kind === "packet" || port.tap !== undefined) throw forbidden(`port ${port.id} needs the Linux daemon`);
     const path = machineSockets(port.path).stream;
-    const channel = await MachineChannel.open(path).catch((error: Error) => {
+    const channel = new MachineChannel(path);
+    try {
+      if (this.#hasFolder) await channel.listen();
+    } catch (error) {
       throw portError(`cannot open socket ${path} for a virtual machine`, error, { EADDRINUSE: "it exists and isn't a socket: remove it" });
-    });
+    }
     this.#machines.set(path, channel);
     return { fd: this.#add(channel), veth: 0 };
   }

@@ -1,15 +1,18 @@
 // What programs import from the package weft: a portable host in their own process, with the typed API of `connect`.
 import type { Duplex } from "node:stream";
-import { connect, type Weft } from "../api/library.ts";
+import { typedApi } from "../api/library/typed-api.ts";
+import type { Weft } from "../api/library.ts";
 import { invalidArgument, notFound } from "../base/errors.ts";
 import { jobOwner } from "../base/jobs.ts";
 import { createLogger } from "../base/log.ts";
 import { Teardown } from "../daemon/teardown.ts";
 import { bringUpPortable, type PortableHost } from "./bring-up.ts";
 import { frameStream } from "./library/frames.ts";
+import { noSocket } from "./library/no-folder.ts";
 import { checkOptions, configure, type HostOptions } from "./library/options.ts";
+import { OwnClient } from "./library/own-client.ts";
 import type { Program, ProgramOptions } from "./library/program.ts";
-import { temporaryState } from "./library/temporary-state.ts";
+import { type HostFolder, temporaryFolder } from "./library/temporary-folder.ts";
 import type { Programs } from "./programs/programs.ts";
 
 export { connect, WeftError } from "../api/library.ts";
@@ -18,7 +21,7 @@ const REMOVED =
   "was removed from the cluster, by an administrator or because it was short-lived and silent for five minutes: start a new host, or call cluster.leave() and cluster.join()";
 
 export interface Host extends Omit<Weft, "close">, AsyncDisposable {
-  /** The path of its API's socket, for `weft --socket` and for `connect`. */
+  /** The path of its API's socket, for `weft --socket` and for `connect`. Reading it throws if the host has no folder for it. */
   readonly socket: string;
   /** Creates a sandbox whose sockets are in this process. It ends with the host. */
   createProgram(options: ProgramOptions): Promise<Program>;
@@ -31,7 +34,7 @@ export interface Host extends Omit<Weft, "close">, AsyncDisposable {
   close(): Promise<void>;
 }
 
-async function openFrames(api: Weft, { io }: PortableHost, reference: string, network?: string): Promise<Duplex> {
+async function openFrames(api: Pick<Weft, "sandbox">, { io }: PortableHost, reference: string, network?: string): Promise<Duplex> {
   const { name, endpoints } = (await api.sandbox.inspect({ sandbox: reference })).sandbox!;
   const nics = endpoints.filter((one) => one.endpoint!.card && [undefined, one.network!.name, one.network!.id].includes(network));
   const choices = endpoints.map((one) => one.network!.name).join(", ") || "none";
@@ -45,7 +48,7 @@ async function openFrames(api: Weft, { io }: PortableHost, reference: string, ne
 /** Starts a portable host in this process, and resolves when it serves. Throws WeftError. */
 export async function startHost(options: HostOptions = {}): Promise<Host> {
   checkOptions(options);
-  const state = options.stateDir === undefined ? await temporaryState() : { folder: options.stateDir, remove() {} };
+  const state: HostFolder = options.stateDir === undefined ? await temporaryFolder() : { folder: options.stateDir, remove() {} };
   let teardown: Teardown | undefined;
   let programs: Programs | undefined;
   let closed: Promise<void> | undefined;
@@ -66,15 +69,18 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
     const log = createLogger({ level: config.log.level, format: config.log.format ?? undefined, to });
     teardown = new Teardown(log);
     const isShortLived = options.stateDir === undefined;
-    const startup = { config, log, teardown, hasFreePorts, isShortLived, stopping: () => closed !== undefined };
+    const whyNoFolder = state.whyMissing;
+    if (whyNoFolder !== undefined && options.settings?.socket !== undefined) throw noSocket(whyNoFolder);
+    const startup = { config, log, teardown, hasFreePorts, isShortLived, whyNoFolder, stopping: () => closed !== undefined };
     const host = await jobOwner.run(startup, () => bringUpPortable(startup));
     // Nothing is logged by default, and the program would only see that its connections fail.
     host.cluster.onRemoved = () => process.emitWarning(`host ${config.nodeName} ${REMOVED}`, "WeftWarning");
-    const api = await connect({ socket: config.socket });
-    teardown.push("the program's calls", () => api.close());
+    const client = jobOwner.run(startup, () => new OwnClient(host.handlers, log));
+    teardown.push("the program's calls", () => client.close());
+    const api = typedApi(client);
     programs = host.programs;
     teardown.push("programs", () => host.programs.removeAll());
-    return {
+    const started: Host = {
       ...api,
       socket: config.socket,
       createProgram: (wanted) => host.programs.create(api, wanted),
@@ -82,6 +88,12 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
       close,
       [Symbol.asyncDispose]: close,
     };
+    if (whyNoFolder === undefined) return started;
+    const refuse = (): never => {
+      throw noSocket(whyNoFolder);
+    };
+    // A spread would read an enumerable property.
+    return Object.defineProperty(started, "socket", { get: refuse, enumerable: false });
   } catch (error) {
     await close();
     throw error;

@@ -37,7 +37,7 @@ it("runs the manual's program, which ends by itself and leaves no socket, timer 
   expect(readdirSync(folder)).toEqual([]);
 });
 
-it("removes the temporary state of a program that fails, and later that of one that was killed", async () => {
+it("removes the temporary folder of a program that fails, and later that of one that was killed", async () => {
   const folder = temporaryFolder();
   const start = `const host = await require(${JSON.stringify(join(ROOT, "build/library.cjs"))}).startHost()`;
   const run = (then: string): Promise<unknown> =>

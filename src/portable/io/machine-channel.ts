@@ -35,19 +35,19 @@ export class MachineChannel extends Channel {
   readonly #server: Server = createServer((socket) => this.#accept(socket));
   #guest: Guest | null = null;
 
-  private constructor(path: string) {
+  constructor(path: string) {
     super();
     this.#path = path;
   }
 
-  static async open(path: string): Promise<MachineChannel> {
-    const channel = new MachineChannel(path);
+  /** Opens the stream socket. */
+  async listen(): Promise<void> {
+    const path = this.#path;
     makeFolders(dirname(path), 0o700);
     // A daemon that was killed has left it.
     if (lstatSync(path, { throwIfNoEntry: false })?.isSocket()) unlinkSync(path);
-    await listenPrivately(channel.#server, path, "use a shorter name for the machine, or a shorter --socket");
-    channel.#server.on("error", () => {}); // a connection that couldn't be accepted
-    return channel;
+    await listenPrivately(this.#server, path, "use a shorter name for the machine, or a shorter --socket");
+    this.#server.on("error", () => {}); // a connection that couldn't be accepted
   }
 
   /** Returns a function that detaches the guest again. */

@@ -1,4 +1,4 @@
-// Turns the options of startHost() into a daemon's configuration, with a temporary state directory by default.
+// Turns the options of startHost() into a daemon's configuration.
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
@@ -7,11 +7,11 @@ import type { Config } from "../../config/load.ts";
 import { portableConfig } from "../../config/portable.ts";
 
 export interface HostOptions {
-  /** Its name in a cluster. Default: the machine's, with a random suffix if the state is temporary. */
+  /** Its name in a cluster. Default: the machine's, with a random suffix if it has no `stateDir`. */
   readonly name?: string | undefined;
   /**
-   * A folder that keeps its networks and its membership. Default: a temporary one, which `close` removes. The host is then short-lived: it
-   * leaves its cluster when it is closed, and managers remove it after a crash.
+   * A folder that keeps its networks and its membership. Default: they stay in memory. The host is then short-lived: it leaves its cluster
+   * when it is closed, and managers remove it after a crash.
    */
   readonly stateDir?: string | undefined;
   /** Settings of the daemon, by their paths: `{ "log.level": "info" }`. Without that one, nothing is logged. */

@@ -1,0 +1,66 @@
+// The private folder of an embedded host without `stateDir`. It only has sockets, because the state is in memory. It also goes if the
+// program never closes its host: when the process exits, or, if a signal has ended that, when the next host starts.
+import { existsSync, lstatSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { devNull, tmpdir } from "node:os";
+import { join } from "node:path";
+import { atExit } from "../at-exit.ts";
+import { wasLeftLocked } from "../state-dir.ts";
+
+const FOLDER = /^weft-\w{6}$/;
+/** Only folders with this file are ever removed. */
+const MARK = "temporary";
+
+const remove = (folder: string): void => rmSync(folder, { recursive: true, force: true });
+
+async function removeAbandoned(): Promise<void> {
+  for (const name of readdirSync(tmpdir()).filter((one) => FOLDER.test(one))) {
+    const folder = join(tmpdir(), name);
+    try {
+      const found = lstatSync(folder);
+      const isOurs = found.isDirectory() && found.uid === process.getuid?.() && existsSync(join(folder, MARK));
+      if (isOurs && (await wasLeftLocked(folder))) remove(folder);
+    } catch {
+      // Its host, or another that is starting, has just removed it.
+    }
+  }
+}
+
+function makeFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), "weft-"));
+  try {
+    writeFileSync(join(folder, MARK), "Weft removes this folder when its host has ended.\n");
+  } catch (error) {
+    remove(folder);
+    throw error;
+  }
+  return folder;
+}
+
+export type HostFolder = {
+  readonly folder: string;
+  /** Why the folder couldn't be created. Absent: it exists. */
+  readonly whyMissing?: string;
+  remove(): void;
+};
+
+/** Never rejects, because a host can work without the folder. */
+export async function temporaryFolder(): Promise<HostFolder> {
+  // The folder for temporary files needn't be readable.
+  await removeAbandoned().catch(() => {});
+  let folder: string;
+  try {
+    folder = makeFolder();
+  } catch (error) {
+    const whyMissing = `no folder can be created in ${tmpdir()} (${(error as NodeJS.ErrnoException).code})`;
+    // Nothing can exist below this path.
+    return { folder: join(devNull, "weft"), whyMissing, remove() {} };
+  }
+  const withdraw = atExit(() => remove(folder));
+  return {
+    folder,
+    remove() {
+      withdraw();
+      remove(folder);
+    },
+  };
+}
