@@ -50,6 +50,11 @@ export class ForeignFaults {
     if (this.#faults.homeOf(id) !== null) await this.#faults.remove([id], reason);
   }
 
+  /** For a host that stops while its process goes on. */
+  async endAll(): Promise<void> {
+    for (const id of [...this.#ends.keys()]) await this.end(id, "this host stopped");
+  }
+
   #wait(id: string, home: string): void {
     this.#forget(id);
     const end = (): void => void this.end(id, `host ${home} was silent for ${SILENCE_MS / 1000} s`);

@@ -103,12 +103,13 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   const io = new PortableIo(udp, namespaces, whyNoFolder === undefined);
   const datapath = await startDatapath(startup, io, underlay.addresses);
   const faults = new Faults(datapath, () => config.faults.allowed ?? cluster.self === null, logTo(log));
+  const foreignFaults = new ForeignFaults(faults);
   let diagnostics = (): Promise<Shown[]> => Promise.reject(unavailable("its daemon is still starting"));
   const clusterIo = portableClusterIo(link, udp, () => underlay.addresses, startup);
   const cluster: Cluster = createCluster(config, log, store, underlay, datapath, clusterIo, {
     watch: (selection, signal) => hostWatch(controller, datapath, null)(selection, signal),
     diagnostics: () => diagnostics(),
-    faults: new ForeignFaults(faults),
+    faults: foreignFaults,
     caddy: () => "",
     doorReport: () => "",
   });
@@ -131,6 +132,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   await programs.removeLeftovers();
   await startUpkeep(startup, controller, host);
   const history = await openHistory(startup, controller, () => undefined);
+  teardown.push("faults of other hosts", () => foreignFaults.endAll());
   await cluster.start(controller.clusterHost);
   teardown.push("cluster", () => cluster.stop());
   followHost(startup, host, { store, datapath, cluster, underlay, controller });
