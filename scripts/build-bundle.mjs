@@ -20,6 +20,7 @@ import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, 
 import { dirname, join, relative, sep } from "node:path";
 import { compileFunction } from "node:vm";
 import { rolldown } from "rolldown";
+import { bindGlobals } from "./bind-globals.mjs";
 import { writeClientEntries, writeLibraryEntries } from "./build-client.mjs";
 import { licenseTexts } from "./licenses.mjs";
 import { lmdbTarget } from "./lmdb-addons.mjs";
@@ -129,7 +130,7 @@ async function bundle() {
       paths: { lmdb: "./lmdb.cjs" },
     });
     bundles.set(file, { files: output[0].moduleIds, exports: output[0].exports });
-    const code = toAscii(lateModules(output[0].code));
+    const code = toAscii(lateModules(file === "library.cjs" ? await bindGlobals(output[0].code) : output[0].code));
     compileFunction(code.replace(/^#!.*/, ""), [], { filename: file }); // throws if the replacements have broken the syntax
     // A running daemon has the old file mapped (bin/start.cjs).
     writeFileSync(join(OUTPUT, `${file}.new`), code);

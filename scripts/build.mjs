@@ -115,6 +115,7 @@ const STAGES = [
       "tsconfig.json",
       "package.json",
       "scripts/build-bundle.mjs",
+      "scripts/bind-globals.mjs",
       "scripts/build-client.mjs",
       "bin/code-cache.cjs",
       NPM_TOOLS,
