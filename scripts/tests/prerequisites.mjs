@@ -13,6 +13,7 @@ import { ROOT, report, step } from "../steps.mjs";
 import { pythonGrpcFolder, testcontainersFolder } from "./api-clients.mjs";
 import { acmeProgram, cniTool, oldestCaddy, policyOracle } from "./go-programs.mjs";
 import { importSupport } from "./import-support.mjs";
+import { mockingTools } from "./mocking-tools.mjs";
 import { oauth2Proxy } from "./oauth2-proxy.mjs";
 import { oidcProvider } from "./oidc-provider.mjs";
 import { programClientsFolder } from "./program-clients.mjs";
@@ -54,6 +55,7 @@ const FIXED = {
   "socket.io": { name: "socket.io", seconds: 10, make: socketIoFolder },
   "program-clients": { name: "clients for programs", seconds: 40, make: programClientsFolder },
   "other-runtimes": { name: "Bun and Deno", seconds: 20, make: otherRuntimes },
+  "mocking-tools": { name: "jest, nock and msw", seconds: 40, make: mockingTools },
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },
   "python-grpc": { name: "gRPC for Python", seconds: 20, make: pythonGrpcFolder },
