@@ -59,7 +59,7 @@ export class OwnClient {
     const over = linkedController(signal, this.closed);
     try {
       const response = await new Promise((done, fail) => {
-        onAbort(over.signal, () => {
+        void onAbort(over.signal, () => {
           fail(signal?.aborted ? signal.reason : closedError());
           call.emit("cancelled");
         });
@@ -78,7 +78,7 @@ export class OwnClient {
     const { definition, run } = this.#method(service, method);
     const call = new StreamingCall(definition, decodedRequest(definition, request));
     const over = linkedController(signal, this.closed);
-    onAbort(over.signal, () => call.cancel());
+    void onAbort(over.signal, () => call.cancel());
     try {
       run(call);
       for await (const response of call.responses()) {
