@@ -98,6 +98,8 @@ export class OwnClient {
   async close(): Promise<void> {
     this.#closed.abort();
     await within(systemTimers, CLOSE_GRACE_MS, Promise.all(this.#calls.active));
+    // The host learns of connections that the kernel has just completed, so that it resets them.
+    await nextTurn();
   }
 
   #method(service: keyof Services, name: string): { readonly definition: Definition; readonly run: Method } {
