@@ -2,7 +2,7 @@
 //
 //   weft.cjs           the command line, with V8's compiled code beside it
 //   weft-daemon.cjs    the same with the daemon
-//   library.cjs        what programs import from the package weft, which has a daemon too; with its other entry and its types
+//   library.cjs        what programs import from the package weft, which has a daemon too; with its entries and its types
 //   worker.cjs         the datapath's thread
 //   store-worker.cjs   the store's thread
 //   forwarder.cjs      the program in a laptop's sandbox

@@ -1,6 +1,6 @@
 // Writes what programs need besides the bundle of a library: an entry for `import`, and the types for both entries. Both entries load the
 // same bundle, so a process has only one class WeftError. weft-cli's library is build/client/index.cjs, and weft's is build/library.cjs.
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, StepError } from "./steps.mjs";
 
@@ -59,9 +59,12 @@ function libraryTypes() {
   return [...new Set(imports), declaredFunction(entry, "startHost"), ...interfaces, clientTypes()].join("\n\n");
 }
 
-/** @param {string} folder @param {string} name of the bundle @param {readonly string[]} exported @param {string} types */
-function writeEntries(folder, name, exported, types) {
-  writeFileSync(join(folder, `${name}.mjs`), `import bundle from "./${name}.cjs";\n\nexport const { ${exported.join(", ")} } = bundle;\n`);
+/**
+ * @param {string} folder @param {string} name of the bundle @param {readonly string[]} exported @param {string} types
+ * @param {string} [entry] the file for `require`
+ */
+function writeEntries(folder, name, exported, types, entry = `${name}.cjs`) {
+  writeFileSync(join(folder, `${name}.mjs`), `import bundle from "./${entry}";\n\nexport const { ${exported.join(", ")} } = bundle;\n`);
   writeFileSync(join(folder, `${name}.d.cts`), types);
   writeFileSync(join(folder, `${name}.d.mts`), `export * from "./${name}.cjs";\n`);
 }
@@ -70,4 +73,8 @@ function writeEntries(folder, name, exported, types) {
 export const writeClientEntries = (folder) => writeEntries(folder, "index", ["connect", "WeftError"], clientTypes());
 
 /** Writes the files of the package weft. @param {string} folder that of the bundle @param {readonly string[]} exported by the bundle */
-export const writeLibraryEntries = (folder, exported) => writeEntries(folder, "library", exported, libraryTypes());
+export function writeLibraryEntries(folder, exported) {
+  const entry = "library.entry.cjs";
+  copyFileSync(join(ROOT, "scripts/library-entry.cjs"), join(folder, entry));
+  writeEntries(folder, "library", exported, libraryTypes(), entry);
+}

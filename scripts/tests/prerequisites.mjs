@@ -11,7 +11,8 @@ import { composePackages, dockerPackages } from "../oracle/packages.mjs";
 import { siteTools } from "../site/tools.mjs";
 import { ROOT, report, step } from "../steps.mjs";
 import { pythonGrpcFolder, testcontainersFolder } from "./api-clients.mjs";
-import { acmeProgram, cniTool, oldestCaddy, policyOracle } from "./go-programs.mjs";
+import { bundlersFolder } from "./bundlers.mjs";
+import { acmeProgram, cniTool, grpcurlFolder, oldestCaddy, policyOracle } from "./go-programs.mjs";
 import { importSupport } from "./import-support.mjs";
 import { mockingTools } from "./mocking-tools.mjs";
 import { oauth2Proxy } from "./oauth2-proxy.mjs";
@@ -54,6 +55,7 @@ const FIXED = {
   "oidc-provider": { name: "an OpenID Connect provider", seconds: 10, make: oidcProvider },
   "socket.io": { name: "socket.io", seconds: 10, make: socketIoFolder },
   "program-clients": { name: "clients for programs", seconds: 40, make: programClientsFolder },
+  bundlers: { name: "esbuild, Vite, Next.js and Prisma", seconds: 60, make: bundlersFolder },
   "other-runtimes": { name: "Bun and Deno", seconds: 20, make: otherRuntimes },
   "mocking-tools": { name: "jest, nock and msw", seconds: 40, make: mockingTools },
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },

@@ -3,10 +3,20 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
+/** Reports whether the folder has the package.json of one of Weft's packages. Each copy has that file, even if a tool has traced it. */
+function isOwnPackage(folder: string): boolean {
+  const file = join(folder, "package.json");
+  return existsSync(file) && /"name":\s*"weft(-cli)?"/.test(readFileSync(file, "utf8"));
+}
+
 function findRoot(): string {
-  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
-    if (existsSync(join(folder, "bin", "start.cjs"))) return folder;
-    if (folder === dirname(folder)) throw new Error("this installation of Weft is incomplete: bin/start.cjs isn't in any parent folder");
+  const start = dirname(fileURLToPath(import.meta.url));
+  for (let folder = start; ; folder = dirname(folder)) {
+    if (isOwnPackage(folder)) return folder;
+    if (folder === dirname(folder))
+      throw new Error(
+        `Weft's package.json isn't in ${start} or above: if you use a bundler, make the package external, or else install it again`,
+      );
   }
 }
 

@@ -2,6 +2,7 @@
 import type { Omissions } from "./omission.ts";
 
 export const REFERENCE: Omissions = {
+  "docs/bundlers.md": { hasNoExample: true, hasNoCommands: true },
   "docs/host.md": { hasNoExample: true, hasNoCommands: true },
   "docs/fast-path.md": { hasNoExample: true, hasNoCommands: true },
   "docs/datapath.md": { hasNoExample: true, hasNoCommands: true },
