@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { checkNode, DEMO_PACKAGES, nodeModules, provide, setup, whyNoAddon } from "./setup.mjs";
 import { ROOT, report, run, StepError, step } from "./steps.mjs";
-import { whyNoTcpToolchain } from "./tcp-toolchain.mjs";
+import { offerTcpTarget, whyNoTcpToolchain } from "./tcp-toolchain.mjs";
 
 /**
  * `variant`: how this build differs from the one for packages, if it does. The stamp records it, so packages and benchmarks build anew.
@@ -435,6 +435,7 @@ export async function buildLinuxDemo() {
 
 if (process.argv[1] === import.meta.filename) {
   try {
+    if (!isTcpModuleCurrent()) await offerTcpTarget();
     const reason = await whyNoAddon();
     await setup({ compilers: reason === null });
     await buildPossible(reason);

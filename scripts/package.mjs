@@ -74,6 +74,8 @@ export async function makeTarball(output = OUTPUT, lmdb = undefined) {
   await run(["tar", "-xzf", join(output, tarball), "-C", output]);
   const { scripts: _, ...description } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
   write(join(folder, "package.json"), `${JSON.stringify(description, null, 2)}\n`);
+  // Only an installation from git may have to add the TCP module.
+  for (const name of ["native", "scripts"]) rmSync(join(folder, name), { recursive: true });
   if (lmdb !== undefined) addLmdbAddons(join(folder, "build"), lmdb);
   await pack(folder);
   rmSync(folder, { recursive: true });

@@ -1,12 +1,13 @@
-// Finds a Rust that can compile the TCP module (build-tcp.mjs). Only the gate, the slow suite and packaging download one: a build without
-// it just leaves the module out. This script uses only modules of Node.
+// Finds a Rust that can compile the TCP module (build-tcp.mjs). Only the gate, the slow suite, packaging and add-tcp-module.mjs download
+// one, and `npm run build` if the user agrees. A build without it just leaves the module out. This script uses only modules of Node.
 import { spawnSync } from "node:child_process";
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
+import { createInterface } from "node:readline";
 import { makeOnce } from "./make-once.mjs";
 import { onPath } from "./setup.mjs";
-import { run, StepError } from "./steps.mjs";
+import { report, run, StepError, step } from "./steps.mjs";
 
 export const TARGET = "wasm32-unknown-unknown";
 /** smoltcp needs Rust 1.91. */
@@ -15,7 +16,8 @@ const OLDEST_MINOR = 91;
 const CONDA_VERSION = "1.96.0";
 const DOWNLOADED = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "weft-rust", CONDA_VERSION, "env");
 
-const NO_RUST = `no Rust here compiles to WebAssembly: install Rust 1.${OLDEST_MINOR} or newer, and run \`rustup target add ${TARGET}\``;
+const ADD_TARGET = ["rustup", "target", "add", TARGET];
+const NO_RUST = `no Rust here compiles to WebAssembly: install Rust 1.${OLDEST_MINOR} or newer from https://rustup.rs, and run \`${ADD_TARGET.join(" ")}\``;
 
 /** @param {string} rustc @param {string[]} argv */
 const ask = (rustc, ...argv) => spawnSync(rustc, argv, { encoding: "utf8" }).stdout?.trim() ?? "";
@@ -24,6 +26,8 @@ const isNewEnough = (/** @type {string} */ rustc) => Number(/^rustc 1\.(\d+)/.ex
 
 const canBuild = (/** @type {string} */ rustc) =>
   existsSync(ask(rustc, "--print", "target-libdir", "--target", TARGET)) && isNewEnough(rustc);
+
+const canAddTarget = () => onPath("rustup") && isNewEnough("rustc");
 
 /**
  * Returns the environment in which `cargo` compiles the module: with the release's Rust, the machine's own, or the downloaded one.
@@ -73,11 +77,28 @@ export async function provideTcpToolchain() {
   if (tcpToolchain() !== undefined) return null;
   try {
     if (onPath("micromamba")) await makeOnce(DOWNLOADED, download);
-    else if (onPath("rustup") && isNewEnough("rustc")) await run(["rustup", "target", "add", TARGET]);
+    else if (canAddTarget()) await run(ADD_TARGET);
   } catch (error) {
     if (!(error instanceof StepError)) throw error;
     throw new StepError(`the download has failed, and ${NO_RUST}`, error.output);
   }
   if (tcpToolchain() === undefined) throw new StepError(`${NO_RUST}, or put micromamba into PATH`);
   return undefined;
+}
+
+/** Reports whether the user answers yes. The end of the input is a no. @param {string} question */
+async function agrees(question) {
+  process.stdout.write(`${question} [y/N] `);
+  const lines = createInterface({ input: process.stdin });
+  const { value = "" } = await lines[Symbol.asyncIterator]().next();
+  lines.close();
+  return /^y(es)?$/i.test(value.trim());
+}
+
+/** Asks a user at a terminal whether rustup may add the target, if only that is missing. The build goes on without it otherwise. */
+export async function offerTcpTarget() {
+  if (!process.stdin.isTTY || !process.stdout.isTTY || tcpToolchain() !== undefined || !canAddTarget()) return;
+  console.log("Programs, and the internet of portable hosts, need the TCP module. Your Rust lacks the target to compile it.");
+  if (!(await agrees(`Run \`${ADD_TARGET.join(" ")}\`?`))) return;
+  await step("Rust for WebAssembly", () => run(ADD_TARGET).then(() => "added")).catch(report);
 }

@@ -7,13 +7,15 @@ import { ALL_STAGES } from "../../../scripts/build.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
-const SCRIPTS = ["build", "prepare", "setup", "steps", "namespaces", "tcp-toolchain", "make-once"];
+const SCRIPTS = ["add-tcp-module", "build", "prepare", "setup", "steps", "namespaces", "tcp-toolchain", "make-once"];
 const PORTABLE = ["bundle", "map", "proto"];
 const WITHOUT_ADDON = ["bundle", "docs", "map", "proto", "tsc", "wasm release", "wasm tests"];
 const TCP_OUTPUTS = ALL_STAGES.find(({ key }) => key === "tcp")!.outputs;
 
 class Checkout {
   readonly root = temporaryFolder();
+  /** What the scripts read from their standard input. */
+  input = "";
 
   constructor() {
     for (const name of SCRIPTS) copyFileSync(join(ROOT, `scripts/${name}.mjs`), this.write(`scripts/${name}.mjs`, ""));
@@ -51,7 +53,8 @@ class Checkout {
   run(...argv: readonly string[]): { output: string; calls: string[] } {
     const calls = this.write("calls", "");
     const env = { PATH: join(this.root, "programs"), HOME: this.root };
-    const { status, stdout, stderr } = spawnSync(process.execPath, argv, { cwd: this.root, encoding: "utf8", env, timeout: 60_000 });
+    const how = { cwd: this.root, encoding: "utf8", env, input: this.input, timeout: 60_000 } as const;
+    const { status, stdout, stderr } = spawnSync(process.execPath, argv, how);
     expect([status, stderr]).toEqual([0, ""]);
     return { output: stdout, calls: readFileSync(calls, "utf8").split("\n").filter(Boolean).sort() };
   }
@@ -125,6 +128,54 @@ describe("the TCP module", () => {
       expect(checkout.hasTcpModule).toBe(true);
     },
   );
+
+  describe("`npm run build` with rustup", () => {
+    const QUESTION = "Run `rustup target add wasm32-unknown-unknown`? [y/N] ";
+
+    /** Builds with this input, which Node takes for a terminal's unless `isTerminal` is false. */
+    function buildAnswering(checkout: Checkout, answer: string, isTerminal = true): { output: string; calls: string[] } {
+      checkout.input = answer;
+      const terminal = checkout.write("terminal.cjs", `process.stdin.isTTY = ${isTerminal}; process.stdout.isTTY = true;`);
+      const { output, calls } = checkout.run("--require", terminal, "scripts/build.mjs");
+      return { output, calls: calls.filter((call) => /tcp|rustup/.test(call)) };
+    }
+
+    it("adds the target if the user agrees, and doesn't ask again", () => {
+      const checkout = new Checkout();
+      checkout.addRust();
+      const calls = ["rustup target add wasm32-unknown-unknown", "tcp"];
+      expect(buildAnswering(checkout, "y\n")).toEqual({ output: expect.stringContaining(QUESTION), calls });
+      checkout.write("native/tcp/src/lib.rs", "changed");
+      expect(buildAnswering(checkout, "y\n")).toEqual({ output: expect.not.stringContaining(QUESTION), calls: ["tcp"] });
+    });
+
+    it.each(["n\n", "\n", ""])("leaves the module out after the answer %j", (answer) => {
+      const checkout = new Checkout();
+      checkout.addRust();
+      const { output, calls } = buildAnswering(checkout, answer);
+      expect(output).toContain(QUESTION);
+      expect(output).toMatch(LEFT_OUT);
+      expect(calls).toEqual([]);
+    });
+
+    it.each([
+      ["without a terminal", "1.91.0", false],
+      ["if Rust is too old", "1.90.0", true],
+    ])("neither asks nor adds it %s", (_, version, isTerminal) => {
+      const checkout = new Checkout();
+      checkout.addRust(version);
+      expect(buildAnswering(checkout, "y\n", isTerminal)).toEqual({ output: expect.not.stringContaining(QUESTION), calls: [] });
+    });
+  });
+
+  it("is added by the command that errors name, and later builds keep it", () => {
+    const checkout = new Checkout();
+    checkout.addRust();
+    checkout.call("buildPortable()");
+    expect(checkout.run("scripts/add-tcp-module.mjs").calls).toEqual(["rustup target add wasm32-unknown-unknown", "tcp"]);
+    expect(checkout.call("buildPortable()").calls).toEqual([]);
+    expect(checkout.hasTcpModule).toBe(true);
+  });
 
   it("is left out with an old Rust", () => {
     const checkout = withTarget();
