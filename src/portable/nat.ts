@@ -89,7 +89,7 @@ export class PortableNat implements HostNat {
       compiledModule();
       return null;
     } catch (error) {
-      const advice = remedy`Then restart the daemon. Or else remove the networks that aren't internal`;
+      const advice = remedy`Or else remove the networks that aren't internal`;
       return diagnostic(
         "portable-without-tcp",
       )`sandboxes don't reach the internet, and published ports are closed: ${error as Error}. ${advice}`;

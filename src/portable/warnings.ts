@@ -8,6 +8,7 @@ import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/dia
 import type { HostNat } from "../nat/types.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { SETTING_LABELS } from "../records/settings.ts";
+import { whyNoModule } from "../tcp/module.ts";
 import { hasTcp } from "./stations/sockets.ts";
 
 /** Returns what the service asks of its members in vain. */
@@ -22,7 +23,7 @@ function serviceWarnings({ services, sandboxes }: Pick<Controller, "services" | 
   const withMembers = new Set(sandboxes.list().map(({ sandbox }) => sandbox.service?.id));
   return services.summarize().flatMap(({ service }) => {
     const lacks = withMembers.has(service.id) ? unsupported(service) : [];
-    const install = hasTcp() ? "" : "install a release's package, which has that module, or ";
+    const install = hasTcp() ? "" : `${whyNoModule()}. Or else `;
     const advice = remedy`${service.health || service.ports.length > 0 ? install : ""}change the service, or move these members to a Linux host`;
     const warn = diagnostic("portable-unsupported", service.name);
     return lacks.length === 0 ? [] : warn`the members of service ${service.name} on this portable host ${lacks.join(", and ")}: ${advice}`;

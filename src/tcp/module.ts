@@ -1,12 +1,13 @@
 // smoltcp's TCP, compiled from native/tcp. The process compiles the module once, and each stack that has connections has an instance.
 // native/tcp/src/lib.rs describes the functions.
 import { randomBytes } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { OutOfMemory } from "../base/address-space.ts";
 import { unavailable } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import { addressBytes } from "../net/address.ts";
+import { howToAddModule } from "./missing-module.ts";
 import type { Flow } from "./segments.ts";
 
 export const TCP_MODULE_PATH = join(ROOT, "build", "wasm", "tcp.wasm");
@@ -31,28 +32,29 @@ interface Functions {
 /** The module has failed, and its instance is unusable. */
 export class Trap extends Error {}
 
-let compiled: WebAssembly.Module | undefined;
+/** Null: there is none. That stays so if somebody adds it, because running hosts have started without it. */
+let compiled: WebAssembly.Module | null | undefined;
+
+function compileModule(): WebAssembly.Module | null {
+  try {
+    return new WebAssembly.Module(readFileSync(TCP_MODULE_PATH));
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
+    throw error;
+  }
+}
+
+/** Returns that this build lacks the module, with the remedy, or null. */
+export function whyNoModule(): string | null {
+  if (compiled === undefined) compiled = compileModule();
+  return compiled === null ? howToAddModule(ROOT) : null;
+}
 
 /** Throws UNAVAILABLE if the module hasn't been built. */
 export function compiledModule(): WebAssembly.Module {
-  compiled ??= compileModule(TCP_MODULE_PATH);
-  return compiled;
-}
-
-/** Compiles the module in this file. Throws UNAVAILABLE if there is none. `root`: the folder of the clone or the installation. */
-export function compileModule(path: string, root = ROOT): WebAssembly.Module {
-  try {
-    return new WebAssembly.Module(readFileSync(path));
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
-    // npm doesn't build a commit again that is already installed.
-    const isClone = existsSync(join(root, "scripts", "build.mjs"));
-    const again = isClone ? `run \`npm run build\` in ${root}` : "run `npm uninstall weft`, and install it from git again";
-    throw unavailable(
-      "this build of Weft lacks the TCP module: install a release's package, or install Rust 1.91 or newer, " +
-        `run \`rustup target add wasm32-unknown-unknown\`, and then ${again}`,
-    );
-  }
+  const reason = whyNoModule();
+  if (reason !== null) throw unavailable(reason);
+  return compiled!;
 }
 
 export class Instance {

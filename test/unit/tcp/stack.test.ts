@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { complement, sum } from "../../../src/net/internet-checksum.ts";
 import { addressAt, fillChecksum, TCP, UDP } from "../../../src/net/packets.ts";
-import { compileModule, Instance } from "../../../src/tcp/module.ts";
+import { Instance } from "../../../src/tcp/module.ts";
 import type { TcpSocket } from "../../../src/tcp/types.ts";
 import { stoppedTimers } from "../../support/fakes/stopped-timers.ts";
 import { random } from "../../support/random.ts";
@@ -310,11 +310,4 @@ it("goes on after a program's listener has thrown", async () => {
   client.end(Buffer.alloc(1e5));
   expect(await ended).toHaveLength(1e5);
   expect(caught).toHaveBeenCalledOnce();
-});
-
-it("says what to install if the module is missing", () => {
-  const error = { code: "UNAVAILABLE", message: expect.stringContaining("rustup target add wasm32-unknown-unknown") };
-  expect(() => compileModule("/nonexistent/tcp.wasm")).toThrow(expect.objectContaining(error));
-  expect(() => compileModule("/nonexistent/tcp.wasm")).toThrow("npm run build");
-  expect(() => compileModule("/nonexistent/tcp.wasm", "/nonexistent")).toThrow("install it from git again");
 });
