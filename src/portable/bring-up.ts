@@ -40,6 +40,7 @@ import { withEntering } from "./api/entering.ts";
 import { checkedHandlers, NO_DOORS } from "./api/handlers.ts";
 import { waitingForNews } from "./api/news.ts";
 import { checksOf } from "./api/refusals.ts";
+import { withTcpWarning } from "./api/without-tcp.ts";
 import { PortableIo } from "./datapath-io.ts";
 import { refusingMachines } from "./library/no-folder.ts";
 import { PortableNat } from "./nat.ts";
@@ -140,7 +141,8 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   let noticeWarnings = (): Diagnostic[] => [];
   const restrict = (handlers: AllHandlers): AllHandlers => {
     const entering = withEntering(handlers.cluster, { link, hasFreePorts, hasAddresses: !underlay.isAutomatic });
-    return waitingForNews(checkedHandlers({ ...handlers, cluster: entering }, checksOf(controller)), controller, cluster);
+    const network = withTcpWarning(handlers.network);
+    return waitingForNews(checkedHandlers({ ...handlers, network, cluster: entering }, checksOf(controller)), controller, cluster);
   };
   let served!: AllHandlers;
   const openApi = async (options: ApiOptions): Promise<ApiServer> => {

@@ -6,6 +6,7 @@ import { invalidArgument, notFound } from "../base/errors.ts";
 import { jobOwner } from "../base/jobs.ts";
 import { createLogger } from "../base/log.ts";
 import { Teardown } from "../daemon/teardown.ts";
+import { printingTcpWarning } from "./api/without-tcp.ts";
 import { bringUpPortable, type PortableHost } from "./bring-up.ts";
 import { frameStream } from "./library/frames.ts";
 import { noSocket } from "./library/no-folder.ts";
@@ -82,6 +83,7 @@ export async function startHost(options: HostOptions = {}): Promise<Host> {
     teardown.push("programs", () => host.programs.removeAll());
     const started: Host = {
       ...api,
+      network: printingTcpWarning(api.network),
       socket: config.socket,
       createProgram: (wanted) => host.programs.create(api, wanted),
       openFrames: (sandbox, network) => openFrames(api, host, sandbox, network),

@@ -1,6 +1,7 @@
 // The package weft as a program's dependency, from the tarball and from a git URL. An ordinary user installs it, with only Node, npm, git
 // and a shell in PATH. The git URL builds the last commit.
 // @needs tcp
+// @reads README.md docs/api.md
 import { type SpawnSyncOptions, spawnSync } from "node:child_process";
 import {
   chmodSync,
@@ -23,12 +24,17 @@ import { run } from "../../scripts/steps.mjs";
 import { lmdbAddonPath, ROOT } from "../../src/base/paths.ts";
 import { VERSION } from "../../src/config/defaults.ts";
 import { temporaryFolder } from "../support/folders.ts";
+import { codeOf } from "../support/manual/pages.ts";
 import { expectTcpModule } from "../support/packages/tcp-module.ts";
 
 const NOBODY = 65_534;
 const MINUTE_MS = 60_000;
 /** What git's own scripts and bin/weft run. */
 const TOOLS = ["sh", "git", "basename", "dirname", "id", "readlink", "sed", "uname"];
+
+const README_EXAMPLE = codeOf("README.md").find(({ section }) => section === "Embed it")!.text;
+/** It has programs, and so needs the TCP module. */
+const API_EXAMPLE = codeOf("docs/api.md")[0]!.text;
 
 const folder = temporaryFolder();
 const programs = join(folder, "programs");
@@ -43,6 +49,12 @@ beforeAll(() => {
   for (const name of TOOLS) symlinkSync(programOnPath(name)!, join(programs, name));
 });
 
+interface Outcome {
+  readonly code: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
 /** An empty project of the user, which is also that user's home. */
 class Project {
   readonly path: string;
@@ -55,12 +67,23 @@ class Project {
     chownSync(this.path, NOBODY, NOBODY);
   }
 
-  /** Runs a program as the user, and returns its output. */
-  must([program, ...argv]: readonly string[], env: Record<string, string> = {}): string {
+  /** Runs a program as the user. */
+  #run([program, ...argv]: readonly string[], env: Record<string, string> = {}): Outcome {
     const how: SpawnSyncOptions = { cwd: this.path, uid: NOBODY, gid: NOBODY, timeout: 15 * MINUTE_MS };
     const { status, stdout, stderr } = spawnSync(program!, argv, { ...how, env: { ...env, PATH: programs, HOME: this.path } });
-    expect(status, `${program} ${argv.join(" ")}: ${stdout}${stderr}`).toBe(0);
-    return String(stdout);
+    return { code: status, stdout: String(stdout), stderr: String(stderr) };
+  }
+
+  /** The same, but it must succeed. Returns its output. */
+  must(argv: readonly string[], env: Record<string, string> = {}): string {
+    const { code, stdout, stderr } = this.#run(argv, env);
+    expect(code, `${argv.join(" ")}: ${stdout}${stderr}`).toBe(0);
+    return stdout;
+  }
+
+  runExample(text: string): Outcome {
+    writeFileSync(join(this.path, "example.mjs"), text);
+    return this.#run(["node", "example.mjs"]);
   }
 
   /** Starts and closes a host with `import` and with `require`. The process must then end by itself. */
@@ -90,6 +113,10 @@ describe("the tarball", () => {
     expect(Object.keys(description).filter((key) => /^(scripts|(optionalD|peerD|d)ependencies)$/.test(key))).toEqual([]);
     expect(description.os).toEqual(["darwin", "linux"]);
     project.expectToWork();
+  });
+
+  it("runs the README's example without a warning", () => {
+    expect(project.runExample(README_EXAMPLE)).toEqual({ code: 0, stdout: "", stderr: "" });
   });
 
   it("has the TCP module", () => {
@@ -131,7 +158,7 @@ describe("the tarball", () => {
   });
 });
 
-it("a git URL builds all but the addon and the TCP module, and runs a host", { timeout: 20 * MINUTE_MS }, async () => {
+it("a git URL builds all but the addon and the TCP module, which one command adds", { timeout: 20 * MINUTE_MS }, async () => {
   const project = new Project("from-git");
   const repository = join(folder, "weft.git");
   await run(["git", "clone", "--quiet", "--bare", "--depth=1", `file://${ROOT}`, repository]);
@@ -150,4 +177,14 @@ it("a git URL builds all but the addon and the TCP module, and runs a host", { t
   expect(readdirSync(join(project.installed, "build/wasm"))).not.toContain("tcp.wasm");
   expect(existsSync(join(project.installed, "build/map.html"))).toBe(true);
   project.expectToWork();
+  const warned = { code: 0, stdout: "", stderr: expect.stringContaining("WeftWarning: network lab has no internet") };
+  expect(project.runExample(README_EXAMPLE)).toEqual(warned);
+
+  const { code, stderr } = project.runExample(API_EXAMPLE);
+  expect(code).toBe(1);
+  const [, command] = /lacks the TCP module: run `(.*?)`/.exec(stderr)!;
+  // As root, who has the Rust and the settings for the network.
+  await run(["sh", "-c", command!], { cwd: project.path });
+  expect(project.runExample(API_EXAMPLE)).toEqual({ code: 0, stdout: "hello\n", stderr: "" });
+  expect(project.runExample(README_EXAMPLE)).toEqual({ code: 0, stdout: "", stderr: "" });
 });

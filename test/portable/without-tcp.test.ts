@@ -1,5 +1,5 @@
 // A build without the TCP module refuses what needs it, and says what to install.
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { temporaryFolder } from "../support/folders.ts";
 import { machine, warningsOf } from "../support/portable/hosts.ts";
 import { installWithoutTcp, WHAT_TO_INSTALL } from "../support/portable/without-tcp.ts";
@@ -19,7 +19,6 @@ it("refuses what needs TCP, and changes nothing", async () => {
     () => api.service.create({ ...service, health }),
     () => api.service.create({ ...service, publish }),
     () => api.service.update({ service: "web", health }),
-    () => api.network.create({ name: "new" }),
     () => api.sandbox.create({ machine: {} }),
     () => api.sandbox.create({ machine: {}, attachments: [{ network: "lab" }], publish }),
     () => api.createProgram({ network: "lab" }),
@@ -31,4 +30,17 @@ it("refuses what needs TCP, and changes nothing", async () => {
   await api.network.create({ name: "over", driver: "overlay" });
   expect((await machine(api, "vm", "over")).lease.router).toBe("");
   expect(await warningsOf(api)).toEqual([]);
+});
+
+it("creates a network that isn't internal, and warns that it leads nowhere", async () => {
+  const printed = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  onTestFinished(() => printed.mockRestore());
+  const api = await host();
+  expect((await api.network.create({ name: "inner", internal: true })).warnings).toEqual([]);
+  const { warnings } = await api.network.create({ name: "lab" });
+  expect(warnings).toEqual([expect.stringMatching(/^network lab has no internet, /)]);
+  expect(warnings[0]).toMatch(WHAT_TO_INSTALL);
+  expect(printed.mock.calls).toEqual([[warnings[0], "WeftWarning"]]);
+  expect((await machine(api, "vm", "lab")).lease.router).not.toBe("");
+  expect(await warningsOf(api)).toEqual([expect.stringContaining("sandboxes don't reach the internet")]);
 });

@@ -33,7 +33,7 @@ export const refuseProtocol = (protocol: string): never =>
 const refuseExposure = (): never => refuse("route a network for other machines", "only root can change routes");
 const refuseConverting = (): never => refuse("convert Compose projects", "it doesn't follow Docker");
 const refuseEtcd = (): never => refuse("keep a cluster in etcd", "that is for managers on Linux", "leave out the store");
-/** Throws the message that says what to install, if this build lacks the TCP module. */
+/** Throws the message that says how to add the TCP module, if this build lacks it. */
 function requireTcp(alternative?: string): void {
   try {
     compiledModule();
@@ -75,7 +75,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
   };
   return {
     network: {
-      Create({ driver, internal, ipamDriver, options, ingress }) {
+      Create({ driver, ipamDriver, options, ingress }) {
         if (["macvlan", "ipvlan", "routed"].includes(driver))
           refuse(`create ${driver} networks`, "they need the kernel's interfaces and routes", `use bridge or overlay, or ${ON_LINUX}`);
         if (!["", "default", "null"].includes(ipamDriver))
@@ -83,7 +83,6 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
         const option = Object.keys(options).find((key) => KERNEL_OPTIONS.test(key));
         if (option !== undefined) refuse(`apply the option ${option}`, "it is for the kernel's interfaces and NAT", "leave it out");
         if (ingress) requireTcp();
-        if (["", "bridge"].includes(driver) && !internal) requireTcp("make the network internal, with --internal");
       },
       Expose: refuseExposure,
     },
