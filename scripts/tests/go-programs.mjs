@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { hasGo } from "../oracle/engines.mjs";
+import { debianPackages } from "../setup.mjs";
 import { ROOT, run, StepError } from "../steps.mjs";
 
 const FOLDER = join(ROOT, "build/partners");
@@ -36,6 +37,16 @@ export async function cniTool() {
   const install = ["install", `github.com/containernetworking/cni/cnitool@${version}`];
   if (!existsSync(join(folder, "cnitool"))) await go("cnitool", install, { env: { GOBIN: folder } });
   return join(folder, "cnitool");
+}
+
+/** Returns a folder with the grpcurl that examples/api/grpcurl names, and installs the jq that it needs too. */
+export async function grpcurlFolder() {
+  const version = "v1.9.4";
+  const folder = join(FOLDER, `grpcurl-${version}`);
+  const install = ["install", `github.com/fullstorydev/grpcurl/cmd/grpcurl@${version}`];
+  await debianPackages({ jq: "jq" });
+  if (!existsSync(join(folder, "grpcurl"))) await go("grpcurl", install, { env: { GOBIN: folder } });
+  return folder;
 }
 
 /** Returns the path of an evaluator of policies that others wrote. Its source is in the checkout, so Go decides whether to build again. */

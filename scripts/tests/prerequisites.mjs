@@ -76,6 +76,7 @@ const FIXED = {
     make: () => support("packages/caddy-package.ts", "caddyPackage"),
   },
   cnitool: { name: "cnitool (Go)", seconds: 20, make: cniTool },
+  grpcurl: { name: "grpcurl (Go)", seconds: 90, make: grpcurlFolder },
   gvproxy: { name: "gvproxy (Go)", seconds: 90, make: gvproxy },
   "weft-acme": { name: "weft-acme (Go)", seconds: 40, make: acmeProgram },
   "oldest-caddy": { name: "the oldest Caddy (Go)", seconds: 240, make: oldestCaddy },

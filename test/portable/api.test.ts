@@ -198,6 +198,7 @@ it("refuses the fields that it would have to ignore, and changes nothing", async
     () => api.cluster.init({ store: {} }),
   ])
     await expect(call(), String(call)).rejects.toThrow(REFUSAL);
+  await expect(api.sandbox.create({ attachments: vm.attachments })).rejects.toThrow("`machine: {}`");
   await expect(api.sandbox.create({ ...vm, sysctls: { "net.ipv4.ip_forward": "1" } })).rejects.toThrow(/machine/);
   expect(await state()).toEqual(before);
 });

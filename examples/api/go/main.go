@@ -47,8 +47,10 @@ func run(ctx context.Context, connection *grpc.ClientConn) (err error) {
 		err = errors.Join(err, failure)
 	}()
 
+	// Every daemon connects virtual machines. Without Machine, a Linux daemon creates a network namespace for programs.
 	joined, err := sandboxes.Create(ctx, &weftv1.CreateSandboxRequest{
 		Name:        "example",
+		Machine:     &weftv1.VirtualMachine{},
 		Attachments: []*weftv1.Attachment{{Network: network}},
 	})
 	if err != nil {

@@ -18,6 +18,7 @@ remove_network() {
 }
 trap remove_network EXIT
 
-sandbox=$(call SandboxService/Create '{"name": "example", "attachments": [{"network": "example"}]}')
+# Every daemon connects virtual machines. Without `machine`, a Linux daemon creates a network namespace for programs.
+sandbox=$(call SandboxService/Create '{"name": "example", "machine": {}, "attachments": [{"network": "example"}]}')
 echo "$sandbox" | jq -r '"address: " + .sandbox.endpoints[0].endpoint.ipv4'
 call SandboxService/Remove '{"sandbox": "example"}' >/dev/null

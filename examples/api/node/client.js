@@ -25,7 +25,8 @@ try {
 
   const { network } = await call(networks, "Create", { name: "example" });
   try {
-    const { sandbox } = await call(sandboxes, "Create", { name: "example", attachments: [{ network: network.id }] });
+    // Every daemon connects virtual machines. Without `machine`, a Linux daemon creates a network namespace for programs.
+    const { sandbox } = await call(sandboxes, "Create", { name: "example", machine: {}, attachments: [{ network: network.id }] });
     console.log(`address: ${sandbox.endpoints[0].endpoint.ipv4}`);
     await call(sandboxes, "Remove", { sandbox: sandbox.id });
   } finally {

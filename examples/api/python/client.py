@@ -27,7 +27,9 @@ def run(channel: grpc.Channel) -> None:
     network = networks.Create(network_pb2.CreateNetworkRequest(name="example"), timeout=TIMEOUT_SECONDS).network
     try:
         attachment = endpoint_pb2.Attachment(network=network.id)
-        request = sandbox_pb2.CreateSandboxRequest(name="example", attachments=[attachment])
+        # Every daemon connects virtual machines. Without `machine`, a Linux daemon creates a network namespace for programs.
+        machine = sandbox_pb2.VirtualMachine()
+        request = sandbox_pb2.CreateSandboxRequest(name="example", machine=machine, attachments=[attachment])
         sandbox = sandboxes.Create(request, timeout=TIMEOUT_SECONDS).sandbox
         print("address:", sandbox.endpoints[0].endpoint.ipv4)
         sandboxes.Remove(sandbox_pb2.RemoveSandboxRequest(sandbox=sandbox.id), timeout=TIMEOUT_SECONDS)

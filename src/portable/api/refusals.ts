@@ -45,7 +45,7 @@ const refusePrograms = (): never =>
   refuse(
     "run programs or containers",
     "they need Linux's network namespaces",
-    "connect a virtual machine with `weft vm create`, or a Node program with startHost(), or use a host with the Linux daemon",
+    `connect a virtual machine with \`weft vm create\` or the API's field \`machine: {}\`, or a Node program with startHost(), or ${ON_LINUX}`,
   );
 
 /** Options that configure the kernel's interfaces, NAT or sockets. */
