@@ -50,7 +50,7 @@ export interface ConnectionsOptions {
 }
 
 /** What sockets and servers need: the connections of one stack, or those of several (multihomed.ts). */
-export interface Transport extends Pick<Connections, "holds" | "clock" | "timers" | "connect" | "hasRoute" | "hasIpv6"> {}
+export interface Transport extends Pick<Connections, "holds" | "clock" | "timers" | "connect" | "hasRoute" | "hasIpv6" | "isOwn"> {}
 
 export class Connections implements Surroundings {
   readonly link: Link;
@@ -115,15 +115,20 @@ export class Connections implements Surroundings {
     return this.#instance;
   }
 
-  /** Only a gateway chooses `source`. */
-  connect(remote: Address, remotePort: number, handshakeMs: number, source?: Address): Connection | Refusal {
+  isOwn(address: Address): boolean {
+    return this.link.routes.isOwn(address);
+  }
+
+  /** The caller checks `source`: a gateway may use any. */
+  connect(remote: Address, remotePort: number, handshakeMs: number, source?: Address, sourcePort?: number): Connection | Refusal {
     const local = source ?? this.link.routes.sourceFor(remote);
     if (local === undefined || this.link.routes.nextHop(remote) === undefined) return { code: "ENETUNREACH" };
     const isFree = (localPort: number): boolean =>
       !this.#options.isListening(localPort) &&
       !(localPort === remotePort && sameAddress(local, remote)) &&
       this.find({ local, localPort, remote, remotePort }) === undefined;
-    const localPort = choosePort(isFree);
+    if (sourcePort !== undefined && !isFree(sourcePort)) return { code: "EADDRINUSE", reason: `local port ${sourcePort} is in use` };
+    const localPort = sourcePort ?? choosePort(isFree);
     if (localPort === undefined) return { code: "EADDRNOTAVAIL", reason: "all local ports are in use: close some connections" };
     return this.#open({ local, localPort, remote, remotePort }, undefined, handshakeMs);
   }

@@ -79,6 +79,7 @@ export class Gateway {
       timers: connections.timers,
       hasIpv6: connections.hasIpv6,
       hasRoute: (remote) => connections.hasRoute(remote),
+      isOwn: (address) => connections.isOwn(address),
       connect: (remote, port, handshakeMs) =>
         remote.family === local.family && connections.link.maySendFrom(local)
           ? connections.connect(remote, port, handshakeMs, local)

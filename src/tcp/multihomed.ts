@@ -10,7 +10,7 @@ import { Holds } from "./holds.ts";
 import { Server } from "./server.ts";
 import { Socket } from "./socket.ts";
 import { Stack, type StackOptions } from "./stack.ts";
-import type { TcpListenOptions, TcpServer, TcpSocket, TcpSocketOptions } from "./types.ts";
+import type { TcpListenOptions, TcpSocket, TcpSocketOptions } from "./types.ts";
 
 /** The hosts of its peers end their connections while a program is away. It has to find out, or it would trust locks that it has lost. */
 const REMINDER_MS = 20_000;
@@ -54,17 +54,22 @@ export class Multihomed implements Transport {
     return this.#stackFor(remote) !== undefined;
   }
 
-  connect(remote: Address, remotePort: number, handshakeMs: number): Connection | Refusal {
+  isOwn(address: Address): boolean {
+    return [...this.#stacks].some(({ connections }) => connections.isOwn(address));
+  }
+
+  connect(remote: Address, remotePort: number, handshakeMs: number, source?: Address, sourcePort?: number): Connection | Refusal {
     const reason = "none of the program's networks has this address or a way out";
-    return this.#stackFor(remote)?.connections.connect(remote, remotePort, handshakeMs) ?? { code: "ENETUNREACH", reason };
+    const stack = source === undefined ? this.#stackFor(remote) : [...this.#stacks].find(({ connections }) => connections.isOwn(source));
+    return stack?.connections.connect(remote, remotePort, handshakeMs, source, sourcePort) ?? { code: "ENETUNREACH", reason };
   }
 
   socket(options: TcpSocketOptions): TcpSocket {
     return new Socket(this, this.#closed.signal, options);
   }
 
-  listen(options: TcpListenOptions): TcpServer {
-    return new Server(this, this.#closed.signal, this.#servers, options);
+  listen(options: TcpListenOptions, lookup?: TcpSocketOptions["lookup"]): Server {
+    return new Server(this, this.#closed.signal, this.#servers, options, lookup);
   }
 
   /** As in `Connections`. */

@@ -17,7 +17,7 @@ import { type Route, Routes } from "./routes.ts";
 import { flowOf } from "./segments.ts";
 import { Server } from "./server.ts";
 import { Socket } from "./socket.ts";
-import type { TcpConnectOptions, TcpListenOptions, TcpServer, TcpSocket, TcpSocketOptions } from "./types.ts";
+import type { TcpConnectOptions, TcpListenOptions, TcpSocket, TcpSocketOptions } from "./types.ts";
 import { Udp, type UdpOptions, type UdpSocket } from "./udp.ts";
 
 const DEFAULT_MAX_CONNECTIONS = 4096;
@@ -148,8 +148,8 @@ export class Stack {
     return this.#gateway!.connect(source, destination, options);
   }
 
-  listen(options: TcpListenOptions): TcpServer {
-    return new Server(this.#connections, this.#closed.signal, this.#servers, options);
+  listen(options: TcpListenOptions): Server {
+    return new Server(this.#connections, this.#closed.signal, this.#servers, options, this.#options.lookup);
   }
 
   /** Throws EADDRINUSE. */
