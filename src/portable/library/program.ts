@@ -4,7 +4,7 @@ import type { Agent as HttpsAgent } from "node:https";
 import type { Server as NetServer } from "node:net";
 import type { TLSSocket, ConnectionOptions as TlsOptions } from "node:tls";
 import type { CreateSandboxRequest } from "../../api/generated/library.ts";
-import type { TcpListenOptions, TcpServer, TcpSocket } from "../../tcp/types.ts";
+import type { TcpDialOptions, TcpListenOptions, TcpServer, TcpSocket, TcpStreamOptions } from "../../tcp/types.ts";
 
 /** The other fields are those of `sandbox.create`. */
 export interface ProgramOptions
@@ -14,20 +14,11 @@ export interface ProgramOptions
 }
 
 /** As for Node's `net.Socket`. */
-export interface SocketOptions {
-  readonly allowHalfOpen?: boolean | undefined;
-  /** Destroys the socket with an AbortError, also after it has connected. */
-  readonly signal?: AbortSignal | undefined;
-  /** The socket emits "timeout" after this many milliseconds without activity. */
-  readonly timeout?: number | undefined;
-  readonly noDelay?: boolean | undefined;
-  readonly keepAlive?: boolean | undefined;
-  readonly keepAliveInitialDelay?: number | undefined;
-}
+export interface SocketOptions extends TcpStreamOptions, Omit<TcpDialOptions, "host" | "port"> {}
 
 export interface DialOptions extends SocketOptions {
-  /** A name or an IP address. */
-  readonly host: string;
+  /** A name or an IP address. The default is localhost. */
+  readonly host?: string | undefined;
   readonly port: number;
 }
 
@@ -50,10 +41,11 @@ export interface Program extends AsyncDisposable {
   /** Its addresses on its networks, without prefix lengths. */
   readonly addresses: readonly string[];
   /** Opens a connection, as `net.connect` does. */
-  connect(port: number, host: string, connected?: () => void): TcpSocket;
+  connect(port: number, host?: string, connected?: () => void): TcpSocket;
   connect(options: DialOptions, connected?: () => void): TcpSocket;
   /** Opens a connection with TLS, as `tls.connect` does. */
-  connectTls(options: TlsOptions & DialOptions): TLSSocket;
+  connectTls(options: TlsOptions & DialOptions, secured?: () => void): TLSSocket;
+  connectTls(port: number, host: string, options?: TlsOptions & SocketOptions, secured?: () => void): TLSSocket;
   /** Returns a socket that isn't connected yet, as `new net.Socket()` does. */
   socket(options?: SocketOptions): TcpSocket;
   /** Passes the connections to a port to a function, or to a server of node:http, node:https, node:tls or node:net. */
