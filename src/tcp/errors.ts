@@ -15,6 +15,11 @@ export function socketError(syscall: string, code: Errno, place?: Place, reason?
   return Object.assign(error, { errno: -constants.errno[code], code, syscall }, place);
 }
 
+/** Returns an error with one of Node's codes, such as ERR_SOCKET_CLOSED. */
+export function nodeError(code: string, message: string, kind: ErrorConstructor = Error): NodeJS.ErrnoException {
+  return Object.assign(new kind(message), { code });
+}
+
 export function abortError(signal: AbortSignal | undefined): Error {
   return Object.assign(new Error("The operation was aborted", { cause: signal?.reason }), { name: "AbortError", code: "ABORT_ERR" });
 }
@@ -26,7 +31,7 @@ export function nameNotFound(hostname: string, code: "ENOTFOUND" | "EAI_AGAIN" =
 
 /** Returns the port as a number, because Node also accepts it as text. Throws if it is invalid. */
 export function checkPort(port: number | string, lowest: 0 | 1): number {
-  const number = typeof port === "string" && /^\d+$/.test(port) ? Number(port) : port;
+  const number = typeof port === "string" && port.trim() !== "" ? Number(port) : port;
   if (typeof number === "number" && Number.isInteger(number) && number >= lowest && number <= 65535) return number;
-  throw Object.assign(new RangeError(`invalid port ${port}: use a number from ${lowest} to 65535`), { code: "ERR_SOCKET_BAD_PORT" });
+  throw nodeError("ERR_SOCKET_BAD_PORT", `invalid port ${port}: use a number from ${lowest} to 65535`, RangeError);
 }

@@ -9,8 +9,7 @@ import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type * as Undici from "undici";
 import { formBody } from "./form-body.ts";
-import type { Dial } from "./http.ts";
-import { connectTls } from "./tls.ts";
+import { connectTls, type Dial } from "./tls.ts";
 
 /** The options that a Request has as fields, too. */
 const OPTIONS = [
@@ -46,7 +45,7 @@ function loadUndici(): Promise<typeof Undici> {
 function connector(dial: Dial, tlsOptions: () => ConnectionOptions): Undici.buildConnector.connector {
   async function connect({ protocol, hostname: host, port }: Undici.buildConnector.Options): Promise<Duplex> {
     const isTls = protocol === "https:";
-    const socket = dial(host, Number(port || (isTls ? 443 : 80)));
+    const socket = dial({ host, port: Number(port || (isTls ? 443 : 80)) });
     // TLS starts afterwards, because Bun's crashes if the stream below it fails first.
     await once(socket, "connect");
     if (!isTls) return socket;

@@ -1,12 +1,19 @@
 // A stream with the behaviour of Node's net.Socket, over a connection of a stack. It looks up names, and tries their addresses in order.
+//
+// It is no subclass: a net.Socket reads and writes through a native handle, and TLS waits for ever for one that has none to connect.
+import type { EventEmitter } from "node:events";
 import type { AddressInfo } from "node:net";
 import { Duplex } from "node:stream";
 import { onAbort } from "../base/waiting.ts";
-import { type Address, formatAddress, tryParseAddress, unmapped } from "../net/address.ts";
+import { type Address, formatAddress, parseAddress, tryParseAddress, unmapped } from "../net/address.ts";
+import { checkDuration, checkListener, checkStreamOptions, connectArguments, type Destination, destinationOf } from "./arguments.ts";
 import { Connection, type Owner } from "./connection.ts";
 import { type Refusal, STACK_CLOSED, type Transport } from "./connections.ts";
-import { abortError, checkPort, nameNotFound, type Place, socketError } from "./errors.ts";
-import type { TcpSocket, TcpSocketOptions } from "./types.ts";
+import { abortError, nodeError, type Place, socketError } from "./errors.ts";
+import { OwnBuffer } from "./own-buffer.ts";
+import type { Flow } from "./packets.ts";
+import { resolve } from "./resolve.ts";
+import type { TcpDialOptions, TcpEnds, TcpSocket, TcpSocketOptions } from "./types.ts";
 
 const CONNECT_MS = 120_000;
 /** How long an address may stay silent if there is another to try. */
@@ -16,6 +23,27 @@ const KEEP_ALIVE_MS = 7_200_000;
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 type Callback = (error?: Error | null) => void;
+
+/** Returns both ends of a connection, with Node's names for them. */
+export function endsOf({ local, localPort, remote, remotePort }: Flow): TcpEnds {
+  return {
+    localAddress: formatAddress(local),
+    localPort,
+    localFamily: `IPv${local.family}`,
+    remoteAddress: formatAddress(remote),
+    remotePort,
+    remoteFamily: `IPv${remote.family}`,
+  };
+}
+
+const NO_ENDS: Record<keyof TcpEnds, undefined> = {
+  localAddress: undefined,
+  localPort: undefined,
+  localFamily: undefined,
+  remoteAddress: undefined,
+  remotePort: undefined,
+  remoteFamily: undefined,
+};
 
 export class Socket extends Duplex implements TcpSocket {
   connecting = false;
@@ -27,12 +55,20 @@ export class Socket extends Duplex implements TcpSocket {
   remoteFamily: string | undefined;
   bytesRead = 0;
   timeout: number | undefined;
+  autoSelectFamilyAttemptedAddresses: string[] | undefined;
+  server: EventEmitter | null = null;
   readonly #transport: Transport;
+  readonly #stackClosed: AbortSignal;
   readonly #options: TcpSocketOptions;
+  readonly #ownBuffer: OwnBuffer | undefined;
+  /** That of the `connect` in progress. Lookups and attempts for any other have been given up. */
+  #destination: Destination | undefined;
   #connection: Connection | undefined;
   #isOpen = false;
+  #wasRead = false;
   #isReferenced = true;
   #shouldReset = false;
+  #isAborting = false;
   #hasPeerEnded = false;
   #noDelay = true;
   #keepAliveMs = Infinity;
@@ -46,21 +82,25 @@ export class Socket extends Duplex implements TcpSocket {
   #failPending: Callback | undefined;
   #stopConnectTimer: (() => void) | undefined;
   #stopIdleTimer: (() => void) | undefined;
-  readonly #detachSignal: (() => void) | undefined;
-  readonly #detachStack: (() => void) | undefined;
+  #detachSignal: (() => void) | undefined;
+  #detachStack: (() => void) | undefined;
+  #released: (() => void) | undefined;
 
   /** `stackClosed` ends the socket in any state. */
   constructor(transport: Transport, stackClosed: AbortSignal, options: TcpSocketOptions) {
-    super({ allowHalfOpen: options.allowHalfOpen ?? false, emitClose: false });
+    checkStreamOptions(options);
+    const { highWaterMark, readableHighWaterMark, writableHighWaterMark } = options;
+    super({ allowHalfOpen: Boolean(options.allowHalfOpen), emitClose: false, highWaterMark, readableHighWaterMark, writableHighWaterMark });
     this.#transport = transport;
+    this.#stackClosed = stackClosed;
     this.#options = options;
-    this.#detachSignal = onAbort(options.signal, () => this.destroy(abortError(options.signal)));
-    this.#detachStack = onAbort(stackClosed, () => {
-      // An error would end programs that close their host without closing each socket first.
-      if (this.#isOpen) this.destroy();
-      else this.fail(STACK_CLOSED);
-    });
-    if (this.destroyed) this.#detach();
+    this.#ownBuffer = options.onread ? new OwnBuffer(options.onread) : undefined;
+    this.#configure(options);
+    this.#watchSignals();
+  }
+
+  get bufferSize(): number {
+    return this.writableLength;
   }
 
   get pending(): boolean {
@@ -82,34 +122,39 @@ export class Socket extends Duplex implements TcpSocket {
     return { address: this.localAddress, family: this.localFamily!, port: this.localPort! };
   }
 
-  connect(port: number, host: string, listener?: () => void): this;
-  connect(options: { readonly port: number; readonly host: string }, listener?: () => void): this;
-  connect(first: number | { readonly port: number; readonly host: string }, second?: string | (() => void), third?: () => void): this {
-    const port = checkPort(typeof first === "object" ? first.port : first, 1);
-    const host = typeof first === "object" ? first.host : second;
-    if (typeof host !== "string") throw new TypeError(`connecting to port ${port} needs a host: pass a name or an address`);
-    const listener = typeof second === "function" ? second : third;
+  connect(...args: unknown[]): this {
+    const { options, listener } = connectArguments(args);
+    const destination = destinationOf({ ...this.#options.dialDefaults, ...options });
+    this.#configure(options);
     if (listener !== undefined) this.once("connect", listener);
-    if (this.destroyed) return this;
+    const wasClosed = this.destroyed;
+    // A signal that was aborted from the start has its error on the way.
+    if (wasClosed && this.#isAborting) return this;
+    if (wasClosed) this.#reopen();
     if (this.#target !== undefined) return this.destroy(socketError("connect", this.connecting ? "EALREADY" : "EISCONN", this.#target));
     this.connecting = true;
-    this.#target = { address: host, port };
+    this.#destination = destination;
+    this.#target = { address: destination.host, port: destination.port };
     this.#hold();
-    const timeoutMs = Math.min(this.#options.timeoutMs ?? CONNECT_MS, LONGEST_TIMER_MS);
-    this.#stopConnectTimer = this.#transport.timers.after(timeoutMs, () => this.fail({ code: "ETIMEDOUT" }));
-    const address = tryParseAddress(host);
-    if (address === null) this.#lookUp(host, port);
-    else this.#attempt([address], port);
+    this.#noteActivity();
+    const { timers } = this.#transport;
+    this.#stopConnectTimer = timers.after(Math.min(this.#options.timeoutMs ?? CONNECT_MS, LONGEST_TIMER_MS), () =>
+      this.fail({ code: "ETIMEDOUT" }),
+    );
+    // A client that connects again on "close" would otherwise block the event loop with failures that need no packet.
+    if (wasClosed) timers.after(0, () => this.#dialAgain(destination));
+    else process.nextTick(() => this.#dial(destination));
     return this;
   }
 
-  /** Takes over a connection that a peer has opened. Its handshake may be incomplete. */
-  adopt(connection: Connection): void {
+  /** Takes over a connection that a peer has opened. Its handshake may be incomplete. `released` is called when it is destroyed. */
+  adopt(connection: Connection, released?: () => void): void {
+    this.#released = released;
     const { remote, remotePort } = connection.flow;
     this.#target = { address: formatAddress(remote), port: remotePort };
     this.connecting = !connection.isOpen;
     this.#attach(connection, (refusal) => this.fail(refusal));
-    this.#describe(connection);
+    Object.assign(this, endsOf(connection.flow));
     this.#hold();
     if (connection.isOpen) this.#start(connection);
   }
@@ -120,16 +165,15 @@ export class Socket extends Duplex implements TcpSocket {
   }
 
   setTimeout(timeoutMs: number, listener?: () => void): this {
-    if (!Number.isFinite(timeoutMs) || timeoutMs < 0) {
-      throw Object.assign(new RangeError(`invalid timeout ${timeoutMs}: use a number of milliseconds, or 0`), { code: "ERR_OUT_OF_RANGE" });
-    }
     if (this.destroyed) return this;
+    checkDuration("timeout", timeoutMs, 0);
+    if (listener !== undefined) checkListener(listener);
     this.timeout = timeoutMs;
     this.#stopIdleTimer?.();
     this.#stopIdleTimer = undefined;
     this.#noteActivity();
-    if (listener !== undefined && timeoutMs > 0) this.once("timeout", listener);
-    else if (listener !== undefined) this.off("timeout", listener);
+    if (listener && timeoutMs > 0) this.once("timeout", listener);
+    else if (listener) this.off("timeout", listener);
     return this;
   }
 
@@ -160,6 +204,8 @@ export class Socket extends Duplex implements TcpSocket {
   }
 
   resetAndDestroy(): this {
+    if (this.#target === undefined) return this.destroy(nodeError("ERR_SOCKET_CLOSED", "Socket is closed"));
+    if (this.connecting) return this.once("connect", () => this.resetAndDestroy());
     this.#shouldReset = true;
     return this.destroy();
   }
@@ -172,14 +218,21 @@ export class Socket extends Duplex implements TcpSocket {
 
   override write(chunk: unknown, encoding?: BufferEncoding | Callback, callback?: Callback): boolean {
     if (!this.#hasPeerEnded || this.allowHalfOpen || !this.writableEnded) return super.write(chunk, encoding as BufferEncoding, callback);
-    const error = Object.assign(new Error("This socket has been ended by the other party"), { code: "EPIPE" });
+    const error = nodeError("EPIPE", "This socket has been ended by the other party");
     const done = typeof encoding === "function" ? encoding : callback;
     if (done !== undefined) process.nextTick(done, error);
     this.destroy(error);
     return false;
   }
 
+  override resume(): this {
+    if (this.#ownBuffer !== undefined) process.nextTick(() => this.#resumeOwnBuffer());
+    return super.resume();
+  }
+
   override _read(): void {
+    this.#wasRead = true;
+    this.#hold();
     this.#connection?.resume();
   }
 
@@ -209,17 +262,60 @@ export class Socket extends Duplex implements TcpSocket {
 
   override _destroy(error: Error | null, callback: Callback): void {
     this.connecting = false;
+    this.#destination = undefined;
     this.#whenOpen = undefined;
     this.#stopConnectTimer?.();
     this.#stopIdleTimer?.();
+    this.#stopIdleTimer = undefined;
     this.#detach();
     this.#hold();
     this.#connection?.release(this.#shouldReset);
     this.#connection = undefined;
-    if (this.#failPending !== undefined) process.nextTick(this.#failPending, error ?? socketError("write", "ECANCELED"));
+    const cancelled = (): Error =>
+      this.#isOpen
+        ? socketError("write", "ECANCELED")
+        : nodeError("ERR_SOCKET_CLOSED_BEFORE_CONNECTION", "Socket closed before the connection was established");
+    if (this.#failPending !== undefined) process.nextTick(this.#failPending, error ?? cancelled());
+    this.#failPending = undefined;
     callback(error);
     // After the error. Unlike other streams, a socket says whether it had one.
-    process.nextTick(() => this.emit("close", error !== null));
+    process.nextTick(() => {
+      this.#isAborting = false;
+      this.emit("close", error !== null);
+    });
+    this.#released?.();
+    this.#released = undefined;
+  }
+
+  #configure({ timeout, noDelay, keepAlive, keepAliveInitialDelay }: TcpDialOptions): void {
+    if (timeout) this.setTimeout(timeout);
+    if (noDelay !== undefined) this.setNoDelay(noDelay);
+    if (keepAlive !== undefined) this.setKeepAlive(keepAlive, keepAliveInitialDelay);
+  }
+
+  #watchSignals(): void {
+    const signal = this.#options.signal ?? undefined;
+    this.#detachSignal = onAbort(signal, () => this.destroy(abortError(signal)));
+    this.#detachStack = onAbort(this.#stackClosed, () => {
+      // An error would end programs that close their host without closing each socket first.
+      if (this.#isOpen) this.destroy();
+      else this.fail(STACK_CLOSED);
+    });
+    this.#isAborting = this.destroyed;
+    if (this.destroyed) this.#detach();
+  }
+
+  /** Streams have no public way to start again. Node's own sockets use this method, which Bun and Deno have too. */
+  #reopen(): void {
+    (this as unknown as { _undestroy(): void })._undestroy();
+    Object.assign(this, NO_ENDS);
+    this.bytesRead = 0;
+    this.#bytesCompleted = 0;
+    this.#target = undefined;
+    this.#isOpen = false;
+    this.#hasPeerEnded = false;
+    this.#shouldReset = false;
+    this.#wasRead = false;
   }
 
   #detach(): void {
@@ -227,9 +323,11 @@ export class Socket extends Duplex implements TcpSocket {
     this.#detachStack?.();
   }
 
-  /** As in Node, a socket keeps the process alive while something can still arrive. */
+  /** As in Node, a socket keeps the process alive while something can still arrive, unless it has been paused from the start. */
   #hold(): void {
-    const isWaiting = this.#target !== undefined && !this.#hasPeerEnded && !this.destroyed;
+    // A caller's `lookup` keeps it alive itself, if it ever answers.
+    const isDialing = this.connecting && (!this.#destination?.lookup || this.#connection !== undefined);
+    const isWaiting = (isDialing || (this.#isOpen && this.#wasRead)) && !this.#hasPeerEnded && !this.destroyed;
     this.#transport.holds.set(this, this.#isReferenced && isWaiting);
     this.#connection?.setReferenced(this.#isReferenced);
   }
@@ -239,35 +337,98 @@ export class Socket extends Duplex implements TcpSocket {
     else this.#whenOpen = work;
   }
 
-  #lookUp(name: string, port: number): void {
-    const { lookup = async (): Promise<string[]> => [] } = this.#options;
-    const found = (texts: readonly string[]): void => {
-      const addresses = texts.flatMap((text) => tryParseAddress(text) ?? []);
-      if (addresses.length === 0) this.destroy(nameNotFound(name));
-      for (const address of addresses) if (!this.destroyed) this.emit("lookup", null, formatAddress(address), address.family, name);
-      if (!this.destroyed) this.#attempt(addresses, port);
-    };
-    Promise.resolve(name)
-      .then(lookup)
-      .then(found)
-      .catch((error: Error) => this.destroy(error));
+  #dialAgain(destination: Destination): void {
+    if (this.#destination !== destination) return;
+    this.#watchSignals();
+    this.#dial(destination);
   }
 
-  /** `earlier`: the first failure that says more than a missing route. As in Node, that one is reported. */
-  #attempt([first, ...rest]: readonly Address[], port: number, earlier?: Error): void {
+  #dial(destination: Destination): void {
+    const isCurrent = (): boolean => this.#destination === destination;
+    if (!isCurrent()) return;
+    const { host } = destination;
+    const literal = tryParseAddress(host);
+    if (literal !== null && literal.value !== 0n) {
+      this.#attempt([literal], destination);
+      return;
+    }
+    const found = (addresses: readonly Address[]): void => {
+      for (const address of addresses) if (isCurrent()) this.emit("lookup", null, formatAddress(address), address.family, host);
+      if (!isCurrent()) return;
+      this.autoSelectFamilyAttemptedAddresses = addresses.length > 1 ? [] : undefined;
+      this.#attempt(addresses, destination);
+    };
+    const failed = (error: Error): void => {
+      if (isCurrent()) this.emit("lookup", error, undefined, undefined, host);
+      if (isCurrent()) this.destroy(error);
+    };
+    // As in Linux, the unspecified address means the machine itself. A server's `address()` returns it.
+    const wanted = literal === null ? destination : { host: "localhost", port: destination.port, family: literal.family };
+    // An exception of a program's listener mustn't become a rejection.
+    resolve(wanted, this.#options.lookup).then(
+      (addresses) => process.nextTick(found, addresses),
+      (error: Error) => process.nextTick(failed, error),
+    );
+  }
+
+  /** `earlier`: the first failure that says more than a missing route. That one is reported. */
+  #attempt([first, ...rest]: readonly Address[], destination: Destination, earlier?: Error): void {
+    const { port, localAddress, localPort, blockList } = destination;
     const address = unmapped(first!);
     const target = { address: formatAddress(address), port };
     this.#target = target;
-    const next = ({ code, reason }: Refusal): void => {
-      const error = earlier ?? socketError("connect", code, target, reason);
-      if (rest.length === 0 || this.destroyed) this.destroy(error);
-      else this.#attempt(rest, port, code === "ENETUNREACH" ? earlier : error);
+    const next = (error: NodeJS.ErrnoException): void => {
+      if (this.#destination !== destination) return;
+      if (rest.length === 0) this.destroy(earlier ?? error);
+      else this.#attempt(rest, destination, earlier ?? (error.code === "ENETUNREACH" ? undefined : error));
     };
+    if (blockList?.check(target.address, `ipv${address.family}`)) {
+      next(nodeError("ERR_IP_BLOCKED", `IP(${target.address}) is blocked by net.BlockList`));
+      return;
+    }
+    const refused = ({ code, reason }: Refusal): void => {
+      const error = socketError("connect", code, target, reason);
+      if (code === "ETIMEDOUT") this.emit("connectionAttemptTimeout", target.address, port, address.family);
+      else this.emit("connectionAttemptFailed", target.address, port, address.family, error);
+      next(error);
+    };
+    this.autoSelectFamilyAttemptedAddresses?.push(`${target.address}:${port}`);
+    this.emit("connectionAttempt", target.address, port, address.family);
+    if (this.#destination !== destination) return;
     const hasAlternative = rest.some((other) => this.#transport.hasRoute(unmapped(other)));
-    const opened = this.#transport.connect(address, port, hasAlternative ? ATTEMPT_MS : Infinity);
-    if (opened instanceof Connection) this.#attach(opened, next);
+    const handshakeMs = hasAlternative ? (destination.autoSelectFamilyAttemptTimeout ?? ATTEMPT_MS) : Infinity;
+    const given = localAddress ? unmapped(parseAddress(localAddress)) : undefined;
+    const source = given?.value === 0n ? undefined : given;
+    let opened: Connection | Refusal;
+    if (port === 0) opened = { code: "ECONNREFUSED", reason: "nothing can listen at port 0" };
+    else if (source !== undefined && (source.family !== address.family || !this.#transport.isOwn(source))) {
+      opened = {
+        code: "EADDRNOTAVAIL",
+        reason: `invalid localAddress ${localAddress}: use an IPv${address.family} address of the program`,
+      };
+    } else opened = this.#transport.connect(address, port, handshakeMs, source, localPort || undefined);
+    if (opened instanceof Connection) this.#attach(opened, refused);
     // node:http only listens for a socket's errors from the next tick on, so an earlier one would end the process.
-    else process.nextTick(next, opened);
+    else process.nextTick(refused, opened);
+  }
+
+  /** Reports whether the socket takes more data. */
+  #fillOwnBuffer(ownBuffer: OwnBuffer): boolean {
+    while (!ownBuffer.isEmpty && !this.isPaused() && !this.destroyed) if (!ownBuffer.pass(this)) this.pause();
+    return !this.isPaused();
+  }
+
+  #resumeOwnBuffer(): void {
+    if (!this.#fillOwnBuffer(this.#ownBuffer!)) return;
+    this._read();
+    this.#passEnd();
+  }
+
+  #passEnd(): void {
+    if (!this.#hasPeerEnded || this.#ownBuffer?.isEmpty === false) return;
+    this.push(null);
+    // Ends a stream that nobody reads.
+    this.read(0);
   }
 
   #attach(connection: Connection, handshakeFailed: (refusal: Refusal) => void): void {
@@ -275,19 +436,22 @@ export class Socket extends Duplex implements TcpSocket {
       opened: () => {
         this.#start(connection);
         this.emit("connect");
+        const waiting = this.#whenOpen;
+        this.#whenOpen = undefined;
+        waiting?.();
         this.emit("ready");
       },
       received: (chunk) => {
         this.bytesRead += chunk.length;
         this.#noteActivity();
-        return this.push(chunk);
+        if (this.#ownBuffer === undefined) return this.push(chunk);
+        this.#ownBuffer.add(chunk);
+        return this.#fillOwnBuffer(this.#ownBuffer);
       },
       ended: () => {
         this.#hasPeerEnded = true;
         this.#hold();
-        this.push(null);
-        // Ends a stream that nobody reads.
-        this.read(0);
+        this.#passEnd();
       },
       progressed: () => this.#noteActivity(),
       failed: (code, reason) => {
@@ -301,27 +465,17 @@ export class Socket extends Duplex implements TcpSocket {
     connection.setNoDelay(this.#noDelay);
     connection.setKeepAlive(this.#keepAliveMs);
     this.#connection = connection;
-  }
-
-  #describe({ flow }: Connection): void {
-    this.localAddress = formatAddress(flow.local);
-    this.localPort = flow.localPort;
-    this.localFamily = `IPv${flow.local.family}`;
-    this.remoteAddress = formatAddress(flow.remote);
-    this.remotePort = flow.remotePort;
-    this.remoteFamily = this.localFamily;
+    this.#hold();
   }
 
   #start(connection: Connection): void {
     this.connecting = false;
     this.#isOpen = true;
     this.#stopConnectTimer?.();
-    this.#describe(connection);
+    Object.assign(this, endsOf(connection.flow));
     this.#noteActivity();
-    connection.resume();
-    const waiting = this.#whenOpen;
-    this.#whenOpen = undefined;
-    waiting?.();
+    if (this.#wasRead || !this.isPaused()) this._read();
+    this.#hold();
   }
 
   /** The timer isn't moved for each chunk. When it fires, it waits for the rest of the time. */

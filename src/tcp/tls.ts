@@ -2,9 +2,17 @@
 import { isIP } from "node:net";
 import { Duplex } from "node:stream";
 import tls from "node:tls";
-import type { TcpSocket } from "./types.ts";
+import { nodeError } from "./errors.ts";
+import type { TcpDialOptions, TcpSocket, TcpStreamOptions } from "./types.ts";
 
+export type DialRequest = TcpDialOptions & TcpStreamOptions;
+/** Opens a connection, as `net.connect` does. */
+export type Dial = (request: DialRequest) => TcpSocket;
+
+const DIAL_EVENTS = ["lookup", "connectionAttempt", "connectionAttemptFailed", "connectionAttemptTimeout"] as const;
 const ENDS = ["localAddress", "localPort", "localFamily", "remoteAddress", "remotePort", "remoteFamily"] as const;
+const STATE = ["bytesRead", "bytesWritten", "bufferSize", "connecting", "pending", "readyState", "timeout", "server"] as const;
+const SETTERS = ["ref", "unref", "setNoDelay", "setKeepAlive"] as const;
 
 /** By the streams that servers got for them. */
 const accepted = new WeakMap<Duplex, TcpSocket>();
@@ -19,8 +27,9 @@ function wrapWithTls<T>(socket: TcpSocket, wrap: (stream: Duplex) => T): T {
     allowHalfOpen: socket.allowHalfOpen,
     autoDestroy: false,
     read: () => socket.resume(),
-    write: (chunk, _, callback) => socket.write(chunk, callback),
-    final: (callback) => socket.end(callback),
+    // A failure is only passed on once, as the socket's error.
+    write: (chunk, _, callback) => socket.write(chunk, (error) => error || callback()),
+    final: (callback) => socket.end((error?: Error | null) => error || callback()),
     destroy: (error, callback) => {
       socket.destroy();
       callback(error);
@@ -44,14 +53,49 @@ export function connectTls(socket: TcpSocket, options: tls.ConnectionOptions & {
   return secure;
 }
 
+/** Opens a connection with TLS, as `tls.connect` does. If it throws, nothing has been sent. */
+export function dialTls(dial: Dial, options: DialRequest & tls.ConnectionOptions): tls.TLSSocket {
+  // The caller has a connection already, such as a tunnel through a proxy.
+  if (options.socket) return tls.connect(options);
+  if (options.onread) throw nodeError("ERR_INVALID_ARG_VALUE", "onread doesn't work with a program's TLS: listen for \"data\"", TypeError);
+  const socket = dial({ ...options, timeout: undefined });
+  let secure: tls.TLSSocket;
+  try {
+    secure = connectTls(socket, { ...options, host: options.host || "localhost" });
+  } catch (error) {
+    socket.on("error", () => {}).destroy();
+    throw error;
+  }
+  // Node takes any stream below TLS for connected. It holds reads and writes back while this field is set.
+  Object.assign(secure, { connecting: socket.connecting });
+  socket.once("connect", () => {
+    Object.assign(secure, { connecting: false });
+    secure.emit("connect");
+    secure.emit("ready");
+  });
+  for (const event of DIAL_EVENTS) socket.on(event, (...args) => secure.emit(event, ...args));
+  return options.timeout ? secure.setTimeout(options.timeout) : secure;
+}
+
 /** Lets a server run TLS over an accepted socket. */
 export function acceptTls(socket: TcpSocket, server: tls.Server): void {
   if (!server.listeners("secureConnection").includes(passOnAccepted)) server.prependListener("secureConnection", passOnAccepted);
+  if (!server.listeners("tlsClientError").includes(passOnFailed)) server.prependListener("tlsClientError", passOnFailed);
   wrapWithTls(socket, (stream) => {
     accepted.set(stream, socket);
-    server.emit("connection", stream);
+    server.emit("connection", asSocket(stream, socket));
   });
 }
+
+/** A server's listeners for "connection" get this stream, and expect a socket. */
+function asSocket(stream: Duplex, socket: TcpSocket): Duplex {
+  showFields(stream, socket, [...ENDS, ...STATE]);
+  passCalls(stream, socket, [...SETTERS, "setTimeout", "resetAndDestroy", "destroySoon"]);
+  socket.on("timeout", () => stream.emit("timeout"));
+  return stream;
+}
+
+const passOnFailed = (_: Error, secure: tls.TLSSocket): void => passOnAccepted(secure);
 
 /** Node has no public way from a TLS socket to the stream below it. If these fields change, servers only lose their clients' addresses. */
 function passOnAccepted(secure: tls.TLSSocket): void {
@@ -62,13 +106,26 @@ function passOnAccepted(secure: tls.TLSSocket): void {
 
 /** Node does this only for its own sockets. Without `unref`, an agent's idle connections would keep the process alive. */
 function passOn(secure: tls.TLSSocket, socket: TcpSocket): void {
-  for (const name of ENDS) Object.defineProperty(secure, name, { get: () => socket[name], configurable: true });
-  const methods = ["ref", "unref", "setNoDelay", "setKeepAlive"] as const;
-  for (const name of methods) {
-    secure[name] = (enable?: boolean, delayMs?: number) => {
-      socket[name](enable, delayMs);
-      return secure;
-    };
+  showFields(secure, socket, ENDS);
+  passCalls(secure, socket, SETTERS);
+  // Through the stream, "close" would say that there was no error.
+  socket.prependListener("error", (error) => secure.destroy(error));
+  secure.connect = () => {
+    // Node would connect it on the machine's network, and without TLS.
+    throw nodeError("ERR_SOCKET_CLOSED", "a program's TLS socket can't connect again: call connectTls for a new one");
+  };
+}
+
+function showFields(outer: Duplex, socket: TcpSocket, names: readonly (keyof TcpSocket)[]): void {
+  for (const name of names) Object.defineProperty(outer, name, { get: () => socket[name], configurable: true });
+  Object.assign(outer, { address: () => socket.address() });
+}
+
+function passCalls(outer: Duplex, socket: TcpSocket, names: readonly (keyof TcpSocket)[]): void {
+  for (const name of names) {
+    Reflect.set(outer, name, (...args: unknown[]): Duplex => {
+      Reflect.apply(socket[name] as () => void, socket, args);
+      return outer;
+    });
   }
-  secure.address = () => socket.address();
 }

@@ -248,7 +248,7 @@ it("refuses mistakes, and creates nothing for them", async () => {
   ] as const)
     await expect(api.createProgram(options as never)).rejects.toThrow(message);
   expect(await sandboxNames(api)).toEqual(["app", "db"]);
-  expect(() => app.connect({ port: 80 } as never)).toThrow(/invalid host undefined/);
+  expect(() => app.connect({ host: 5, port: 80 } as never)).toThrow(/invalid host 5/);
   expect(() => app.connect("db" as never, 80 as never)).toThrow(/write connect\(5432, "db"\)/);
   expect(() => app.listen(70_000)).toThrow(/invalid port 70000/);
   expect(() => app.listen(80, ((_request: unknown, _response: unknown) => {}) as never)).toThrow(/http.createServer/);

@@ -1,61 +1,58 @@
 // The calls with which a program connects and listens. They take the arguments of Node's own, and pass them to src/tcp.
 import { Server as NetServer } from "node:net";
-import type { TLSSocket } from "node:tls";
+import type tls from "node:tls";
 import { invalidArgument } from "../../base/errors.ts";
-import { checkPort } from "../../tcp/errors.ts";
+import { connectArguments, destinationOf } from "../../tcp/arguments.ts";
 import { fetchThrough } from "../../tcp/fetch.ts";
-import { httpAgent, httpsAgent, serve } from "../../tcp/http.ts";
+import { httpAgent, httpsAgent } from "../../tcp/http.ts";
 import type { Multihomed } from "../../tcp/multihomed.ts";
-import { connectTls } from "../../tcp/tls.ts";
+import { serve } from "../../tcp/serve.ts";
+import { type DialRequest, dialTls } from "../../tcp/tls.ts";
 import type { TcpServer, TcpSocket, TcpSocketOptions } from "../../tcp/types.ts";
-import type { DialOptions, Program, SocketOptions } from "../library/program.ts";
+import type { Program } from "../library/program.ts";
 import { requireAgentSupport, requireFetchSupport, withRuntimeHeaders } from "./runtime.ts";
 
 export type Calls = Pick<Program, "connect" | "connectTls" | "socket" | "listen" | "fetch" | "httpAgent" | "httpsAgent">;
 
-const CONNECT_FORMS = 'write connect(5432, "db"), or connect({ host: "db", port: 5432 })';
 const LISTEN_FORMS = "write listen(80, http.createServer(...)), or listen(7, (socket) => ...)";
 
 export function callsOf(sockets: Multihomed, lookup: TcpSocketOptions["lookup"]): Calls {
-  function socket({ allowHalfOpen, signal, timeout, noDelay, keepAlive, keepAliveInitialDelay }: SocketOptions = {}): TcpSocket {
-    const created = sockets.socket({ allowHalfOpen, signal, lookup });
-    if (timeout !== undefined) created.setTimeout(timeout);
-    return created.setNoDelay(noDelay).setKeepAlive(keepAlive, keepAliveInitialDelay);
+  function socket(options?: DialRequest): TcpSocket {
+    return sockets.socket({ ...options, lookup, timeoutMs: undefined, dialDefaults: options });
   }
 
-  function dial(options: DialOptions, connected?: () => void): TcpSocket {
-    if (typeof options.host !== "string" || options.host === "")
-      throw invalidArgument(`invalid host ${JSON.stringify(options.host)}: ${CONNECT_FORMS}`);
-    const port = checkPort(options.port, 1);
-    return socket(options).connect(port, options.host, connected);
+  function dial(options: DialRequest, connected?: () => void): TcpSocket {
+    // A socket that exists when the check throws would fail later, without a listener for that.
+    const destination = destinationOf(options);
+    return socket(options).connect(destination, connected);
   }
 
-  function connect(first: number | DialOptions, second?: string | (() => void), third?: () => void): TcpSocket {
-    if (typeof first === "object" && first !== null) return dial(first, second as (() => void) | undefined);
-    return dial({ port: first, host: second as string }, third);
+  function connect(...args: unknown[]): TcpSocket {
+    const { options, listener } = connectArguments(args);
+    return dial(options, listener);
+  }
+
+  function connectTls(...args: unknown[]): tls.TLSSocket {
+    const { options, listener } = connectArguments(args);
+    const secure = dialTls(dial, options as DialRequest & tls.ConnectionOptions);
+    return listener === undefined ? secure : secure.once("secureConnect", listener);
   }
 
   function listen(...[port, handler]: Parameters<Program["listen"]>): TcpServer {
     // A function with more parameters is an application of Express or the like, which expects requests.
     const isHandler = handler === undefined || handler instanceof NetServer || (typeof handler === "function" && handler.length < 2);
     if (!isHandler) throw invalidArgument(`the second argument is neither a server nor a function of a socket: ${LISTEN_FORMS}`);
-    const listener = sockets.listen(typeof port === "object" && port !== null ? port : { port });
+    const listener = sockets.listen(typeof port === "object" && port !== null ? port : { port }, lookup);
     if (typeof handler === "function") listener.on("connection", handler);
-    else if (handler !== undefined && listener.listening) serve(listener, handler);
+    else if (handler !== undefined) serve(listener, handler);
     return listener;
   }
 
-  function dialTls(options: Parameters<Program["connectTls"]>[0]): TLSSocket {
-    const secure = connectTls(dial({ ...options, timeout: undefined }), options);
-    return options.timeout === undefined ? secure : secure.setTimeout(options.timeout);
-  }
-
-  const dialForAgent = (host: string, port: number): TcpSocket => dial({ host, port });
-  const agents = { http: httpAgent(dialForAgent), https: httpsAgent(dialForAgent) };
-  const ownFetch = fetchThrough(dialForAgent, () => agents.https.options);
+  const agents = { http: httpAgent(dial), https: httpsAgent(dial) };
+  const ownFetch = fetchThrough(dial, () => agents.https.options);
   return {
     connect,
-    connectTls: dialTls,
+    connectTls,
     socket,
     listen,
     async fetch(input, init) {

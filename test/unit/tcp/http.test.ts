@@ -8,8 +8,9 @@ import tls from "node:tls";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { fetchThrough } from "../../../src/tcp/fetch.ts";
-import { type Dial, httpAgent, httpsAgent, serve } from "../../../src/tcp/http.ts";
-import { connectTls } from "../../../src/tcp/tls.ts";
+import { httpAgent, httpsAgent } from "../../../src/tcp/http.ts";
+import { serve } from "../../../src/tcp/serve.ts";
+import { connectTls, type Dial } from "../../../src/tcp/tls.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 import { errorOf, FAR, pair, readAll, seededBytes, turns } from "../../support/tcp/wire.ts";
@@ -37,7 +38,7 @@ function site() {
   const server = http.createServer(respond);
   serve(listener, server);
   serve(far.listen({ port: 443 }), https.createServer(identity, respond));
-  const dial: Dial = (address, port) => near.connect({ address, port });
+  const dial: Dial = ({ host, port }) => near.socket().connect(port!, host);
   const agents = { http: httpAgent(dial), https: httpsAgent(dial, { ca }) };
   return { far, listener, server, dial, agents, fetch: fetchThrough(dial, () => agents.https.options) };
 }
@@ -61,16 +62,18 @@ it("runs TLS both ways, and checks the name", async () => {
     tls.createServer(identity, (socket) => socket.pipe(socket)),
   );
   const data = seededBytes(1, 1e6);
-  expect((await readAll(connectTls(dial("web", 993), { host: "web", ca }).end(data))).equals(data)).toBe(true);
-  expect(await errorOf(connectTls(dial("web", 993), { host: "other", ca }))).toMatchObject({ code: "ERR_TLS_CERT_ALTNAME_INVALID" });
-  expect(await errorOf(connectTls(dial("web", 994), { host: "web", ca }))).toMatchObject({ code: "ECONNREFUSED" });
+  expect((await readAll(connectTls(dial({ host: "web", port: 993 }), { host: "web", ca }).end(data))).equals(data)).toBe(true);
+  expect(await errorOf(connectTls(dial({ host: "web", port: 993 }), { host: "other", ca }))).toMatchObject({
+    code: "ERR_TLS_CERT_ALTNAME_INVALID",
+  });
+  expect(await errorOf(connectTls(dial({ host: "web", port: 994 }), { host: "web", ca }))).toMatchObject({ code: "ECONNREFUSED" });
 });
 
 it("keeps TLS data for a late reader after both sides have ended", async () => {
   const { far, dial } = site();
   const server = tls.createServer(identity, (socket) => socket.resume().end("late"));
   serve(far.listen({ port: 993 }), server);
-  const socket = dial("web", 993);
+  const socket = dial({ host: "web", port: 993 });
   const secure = connectTls(socket, { host: "web", ca }).end("early");
   await once(socket, "close");
   await turns();
