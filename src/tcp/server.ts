@@ -4,14 +4,14 @@ import { EventEmitter } from "node:events";
 import type { AddressInfo } from "node:net";
 import { onAbort } from "../base/waiting.ts";
 import { type Address, formatAddress, parseAddress, sameAddress, tryParseAddress, unmapped } from "../net/address.ts";
+import type { Packet } from "../net/packets.ts";
 import { checkListenOptions } from "./arguments.ts";
 import { Connection } from "./connection.ts";
 import { type Connections, type Refusal, STACK_CLOSED, type Transport } from "./connections.ts";
 import { nodeError, socketError } from "./errors.ts";
-import type { Packet } from "../net/packets.ts";
-import { type Flow, flowOf } from "./segments.ts";
 import { choosePort } from "./ports.ts";
 import { resolve } from "./resolve.ts";
+import { type Flow, flowOf } from "./segments.ts";
 import { endsOf, Socket } from "./socket.ts";
 import type { TcpListenOptions, TcpServer, TcpSocketOptions } from "./types.ts";
 

@@ -78,6 +78,7 @@ export const REFERENCE: Omissions = {
     hasNoCommands: true,
   },
   "docs/glossary.md": { hasNoExample: true, hasNoCommands: true },
+  "docs/program-sockets.md": { hasNoExample: true, hasNoCommands: true },
   "docs/diagnostics.md": { hasNoExample: true, hasNoCommands: true },
   "docs/compare.md": { hasNoExample: true, hasNoCommands: true },
   "docs/benchmarks.md": { hasNoExample: true, hasNoCommands: true },
