@@ -2,6 +2,7 @@
 import http from "node:http";
 import https from "node:https";
 import type tls from "node:tls";
+import { connectArguments } from "./arguments.ts";
 import { type Dial, type DialRequest, dialTls } from "./tls.ts";
 import type { TcpSocket } from "./types.ts";
 
@@ -10,7 +11,7 @@ const AGENT_DEFAULTS = { keepAlive: true, timeout: 5000 };
 
 /** Returns an agent for `http.request`. */
 export function httpAgent(dial: Dial, options: http.AgentOptions = {}): http.Agent {
-  const createConnection = (request: DialRequest): TcpSocket => dial(request);
+  const createConnection = (...args: unknown[]): TcpSocket => dial(connectArguments(args).options);
   return Object.assign(new http.Agent({ ...AGENT_DEFAULTS, ...options }), { createConnection });
 }
 

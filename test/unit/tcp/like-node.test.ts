@@ -251,6 +251,12 @@ describe("a socket", () => {
     expect(await answer(db.connect(port, address))).toContain(FAR[6]);
   });
 
+  it("comes from an agent that is given a port and a host", async () => {
+    const { app, db } = lab();
+    db.listen(7, tellPeer);
+    expect(await answer(Reflect.apply(app.httpAgent.createConnection, app.httpAgent, [7, "db"]))).toContain(NEAR[4]);
+  });
+
   it("reads into a given buffer, and keeps the rest while it is paused", async () => {
     const { app, db } = lab();
     db.listen(7, (accepted) => accepted.end("abcde"));
