@@ -11,8 +11,8 @@ import { Connection, type Owner } from "./connection.ts";
 import { type Refusal, STACK_CLOSED, type Transport } from "./connections.ts";
 import { abortError, nodeError, type Place, socketError } from "./errors.ts";
 import { OwnBuffer } from "./own-buffer.ts";
-import type { Flow } from "./packets.ts";
 import { resolve } from "./resolve.ts";
+import type { Flow } from "./segments.ts";
 import type { TcpDialOptions, TcpEnds, TcpSocket, TcpSocketOptions } from "./types.ts";
 
 const CONNECT_MS = 120_000;

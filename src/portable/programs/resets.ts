@@ -3,7 +3,8 @@
 import type { IsMeant } from "../../faults/resets.ts";
 import { socketError } from "../../tcp/errors.ts";
 import { Multihomed } from "../../tcp/multihomed.ts";
-import type { TcpServer, TcpSocket } from "../../tcp/types.ts";
+import type { Server } from "../../tcp/server.ts";
+import type { TcpSocket } from "../../tcp/types.ts";
 import { reset } from "../relay/splice.ts";
 
 export class ResettableSockets extends Multihomed {
@@ -14,7 +15,7 @@ export class ResettableSockets extends Multihomed {
     return socket.on("connect", () => this.#track(socket));
   }
 
-  override listen(...given: Parameters<Multihomed["listen"]>): TcpServer {
+  override listen(...given: Parameters<Multihomed["listen"]>): Server {
     return super.listen(...given).on("connection", (socket) => this.#track(socket));
   }
 
