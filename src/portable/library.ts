@@ -6,6 +6,7 @@ import { invalidArgument, notFound } from "../base/errors.ts";
 import { jobOwner } from "../base/jobs.ts";
 import { createLogger } from "../base/log.ts";
 import { Teardown } from "../daemon/teardown.ts";
+import { NEUTRAL_CONTEXT } from "../tcp/context.ts";
 import { printingTcpWarning } from "./api/without-tcp.ts";
 import { bringUpPortable, type PortableHost } from "./bring-up.ts";
 import { frameStream } from "./library/frames.ts";
@@ -48,6 +49,10 @@ async function openFrames(api: Pick<Weft, "sandbox">, { io }: PortableHost, refe
 
 /** Starts a portable host in this process, and resolves when it serves. Throws WeftError. */
 export async function startHost(options: HostOptions = {}): Promise<Host> {
+  return await NEUTRAL_CONTEXT.run(() => start(options));
+}
+
+async function start(options: HostOptions): Promise<Host> {
   checkOptions(options);
   const state: HostFolder = options.stateDir === undefined ? await temporaryFolder() : { folder: options.stateDir, remove() {} };
   let teardown: Teardown | undefined;

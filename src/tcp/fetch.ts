@@ -8,6 +8,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type * as Undici from "undici";
+import { NEUTRAL_CONTEXT } from "./context.ts";
 import { formBody } from "./form-body.ts";
 import { connectTls, type Dial } from "./tls.ts";
 
@@ -55,7 +56,8 @@ function connector(dial: Dial, tlsOptions: () => ConnectionOptions): Undici.buil
     return secure.setTimeout(0);
   }
   return (options, connected) => {
-    connect(options).then(
+    // The connection goes on to serve other callers.
+    NEUTRAL_CONTEXT.run(() => connect(options)).then(
       (socket) => connected(null, socket as Socket),
       (error: Error) => connected(error, null),
     );

@@ -1,5 +1,6 @@
 // Keeps the process alive for sockets and servers, as Node's own do. They have no descriptor, so an idle message port stands in for them.
 import { MessageChannel, type MessagePort } from "node:worker_threads";
+import { NEUTRAL_CONTEXT } from "./context.ts";
 
 export class Holds {
   readonly #holders = new Set<object>();
@@ -10,7 +11,7 @@ export class Holds {
     if (this.#isClosed || this.#holders.has(holder) === isHolding) return;
     if (isHolding) this.#holders.add(holder);
     else this.#holders.delete(holder);
-    this.#port ??= new MessageChannel().port1;
+    this.#port ??= NEUTRAL_CONTEXT.run(() => new MessageChannel().port1);
     if (this.#holders.size > 0) this.#port.ref();
     else this.#port.unref();
   }

@@ -10,7 +10,7 @@ import { Holds } from "./holds.ts";
 import { Server } from "./server.ts";
 import { Socket } from "./socket.ts";
 import { Stack, type StackOptions } from "./stack.ts";
-import type { TcpListenOptions, TcpSocket, TcpSocketOptions } from "./types.ts";
+import type { TcpListenOptions, TcpSocketOptions } from "./types.ts";
 
 /** The hosts of its peers end their connections while a program is away. It has to find out, or it would trust locks that it has lost. */
 const REMINDER_MS = 20_000;
@@ -64,7 +64,7 @@ export class Multihomed implements Transport {
     return stack?.connections.connect(remote, remotePort, handshakeMs, source, sourcePort) ?? { code: "ENETUNREACH", reason };
   }
 
-  socket(options: TcpSocketOptions): TcpSocket {
+  socket(options: TcpSocketOptions): Socket {
     return new Socket(this, this.#closed.signal, options);
   }
 

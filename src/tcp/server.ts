@@ -8,6 +8,7 @@ import type { Packet } from "../net/packets.ts";
 import { checkListenOptions } from "./arguments.ts";
 import { Connection } from "./connection.ts";
 import { type Connections, type Refusal, STACK_CLOSED, type Transport } from "./connections.ts";
+import { Context } from "./context.ts";
 import { nodeError, socketError } from "./errors.ts";
 import { choosePort } from "./ports.ts";
 import { resolve } from "./resolve.ts";
@@ -39,6 +40,8 @@ export class Server extends EventEmitter implements TcpServer {
   readonly #options: TcpListenOptions;
   readonly #handshakes = new Set<Connection>();
   readonly #detach: (() => void)[] = [];
+  /** That of `listen`. */
+  readonly #context = new Context();
   #port: number;
   /** Undefined: all addresses. */
   #host: Address | undefined;
@@ -132,17 +135,22 @@ export class Server extends EventEmitter implements TcpServer {
     if (this.#handshakes.size >= (this.#options.backlog || DEFAULT_BACKLOG)) return;
     const connection = connections.accept(syn);
     if (!(connection instanceof Connection)) {
-      this.emit("drop", endsOf(flowOf(syn)));
+      this.#inContext(() => this.emit("drop", endsOf(flowOf(syn))));
       return;
     }
     this.#handshakes.add(connection);
     connection.owner = {
-      opened: () => this.#opened(connection),
+      opened: () => this.#inContext(() => this.#opened(connection)),
       received: () => false,
       ended: () => {},
       progressed: () => {},
       failed: () => this.#handshakes.delete(connection),
     };
+  }
+
+  /** Each call gets a copy. Before Node 24, a listener's `enterWith` would otherwise change the context of all later connections. */
+  #inContext(work: () => void): void {
+    this.#context.run(() => new Context()).run(work);
   }
 
   #hold(): void {
@@ -176,7 +184,7 @@ export class Server extends EventEmitter implements TcpServer {
     this.listening = true;
     this.#hold();
     process.nextTick(() => this.listening && this.emit("listening"));
-    this.#detach.push(onAbort(this.#stackClosed, () => this.close()));
+    this.#detach.push(onAbort(this.#stackClosed, () => this.#inContext(() => this.close())));
   }
 
   #refusal(port: number | undefined): Refusal | undefined {

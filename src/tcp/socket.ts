@@ -7,8 +7,9 @@ import { Duplex } from "node:stream";
 import { onAbort } from "../base/waiting.ts";
 import { type Address, formatAddress, parseAddress, tryParseAddress, unmapped } from "../net/address.ts";
 import { checkDuration, checkListener, checkStreamOptions, connectArguments, type Destination, destinationOf } from "./arguments.ts";
-import { Connection, type Owner } from "./connection.ts";
+import { Connection } from "./connection.ts";
 import { type Refusal, STACK_CLOSED, type Transport } from "./connections.ts";
+import { Context } from "./context.ts";
 import { abortError, nodeError, type Place, socketError } from "./errors.ts";
 import { OwnBuffer } from "./own-buffer.ts";
 import { resolve } from "./resolve.ts";
@@ -61,6 +62,8 @@ export class Socket extends Duplex implements TcpSocket {
   readonly #stackClosed: AbortSignal;
   readonly #options: TcpSocketOptions;
   readonly #ownBuffer: OwnBuffer | undefined;
+  /** Its events run there, whoever causes them. As in Node, it is that of `connect`. */
+  #context = new Context();
   /** That of the `connect` in progress. Lookups and attempts for any other have been given up. */
   #destination: Destination | undefined;
   #connection: Connection | undefined;
@@ -80,6 +83,8 @@ export class Socket extends Duplex implements TcpSocket {
   /** A write or an end that waits for the handshake. */
   #whenOpen: (() => void) | undefined;
   #failPending: Callback | undefined;
+  /** That of a write that has to wait, for its callback. */
+  #writeContext: Context | undefined;
   #stopConnectTimer: (() => void) | undefined;
   #stopIdleTimer: (() => void) | undefined;
   #detachSignal: (() => void) | undefined;
@@ -132,6 +137,7 @@ export class Socket extends Duplex implements TcpSocket {
     if (wasClosed && this.#isAborting) return this;
     if (wasClosed) this.#reopen();
     if (this.#target !== undefined) return this.destroy(socketError("connect", this.connecting ? "EALREADY" : "EISCONN", this.#target));
+    this.takeContext();
     this.connecting = true;
     this.#destination = destination;
     this.#target = { address: destination.host, port: destination.port };
@@ -161,7 +167,18 @@ export class Socket extends Duplex implements TcpSocket {
 
   /** Destroys the socket with the error for its state. */
   fail({ code, reason }: Refusal): void {
-    this.destroy(this.#isOpen ? socketError("read", code, undefined, reason) : socketError("connect", code, this.#target, reason));
+    const error = this.#isOpen ? socketError("read", code, undefined, reason) : socketError("connect", code, this.#target, reason);
+    this.inContext(() => this.destroy(error));
+  }
+
+  /** From now on, its events run in the caller's asynchronous context. */
+  takeContext(): void {
+    this.#context = new Context();
+  }
+
+  /** Runs `work` in the asynchronous context of its events. */
+  inContext<T>(work: () => T): T {
+    return this.#context.run(work);
   }
 
   setTimeout(timeoutMs: number, listener?: () => void): this {
@@ -238,15 +255,8 @@ export class Socket extends Duplex implements TcpSocket {
 
   override _writev(chunks: { chunk: Buffer }[], callback: Callback): void {
     const buffers = chunks.map(({ chunk }) => chunk);
-    const length = buffers.reduce((total, buffer) => total + buffer.length, 0);
     this.#failPending = callback;
-    this.#onceOpen(() =>
-      this.#connection!.write(buffers, (code) => {
-        this.#failPending = undefined;
-        this.#bytesCompleted += length;
-        callback(code === undefined ? null : socketError("write", code));
-      }),
-    );
+    this.#onceOpen(() => this.#send(buffers, callback));
   }
 
   override _final(callback: Callback): void {
@@ -275,14 +285,17 @@ export class Socket extends Duplex implements TcpSocket {
       this.#isOpen
         ? socketError("write", "ECANCELED")
         : nodeError("ERR_SOCKET_CLOSED_BEFORE_CONNECTION", "Socket closed before the connection was established");
-    if (this.#failPending !== undefined) process.nextTick(this.#failPending, error ?? cancelled());
+    const failPending = this.#failPending;
+    if (failPending !== undefined) (this.#writeContext ?? this.#context).run(() => process.nextTick(failPending, error ?? cancelled()));
     this.#failPending = undefined;
+    this.#writeContext = undefined;
     callback(error);
     // After the error. Unlike other streams, a socket says whether it had one.
-    process.nextTick(() => {
+    const closed = (): void => {
       this.#isAborting = false;
       this.emit("close", error !== null);
-    });
+    };
+    this.inContext(() => process.nextTick(closed));
     this.#released?.();
     this.#released = undefined;
   }
@@ -298,7 +311,7 @@ export class Socket extends Duplex implements TcpSocket {
     this.#detachSignal = onAbort(signal, () => this.destroy(abortError(signal)));
     this.#detachStack = onAbort(this.#stackClosed, () => {
       // An error would end programs that close their host without closing each socket first.
-      if (this.#isOpen) this.destroy();
+      if (this.#isOpen) this.inContext(() => this.destroy());
       else this.fail(STACK_CLOSED);
     });
     this.#isAborting = this.destroyed;
@@ -335,6 +348,21 @@ export class Socket extends Duplex implements TcpSocket {
   #onceOpen(work: () => void): void {
     if (this.#isOpen) work();
     else this.#whenOpen = work;
+  }
+
+  #send(buffers: Buffer[], callback: Callback): void {
+    const length = buffers.reduce((total, buffer) => total + buffer.length, 0);
+    this.#connection!.write(buffers, (code) => {
+      const context = this.#writeContext;
+      this.#writeContext = undefined;
+      this.#failPending = undefined;
+      this.#bytesCompleted += length;
+      const error = code === undefined ? null : socketError("write", code);
+      if (context === undefined) callback(error);
+      else context.run(() => callback(error));
+    });
+    // Most writes are complete by now, and need none.
+    if (this.#failPending !== undefined) this.#writeContext ??= new Context();
   }
 
   #dialAgain(destination: Destination): void {
@@ -432,40 +460,46 @@ export class Socket extends Duplex implements TcpSocket {
   }
 
   #attach(connection: Connection, handshakeFailed: (refusal: Refusal) => void): void {
-    const owner: Owner = {
-      opened: () => {
-        this.#start(connection);
-        this.emit("connect");
-        const waiting = this.#whenOpen;
-        this.#whenOpen = undefined;
-        waiting?.();
-        this.emit("ready");
-      },
-      received: (chunk) => {
-        this.bytesRead += chunk.length;
-        this.#noteActivity();
-        if (this.#ownBuffer === undefined) return this.push(chunk);
-        this.#ownBuffer.add(chunk);
-        return this.#fillOwnBuffer(this.#ownBuffer);
-      },
-      ended: () => {
-        this.#hasPeerEnded = true;
-        this.#hold();
-        this.#passEnd();
-      },
-      progressed: () => this.#noteActivity(),
+    connection.owner = {
+      opened: () => this.inContext(() => this.#opened(connection)),
+      received: (chunk) => this.inContext(() => this.#received(chunk)),
+      ended: () => this.inContext(() => this.#ended()),
+      progressed: () => this.inContext(() => this.#noteActivity()),
       failed: (code, reason) => {
         this.#connection = undefined;
         if (this.#isOpen) this.fail({ code, reason });
-        else handshakeFailed({ code, reason });
+        else this.inContext(() => handshakeFailed({ code, reason }));
       },
     };
-    connection.owner = owner;
     connection.setReferenced(this.#isReferenced);
     connection.setNoDelay(this.#noDelay);
     connection.setKeepAlive(this.#keepAliveMs);
     this.#connection = connection;
     this.#hold();
+  }
+
+  #opened(connection: Connection): void {
+    this.#start(connection);
+    this.emit("connect");
+    const waiting = this.#whenOpen;
+    this.#whenOpen = undefined;
+    waiting?.();
+    this.emit("ready");
+  }
+
+  /** Reports whether the socket takes more data. */
+  #received(chunk: Buffer): boolean {
+    this.bytesRead += chunk.length;
+    this.#noteActivity();
+    if (this.#ownBuffer === undefined) return this.push(chunk);
+    this.#ownBuffer.add(chunk);
+    return this.#fillOwnBuffer(this.#ownBuffer);
+  }
+
+  #ended(): void {
+    this.#hasPeerEnded = true;
+    this.#hold();
+    this.#passEnd();
   }
 
   #start(connection: Connection): void {

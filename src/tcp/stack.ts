@@ -8,6 +8,7 @@ import { invalidArgument } from "../base/errors.ts";
 import { parseMac } from "../net/mac.ts";
 import { type Packet, TCP, UDP } from "../net/packets.ts";
 import { Connections } from "./connections.ts";
+import { Context } from "./context.ts";
 import { checkPort, type Errno, type Place } from "./errors.ts";
 import { Gateway, type GatewayOptions } from "./gateway.ts";
 import { Holds } from "./holds.ts";
@@ -66,6 +67,8 @@ export class Stack {
   readonly #holds = new Holds();
   readonly #servers: Map<number, Server>;
   readonly #closed = new AbortController();
+  /** Turns run there, and not in the context of whoever wakes the stack. */
+  readonly #context = new Context();
   #settings: StackSettings;
   #queue: Buffer[] = [];
   #queuedBytes = 0;
@@ -181,7 +184,7 @@ export class Stack {
   }
 
   #wake(): void {
-    if (!this.#closed.signal.aborted) this.#turn ??= setImmediate(() => this.#work());
+    if (!this.#closed.signal.aborted) this.#turn ??= this.#context.run(() => setImmediate(() => this.#work()));
   }
 
   #work(): void {

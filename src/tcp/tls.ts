@@ -16,6 +16,11 @@ const SETTERS = ["ref", "unref", "setNoDelay", "setKeepAlive"] as const;
 
 /** By the streams that servers got for them. */
 const accepted = new WeakMap<Duplex, TcpSocket>();
+/** By the TLS sockets that run over them. */
+const carriers = new WeakMap<Duplex, TcpSocket>();
+
+/** Returns the stack's socket below a TLS socket, if it has one. */
+export const socketBelow = (secure: Duplex): TcpSocket | undefined => carriers.get(secure);
 
 /**
  * Returns the stream to hand to TLS. Node destroys a TLS socket as soon as a stream below it closes, with all that the program hasn't read,
@@ -106,6 +111,7 @@ function passOnAccepted(secure: tls.TLSSocket): void {
 
 /** Node does this only for its own sockets. Without `unref`, an agent's idle connections would keep the process alive. */
 function passOn(secure: tls.TLSSocket, socket: TcpSocket): void {
+  carriers.set(secure, socket);
   showFields(secure, socket, ENDS);
   passCalls(secure, socket, SETTERS);
   // Through the stream, "close" would say that there was no error.

@@ -6,6 +6,7 @@ import type { MessagePort } from "node:worker_threads";
 import type { ShardLoop } from "../../datapath/io.ts";
 import type { WorkerStart } from "../../datapath/messages.ts";
 import { ServedShard } from "../../datapath/shard/served-shard.ts";
+import { Context } from "../../tcp/context.ts";
 import type { Channel } from "./channel.ts";
 import { NodeCiphers } from "./ciphers.ts";
 import { ChannelPoller } from "./poller.ts";
@@ -21,6 +22,8 @@ export class EventLoopShard implements ShardLoop {
   readonly #messages: MessagePort;
   readonly #poller: ChannelPoller;
   readonly #served: ServedShard;
+  /** The host's. Rounds run there, and not in the context of whoever sends a frame. */
+  readonly #context = new Context();
   #end!: (reason: string) => void;
   #isEnded = false;
   #next: NodeJS.Immediate | null = null;
@@ -36,7 +39,7 @@ export class EventLoopShard implements ShardLoop {
   }
 
   wake(): void {
-    if (!this.#isEnded) this.#next ??= setImmediate(() => this.#round());
+    if (!this.#isEnded) this.#next ??= this.#context.run(() => setImmediate(() => this.#round()));
   }
 
   /** Runs rounds until the queues are empty. */

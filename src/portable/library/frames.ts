@@ -2,6 +2,7 @@
 import { Duplex } from "node:stream";
 import { FRAME_LENGTH_MAX } from "../../../wasm/shared/limits.ts";
 import { invalidArgument } from "../../base/errors.ts";
+import { Context } from "../../tcp/context.ts";
 import type { MachineChannel } from "../io/machine-channel.ts";
 
 /** How many frames wait for a program that reads slowly. Further ones are dropped, and counted as machine-full. */
@@ -10,6 +11,8 @@ const HEADER_BYTES = 14;
 
 /** Attaches a new stream to the NIC, instead of whatever was there. */
 export function frameStream(channel: MachineChannel): Duplex {
+  // The stream's events run in the context that opened it.
+  const context = new Context();
   let arrived: Buffer[] = [];
   let resume = (): void => {};
   const stream = new Duplex({
@@ -37,15 +40,15 @@ export function frameStream(channel: MachineChannel): Duplex {
   const detach = channel.attach({
     take(frames) {
       if (stream.readableLength + arrived.length >= UNREAD_MAX) return false;
-      if (arrived.length === 0) queueMicrotask(deliver);
+      if (arrived.length === 0) context.run(() => queueMicrotask(deliver));
       arrived.push(...frames);
       return true;
     },
     resume() {
-      queueMicrotask(resume);
+      context.run(() => queueMicrotask(resume));
       resume = () => {};
     },
-    end: () => void stream.destroy(),
+    end: () => void context.run(() => stream.destroy()),
   });
   return stream;
 }

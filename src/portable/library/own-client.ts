@@ -2,7 +2,6 @@
 // Messages are still encoded, and the methods are those that the gRPC server gets, so defaults, errors and back-pressure are the same.
 //
 // Each call takes at least one turn of the event loop. Otherwise a program that polls in a loop would stop its host.
-import { AsyncResource } from "node:async_hooks";
 import { EventEmitter } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { MethodDefinition, ServiceError } from "@grpc/grpc-js";
@@ -15,6 +14,7 @@ import { systemTimers, within } from "../../base/clock.ts";
 import { invalidArgument, unavailable, type WeftError } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { linkedController, onAbort } from "../../base/waiting.ts";
+import { Context } from "../../tcp/context.ts";
 
 /** When the client closes, running calls have this long to end. */
 const CLOSE_GRACE_MS = 2000;
@@ -40,7 +40,7 @@ export class OwnClient {
   readonly #closed = new AbortController();
   readonly #calls: Calls;
   /** Handlers run in the host's asynchronous context, not in the caller's. */
-  readonly #context = new AsyncResource("WeftHost");
+  readonly #context = new Context();
 
   constructor(handlers: AllHandlers, log: Logger) {
     this.#handlers = handlers;
@@ -61,7 +61,7 @@ export class OwnClient {
       const response = await new Promise((done, fail) => {
         void onAbort(over.signal, () => {
           fail(signal?.aborted ? signal.reason : closedError());
-          call.emit("cancelled");
+          this.#context.run(() => call.emit("cancelled"));
         });
         run(call, (status, answer) => (status === null ? done(answer) : fail(fromStatus(status))));
       });
@@ -78,7 +78,7 @@ export class OwnClient {
     const { definition, run } = this.#method(service, method);
     const call = new StreamingCall(definition, decodedRequest(definition, request));
     const over = linkedController(signal, this.closed);
-    void onAbort(over.signal, () => call.cancel());
+    void onAbort(over.signal, () => this.#context.run(() => call.cancel()));
     try {
       run(call);
       for await (const response of call.responses()) {
@@ -107,7 +107,7 @@ export class OwnClient {
     const definition = (SERVICES[service] as unknown as Record<string, Definition>)[name]!;
     const handlers = this.#handlers[service] as unknown as Record<string, AnyHandler>;
     const method = implementation({ [name]: definition }, handlers, this.#calls)[name] as unknown as Method;
-    return { definition, run: this.#context.bind(method) };
+    return { definition, run: (...given) => this.#context.run(() => method(...given)) };
   }
 }
 

@@ -18,6 +18,7 @@ import { machineSockets } from "../../net/machine-sockets.ts";
 import type { Id } from "../../records/records.ts";
 import { isProgram } from "../../records/roles.ts";
 import type { Connections } from "../../tcp/connections.ts";
+import { Context } from "../../tcp/context.ts";
 import { compiledModule } from "../../tcp/module.ts";
 import type { Multihomed } from "../../tcp/multihomed.ts";
 import { atExit } from "../at-exit.ts";
@@ -58,6 +59,8 @@ interface Running {
 export class Programs {
   readonly #parts: ProgramsParts;
   readonly #running = new Map<Id, Running>();
+  /** The host's. Stacks, jobs and the resolver's sockets outlive the calls that start them, so they mustn't get a caller's. */
+  readonly #context = new Context();
   #isClosed = false;
   /** Those that ran when the host began to close. */
   #last: readonly Running[] = [];
@@ -92,7 +95,11 @@ export class Programs {
   }
 
   /** It goes through the API, which checks the request. */
-  async create(api: Pick<Weft, "sandbox">, options: ProgramOptions): Promise<Program> {
+  create(api: Pick<Weft, "sandbox">, options: ProgramOptions): Promise<Program> {
+    return this.#context.run(() => this.#create(api, options));
+  }
+
+  async #create(api: Pick<Weft, "sandbox">, options: ProgramOptions): Promise<Program> {
     const request = sandboxRequest(options);
     compiledModule();
     this.#checkOpen();
@@ -101,12 +108,12 @@ export class Programs {
     const sockets = new ResettableSockets();
     const nics = new ProgramNics(sockets, (error) => this.#parts.log.error({ sandbox: name, err: error }, "TCP has failed"));
     const asker = this.#askerOf(id, nics);
-    const calls = callsOf(sockets, (wanted) => lookUp(asker, wanted));
+    const calls = callsOf(sockets, (wanted) => this.#context.run(() => lookUp(asker, wanted)));
     const forwarding = new Forwarding(calls);
     let removed: Promise<void> | undefined;
     const remove = (): Promise<void> => {
       forwarding.close();
-      removed ??= this.#remove(id, sockets, nics);
+      removed ??= this.#context.run(() => this.#remove(id, sockets, nics));
       return removed;
     };
     const close = (): Promise<void> => remove().finally(() => sockets.close());

@@ -4,13 +4,13 @@ import type { IsMeant } from "../../faults/resets.ts";
 import { socketError } from "../../tcp/errors.ts";
 import { Multihomed } from "../../tcp/multihomed.ts";
 import type { Server } from "../../tcp/server.ts";
-import type { TcpSocket } from "../../tcp/types.ts";
+import type { Socket } from "../../tcp/socket.ts";
 import { reset } from "../relay/splice.ts";
 
 export class ResettableSockets extends Multihomed {
-  readonly #open = new Set<TcpSocket>();
+  readonly #open = new Set<Socket>();
 
-  override socket(...given: Parameters<Multihomed["socket"]>): TcpSocket {
+  override socket(...given: Parameters<Multihomed["socket"]>): Socket {
     const socket = super.socket(...given);
     return socket.on("connect", () => this.#track(socket));
   }
@@ -30,13 +30,15 @@ export class ResettableSockets extends Multihomed {
       const { localAddress, localPort, remoteAddress, remotePort } = socket;
       if (!isMeant({ localAddress: localAddress!, localPort: localPort!, remoteAddress: remoteAddress!, remotePort: remotePort! }))
         continue;
-      // A socket that sends a reset gets no error by itself. This one comes before "close".
-      process.nextTick(() => socket.emit("error", socketError("read", "ECONNRESET", undefined, reason)));
-      reset(socket);
+      socket.inContext(() => {
+        // A socket that sends a reset gets no error by itself. This one comes before "close".
+        process.nextTick(() => socket.emit("error", socketError("read", "ECONNRESET", undefined, reason)));
+        reset(socket);
+      });
     }
   }
 
-  #track(socket: TcpSocket): void {
+  #track(socket: Socket): void {
     this.#open.add(socket);
     socket.once("close", () => this.#open.delete(socket));
   }
