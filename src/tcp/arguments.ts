@@ -1,16 +1,16 @@
 // Reads and checks the arguments of sockets and servers. The forms and the errors' codes are Node's, because libraries rely on them.
 import { ADDRCONFIG, ALL, V4MAPPED } from "node:dns";
 import { isIP } from "node:net";
-import { inspect } from "node:util";
 import { invalidArgument } from "../base/errors.ts";
 import { checkPort, nodeError } from "./errors.ts";
+import { shown } from "./shown.ts";
 import type { TcpDialOptions, TcpListenOptions, TcpStreamOptions } from "./types.ts";
 
 const CONNECT_FORMS = 'write connect(5432, "db"), or connect({ host: "db", port: 5432 })';
 const FAMILIES: readonly unknown[] = [0, 4, 6, "IPv4", "IPv6"];
 
 const invalid = (code: string, name: string, value: unknown, remedy: string, kind = TypeError): Error =>
-  nodeError(code, `invalid ${name} ${inspect(value, { depth: 0 })}: ${remedy}`, kind);
+  nodeError(code, `invalid ${name} ${shown(value)}: ${remedy}`, kind);
 
 /** Throws if a value is given, and has another type. */
 function checkType(name: string, value: unknown, type: "boolean" | "function" | "number" | "string"): void {
@@ -73,7 +73,7 @@ export function connectArguments(args: readonly unknown[]): { options: TcpDialOp
   const last = args.at(-1);
   const listener = typeof last === "function" ? (last as () => void) : undefined;
   if (typeof first === "object" && first !== null) return { options: first, listener };
-  if (typeof first === "string" && !(Number(first) >= 0)) throw invalidArgument(`invalid port ${JSON.stringify(first)}: ${CONNECT_FORMS}`);
+  if (typeof first === "string" && !(Number(first) >= 0)) throw invalidArgument(`invalid port ${shown(first)}: ${CONNECT_FORMS}`);
   if (typeof second === "number") throw invalidArgument(`invalid host ${second}: ${CONNECT_FORMS}`);
   const more = args.find((one) => typeof one === "object" && one !== null) as TcpDialOptions | undefined;
   const port = typeof first === "function" ? undefined : (first as number);

@@ -4,6 +4,7 @@ import { isIP } from "node:net";
 import { type Address, tryParseAddress } from "../net/address.ts";
 import type { Destination } from "./arguments.ts";
 import { nameNotFound, nodeError } from "./errors.ts";
+import { shown } from "./shown.ts";
 import type { TcpSocketOptions } from "./types.ts";
 
 /** 0: either. */
@@ -14,7 +15,12 @@ function familyOf({ family, localAddress }: Destination): number {
 
 function parseAnswer({ address, family }: LookupAddress, { host, port }: Destination): Address | Error {
   const parsed = typeof address === "string" ? tryParseAddress(address) : null;
-  if (parsed === null) return nodeError("ERR_INVALID_IP_ADDRESS", `lookup gave ${address} for ${host}: return an IP address`, TypeError);
+  if (parsed === null)
+    return nodeError(
+      "ERR_INVALID_IP_ADDRESS",
+      `lookup gave the invalid address ${shown(address)} for ${host}: return an IP address`,
+      TypeError,
+    );
   if (family === 4 || family === 6) return parsed;
   const error = nodeError("ERR_INVALID_ADDRESS_FAMILY", `Invalid address family: ${family} ${host}:${port}`, RangeError);
   return Object.assign(error, { host, port });

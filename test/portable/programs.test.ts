@@ -239,7 +239,7 @@ it("refuses mistakes, and creates nothing for them", async () => {
   for (const [options, message] of [
     [undefined, /invalid options undefined: write createProgram/],
     [{ networks: ["lab"] }, /unknown option networks: a program has name, network, /],
-    [{ network: ["lab"] }, /invalid network \["lab"\]/],
+    [{ network: ["lab"] }, /invalid network of type Array: .* list several in attachments/],
     [{ network: "lab", attachments: [] }, /both network and attachments/],
     [{ network: "lba" }, /lba.*in no cluster: call cluster.join/],
     [{ network: "lab", egress: "db:7" }, /invalid egress "db:7": write a list/],

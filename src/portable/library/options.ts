@@ -5,6 +5,7 @@ import { join, resolve } from "node:path";
 import { invalidArgument } from "../../base/errors.ts";
 import type { Config } from "../../config/load.ts";
 import { portableConfig } from "../../config/portable.ts";
+import { shown } from "../../tcp/shown.ts";
 
 export interface HostOptions {
   /** Its name in a cluster. Default: the machine's, with a random suffix if it has no `stateDir`. */
@@ -24,16 +25,16 @@ const NAME_BASE_MAX = 56;
 
 /** Throws INVALID_ARGUMENT. */
 export function checkOptions(options: HostOptions): void {
-  if (typeof options !== "object" || options === null) throw invalidArgument(`invalid options ${JSON.stringify(options)}: ${FORMS}`);
+  if (typeof options !== "object" || options === null) throw invalidArgument(`invalid options ${shown(options)}: ${FORMS}`);
   const { name, stateDir, settings, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) throw invalidArgument(`unknown option ${unknown}: ${FORMS}`);
   for (const [key, value] of Object.entries({ name, stateDir })) {
     if (value !== undefined && (typeof value !== "string" || value === ""))
-      throw invalidArgument(`invalid ${key} ${JSON.stringify(value)}: ${FORMS}`);
+      throw invalidArgument(`invalid ${key} ${shown(value)}: ${FORMS}`);
   }
   if (settings !== undefined && (typeof settings !== "object" || settings === null || Array.isArray(settings)))
-    throw invalidArgument(`invalid settings ${JSON.stringify(settings)}: ${FORMS}`);
+    throw invalidArgument(`invalid settings ${shown(settings)}: ${FORMS}`);
   if (settings?.stateDir !== undefined) throw invalidArgument(`stateDir is an option, not one of the settings: ${FORMS}`);
 }
 

@@ -2,6 +2,7 @@
 import type { CreateSandboxRequest } from "../../api/generated/library.ts";
 import { invalidArgument } from "../../base/errors.ts";
 import { PROGRAM_LABEL } from "../../records/roles.ts";
+import { shown } from "../../tcp/shown.ts";
 import type { ProgramOptions } from "../library/program.ts";
 
 const OPTIONS = ["name", "network", "attachments", "labels", "egress", "ingress", "service", "serviceWeight", "publish"];
@@ -9,7 +10,7 @@ const FORM = 'write createProgram({ name: "app", network: "lab" })';
 
 /** Throws INVALID_ARGUMENT. The API checks the other values. */
 export function sandboxRequest(options: ProgramOptions): CreateSandboxRequest {
-  if (typeof options !== "object" || options === null) throw invalidArgument(`invalid options ${JSON.stringify(options)}: ${FORM}`);
+  if (typeof options !== "object" || options === null) throw invalidArgument(`invalid options ${shown(options)}: ${FORM}`);
   const unknown = Object.keys(options).find((key) => !OPTIONS.includes(key));
   if (unknown !== undefined) throw invalidArgument(`unknown option ${unknown}: a program has ${OPTIONS.join(", ")}`);
   const { network, ...request } = options;
@@ -17,7 +18,7 @@ export function sandboxRequest(options: ProgramOptions): CreateSandboxRequest {
     if (typeof request[key] === "string") throw invalidArgument(`invalid ${key} "${request[key]}": write a list, such as ["db:5432"]`);
   }
   if (network !== undefined && (typeof network !== "string" || network === ""))
-    throw invalidArgument(`invalid network ${JSON.stringify(network)}: ${FORM}, or list several in attachments`);
+    throw invalidArgument(`invalid network ${shown(network)}: ${FORM}, or list several in attachments`);
   if (network !== undefined && request.attachments !== undefined)
     throw invalidArgument("a program has both network and attachments: list all its networks in attachments");
   return {
