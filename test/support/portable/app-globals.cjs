@@ -41,6 +41,27 @@ async function reachMachine(host) {
   await once(server.close(), "close");
 }
 
+/** A mock would refuse the request, and let the health check connect to a server that is down. */
+async function serveLocalServer(host) {
+  const server = require("node:http").createServer((_, response) => response.end("local"));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address();
+  await host.network.create({ name: "in", internal: true });
+  const program = await host.createProgram({ name: "local", network: "in" });
+  await program.serve(80, port);
+  assert.strictEqual(await (await program.fetch("http://local/")).text(), "local");
+  await program.close();
+  await once(server.close(), "close");
+
+  // The checks begin once the port is served.
+  await host.service.create({ name: "db", networks: [{ network: "in" }] });
+  await (await host.createProgram({ service: "db" })).serve(80, port);
+  await host.service.update({ service: "db", health: { protocol: "tcp", port: 80, intervalMs: 100 } });
+  for (let members = []; !JSON.stringify(members).includes("its local server is down"); ) {
+    members = (await host.service.inspect({ service: "db" })).service.members;
+  }
+}
+
 /**
  * `load` returns the library. `install` replaces the globals, and fake clocks have to show a time before 2020. `remove` restores them.
  * It is only called for the moment "for a while".
@@ -58,6 +79,7 @@ async function useHosts({ moment, load, install, remove }) {
     if (moment === "for a while") await remove();
     await fetchFromOtherHost(manager, worker);
     await reachMachine(worker);
+    await serveLocalServer(manager);
     const bySocket = await connect({ socket: manager.socket });
     const { network } = await bySocket.network.inspect({ network: "lab" });
     bySocket.close();

@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, Socket } from "node:net";
 import { addressInUse, forbidden, unavailable } from "../../../base/errors.ts";
+import { pastMocks } from "../../io/past-mocks.ts";
 
 const IPV4 = "127.0.0.1";
 const IPV6 = "::1";
@@ -79,7 +80,8 @@ export async function connectLocally({ addresses, port }: LocalServer, signal: A
     signal.throwIfAborted();
     const socket = new Socket({ allowHalfOpen: true }).on("error", () => {});
     try {
-      await once(socket.connect(port, address), "connect", { signal });
+      pastMocks(() => socket.connect(port, address));
+      await once(socket, "connect", { signal });
       return socket;
     } catch (error) {
       socket.destroy();
