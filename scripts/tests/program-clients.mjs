@@ -1,4 +1,4 @@
-// The clients of docs/program-clients.md. They are installed under build/partners.
+// The clients and the framework of docs/program-clients.md. They are installed under build/partners.
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { makeOnce } from "../make-once.mjs";
@@ -16,6 +16,7 @@ const PACKAGES = [
   "prisma@7.2.0",
   "@prisma/client@7.2.0",
   "@prisma/adapter-pg@7.2.0",
+  "fastify@5.12.10",
 ];
 
 /** Returns a folder whose node_modules has them. */

@@ -2,7 +2,7 @@
 // loopback, and programs serve them under the manual's names. So a client that bypassed its program would find nothing.
 // @needs tcp sshd program-clients partner:databases:debian12 partner:mariadb:debian12
 // @reads docs/program-clients.md
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -10,6 +10,7 @@ import { programClientsFolder } from "../../scripts/tests/program-clients.mjs";
 import { sshServer } from "../../scripts/tests/ssh-server.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { POSTGRES } from "../support/apps/server-images.ts";
+import { TestAuthority } from "../support/certificates.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
 import { withPartner } from "../support/packages/partners.ts";
 
@@ -60,6 +61,10 @@ const USES: Readonly<Record<string, { readonly before: string; readonly after: s
     before: 'import pg from "pg";',
     after: 'await client.connect(); console.log((await client.query("select item from orders")).rows[0].item); await client.end();',
   },
+  "pg, with TLS through a port": {
+    before: 'import fs from "node:fs"; import pg from "pg"; const ca = fs.readFileSync("ca.pem");',
+    after: 'await client.connect(); console.log((await client.query("select item from orders")).rows[0].item); await client.end();',
+  },
   mysql2: {
     before: 'import mysql from "mysql2"; const user = "shop"; const password = "secret";',
     after: `console.log((await client.promise().query("select 'tea' as item"))[0][0].item); await client.promise().end();`,
@@ -97,6 +102,16 @@ const USES: Readonly<Record<string, { readonly before: string; readonly after: s
     before: 'import { spawn } from "node:child_process";',
     after: `client.stdin.end("copy orders to stdout;"); client.stdout.pipe(process.stdout); await once(client, "close");`,
   },
+  // It closes while a response is still open.
+  Fastify: {
+    before: `import Fastify from "fastify";
+      const fastify = Fastify({ forceCloseConnections: true });
+      fastify.get("/", (request, reply) => void reply.raw.write("tea"));`,
+    after: `const visitor = await host.createProgram({ network: "lab" });
+      const { value } = await (await visitor.fetch("http://app/")).body.getReader().read();
+      await fastify.close();
+      console.log(String(Buffer.from(value)));`,
+  },
 };
 
 const lab = new Lab();
@@ -116,11 +131,22 @@ async function startServer(argv: readonly string[], ready: RegExp): Promise<void
   await lab.background(machine, argv).until(ready, STARTUP_MS);
 }
 
+/** Returns PostgreSQL's options for a certificate with the name db. */
+async function postgresTls(): Promise<string[]> {
+  const authority = new TestAuthority(folder, "authority");
+  const { cert, key } = authority.sign("db", "DNS:db");
+  copyFileSync(authority.cert, at("ca.pem"));
+  await must(["chown", "65534", cert, key]);
+  await must(["chmod", "600", key]);
+  return ["--ssl=on", `--ssl_cert_file=${cert}`, `--ssl_key_file=${key}`];
+}
+
 async function startPostgres(): Promise<void> {
   const data = await dataFolder("postgres");
   const asNobody = [...databases, ...NOBODY];
   await must([...asNobody, `${POSTGRES}/initdb`, "--no-sync", "--no-locale", "-U", "shop", "-A", "trust", data], { timeoutMs: STARTUP_MS });
-  await startServer([...asNobody, `${POSTGRES}/postgres`, "-D", data, "-p", "15432", "-k", data], /ready to accept connections/);
+  const options = ["-D", data, "-p", "15432", "-k", data, ...(await postgresTls())];
+  await startServer([...asNobody, `${POSTGRES}/postgres`, ...options], /ready to accept connections/);
   const psql = [...databases, `${POSTGRES}/psql`, "-h", data, "-p", "15432", "-U", "shop", "postgres"];
   await machine.must([...psql, "-c", "create table orders as select 'tea' as item"]);
 }
