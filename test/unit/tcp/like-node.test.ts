@@ -336,6 +336,23 @@ describe("TLS", () => {
     expect(errors).toMatchObject([{ code: "ECONNREFUSED" }]);
   });
 
+  it("reports a reset once with connectTls, and on both sockets with tls.connect, as the manual says", async () => {
+    const { app, db } = lab();
+    const listener = db.listen(443, tls.createServer(identity));
+    async function eventsOfReset(secure: tls.TLSSocket, events: unknown[]): Promise<unknown[]> {
+      secure.on("error", ({ code }) => events.push(`TLS ${code}`)).resume();
+      const [[accepted]] = await Promise.all([once(listener, "connection"), once(secure, "secureConnect")]);
+      accepted.resetAndDestroy();
+      events.push(await closed(secure));
+      return events;
+    }
+    expect(await eventsOfReset(app.connectTls({ host: "db", port: 443, ca }), [])).toEqual(["TLS ECONNRESET", true]);
+    const events: unknown[] = [];
+    const socket = app.connect(443, "db").on("error", ({ code }: NodeJS.ErrnoException) => events.push(`TCP ${code}`));
+    await eventsOfReset(tls.connect({ socket, servername: "db", ca }), events);
+    expect(events).toEqual(["TCP ECONNRESET", "TLS ECONNRESET", false]);
+  });
+
   it("sends nothing if its options are wrong", async () => {
     const { app, sent } = lab();
     const options = { host: FAR[4], port: 443, key: "not a key" };
