@@ -31,8 +31,8 @@ export const isWithin = (key: string, wanted: string): boolean => (wanted.endsWi
 
 /** An alias with dots, such as api.example.com, stands in for a public name, which is meant again afterwards. */
 const SHORT_NAME = /^[a-z0-9_-]{1,63}$/;
-/** Docker's default hostname, which never returns. */
-const SHORT_ID = /^[0-9a-f]{12}$/;
+/** Docker's default hostname and a sandbox's default name, which never return. */
+const FROM_ID = /^(sandbox-)?[0-9a-f]{12}$/;
 
 /** A sandbox or service on one network. */
 export interface NameHolder {
@@ -44,7 +44,7 @@ export interface NameHolder {
 /** The keys that remember its names. */
 export function formerNameKeys({ networkId, project, names }: NameHolder): string[] {
   const scopes = project === undefined ? [networkScope(networkId)] : [networkScope(networkId), projectScope(project)];
-  const short = names.map((name) => name.toLowerCase()).filter((name) => SHORT_NAME.test(name) && !SHORT_ID.test(name));
+  const short = names.map((name) => name.toLowerCase()).filter((name) => SHORT_NAME.test(name) && !FROM_ID.test(name));
   return scopes.flatMap((scope) => short.map((name) => scope + name));
 }
 

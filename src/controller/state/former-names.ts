@@ -33,10 +33,12 @@ function holdersOf(
   return [{ networkId, project: composeNamesOf(sandbox)?.project, names: [name, ...aliases, sandbox.hostname] }];
 }
 
-/** The same for a stored endpoint. None if its network has no DNS. */
+/** The same for a stored endpoint. None if its network has no DNS, or is `host` or `none`, where names lead nowhere. */
 export function storedHolders(state: StoredRecords, endpoint: EndpointRecord): NameHolder[] {
   const network = state.networks.get(endpoint.networkId);
-  if (network === undefined || isEgress(network) || !policyOf(network).resolvesNames) return [];
+  if (network === undefined || isEgress(network)) return [];
+  const { resolvesNames, isPredefined } = policyOf(network);
+  if (!resolvesNames || isPredefined) return [];
   return holdersOf(endpoint, state.sandboxes.get(endpoint.sandboxId ?? ""), state.services.get(endpoint.service?.id ?? ""));
 }
 
