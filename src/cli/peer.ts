@@ -120,8 +120,8 @@ function registerList(peer: Command, host: CliRun): void {
     async run(session) {
       const { peers } = await session.client.call("staticPeer", "List", {});
       session.printList(peers.map(row), {
-        header: ["ADDRESS", "PORT", "NETWORK", "ENCRYPTION", "PFS", "CREATED"],
-        cells: (one) => [one.Address, String(one.Port), one.Network, encryptionText(one), forwardSecrecyText(one), one.CreatedAt],
+        header: ["ADDRESS", "PORT", "NETWORK", "ENCRYPTION", "CREATED", "PFS"],
+        cells: (one) => [one.Address, String(one.Port), one.Network, encryptionText(one), one.CreatedAt, forwardSecrecyText(one)],
         id: (one) => one.Address,
         whole: [0],
       });

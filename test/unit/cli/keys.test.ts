@@ -38,7 +38,7 @@ describe("peer add", () => {
     expect(secret).toMatchObject({ transport: "raw", localId: "a", peerId: "b" });
     const listed = await weft(["peer", "ls"]);
     expect(listed.stdout).toMatch(
-      /^ADDRESS {4}PORT {2}NETWORK {2}ENCRYPTION {2}PFS {2}CREATED\n192\.0\.2\.2 {2}4789 {2}\* {8}key, raw +no /,
+      /^ADDRESS {4}PORT {2}NETWORK {2}ENCRYPTION {2}CREATED +PFS\n192\.0\.2\.2 {2}4789 {2}\* {8}key, raw +\S+ +no\n/,
     );
     const [document] = JSON.parse((await weft(["peer", "ls", "--format", "json"])).stdout);
     expect(document).toMatchObject({ Address: "192.0.2.2", Encryption: "key", Transport: "raw", LeftOutOf: [] });
@@ -103,7 +103,7 @@ describe("cluster keys", () => {
     expect(made).toMatchObject({ code: 0, stdout: expect.stringMatching(/^weft2:[A-Za-z0-9+/]{43}=\n$/), stderr: "" });
     await weft(["peer", "add", "--key-file", keyFile(0o600, made.stdout), "192.0.2.2"]);
     expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(/^192\.0\.2\.2 +key +yes +udp /m);
-    expect((await weft(["peer", "ls"])).stdout).toMatch(/ key, udp +yes /);
+    expect((await weft(["peer", "ls"])).stdout).toMatch(/ key, udp +\S+ +yes\n/);
     expect(JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout)).toMatchObject([{ ForwardSecrecy: true }]);
     expect(JSON.parse((await weft(["peer", "ls", "--format", "json"])).stdout)).toMatchObject([{ ForwardSecrecy: true }]);
   });
