@@ -142,6 +142,7 @@ test("it says what keeps it from starting", async () => {
   );
   expect(await refused("-ssh-port", "2223")).toMatch(/127\.0\.0\.1:2223\/tcp: address already in use/);
   expect(await refused("-listen-bess", "unixpacket:///x")).toContain("weft: -listen-bess: ");
-  const left = (await user.must("sh", "-c", "ls -d run/weft-gvproxy-*")).trim().split("\n");
-  expect(left).toHaveLength(1);
+  // A folder is removed just after its process has ended.
+  const left = async (): Promise<string[]> => (await user.must("sh", "-c", "ls -d run/weft-gvproxy-*")).trim().split("\n");
+  await expect.poll(left).toHaveLength(1);
 });

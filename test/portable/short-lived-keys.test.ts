@@ -16,12 +16,13 @@ it("forgets the keys of hosts that are closed at the same time", async () => {
     await worker.cluster.join({ token, managers: status!.managerAddresses });
     await attach(worker);
   }
+  await expect.poll(async () => (await manager.key.list()).peers.map(({ heard }) => heard)).toEqual([true, true]);
   await Promise.all(workers.map((worker) => worker.close()));
   await expect.poll(async () => (await manager.key.associations()).associations).toEqual([]);
   await manager.close();
   const store = await openLmdbStore(join(stateDir, STORE_FILE));
   const keys = (await store.list("")).map(({ key }) => key);
   await store.close();
-  expect(keys).toContain("esp/epoch");
+  expect(keys).toContainEqual(expect.stringMatching(/^sandbox\//));
   expect(keys.filter((key) => key.includes("127.77."))).toEqual([]);
 });

@@ -64,6 +64,7 @@ const READERS: Readonly<Record<string, string>> = {
   "src/nat/nft.ts": "nftables'",
   "src/netns/health-probe.ts": "the kernel's and OpenSSL's",
   "src/plugins/tls.ts": "OpenSSL's",
+  "src/portable/library/own-client.ts": "protobufjs'",
   "src/ports/native.ts": "Node's",
   "src/remote/errors.ts": "commander's, on an older host",
   "src/store/etcd-server/process.ts": "etcd's",

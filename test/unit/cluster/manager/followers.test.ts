@@ -66,7 +66,7 @@ it("gives a copy that was away the difference, and all rows if it is of another 
   await publish(b, "one");
   await unpublish(b, "one");
   const difference = await new Following(link, node, first).next();
-  expect(difference).toMatchObject({ complete: false, rows: [{ value: null }] });
+  expect(difference).toMatchObject({ complete: false, rows: [{ value: null }, { key: expect.stringMatching(/^former-name\/.*\/one$/) }] });
   expect(await new Following(link, node, { ...first, store: "another" }).next()).toMatchObject({ complete: true });
   // Managers that share a store never have less than a host, unless they hear late or the store was restored.
   const ahead = new Following(link, node, { ...first, revision: first.revision + 1000 });
@@ -146,7 +146,10 @@ it("gives a slow follower one batch for all that it missed", async () => {
     await vi.advanceTimersByTimeAsync(50);
   }
   const { rows } = await following.next();
-  expect([rows.length, rows.filter(({ value }) => value === null).length]).toEqual([30, 10]);
+  const endpoints = rows.filter(({ key }) => key.startsWith("endpoint/"));
+  const formerNames = rows.filter(({ key }) => key.startsWith("former-name/"));
+  expect([endpoints.length, endpoints.filter(({ value }) => value === null).length]).toEqual([30, 10]);
+  expect([formerNames.length, rows.length]).toEqual([10, 40]);
 });
 
 it("tells workers nothing of what only managers have, and still beats", async () => {

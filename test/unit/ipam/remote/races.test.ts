@@ -53,8 +53,8 @@ describe("a plugin that gives one address twice", () => {
 
   it("has not done so where the first could not be written down", async () => {
     await store.close();
-    await expect(ipam.requestAddresses("n1", ANY)).rejects.toMatchObject({ message: "the store is closed" });
-    await expect(ipam.requestAddresses("n1", ANY)).rejects.toMatchObject({ message: "the store is closed" });
+    await expect(ipam.requestAddresses("n1", ANY)).rejects.toMatchObject({ message: "the store in memory is closed" });
+    await expect(ipam.requestAddresses("n1", ANY)).rejects.toMatchObject({ message: "the store in memory is closed" });
     expect(returned).toEqual(["10.79.0.5", "10.79.0.5"]);
   });
 });
