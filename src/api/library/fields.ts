@@ -18,8 +18,12 @@ const NUMBER = /^(double|float|[su]?int|s?fixed)/;
 const received = new WeakMap<object, readonly string[]>();
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
-const shown = (value: unknown): string =>
-  Array.isArray(value) ? "a list" : isObject(value) ? "an object" : typeof value === "string" ? JSON.stringify(value) : String(value);
+function shown(value: unknown): string {
+  if (Array.isArray(value)) return "a list";
+  if (isObject(value)) return "an object";
+  if (typeof value === "function") return "a function";
+  return typeof value === "string" ? JSON.stringify(value) : String(value);
+}
 const refused = (why: string): WeftError => invalidArgument(`invalid request: ${why}`);
 
 /** Notes the objects in a response, and returns it. */
