@@ -15,15 +15,21 @@ export interface Connection {
 }
 
 /** Reports whether the fault lets no such connection work. */
-export function cuts(
+export function cuts(fault: FaultRequest, connection: Connection, inside: readonly PlacedStation[]): boolean {
+  return whatIsCut(fault, connection, inside) !== "nothing";
+}
+
+/** "answers": the client's packets reach the server, and only those of the server are lost. */
+export function whatIsCut(
   fault: FaultRequest,
   { network, client, server, protocol, port }: Connection,
   inside: readonly PlacedStation[],
-): boolean {
+): "nothing" | "requests" | "answers" {
   const { from, to, both, ports } = fault;
-  if (!fault.cut && fault.loss < 1) return false;
+  if (!fault.cut && fault.loss < 1) return "nothing";
   const isWhole = ports.protocol === "any" && ports.first === ANY_PORTS.first && ports.last === ANY_PORTS.last;
-  if (!isWhole && !(port !== 0 && ["any", protocol].includes(ports.protocol) && ports.first <= port && port <= ports.last)) return false;
+  if (!isWhole && !(port !== 0 && ["any", protocol].includes(ports.protocol) && ports.first <= port && port <= ports.last))
+    return "nothing";
   const all = withOutside(fault, inside);
   const [caller, called] = [client, server].map((address) =>
     all.find((one) => one.network === network && one.station.addresses.includes(address)),
@@ -39,6 +45,9 @@ export function cuts(
   const has = (selectors: readonly Selector[], { station }: PlacedStation): boolean => selectors.some((one) => isSelected(one, station));
   const goes = (senders: readonly PlacedStation[], receivers: readonly PlacedStation[]): boolean =>
     senders.some((one) => has(from, one) && receivers.some((other) => other !== one && other.network === one.network && has(to, other)));
+  if (goes(clients, servers)) return "requests";
+  if (!isWhole || !goes(servers, clients)) return "nothing";
+  if (both) return "requests";
   // Datagrams may need no answer.
-  return goes(clients, servers) || (isWhole && (both || protocol !== "udp") && goes(servers, clients));
+  return protocol === "udp" ? "nothing" : "answers";
 }

@@ -25,7 +25,7 @@ import { doTalk, type Hits, hitsOf, type PlacedStation, partnersOf, type Side, s
 import { byLabels, checkLabels, type Found, foundHere, unlabelled, withNames } from "./labels.ts";
 import { withinProjects } from "./projects.ts";
 import { checkEffect, type FaultRequest, LONGEST_MS } from "./request.ts";
-import { checkHasProgram, type Resetter, resetBy } from "./resets.ts";
+import { checkHasProgram, cutsAnswer, type Handshake, type Resetter, resetBy } from "./resets.ts";
 
 export interface Fault extends FaultRequest {
   readonly id: string;
@@ -234,6 +234,14 @@ export class Faults {
   resetConnections(id: string): void {
     const fault = this.#active.get(id)?.fault;
     if (fault?.reset) this.#resetter?.(resetBy(fault, this.#stations(), this.#sandboxes.addresses()), id);
+  }
+
+  /** Returns the id of a fault with `reset` because of which a program has to refuse this handshake. */
+  refusing(handshake: Handshake): string | undefined {
+    for (const { fault } of this.#active.values()) {
+      if (fault.reset && cutsAnswer(fault, handshake, this.#stations(), this.#sandboxes.addresses())) return fault.id;
+    }
+    return undefined;
   }
 
   /** Aborts with the reason when the fault ends. */

@@ -128,7 +128,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   const controller = await startController({ ...startup, config }, { host, store, datapath, faults, keys, cluster, underlay }, parts);
   nat.follow(controller.allowlists);
   faults.follow(sandboxesOf(controller, cluster, () => config.nodeName));
-  const programs = new Programs({ controller, cluster, io, machines, names, namespaces, log });
+  const programs = new Programs({ controller, cluster, faults, io, machines, names, namespaces, log });
   faults.resetWith((isMeant, fault) => programs.resetConnections(isMeant, fault));
   await programs.removeLeftovers();
   await startUpkeep(startup, controller, host);

@@ -34,6 +34,8 @@ export class Server extends EventEmitter implements TcpServer {
   settings = (): AcceptSettings => this.#options;
   admits = (): boolean => true;
   stopped = (): void => {};
+  /** Reports whether a SYN gets a reset although the server listens. Its owner may replace this. */
+  refuses = (_flow: Flow): boolean => false;
   readonly #transport: Transport;
   readonly #stackClosed: AbortSignal;
   readonly #servers: Map<number, Server>;
@@ -128,14 +130,15 @@ export class Server extends EventEmitter implements TcpServer {
 
   /** Takes a SYN for this server's port, with the connections of the stack that has received it. */
   requested(syn: Packet, connections: Connections): void {
-    if (!this.#listensFor(flowOf(syn))) {
+    const flow = flowOf(syn);
+    if (!this.#listensFor(flow) || this.refuses(flow)) {
       connections.refuse(syn);
       return;
     }
     if (this.#handshakes.size >= (this.#options.backlog || DEFAULT_BACKLOG)) return;
     const connection = connections.accept(syn);
     if (!(connection instanceof Connection)) {
-      this.#inContext(() => this.emit("drop", endsOf(flowOf(syn))));
+      this.#inContext(() => this.emit("drop", endsOf(flow)));
       return;
     }
     this.#handshakes.add(connection);

@@ -8,6 +8,7 @@ import { cluster, machine } from "../support/portable/hosts.ts";
 import { answerOf, echo, endOf, idle, localClient, localServer, twoPrograms } from "../support/portable/local-ports.ts";
 
 const APP_TO_DB = { from: [{ name: "app" }], to: [{ name: "db" }] };
+const DB_TO_APP = { from: [{ name: "db" }], to: [{ name: "app" }] };
 const QUIET = { onError(): void {} };
 
 it("delays, cuts and resets what passes through forward and serve", async () => {
@@ -102,6 +103,59 @@ it("resets the connections between two workers before it returns", async () => {
   const reset = await a.fault.add({ ...APP_TO_DB, reset: true });
   expect(direct.destroyed).toBe(true);
   expect(await ends).toEqual(["ECONNRESET", "ECONNRESET"]);
+  await reset.heal();
+  expect(await answerOf(localClient(port))).toBe("hello");
+});
+
+it("fails new connections whose answers it cuts, in both IP versions and through forward", async () => {
+  const { api, app, db } = await twoPrograms();
+  const other = await api.createProgram({ name: "other", network: "lab" });
+  db.listen({ port: 7, allowHalfOpen: true }, echo);
+  const port = await app.forward("db:7", QUIET);
+  const reset = await api.fault.add({ ...DB_TO_APP, reset: true });
+  for (const host of ["db", ...db.addresses]) {
+    const [error] = await once(app.connect(7, host), "error");
+    expect(error).toMatchObject({ code: "EHOSTUNREACH", message: expect.stringContaining(`fault ${reset.fault.id} cuts off`) });
+  }
+  expect(await endOf(localClient(port))).toBe("ECONNRESET");
+  expect(await answerOf(other.connect(7, "db"))).toBe("hello");
+  await reset.heal();
+  expect(await answerOf(localClient(port))).toBe("hello");
+
+  await api.fault.add({ ...DB_TO_APP, reset: true, ports: { protocol: "tcp", first: 7, last: 7 } });
+  expect(await answerOf(localClient(port))).toBe("hello");
+});
+
+it("fails a new connection whose answers it cuts if the server is no program", async () => {
+  const { api, app } = await twoPrograms();
+  const { address } = await machine(api, "vm", "lab");
+  await api.fault.add({ from: [{ name: "vm" }], to: [{ name: "app" }], reset: true });
+  expect(await endOf(app.connect(7, address))).toBe("EHOSTUNREACH");
+});
+
+it("lets a member whose answers it cuts refuse the service's clients", async () => {
+  const { api, app } = await twoPrograms();
+  await api.service.create({ name: "web", networks: [{ network: "lab" }] });
+  for (const name of ["one", "two"])
+    (await api.createProgram({ name, service: "web" })).listen(7, (socket) => socket.on("error", () => {}).end());
+  await api.fault.add({ from: [{ name: "one" }], to: [{ name: "app" }], reset: true });
+  expect(await endOf(app.connect(7, "web"))).toBe("FIN");
+  // Neither fault selects all members, so the client's end can't tell.
+  await api.fault.add({ from: [{ name: "two" }], to: [{ name: "app" }], reset: true });
+  expect(await endOf(app.connect(7, "web"))).toBe("ECONNREFUSED");
+});
+
+it("fails new connections whose answers it cuts between two workers", async () => {
+  const [a, b, c] = await cluster("a", "b", "c");
+  await a.network.create({ name: "lab", driver: "overlay", options: { encrypted: "" } });
+  const app = await b.createProgram({ name: "app", network: "lab" });
+  const db = await c.createProgram({ name: "db", network: "lab" });
+  await db.serve(7, (await localServer()).port);
+  const port = await app.forward("db:7", QUIET);
+  expect(await answerOf(localClient(port))).toBe("hello");
+  const reset = await a.fault.add({ ...DB_TO_APP, reset: true });
+  expect(await endOf(app.connect(7, "db"))).toBe("EHOSTUNREACH");
+  expect(await endOf(localClient(port))).toBe("ECONNRESET");
   await reset.heal();
   expect(await answerOf(localClient(port))).toBe("hello");
 });

@@ -11,6 +11,7 @@ import type { Logger } from "../../base/log.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { NamedAttachment } from "../../dns/names.ts";
+import type { Faults } from "../../faults/faults.ts";
 import type { IsMeant } from "../../faults/resets.ts";
 import type { MachineLease } from "../../machines/lease.ts";
 import { parseAddress } from "../../net/address.ts";
@@ -42,6 +43,7 @@ export interface ProgramsParts {
   readonly controller: Pick<CnmController, "sandboxes" | "nameRecords">;
   readonly cluster: Pick<Cluster, "self">;
   readonly io: PortableIo;
+  readonly faults: Pick<Faults, "refusing">;
   readonly machines: FollowedMachines;
   readonly names: PortableNames;
   readonly namespaces: MemoryNamespaces;
@@ -105,7 +107,7 @@ export class Programs {
     this.#checkOpen();
     const { id, name } = (await api.sandbox.create(request).catch((error: unknown) => this.#explain(error))).sandbox!;
     this.#checkOpen();
-    const sockets = new ResettableSockets();
+    const sockets = new ResettableSockets((handshake) => this.#parts.faults.refusing(handshake));
     const nics = new ProgramNics(sockets, (error) => this.#parts.log.error({ sandbox: name, err: error }, "TCP has failed"));
     const asker = this.#askerOf(id, nics);
     const calls = callsOf(sockets, (wanted) => this.#context.run(() => lookUp(asker, wanted)));
