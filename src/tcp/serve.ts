@@ -5,6 +5,7 @@
 import type { Server as NetServer } from "node:net";
 import tls from "node:tls";
 import { promisify } from "node:util";
+import { acceptHttp2, isHttp2Server } from "./http2.ts";
 import { type AcceptSettings, hasRoom, type Server } from "./server.ts";
 import { acceptTls } from "./tls.ts";
 
@@ -36,6 +37,7 @@ class Served {
     listener.on("connection", (socket) => {
       socket.server = server;
       if (server instanceof tls.Server) acceptTls(socket, server);
+      else if (isHttp2Server(server)) acceptHttp2(socket, server);
       else server.emit("connection", socket);
     });
     // An HTTP server starts to enforce its time limits with this event.

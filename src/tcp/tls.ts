@@ -112,14 +112,19 @@ function passOnAccepted(secure: tls.TLSSocket): void {
 /** Node does this only for its own sockets. Without `unref`, an agent's idle connections would keep the process alive. */
 function passOn(secure: tls.TLSSocket, socket: TcpSocket): void {
   carriers.set(secure, socket);
-  showFields(secure, socket, ENDS);
-  passCalls(secure, socket, SETTERS);
+  standFor(secure, socket);
   // Through the stream, "close" would say that there was no error.
   socket.prependListener("error", (error) => secure.destroy(error));
   secure.connect = () => {
     // Node would connect it on the machine's network, and without TLS.
     throw nodeError("ERR_SOCKET_CLOSED", "a program's TLS socket can't connect again: call connectTls for a new one");
   };
+}
+
+/** Gives one of Node's sockets the addresses and the setters of the stack's socket below it. */
+export function standFor(outer: Duplex, socket: TcpSocket): void {
+  showFields(outer, socket, ENDS);
+  passCalls(outer, socket, SETTERS);
 }
 
 function showFields(outer: Duplex, socket: TcpSocket, names: readonly (keyof TcpSocket)[]): void {

@@ -2,8 +2,9 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
+import http2 from "node:http2";
 import https from "node:https";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import tls from "node:tls";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -53,6 +54,25 @@ it("reuses an agent's connection, which the server closes with its listener", as
   await once(listener.close(), "close");
   await turns();
   expect(await errorOf(http.get("http://web/", { agent: agents.http }))).toMatchObject({ code: "ECONNREFUSED" });
+});
+
+it("shows a server of HTTP/2 without TLS both ends of each connection", async () => {
+  const { far, dial } = site();
+  const endsOf = ({ remoteAddress, remotePort, localAddress, localPort }: Socket): string =>
+    `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
+  const server = http2.createServer((request, response) => response.end(endsOf(request.socket)));
+  const sessions: string[] = [];
+  server.on("session", (session) => sessions.push(endsOf(session.socket)));
+  serve(far.listen({ port: 8080 }), server);
+  const ask = async (): Promise<void> => {
+    const socket = dial({ host: "web", port: 8080 });
+    const client = http2.connect("http://web", { createConnection: () => socket });
+    const answer = String(await readAll(client.request({ ":path": "/" })));
+    expect(answer).toBe(`10.9.0.1 ${socket.localPort} 10.9.0.2 8080`);
+    expect(sessions).toContain(answer);
+    await new Promise<void>((closed) => client.close(closed));
+  };
+  await Promise.all([ask(), ask()]);
 });
 
 it("runs TLS both ways, and checks the name", async () => {
