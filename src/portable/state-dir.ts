@@ -24,12 +24,13 @@ function isAbandoned(path: string): Promise<boolean> {
   });
 }
 
-/** Reports whether a daemon has ended without releasing the lock, and no other has taken it. */
-export async function wasLeftLocked(stateDir: string): Promise<boolean> {
-  const locks = readdirSync(stateDir).filter((name) => LOCK.test(name));
-  // A first lock's socket refuses connections until it listens, and the mark is written after that.
-  if (locks.length === 0 || !existsSync(join(stateDir, PORTABLE_MARK))) return false;
-  return (await Promise.all(locks.map((name) => isAbandoned(join(stateDir, name))))).every(Boolean);
+/** Reports whether a daemon has used the directory and has ended, and no other has taken the lock. */
+export async function hasDaemonEnded(stateDir: string): Promise<boolean> {
+  // The mark is written when the first lock listens. So it is read first, or a daemon that is starting could seem to have ended.
+  if (!existsSync(join(stateDir, PORTABLE_MARK))) return false;
+  // A missing lock proves little: Node removes that of a terminated worker thread, but so may a cleaner. So the API's socket is asked too.
+  const sockets = readdirSync(stateDir, { withFileTypes: true }).filter((entry) => entry.isSocket());
+  return (await Promise.all(sockets.map(({ name }) => isAbandoned(join(stateDir, name))))).every(Boolean);
 }
 
 /** Creates the directory if necessary, and locks it. Returns a function that releases the lock. */

@@ -1,12 +1,13 @@
 // startHost(): its options, the frames of a NIC, and that closing leaves nothing.
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { Guest } from "../../scripts/demo/guest.mjs";
 import { ROOT } from "../../src/base/paths.ts";
+import { PORTABLE_MARK } from "../../src/daemon/state-dir.ts";
 import { startHost } from "../../src/portable/library.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { host, machine } from "../support/portable/hosts.ts";
@@ -46,6 +47,36 @@ it("removes the temporary folder of a program that fails, and later that of one 
   expect(readdirSync(folder)).toHaveLength(1);
   await expect(run('throw new Error("a bug")')).rejects.toThrow("a bug");
   expect(readdirSync(folder)).toEqual([]);
+});
+
+it("removes the temporary folder of a host whose worker thread was terminated", async () => {
+  const folder = temporaryFolder();
+  const start = `require(${JSON.stringify(join(ROOT, "build/library.cjs"))}).startHost()`;
+  const inWorker = `${start}.then(() => require("node:worker_threads").parentPort.postMessage("started"))`;
+  const terminate = `
+    const worker = new (require("node:worker_threads").Worker)(${JSON.stringify(inWorker)}, { eval: true });
+    worker.once("message", () => worker.terminate());
+  `;
+  const run = (program: string): Promise<unknown> => promisify(execFile)(process.execPath, ["-e", program], { env: { TMPDIR: folder } });
+  await run(terminate);
+  expect(readdirSync(folder)).toHaveLength(1);
+  await run(`${start}.then((host) => host.close())`);
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+it("keeps the folders of a host that is starting, of one that has lost its lock, and of somebody else", async () => {
+  const folder = temporaryFolder();
+  vi.stubEnv("TMPDIR", folder);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const running = dirname((await host()).socket);
+  for (const name of readdirSync(running).filter((one) => one.startsWith("lock-"))) rmSync(join(running, name));
+  for (const [name, mark] of Object.entries({ "weft-starts": "temporary", "weft-others": PORTABLE_MARK })) {
+    mkdirSync(join(folder, name));
+    writeFileSync(join(folder, name, mark), "");
+  }
+  const before = readdirSync(folder);
+  await (await host()).close();
+  expect(readdirSync(folder)).toEqual(before);
 });
 
 it("gives a program the frames of a NIC, until the sandbox is removed", async () => {

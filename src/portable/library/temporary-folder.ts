@@ -1,10 +1,10 @@
 // The private folder of an embedded host without `stateDir`. It only has sockets, because the state is in memory. It also goes if the
-// program never closes its host: when the process exits, or, if a signal has ended that, when the next host starts.
+// program never closes its host: when the process exits, or when the next host starts, after a signal or a worker's `terminate()`.
 import { existsSync, lstatSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { devNull, tmpdir } from "node:os";
 import { join } from "node:path";
 import { atExit } from "../at-exit.ts";
-import { wasLeftLocked } from "../state-dir.ts";
+import { hasDaemonEnded } from "../state-dir.ts";
 
 const FOLDER = /^weft-\w{6}$/;
 /** Only folders with this file are ever removed. */
@@ -18,7 +18,7 @@ async function removeAbandoned(): Promise<void> {
     try {
       const found = lstatSync(folder);
       const isOurs = found.isDirectory() && found.uid === process.getuid?.() && existsSync(join(folder, MARK));
-      if (isOurs && (await wasLeftLocked(folder))) remove(folder);
+      if (isOurs && (await hasDaemonEnded(folder))) remove(folder);
     } catch {
       // Its host, or another that is starting, has just removed it.
     }
