@@ -73,7 +73,8 @@ export class Programs {
     parts.machines.onChange = (id) => this.#follow(id);
     parts.namespaces.abortConnections = async (path, peers) =>
       this.#at(path)?.sockets.abortTo(peers.map((peer) => parseAddress(peer))) ?? 0;
-    parts.namespaces.checkLocalServer = async (path, port, timeoutMs) => await this.#at(path)?.forwarding.checkServer(port, timeoutMs);
+    parts.namespaces.checkLocalServer = async (path, port, timeoutMs) =>
+      (await this.#at(path)?.forwarding.checkServer(port, timeoutMs)) ?? false;
   }
 
   #at(path: string): Running | undefined {

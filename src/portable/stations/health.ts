@@ -13,9 +13,18 @@ export function portableProbe(namespaces: MemoryNamespaces): HealthProbe {
     const sockets = served.find((one) => one.isOnLink(parseAddress(address)))?.sockets;
     const source = sockets?.sourceFor(address);
     if (sockets === undefined || source === undefined) throw new Error(`its NIC with the address ${address} isn't ready`);
-    await namespaces.checkLocalServer(namespacePath, port, timeoutMs);
+    const hasLocalServer = await namespaces.checkLocalServer(namespacePath, port, timeoutMs);
     const socket = sockets.connect(source, { address, port }, { timeoutMs });
     await once(socket, "connect");
+    if (hasLocalServer) return socket;
+    // The program may have begun to serve the port during the handshake. Then it resets the socket if its local server is down.
+    socket.on("error", () => {});
+    try {
+      await namespaces.checkLocalServer(namespacePath, port, timeoutMs);
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
     return socket;
   });
 }

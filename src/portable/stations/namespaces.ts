@@ -161,8 +161,8 @@ export class MemoryNamespaces implements NetworkNamespaces {
   /** Only programs have connections here, and programs.ts replaces this. */
   abortConnections = async (_path: string, _peers: readonly string[]): Promise<number> => 0;
 
-  /** Rejects if a program passes the port on to a local server, and that is down. programs.ts replaces this too. */
-  checkLocalServer = async (_path: string, _port: number, _timeoutMs: number): Promise<void> => {};
+  /** Reports whether a program passes the port on to a local server, and rejects if that is down. programs.ts replaces this too. */
+  checkLocalServer = async (_path: string, _port: number, _timeoutMs: number): Promise<boolean> => false;
 
   readonly writeSysctls = needsKernel("change kernel settings");
   readonly limitRate = needsKernel("limit bandwidth");

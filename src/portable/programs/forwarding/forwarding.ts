@@ -109,14 +109,15 @@ export class Forwarding {
     return port;
   }
 
-  /** Rejects if the program's port leads to a local server that accepts no connection. */
-  async checkServer(port: number, timeoutMs: number): Promise<void> {
+  /** Rejects if the program's port leads to a local server that accepts no connection. Reports whether it leads to one. */
+  async checkServer(port: number, timeoutMs: number): Promise<boolean> {
     const server = this.#servers.get(port);
-    if (server === undefined) return;
+    if (server === undefined) return false;
     const late = new AbortController();
     const cancel = systemTimers.after(timeoutMs, () => late.abort());
     try {
       (await connectLocally(server, late.signal)).destroy();
+      return true;
     } catch (error) {
       const reason = late.signal.aborted ? `no answer within ${timeoutMs} ms` : (error as Error).message;
       throw new Error(`its local server is down: ${reason}`, { cause: error });
