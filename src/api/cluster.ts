@@ -5,6 +5,7 @@ import { render } from "../base/phrase.ts";
 import type { ClusterAdmin, ClusterAuthority, ClusterStatus, NodeView, TokenRequest } from "../cluster/admin.ts";
 import { admittedTo, mayDeploy } from "../cluster/deploy.ts";
 import { findNode } from "../cluster/find-node.ts";
+import { formerManagerWarning } from "../cluster/former-keys.ts";
 import type { HostPath } from "../cluster/host-path.ts";
 import { holderOf, tunnelAddresses } from "../cluster/node-places.ts";
 import type { Availability, NodeRole, NodeRow, TokenRow } from "../cluster/rows.ts";
@@ -210,7 +211,8 @@ function hostHandlers(
     },
     async RemoveNode({ node, force }) {
       const removed = await cluster.removeNode(find(node).node.id, force);
-      return { node: nodeMessage(removed), warnings: doors.warningsAboutHost(removed.node, null) };
+      const ofManager = removed.node.role === "manager" ? [formerManagerWarning(removed.node)] : [];
+      return { node: nodeMessage(removed), warnings: [...ofManager, ...doors.warningsAboutHost(removed.node, null)] };
     },
   };
 }

@@ -8,6 +8,7 @@ import { formatToken, hashSecret, parseToken } from "../trust/token.ts";
 import type { CalledHost, NodeView, TokenRequest, UpdatedNode } from "./admin.ts";
 import { DEPLOY_LABEL } from "./deploy.ts";
 import { DEPLOY } from "./features.ts";
+import { formerManagerWarning } from "./former-keys.ts";
 import { whyNoMember } from "./managed-etcd/addresses.ts";
 import { validTokens } from "./manager/tokens.ts";
 import type { Agent } from "./member/agent.ts";
@@ -174,11 +175,7 @@ export const roleWarnings = (node: NodeRow, replica: Replica): string[] => Objec
 function roleAdvice(node: NodeRow, replica: Replica): Partial<Omit<UpdatedNode, "node">> {
   const ofHost = (text: string) => ({ warnings: [`host ${node.name} ${text}`] });
   const ofTwo = (text: string) => (replica.managers.size === 2 ? { ofCluster: [text] } : {});
-  if (node.role === "worker") {
-    return ofHost(
-      "had the key that signs the cluster's certificates. If you no longer trust that host, removing it isn't enough: replace the key with `weft cluster ca --rotate`, and add `--stolen` to replace the keys of domains too",
-    );
-  }
+  if (node.role === "worker") return { warnings: [formerManagerWarning(node)] };
   const store = replica.cluster?.store;
   if (store?.managed !== undefined) {
     const shared = whyNoMember(node, managersOf(replica), new Set());

@@ -14,6 +14,7 @@ import { render } from "../base/phrase.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { someOf } from "../base/text.ts";
 import { mayDeploy } from "../cluster/deploy.ts";
+import { formerDoorWarning } from "../cluster/former-keys.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { Dialled, DomainPorts, DoorHost } from "../controller/types.ts";
 import type { DoorAddresses } from "../controller/views/door-addresses.ts";
@@ -473,12 +474,10 @@ export class Doors implements DoorHost {
 
   /** What an administrator should know after changing a host. `after`: null if it was removed. */
   warningsAboutHost(before: NodeRow, after: NodeRow | null): string[] {
-    const hasKeys = (node: NodeRow | null): boolean => node !== null && (node.role === "manager" || mayBeDoor(node));
-    if (hasKeys(before) && !hasKeys(after) && this.reconciler.certificates(true).held.length > 0) {
-      return [
-        `host ${before.name} had the private keys of the domains' certificates: if you don't trust it, run \`weft domain renew --all\` and replace your own certificates`,
-      ];
-    }
+    const hasKeys = after !== null && (after.role === "manager" || mayBeDoor(after));
+    // The warning about a former manager covers the keys of domains.
+    const wasOnlyDoor = before.role !== "manager" && mayBeDoor(before);
+    if (wasOnlyDoor && !hasKeys && this.reconciler.certificates(true).held.length > 0) return [formerDoorWarning(before)];
     if (after?.labels[DOOR_LABEL] !== "on" || before.labels[DOOR_LABEL] === "on") return [];
     const hosts = clusterHosts(this.#options.cluster.nodes(), this.reconciler.caddy?.version);
     const host = hosts.find(({ name }) => name === after.name);

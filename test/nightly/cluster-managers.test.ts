@@ -78,7 +78,7 @@ describe("a second manager", () => {
     await b!.must("cluster", "join", "--token", token, addressOf(0));
     await isReady(c!, "a Leader, b Reachable, c");
     const demoted = await a!.cli(["node", "demote", "a"]);
-    expect(demoted, demoted.stderr).toMatchObject({ code: 0, stderr: expect.stringMatching(/host a had the key/) });
+    expect(demoted, demoted.stderr).toMatchObject({ code: 0, stderr: expect.stringMatching(/host a had the cluster's CA key/) });
     await isReady(c!, "a, b Leader, c");
     await eventually("host a is a worker", async () => (await statusOf(a!)).Role === "worker", 10_000);
     expect((await a!.cli(["network", "create", "-d", "overlay", "mine"])).stderr).toMatch(/this host is a worker.*on a manager: b/);

@@ -7,6 +7,8 @@ import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from "vites
 import { forbidden } from "../../../src/base/errors.ts";
 import type { NodeDrain } from "../../../src/cluster/rows.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
+import type { Certificates } from "../../../src/doors/certificates/rows.ts";
+import { Reconciler } from "../../../src/doors/reconciler.ts";
 import { replaceBuiltin } from "../../support/builtin.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
@@ -502,6 +504,39 @@ describe("weft node", () => {
     expect(await weft("node demote node-a")).toMatchObject({
       code: 1,
       stderr: "weft: node-a is the last manager: promote another one first\n",
+    });
+  });
+
+  describe("names the keys that a host had, with one remedy,", () => {
+    const CA_KEY = /^weft: warning: host db-1 had the cluster's CA key, [^\n]*`weft cluster ca --rotate --stolen`[^\n]*\n$/;
+    const DOMAIN_KEYS = /^weft: warning: host web-1 had the private keys [^\n]*`weft cluster ca --rotate --stolen`[^\n]*\n$/;
+
+    function holdCertificate(): void {
+      vi.spyOn(Reconciler.prototype, "certificates").mockReturnValue({ held: [{}] } as unknown as Certificates);
+    }
+    afterEach(() => vi.restoreAllMocks());
+
+    it.each([false, true])("when a manager is removed (the cluster has certificates: %s)", async (hasCertificates) => {
+      if (hasCertificates) holdCertificate();
+      api.cluster.add("db-1", { role: "manager" });
+      expect((await weft("node rm --force db-1")).stderr).toMatch(CA_KEY);
+    });
+
+    it.each(["node rm --force web-1", "node update --door off web-1"])("after `%s` for a front door", async (line) => {
+      await weft("node update --door on web-1");
+      holdCertificate();
+      expect((await weft(line)).stderr).toMatch(DOMAIN_KEYS);
+    });
+
+    it("so a demotion adds nothing to the cluster's own warning", async () => {
+      holdCertificate();
+      api.cluster.add("db-1", { role: "manager" });
+      expect((await weft("node demote db-1")).stderr).toBe("");
+    });
+
+    it("and none for another worker", async () => {
+      holdCertificate();
+      expect((await weft("node rm --force web-1")).stderr).toBe("");
     });
   });
 

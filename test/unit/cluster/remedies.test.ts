@@ -94,7 +94,10 @@ it("reaches a host directly when the firewall between them is open", async () =>
 
 it("tells apart what a new role means for the host and for the cluster", async () => {
   const update = (role: "manager" | "worker") => cluster.finish(a.host.cluster!.updateNode(b.host.nodeId, { role }));
-  expect(await update("worker")).toMatchObject({ warnings: [expect.stringMatching(/^host host2 had the key/)], ofCluster: [] });
+  expect(await update("worker")).toMatchObject({
+    warnings: [expect.stringMatching(/^host host2 had the cluster's CA key/)],
+    ofCluster: [],
+  });
   expect(await update("manager")).toMatchObject({ warnings: [], ofCluster: [expect.stringMatching(/^the cluster has two managers: /)] });
   expect(await update("manager")).toMatchObject({ warnings: [], ofCluster: [] });
 });

@@ -153,7 +153,7 @@ describe("managers", () => {
     const serving = [b!, c!].find(({ name }) => name === leaderOf(d!))!;
     const other = [b!, c!].find((host) => host !== serving)!;
     const { warnings } = await world.finish("demote", serving.cluster!.updateNode(serving.nodeId, { role: "worker" }));
-    expect(warnings[0]).toMatch(/had the key/);
+    expect(warnings[0]).toMatch(/had the cluster's CA key/);
     await world.time.pass(10_000);
     expect(leaderOf(d!)).toBe(other.name);
     expect(serving.cluster!.self?.isManager).toBe(false);

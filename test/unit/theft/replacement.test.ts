@@ -303,6 +303,11 @@ describe("the replacement after a theft", () => {
   });
 });
 
+it("advises the replacement when a manager is demoted", async () => {
+  const { warnings } = await world.finish("demote", a.cluster!.updateNode(b.nodeId, { role: "worker" }));
+  expect(warnings).toEqual([expect.stringMatching(/had the cluster's CA key, .*`weft cluster ca --rotate --stolen`/)]);
+});
+
 describe("the replacement is refused, and changes nothing,", () => {
   async function expectRefused(host: SimHost, reason: string | RegExp): Promise<void> {
     const before = fingerprint();
