@@ -102,6 +102,17 @@ function certificateTasks({ record, rows, nowMs }: TaskFacts): Task[] {
   ];
 }
 
+/** The thief's copy may be older than the cluster's rows, which keep nothing of a certificate or a credential after its replacement. */
+function earlierTasks({ rows }: TaskFacts): Task[] {
+  const known = [...new Certificates(rows).held, ...stolenIn(rows).certificates];
+  const names = known.flatMap(({ source, names }) => (source === "private" ? [] : names));
+  const certificates =
+    "Have every earlier certificate of these names revoked that hasn't expired, including your own. The thief may have its key, and Weft forgets it at a renewal. Search the Certificate Transparency logs for each name, as at https://crt.sh, and only spare the serial numbers in `weft domain cert --format json`";
+  const secrets =
+    "Also revoke the DNS credentials and your own certificates that you have replaced or removed earlier, and the certificates of removed domains. An older backup or disk still has them, and this command can't list them";
+  return [...taskFor(names, "earlier-certificates", certificates), ...task("earlier-secrets", secrets)];
+}
+
 /** A host only reports its own door while the cluster has domains. */
 function ownDoorTasks({ rows, nodes, services, hasOwnDomains }: TaskFacts): Task[] {
   const { accounts, roots, certificates } = stolenIn(rows);
@@ -160,4 +171,4 @@ function lastTasks({ record }: TaskFacts): Task[] {
 
 /** Returns the tasks, the most urgent first. */
 export const tasksOf = (facts: TaskFacts): Task[] =>
-  [hostTasks, dnsTasks, certificateTasks, ownDoorTasks, accessTasks, ownTasks, lastTasks].flatMap((tasks) => tasks(facts));
+  [hostTasks, dnsTasks, certificateTasks, earlierTasks, ownDoorTasks, accessTasks, ownTasks, lastTasks].flatMap((tasks) => tasks(facts));

@@ -138,6 +138,11 @@ it("makes a stolen backup useless, and the site stays up", async () => {
   expect((await stop()).failures).toEqual([]);
   expect(doors.orders).toBe(orders + 1);
   expect(printed).toContain(`${SHOP}: serial ${serial}`);
+  // The user is told to spare the serial numbers in this list.
+  expect(printed).toContain("`weft domain cert --format json`");
+  const spared: { Names: string; Serial: string }[] = JSON.parse(await a.must("domain", "cert", "--format", "json"));
+  const renewed = (await steal()).rows[`certificate/held/${SHOP}`] as { serial: string };
+  expect(spared.filter(({ Names }) => Names === SHOP).map(({ Serial }) => Serial)).toEqual([renewed.serial]);
   // The worker's door has the new key too.
   const atWorker = (): Promise<string> => doors.curl(addressOf(2), `https://${SHOP}`, "-w", "%{certs}").then(({ stdout }) => stdout);
   const { certificate } = secretIn((await steal()).rows, (await steal()).authorityKey, `secret/certificate/${SHOP}`) as {

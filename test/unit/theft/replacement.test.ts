@@ -189,16 +189,29 @@ describe("the replacement after a theft", () => {
     const { serial } = certificates().forName(SHOP)!;
     const result = await replace();
     expect(result.tasks.map(({ kind }) => kind).join(" ")).toBe(
-      "hosts dns-credentials own-certificates revoke private-root passwords logins static-peers notify-url stolen-host backup",
+      "hosts dns-credentials own-certificates revoke private-root earlier-certificates earlier-secrets passwords logins static-peers notify-url stolen-host backup",
     );
     expect(subjects(result, "hosts")).toEqual([`${a.name} (manager)`, `${b.name} (manager)`, `${c.name} (worker)`]);
     expect(subjects(result, "dns-credentials")).toEqual(["example.org (cloudflare)"]);
     expect(subjects(result, "own-certificates")).toEqual([expect.stringContaining(`own.example.com: serial ${own.stored.serial}`)]);
     expect(subjects(result, "revoke")).toEqual([expect.stringContaining(`${SHOP}: serial ${serial}`)]);
+    expect(subjects(result, "earlier-certificates")).toEqual(["own.example.com", SHOP]);
     expect(subjects(result, "passwords")).toEqual([`anna at ${SHOP}`, "ben of service web"]);
     expect(subjects(result, "logins")).toEqual([WIKI]);
     expect(subjects(result, "static-peers")).toEqual(["192.0.2.9"]);
     expect(JSON.stringify(result)).not.toMatch(/the-token|\$2b\$|PRIVATE KEY/);
+  });
+
+  it("says how to find a certificate that was renewed after the backup was made", async () => {
+    const { serial } = certificates().forName(SHOP)!;
+    await world.finish("renew", certificates().commit(certificates().putOrder(SHOP, { isWanted: true })));
+    await world.finish("issue", issue(a));
+    expect(certificates().forName(SHOP)!.serial).not.toBe(serial);
+    const { tasks } = await replace();
+    expect(tasks.filter(({ kind }) => kind.startsWith("earlier-"))).toMatchObject([
+      { text: expect.stringMatching(/every earlier certificate .* Certificate Transparency logs/), subjects: [SHOP] },
+      { text: expect.stringMatching(/DNS credentials and your own certificates that you have replaced or removed/) },
+    ]);
   });
 
   it("creates no secret while a host still trusts the stolen CA, and continues when that host is back", async () => {
