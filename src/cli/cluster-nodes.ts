@@ -10,6 +10,7 @@ import { DOOR_LABEL } from "../records/doors.ts";
 import { pathText } from "./cluster-state.ts";
 import { daemonIgnoresDeploy } from "./cluster-tokens.ts";
 import { addCommand, addGroup, collect } from "./command.ts";
+import { removalWarnings } from "./data-owners.ts";
 import { withoutEmpty } from "./documents.ts";
 import { UsageError } from "./errors.ts";
 import { awaitDrain, drainDocument, drainText } from "./node-drain.ts";
@@ -326,6 +327,8 @@ function registerRemove(parent: Command, host: CliRun): void {
     examples: ["weft node rm db-3", "weft node rm --force db-3      # even if it is alive or has endpoints"],
     run: (session, references, { force = false }) =>
       session.forEach(references, async (node) => {
+        // First, so that a user who is asked for --force has seen them.
+        session.reportWarnings(await removalWarnings(session, (await find(session, node)).name));
         session.reportWarnings((await session.client.call("cluster", "RemoveNode", { node, force })).warnings);
         session.print(`${node}\n`);
       }),

@@ -29,3 +29,13 @@ export async function leavingWarnings(session: CliSession): Promise<string[]> {
     return `${loss}. Copy the data to another host, and run \`weft project move ${shellWord(name)} HOST\` on a manager`;
   });
 }
+
+/** One warning for each service that loses its owner when the host is removed. Joining again doesn't give it back. */
+export async function removalWarnings(session: CliSession, host: string): Promise<string[]> {
+  return (await dataOwnedBy(session, host)).map(({ name }) => {
+    const move = `weft project move ${shellWord(name)}`;
+    const loss = `${name} has its data on ${host}, so the cluster loses it when that host is removed`;
+    const toReturn = `If ${host} joins again, restart its containers, and run \`${move} ${host}\``;
+    return `${loss}. ${toReturn}. Otherwise restore a backup on another host, and run \`${move} HOST\``;
+  });
+}

@@ -73,6 +73,20 @@ it("names the data that stays on a drained host", async () => {
   );
 });
 
+it("names the data of a host that is removed, also before it asks for --force", async () => {
+  const { node } = api.cluster.add("b");
+  withOwners([
+    { service: "cache", host: "b", copies: ["a"], spares: [], separate: [] },
+    { service: "db", host: "b", copies: [], spares: ["a"], separate: [] },
+    { service: "mail", host: "a", copies: [], spares: ["b"], separate: [] },
+  ]);
+  for (const line of ["node rm b", `node rm --force ${node.id}`]) {
+    expect((await weft(line)).match(/warning: .*/g)).toEqual([
+      expect.stringMatching(/shop\/db has its data on b, .* joins again, .*`weft project move shop\/db b`.* backup /),
+    ]);
+  }
+});
+
 it("names the data that other hosts lose when this one leaves", async () => {
   const here = await weft("status --format {{.NodeName}}");
   withOwners([
