@@ -47,6 +47,8 @@ export interface ProjectOnHost extends Host {
   readonly id?: string | undefined;
   /** Set if an id keeps it apart from the cluster's project. */
   readonly isKeptApart?: boolean;
+  /** Set if that is because it has another id, or none. */
+  readonly hasOtherId?: boolean;
   /** Set after `weft project separate`. */
   readonly isSeparate?: boolean;
 }
@@ -104,6 +106,7 @@ export function projectOnHost(host: Host, claim: Pick<Claim, "names" | "services
     spares: data?.spares,
     id: data?.id,
     isKeptApart: (data?.membership ?? "member") !== "member",
+    hasOtherId: data?.membership === "other",
     isSeparate: data?.isSeparate === true,
   };
 }

@@ -212,6 +212,7 @@ export class DataStory {
       recreate: () => compose.recreate("shop"),
       id: () => compose.setId("shop", words[0]),
       join: () => this.#join(name),
+      leave: () => on.host.cluster!.leave(true),
       crash: async () => on.host.crash(),
       share: async () => (this.said = await projects.choose("shop", "shared")),
       separate: async () => (this.said = await projects.choose("shop", "separate")),

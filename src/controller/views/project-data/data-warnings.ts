@@ -14,6 +14,7 @@ import { COPIES_LABEL } from "../../../projects/labels.ts";
 import { hostFor, placedProjects, placementOf, roleHere, sharedContainers } from "../../plan/placements.ts";
 import type { ViewContext } from "../../state/context.ts";
 import { projectsOf } from "../../state/projects.ts";
+import { toReclaimElsewhere } from "./lost-owners.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
 
@@ -65,8 +66,10 @@ function ofSpares(context: Records): Diagnostic[] {
       return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${command(`weft project separate ${shellWord(project)}`)}`}`;
     const move = moveStep(project, name, here!.part.name);
     const toUse = say`check that it has the right data, and ${move}`;
-    if (context.cluster?.node(entry.owner) === undefined)
-      return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`to use this copy instead, check that it has the right data or restore a backup into it, and then ${move}`}`;
+    if (context.cluster?.node(entry.owner) === undefined) {
+      const toRestoreHere = say`check that it has the right data or restore a backup into it, and then ${move}`;
+      return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`${toGetBack(context, project, entry)}. To use this copy instead, ${toRestoreHere}`}`;
+    }
     if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name)))
       return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`start ${name} on ${owner}. To use this copy instead, ${toUse}`}`;
     if (entry.moved?.from === here!.part.node && !entry.moved.isChosen)
@@ -95,6 +98,10 @@ function toAnswerToo(spare: ListedContainer | undefined, hasId: boolean): Phrase
   return say`It has no data here, so to use both, give it the same mounts and labels on the other host`;
 }
 
+/** This comes first, because a backup lacks the latest changes. Other hosts don't see a copy on a host-only network. */
+const toGetBack = (context: Records, project: string, entry: Ownership): Phrase =>
+  toReclaimElsewhere(context, project, entry) ?? say`if that host still has the data, let it join again, and follow its warnings`;
+
 /** Without an id, a new copy takes over from a host that has left as soon as it starts, and the apps would set up its empty database. */
 function toRestore({ id, project }: Placed, name: string, move: Phrase): Phrase {
   if (id !== undefined) return say`start ${name} here, restore a backup into it, and then ${move}`;
@@ -113,7 +120,7 @@ function ofDownOwner(context: Records, placed: Placed, entry: Ownership): Diagno
   const warn = diagnostic("owner-down", `${project}/${name}`);
   // The warning about a running spare already says this.
   if (owner !== "" && context.cluster!.node(owner) === undefined && !here.part.copies.get(name)?.isRunning)
-    return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`${toRestore(placed, name, moveStep(project, name, here.part.name))}`}`;
+    return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`${toGetBack(context, project, entry)}. Otherwise ${toRestore(placed, name, moveStep(project, name, here.part.name))}`}`;
   // If only encrypted traffic fails, another warning names the port, and the data mustn't be moved by force.
   if (context.cluster!.distances().get(owner) !== Number.POSITIVE_INFINITY || !isDown(owner)) return undefined;
   const host = hostName(context, owner);

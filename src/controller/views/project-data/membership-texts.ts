@@ -13,11 +13,14 @@ import { COPIES_LABEL } from "../../../projects/labels.ts";
 import { ID_LABEL } from "../../../records/project-ids.ts";
 import type { PlacementContext } from "../../plan/placements.ts";
 import { hostName } from "./data-warnings.ts";
+import { lostServices, toReclaim } from "./lost-owners.ts";
 import { namesakeHosts } from "./namesakes.ts";
 
 export const share = (project: string): Phrase => [command(`weft project share ${shellWord(project)}`)];
 export const separate = (project: string): Phrase => [command(`weft project separate ${shellWord(project)}`)];
 export const CONVERT: Phrase = [command("weft project convert --cluster")];
+
+export const OWNER_LEFT = "the owner of the project's data has left the cluster, or has joined it again as a new host";
 
 /** "a and b". Without `services`: of all. */
 export function ownerNames(context: PlacementContext, { owners }: Pick<Placement, "owners">, services?: readonly string[]): string {
@@ -41,7 +44,11 @@ export function whyWaiting(
   const toShare = say`If both are one project, run ${share(project)}${owners && `, after which this host uses the data on ${owners}`}`;
   if ("otherDomains" in waiting)
     return say`${what} ${domainsText(waiting.otherDomains)}: ${remedy`${toSeparate}. ${toShare}. Both commands keep its volumes`}`;
-  const move = command(`weft project move ${shellWord(project)} ${hostName(context, context.cluster!.self!.id)}`);
+  const host = hostName(context, context.cluster!.self!.id);
+  const lost = lostServices(context, project, waiting.dataInUse);
+  if (lost.length > 0)
+    return say`${what} its own ${someOf(waiting.dataInUse)} has been in use, and ${OWNER_LEFT}: ${remedy`${toReclaim(context, project, lost, host)}. Otherwise, ${toSeparate}. To give up this host's data, run ${share(project)}. These commands keep its volumes`}`;
+  const move = command(`weft project move ${shellWord(project)} ${host}`);
   const toKeep = say`If the right data is here, stop the other copy, and run ${move} on a manager instead`;
   return say`${what} its own ${someOf(waiting.dataInUse)} has been in use: ${remedy`${toSeparate}. ${toShare}. ${toKeep}. These commands keep its volumes`}`;
 }

@@ -2,13 +2,14 @@
 import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../../diagnostics/diagnostic.ts";
-import { overlap, sorted } from "../../../projects/data/hosts.ts";
+import { areOtherSites, overlap, sorted } from "../../../projects/data/hosts.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
 import { shownNetworkName } from "../../../records/projects.ts";
 import { type PlacementContext, placementOf } from "../../plan/placements.ts";
 import { projectsOf, sharingOf } from "../../state/projects.ts";
 import { hostName, moveStep, type Placed, placedHere } from "./data-warnings.ts";
-import { CONVERT, ownerNames, separate, share } from "./membership-texts.ts";
+import { lostServices, toReclaim } from "./lost-owners.ts";
+import { CONVERT, OWNER_LEFT, ownerNames, separate, share } from "./membership-texts.ts";
 import {
   isLaptop,
   localNetworks,
@@ -36,11 +37,13 @@ export const sharingWarnings = (context: PlacementContext): Diagnostic[] => [
 ];
 
 function ofLocalProject(context: PlacementContext, project: string): Diagnostic | undefined {
-  const { choice } = sharingOf(context, project);
+  const { choice, alone } = sharingOf(context, project);
   if (staysHere(context, project)) {
     const reason = whyClashingHere(context, project);
     const hasId = placementOf(context, project).membership !== undefined;
     if (choice !== undefined || reason === null || hasId || isLaptop(context, project)) return undefined;
+    const lost = lostHere(context, project, alone?.data ?? [], alone?.domains ?? []);
+    if (lost.length > 0) return ofLostOwner(context, project, lost, say`, and then ${share(project)} here`);
     const hosts = someOf(namesakeHosts(context, project)) || "a former host";
     const move = command(`weft project move ${shellWord(project)} ${hostName(context, context.cluster!.self!.id)}`);
     const hasOwner = placementOf(context, project).owners.some(({ owner }) => owner !== context.cluster!.self!.id);
@@ -61,6 +64,19 @@ function ofLocalProject(context: PlacementContext, project: string): Diagnostic 
   return warn`project ${project} ${why}, so its network ${name} doesn't reach the other hosts: ${remedy`${recreateNetworks(networks)}${otherwise}`}`;
 }
 
+/** Those of this host's `services` whose owner has left, unless its `domains` show that it is another deployment. */
+function lostHere(context: PlacementContext, project: string, services: readonly string[], domains: readonly string[]): string[] {
+  const ofCluster = placementOf(context, project).owners.flatMap((entry) => entry.domains);
+  return areOtherSites(domains, ofCluster) ? [] : lostServices(context, project, services);
+}
+
+/** `afterMove`: what else this host needs. */
+function ofLostOwner(context: PlacementContext, project: string, lost: readonly string[], afterMove: Phrase): Diagnostic {
+  const toMove = toReclaim(context, project, lost, hostName(context, context.cluster!.self!.id));
+  const warn = diagnostic("project-clash", project);
+  return warn`only this host uses its ${someOf(lost)} of project ${project}, because ${OWNER_LEFT}: ${remedy`${toMove}${afterMove}. If this is another deployment, run ${separate(project)}`}`;
+}
+
 function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnostic | undefined {
   const { project, owners, others, here } = placed;
   if (here.sharing.choice === "separate") {
@@ -78,6 +94,8 @@ function ofSpanningProject(context: PlacementContext, placed: Placed): Diagnosti
     return warn`the containers of project ${project} on this host use the cluster's ${someOf(used)}, with the data on ${ownerNames(context, placed, used)}: ${remedy`if you want that, run ${share(project)}. Otherwise run ${separate(project)}`}`;
   }
   if (own.length === 0) return ofOtherProject(context, placed);
+  const withoutOwner = lostHere(context, project, own, here.part.domains);
+  if (withoutOwner.length > 0) return ofLostOwner(context, project, withoutOwner, []);
   const hosts = ownerNames(context, placed, own);
   const what = `project ${project} has its own ${someOf(own)} here, and so has project ${project} on ${hosts}`;
   const toShare = say`run ${share(project)}, after which this host uses the data on ${hosts}`;
