@@ -27,6 +27,10 @@ const OF_STATIC_PEER =
 
 const OF_HOST = "check that its daemon is running, and that UDP port 4500 is open in both directions";
 
+/** `keys ls` can't tell this yet: a peer that receives nothing is still heard. */
+const OF_UNANSWERED =
+  "check that the daemon is running there, and that UDP port 4500 is open in both directions (IP protocol 50 with --esp-transport raw). In a cluster, `weft status` on both hosts names a closed port";
+
 /** "peer 192.0.2.2", "host db-1 (192.0.2.2)" */
 const peerText = ({ address, node }: KeyedPeer__Output): string => (node === "" ? `peer ${address}` : `host ${node} (${address})`);
 
@@ -35,14 +39,19 @@ const SILENCE_MS = 30_000;
 /** How many packets must be unanswered. A few may have been lost, or need no answer. */
 const UNANSWERED_MIN = 3;
 
+/** Pairs with forward secrecy rekey at least once an hour. */
+const OVERDUE_MS = 65 * 60_000;
+
+const passage = ({ espTransport }: KeyedPeer__Output): string =>
+  espTransport === "raw" ? "IP protocol 50 passes" : "UDP port 4500 is open";
+
 /** Returns what may be wrong with a peer that has sent something before; null: nothing. */
 function silence(peer: KeyedPeer__Output, nowMs: number): Phrase | null {
-  const { heardAt, sentSince, espTransport } = peer;
+  const { heardAt, sentSince } = peer;
   if (heardAt === "" || nowMs - Date.parse(heardAt) < SILENCE_MS || Number(sentSince) < UNANSWERED_MIN) return null;
-  const condition = espTransport === "raw" ? "IP protocol 50 passes" : "UDP port 4500 is open";
   const hasKeyFile = peer.node === "" && peer.encryption === "key";
   const sameFile = hasKeyFile ? " that it still has the same key file, of the same kind," : "";
-  return say`${peerText(peer)} was last heard ${ago(heardAt, nowMs).toLowerCase()}, and ${sentSince} packets to it since then got no answer: ${remedy`check that its daemon is running,${sameFile} and that ${condition} in both directions`}`;
+  return say`${peerText(peer)} was last heard ${ago(heardAt, nowMs).toLowerCase()}, and ${sentSince} packets to it since then got no answer: ${remedy`check that its daemon is running,${sameFile} and that ${passage(peer)} in both directions`}`;
 }
 
 /** Returns why nothing arrives from a peer with keys; null: something does. */
@@ -54,6 +63,17 @@ export function silentPeer(peer: KeyedPeer__Output, nowMs: number): Phrase | nul
   const isNew = peer.since === "" || nowMs - Date.parse(peer.since) < SILENCE_MS;
   if (peer.node !== "" && isNew) return null;
   return say`${peerText(peer)} ${peer.forwardSecrecy ? NO_HANDSHAKE : NEVER_HEARD} ${remedy`${peer.node === "" ? OF_STATIC_PEER : OF_HOST}`}`;
+}
+
+/** Being heard only proves one direction. Returns what shows that the other one fails; null: nothing does. */
+function oneWayPeer(peer: KeyedPeer__Output): Phrase | null {
+  const { address, heardAt, way, since, forwardSecrecy } = peer;
+  if (heardAt === "") return null;
+  const advice = remedy`check that ${passage(peer)} in both directions`;
+  // Laptops come and go.
+  if (way?.kind === "none") return isRoamingAddress(address) ? null : say`nothing reaches ${peerText(peer)} (${way.reason}): ${advice}`;
+  const isOverdue = forwardSecrecy && Date.parse(heardAt) - Date.parse(since) >= OVERDUE_MS;
+  return isOverdue ? say`${peerText(peer)} is heard, but hasn't completed the hourly handshake: ${advice}` : null;
 }
 
 const peerRow = (peer: KeyedPeer__Output) => ({
@@ -114,7 +134,7 @@ function registerRotate(parent: Command, host: CliRun): void {
         () => `${pairs} ${pairs === 1 ? "pair has a new key" : "pairs have new keys"}\n`,
       );
       if (unanswered.length > 0)
-        session.report(`warning: no answer from ${someOf(unanswered)}, whose keys only change with one: see \`weft cluster keys ls\``);
+        session.report(`warning: no answer from ${someOf(unanswered)}, whose keys only change with one: ${OF_UNANSWERED}`);
     },
   });
 }
@@ -127,8 +147,9 @@ function registerList(parent: Command, host: CliRun): void {
     async run(session) {
       const { peers, networksAlone } = await session.client.call("key", "List", {});
       const now = Date.now();
+      const hasNames = peers.some(({ node }) => node !== "");
       session.printList(peers.map(peerRow), {
-        header: ["PEER", "ENCRYPTION", "PFS", "TRANSPORT", "INDEX", "KEY SINCE", "HEARD"],
+        header: ["PEER", "ENCRYPTION", "PFS", "TRANSPORT", "INDEX", "KEY SINCE", "HEARD", ...(hasNames ? ["HOSTNAME"] : [])],
         cells: (one) => [
           one.Address,
           one.Encryption,
@@ -137,13 +158,14 @@ function registerList(parent: Command, host: CliRun): void {
           one.Index === null ? "" : String(one.Index),
           one.Since === "" ? "" : ago(one.Since, now),
           one.HeardAt === "" ? (one.Heard ? "yes" : "no") : `yes, ${ago(one.HeardAt, now).toLowerCase()}`,
+          ...(hasNames ? [one.Hostname] : []),
         ],
         id: (one) => one.Address,
-        whole: [0],
+        whole: [0, 7],
         right: [4],
       });
       for (const peer of peers) {
-        const reason = silentPeer(peer, now);
+        const reason = silentPeer(peer, now) ?? oneWayPeer(peer);
         if (reason !== null) session.report(render(reason));
       }
       for (const network of networksAlone.sort()) session.report(`network ${network} ${WITHOUT_PEERS}`);

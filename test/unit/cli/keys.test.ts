@@ -195,6 +195,41 @@ describe("a peer that has keys and was not heard", () => {
   });
 });
 
+describe("a host that is heard, but receives nothing", () => {
+  const secret = { kind: "seed", seed: undefined as never, transport: "udp", localId: null, peerId: null, handshake: "always" } as const;
+  const minutesAgo = (minutes: number): string => new Date(Date.now() - minutes * 60_000).toISOString();
+
+  beforeEach(async () => {
+    await weft(["cluster", "init"]);
+    api.cluster.add("db-1");
+    await api.keys.setPeer("192.0.2.2", 4789, secret);
+    api.keys.since = minutesAgo(59);
+    api.keys.traffic = { heardAt: minutesAgo(0), sentSince: 0 };
+  });
+
+  it("is named by cluster keys rotate, with the port", async () => {
+    const { stderr } = await weft(["cluster", "keys", "rotate"]);
+    expect(stderr).toMatch(/no answer from db-1, .* UDP port 4500 is open in both directions .*`weft status` on both hosts/);
+  });
+
+  it("is named by cluster keys ls if no path leads to it", async () => {
+    api.keys.take("192.0.2.2", { kind: "none", reason: "it doesn't answer" });
+    const { stderr } = await weft(["cluster", "keys", "ls"]);
+    expect(stderr).toMatch(/^weft: nothing reaches host db-1 .* \(it doesn't answer\): .* UDP port 4500 /);
+  });
+
+  it("is named by cluster keys ls once its handshake is overdue", async () => {
+    expect((await weft(["cluster", "keys", "ls"])).stderr).toBe("");
+    api.keys.since = minutesAgo(70);
+    const { stderr } = await weft(["cluster", "keys", "ls"]);
+    expect(stderr).toMatch(/^weft: host db-1 .* hasn't completed the hourly handshake: .* UDP port 4500 /);
+  });
+
+  it("has its name in the table", async () => {
+    expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(/ HEARD +HOSTNAME\n192\.0\.2\.2 .* db-1\n$/);
+  });
+});
+
 describe("a peer that was heard, and is silent", () => {
   const secret = { kind: "seed", seed: undefined as never, transport: "udp", localId: null, peerId: null } as const;
   const heardAt = (secondsAgo: number): string => new Date(Date.now() - secondsAgo * 1000).toISOString();
