@@ -94,6 +94,7 @@ export class WeftDatapath implements DatapathService {
   readonly #state = new DatapathState();
   readonly #captures = new Captures(this.#state);
   readonly #esp = new Esp(this.#state, this.#captures);
+  readonly streams = this.#esp.streams;
   readonly #changes = new Changes(this.#state, this.#captures, this.#esp);
   readonly #repair = new Repair(this.#state);
   readonly #supervisor = new ShardSupervisor(this.#state, this.#captures, this.#esp, this.#changes, (client, notice) =>
@@ -312,6 +313,9 @@ export class WeftDatapath implements DatapathService {
         break;
       case "handshakes":
         this.#esp.takeHandshakes(notice.handshakes);
+        break;
+      case "stream-records":
+        this.streams.takeRecords(notice.member, notice.records);
         break;
       case "captured":
         this.#captures.takeRecords(client, notice.records, notice.lost);

@@ -8,6 +8,7 @@ import { NOTE_BYTES_MAX } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { unavailable } from "../base/errors.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
+import { isStreamAddress, OWN_STREAM_ADDRESS } from "../net/stream-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { addressBytes, addressText, readAddress } from "./address-codec.ts";
 import type { Captures } from "./capture/captures.ts";
@@ -15,6 +16,7 @@ import type { EspEvent, EspListener, EspTransport } from "./datapath-api.ts";
 import type { DatapathState } from "./datapath-state.ts";
 import type { Delta } from "./desired/delta.ts";
 import { ALGORITHM_NUMBERS } from "./esp-algorithms.ts";
+import { EspStreams } from "./esp-streams.ts";
 import type { HandshakeSender } from "./handshakes/envelope.ts";
 import type { ExpectedSender, NoteDestination, PortHandover, ReceivedHandshake } from "./messages.ts";
 import type { AssociationKey } from "./sync/table-sync.ts";
@@ -24,12 +26,16 @@ import { HOST_INDEXES } from "./tables/hosts.ts";
 import type { HostPort } from "./tables/underlay-ports.ts";
 
 interface OpenEspPort extends HostPort {
-  readonly fd: number;
+  /** Empty for the port of the TCP streams. */
+  readonly fds: number[];
 }
+
+const STREAMS_PORT = "esp-tcp";
 
 type PortUser = Pick<AssociationDeclaration, "peer" | "remote" | "udpPort">;
 
 export class Esp {
+  readonly streams: EspStreams;
   readonly #state: DatapathState;
   readonly #captures: Captures;
   readonly #ports = new Map<string, OpenEspPort>();
@@ -40,6 +46,10 @@ export class Esp {
   constructor(state: DatapathState, captures: Captures) {
     this.#state = state;
     this.#captures = captures;
+    this.streams = new EspStreams(state, {
+      isOpen: () => this.#ports.has(STREAMS_PORT),
+      open: () => state.serially(() => this.hear(OWN_STREAM_ADDRESS, "udp")),
+    });
   }
 
   onEvent(listener: EspListener): void {
@@ -104,23 +114,29 @@ export class Esp {
       for (const user of users) {
         const port = this.#portFor(user);
         if (this.#ports.has(port.name) || opened.some(({ name }) => name === port.name)) continue;
-        const namespace = this.#state.requireSettings().options.underlayNamespacePath ?? null;
-        opened.push({ ...port, fd: await this.#state.io.openEsp(namespace, port.address, port.framing === "raw-esp" ? "raw" : "udp") });
+        opened.push({ ...port, fds: port.name === STREAMS_PORT ? [] : [await this.#openSocket(port)] });
       }
       if (opened.length > 0) await this.#attach(opened);
     } catch (error) {
-      await this.#state.io.close(opened.filter(({ name }) => !this.#ports.has(name)).map(({ fd }) => fd));
+      await this.#state.io.close(opened.filter(({ name }) => !this.#ports.has(name)).flatMap(({ fds }) => fds));
       throw error;
     }
+  }
+
+  #openSocket({ address, framing }: HostPort): Promise<number> {
+    const namespace = this.#state.requireSettings().options.underlayNamespacePath ?? null;
+    return this.#state.io.openEsp(namespace, address, framing === "raw-esp" ? "raw" : "udp");
   }
 
   /** The port that an association sends from, or where its peer's packets are expected. */
   #portFor({ peer, remote = peer, udpPort }: PortUser): HostPort {
     const { addresses, vxlanPort } = this.#state.requireSettings();
-    const address = addresses.find((own) => isIpv6(own) === isIpv6(remote));
+    const isStream = isStreamAddress(remote);
+    const address = isStream ? OWN_STREAM_ADDRESS : addresses.find((own) => isIpv6(own) === isIpv6(remote));
     if (address === undefined)
       throw unavailable(`the daemon has no underlay address of the address family of ${remote}; set one with --underlay-address`);
     const common = { address, udpPort: ESP_UDP_PORT, vxlanPort, sourcePorts: [ESP_UDP_PORT], errors: null };
+    if (isStream) return { ...common, name: STREAMS_PORT, framing: "udp-esp" };
     return udpPort === null
       ? { ...common, name: `esp-raw/${address}`, framing: "raw-esp" }
       : { ...common, name: `esp/${address}`, framing: "udp-esp" };
@@ -131,8 +147,9 @@ export class Esp {
     rows.hostPorts.setEsp([...this.#ports.values(), ...opened]);
     try {
       const patch = rows.hostPatch(desired, this.#captures.selection);
-      const attach = opened.map(({ name, fd, framing }): PortHandover => {
-        return { port: this.#state.portIndex(name), kind: framing === "raw-esp" ? "raw" : "udp", fds: [fd] };
+      const attach = opened.map(({ name, fds, framing }): PortHandover => {
+        const kind = framing === "raw-esp" ? "raw" : "udp";
+        return { port: this.#state.portIndex(name), kind: name === STREAMS_PORT ? "streams" : kind, fds };
       });
       await this.#state.apply(patch, { release: [], attach });
     } catch (error) {
@@ -140,6 +157,7 @@ export class Esp {
       throw error;
     }
     for (const port of opened) this.#ports.set(port.name, port);
+    if (opened.some(({ name }) => name === STREAMS_PORT)) this.streams.portOpened();
   }
 
   /** The keys of associations that the change adds and that already have indexes. */
@@ -256,7 +274,7 @@ export class Esp {
   async #destination({ address, port }: SocketAddress): Promise<NoteDestination | undefined> {
     const bytes = addressBytes(address);
     const { addresses } = this.#state.requireSettings();
-    if (!addresses.some((own) => isIpv6(own) === isIpv6(address))) return undefined;
+    if (!isStreamAddress(address) && !addresses.some((own) => isIpv6(own) === isIpv6(address))) return undefined;
     const { name } = this.#portFor({ peer: address, udpPort: port === 0 ? null : port });
     // The rows name a port before the worker has its socket, so they can't show whether it is open.
     if (!this.#ports.has(name)) await this.#state.serially(() => this.hear(address, port === 0 ? "raw" : "udp"));
@@ -265,7 +283,7 @@ export class Esp {
 
   /** Forgets the ports after their worker has ended. Returns their descriptors, which the caller closes. */
   forgetPorts(): number[] {
-    const fds = [...this.#ports.values()].map(({ fd }) => fd);
+    const fds = [...this.#ports.values()].flatMap(({ fds }) => fds);
     this.#ports.clear();
     this.#state.rows.hostPorts.setEsp([]);
     return fds;

@@ -8,8 +8,11 @@ import type { Admitted } from "./handshakes/filter.ts";
 /** Descriptors for the poller to poll as `port`. The main thread keeps ownership, whatever happens to the worker. */
 export interface PortHandover {
   readonly port: number;
-  /** "raw": IP protocol 50. "icmp": errors about packets that were too big. "handover": datagrams that other workers pass on. */
-  readonly kind: "tap" | "udp" | "raw" | "packet" | "icmp" | "machine" | "handover";
+  /**
+   * "raw": IP protocol 50. "icmp": errors about packets that were too big. "handover": datagrams that other workers pass on. "streams": ESP
+   * in TCP streams, without a descriptor.
+   */
+  readonly kind: "tap" | "udp" | "raw" | "packet" | "icmp" | "machine" | "handover" | "streams";
   readonly fds: number[];
   /** The worker that reads the port, if it isn't the first. Others only send through it (placement.ts). */
   readonly worker?: number;
@@ -131,6 +134,18 @@ export interface ReceivedHandshake extends Admitted {
   readonly port: number;
 }
 
+/** How much a TCP stream takes, in memory that both threads share. */
+export interface StreamRoom {
+  /** The number of the host at its other end. */
+  readonly member: number;
+  /** Null: there is no stream. */
+  readonly counters: Int32Array | null;
+}
+
+/** Indexes of its counters: the bytes that it takes, and those of them that are already on their way to the main thread. */
+export const STREAM_ROOM = 0;
+export const STREAM_HANDED = 1;
+
 /** Which cipher the user wants for ESP. "auto" is native code, or the engine's own cipher if native code is missing or wrong. */
 export type CryptoChoice = "auto" | "native" | "wasm";
 
@@ -175,6 +190,10 @@ export interface Protocol {
   sendHandshake: { request: { kind: "sendHandshake"; datagram: Uint8Array; place: NoteDestination }; reply: { sent: number } };
   /** Changes whose handshakes the worker reports. Other peers stay as they are. */
   expectHandshakes: { request: { kind: "expectHandshakes"; senders: readonly ExpectedSender[] }; reply: null };
+  /** Changes which TCP streams exist. The others stay as they are. */
+  streamRooms: { request: { kind: "streamRooms"; rooms: readonly StreamRoom[] }; reply: null };
+  /** Receives ESP that has come through a TCP stream (src/net/stream-records.ts). */
+  receiveRecords: { request: { kind: "receiveRecords"; member: number; records: Uint8Array }; reply: null };
   /** Watches connections on some bridge domains, a bit for each, and reads what has changed. `all`: returns all connections. */
   watch: { request: { kind: "watch"; domains: Uint8Array; all: boolean }; reply: WatchReply };
   /** Refuses the packets with which a client waits for a sleeping service. `addresses`: 16 bytes of the VIP, and 16 of the client. */
@@ -202,6 +221,8 @@ export type Notice =
   /** The contents of ESP_EVENTS or UNKNOWN_SPIS, header included. */
   | { readonly notice: "esp-events"; readonly events: Uint8Array<ArrayBuffer> }
   | { readonly notice: "handshakes"; readonly handshakes: readonly ReceivedHandshake[] }
+  /** ESP for a TCP stream. */
+  | { readonly notice: "stream-records"; readonly member: number; readonly records: Uint8Array }
   /** Records of REFUSALS. */
   | { readonly notice: "refused"; readonly refusals: Uint8Array<ArrayBuffer> }
   /** Records of CALLS. */

@@ -8,11 +8,12 @@
 import {
   EVENT_DROP, PORT_DROPS, PORT_HANDOVER, PORT_KIND, PORT_LENGTH, PORT_MACHINE, PORT_NONE, PORT_PACKET, PORT_RX_BYTES, PORT_RX_PACKETS,
   PORT_TX_BYTES, PORT_TX_PACKETS,
-  TX_DESCRIPTOR_LENGTH, TX_DESTINATION, TX_ERRNO, TX_LENGTH, TX_PACKETS, TX_PORT, TX_SOCKET, VNET_HEADER_LENGTH,
+  TX_DESCRIPTOR_LENGTH, TX_DESTINATION, TX_ERRNO, TX_ERRNO_STREAM_CLOSED, TX_ERRNO_STREAM_FULL, TX_LENGTH, TX_PACKETS, TX_PORT, TX_SOCKET,
+  VNET_HEADER_LENGTH,
 } from "../shared/abi";
 import {
   COUNTER_HANDED_OVER, COUNTER_RX, COUNTER_TX, DROP_BASE, DROP_FAULT_FULL, DROP_MACHINE_AWAY, DROP_MACHINE_FULL, DROP_SEND_QUEUE_FULL,
-  DROP_SEND_REFUSED,
+  DROP_SEND_REFUSED, DROP_TCP_NOT_CONNECTED, DROP_TCP_QUEUE_FULL,
 } from "../shared/counters";
 import { COUNTERS, COUNTERS_LENGTH, PORTS, TX_RING } from "../shared/layout";
 import { PORT_MAX } from "../shared/limits";
@@ -103,6 +104,8 @@ export function unsend(port: u32, packets: u32, reason: u32): void {
 /** The drop reason for a packet that the kernel refused to send. */
 function refusal(descriptor: usize, errno: u32): u32 {
   if (errno == EDQUOT) return DROP_FAULT_FULL;
+  if (errno == TX_ERRNO_STREAM_FULL) return DROP_TCP_QUEUE_FULL;
+  if (errno == TX_ERRNO_STREAM_CLOSED) return DROP_TCP_NOT_CONNECTED;
   const isFull = errno == EAGAIN || errno == ENOBUFS;
   if (kindOf(descriptor) == PORT_MACHINE) return isFull ? DROP_MACHINE_FULL : DROP_MACHINE_AWAY;
   return isFull ? DROP_SEND_QUEUE_FULL : DROP_SEND_REFUSED;

@@ -1,7 +1,7 @@
 // Layouts and numbers that engine and host share. They travel in captures, traces and metrics, so the lists are APPEND ONLY.
 
 /** Raised whenever a layout or a call changes. The host refuses a module with another number. */
-export const ABI_VERSION = 28;
+export const ABI_VERSION = 29;
 
 // ── Returns of calls that set something ──────────────────────────────────────────────────────────────────────────────
 export const DONE = 0;
@@ -87,6 +87,9 @@ export const TX_DELAY_MS = 22; // u16, of ports without an outer header
 export const TX_LENGTH = 24;
 export const TX_PACKETS = 28;
 export const TX_ERRNO = 30;
+// Values of TX_ERRNO for ESP in TCP streams, above all of Linux's.
+export const TX_ERRNO_STREAM_FULL = 4096;
+export const TX_ERRNO_STREAM_CLOSED = 4097;
 
 export const IOVEC_LENGTH = 8;
 export const IOVEC_OFFSET = 0;

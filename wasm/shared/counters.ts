@@ -114,4 +114,6 @@ export const DROP_WAKE_REPEATED = 78;
 export const DROP_WAKE_TIMEOUT = 79;
 export const DROP_WAKE_DENIED = 80;
 export const DROP_ESP_HANDSHAKE = 81;
-export const DROP_COUNT = 82;
+export const DROP_TCP_QUEUE_FULL = 82;
+export const DROP_TCP_NOT_CONNECTED = 83;
+export const DROP_COUNT = 84;

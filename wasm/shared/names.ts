@@ -323,6 +323,12 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
   { name: "wake-timeout", nodes: ["lb"], text: "to a sleeping service that didn't wake in time; the sender is refused" },
   { name: "wake-denied", nodes: ["lb"], text: "to a sleeping service, from a client that may not wake it; the sender is refused" },
   { name: "esp-handshake", nodes: ["esp-decrypt"], text: "a handshake message, valid or not, which the engine doesn't forward: expected" },
+  {
+    name: "tcp-queue-full",
+    nodes: ["esp-encrypt", "esp-relay"],
+    text: "ESP for a host that is reached by the TCP fallback, faster than the connection carries it",
+  },
+  { name: "tcp-not-connected", nodes: ["esp-encrypt", "esp-relay"], text: "ESP for the TCP fallback, while it has no connection" },
 ];
 export const DROP_NAMES = DROP_ROWS.map((row) => row.name);
 export const DROP_TEXTS = DROP_ROWS.map((row) => row.text);

@@ -8,6 +8,8 @@ import type { PortHandover } from "../messages.ts";
 import type { PortFraming } from "./trap-file.ts";
 
 export class ShardPorts {
+  /** The port for ESP in TCP streams, which the poller doesn't know. Null: no stream was needed yet. */
+  streams: number | null = null;
   readonly #poller: Poller;
   readonly #views: Views;
   readonly #framings = new Map<number, PortFraming>();
@@ -46,7 +48,8 @@ export class ShardPorts {
 
   #add(handover: PortHandover): void {
     const { port, kind, fds, veth, sendsOnly } = handover;
-    if (sendsOnly === true) this.#poller.addSender(port, fds[0]!, kind !== "tap", fds[1]);
+    if (kind === "streams") this.streams = port;
+    else if (sendsOnly === true) this.#poller.addSender(port, fds[0]!, kind !== "tap", fds[1]);
     else if (kind === "handover") this.#poller.addHandover(port, fds[0]!);
     else if (kind === "tap") this.#poller.addTap(port, fds[0]!);
     else if (kind === "packet") this.#poller.addPacket(port, fds[0]!, fds[1]);
@@ -76,7 +79,8 @@ export class ShardPorts {
     this.#framings.delete(port);
     this.#handovers.delete(port);
     this.#encrypted.delete(port);
-    this.#poller.release(port);
+    if (port === this.streams) this.streams = null;
+    else this.#poller.release(port);
     return [handover];
   }
 

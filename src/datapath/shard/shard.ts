@@ -8,7 +8,7 @@
 //
 // Its parts: shard-ports (descriptors), shard-counters (the law of packets, even after a trap), shard-esp (ciphers, keys), shard-capture
 // (the ring of copies), shard-flows (flows to VIPs and connections, saved), shard-tables (rows and dumps), shard-learned (where other
-// workers found MACs).
+// workers found MACs), shard-streams (ESP in TCP).
 //
 // If the engine traps, it has a bug, and the frames that triggered it may arrive again. So the batch is saved for the developers, its
 // packets are counted under engine-trap, and a new instance takes over the memory. The main thread learns the new generation and sends all
@@ -43,6 +43,7 @@ import { CONNECTIONS, ShardFlows } from "./shard-flows.ts";
 import { changeGroups, ShardGroups } from "./shard-groups.ts";
 import { ShardLearned } from "./shard-learned.ts";
 import { ShardPorts } from "./shard-ports.ts";
+import { ShardStreams } from "./shard-streams.ts";
 import { applyRows, copyOut, dumpTable, hasBackends, hasLimits, readMemory, removesBackends } from "./shard-tables.ts";
 import { waitingChanges } from "./shard-waiting.ts";
 import { ShardWatch } from "./shard-watch.ts";
@@ -92,6 +93,7 @@ export class Shard {
   readonly #groups = new ShardGroups();
   readonly #floods = new FloodShare();
   readonly #esp: ShardEsp;
+  readonly #streams: ShardStreams;
   readonly #flows: ShardFlows;
   /** Of sandboxes with limits. */
   readonly #connections: ShardFlows;
@@ -118,6 +120,7 @@ export class Shard {
     this.#views = viewsOf(options.memory);
     this.#ports = new ShardPorts(this.#poller, this.#views);
     this.#counters = new ShardCounters(this.#views);
+    this.#streams = new ShardStreams(this.#views, options.notify);
     const { flowsPath } = options;
     this.#flows = new ShardFlows(flowsPath);
     this.#connections = new ShardFlows(flowsPath === null ? null : connectionsPath(flowsPath), undefined, CONNECTIONS);
@@ -268,7 +271,19 @@ export class Shard {
 
   #flush(filled: number): void {
     // Always checked: whatever else goes wrong, nothing that should be encrypted leaves as plaintext.
-    if (this.#esp.seal(this.#engine, filled) && this.#poller.flush(filled) > 0) this.#engine.settle(filled);
+    if (!this.#esp.seal(this.#engine, filled)) return;
+    const refusedByStreams = this.#ports.streams === null ? 0 : this.#streams.send(this.#ports.streams, filled);
+    if (this.#poller.flush(filled) + refusedByStreams > 0) this.#engine.settle(filled);
+  }
+
+  /** The arena is free between two polls. */
+  #receiveRecords({ member, records }: Protocol["receiveRecords"]["request"]): void {
+    if (this.#ports.streams === null) return;
+    for (const count of this.#streams.receive(this.#ports.streams, member, records)) {
+      this.#counters.batchBegins(this.#engine.floodsWaiting());
+      this.#run(count);
+    }
+    this.#esp.drainEvents(this.#options.polledMs());
   }
 
   /** Sends what the engine has composed outside a batch. */
@@ -404,6 +419,12 @@ export class Shard {
         return this.#sendHandshake(request);
       case "expectHandshakes":
         this.#esp.expectHandshakes(request.senders);
+        return null;
+      case "streamRooms":
+        this.#streams.setRooms(request.rooms);
+        return null;
+      case "receiveRecords":
+        this.#receiveRecords(request);
         return null;
       case "dismiss":
         this.#views.argumentBytes.set(request.addresses);

@@ -1,5 +1,5 @@
 // The host's own ports, which no owner declares: sockets on its underlay addresses. The family of a peer's address determines which one
-// leads to the peer; there is at most one port of each kind and family.
+// leads to the peer; there is at most one port of each kind and family, and one for all TCP streams.
 import {
   PORT_ESP,
   PORT_FLAG_CAPTURE,
@@ -8,13 +8,14 @@ import {
   PORT_PATH_MTU,
   PORT_UNDERLAY,
 } from "../../../wasm/shared/abi.ts";
+import { isStreamAddress } from "../../net/stream-address.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { PORT_INDEXES, PORT_SET, UNDERLAY_SET } from "./ports.ts";
 import type { Row } from "./row.ts";
 import type { RowContext } from "./table.ts";
 
 export interface HostPort {
-  /** "underlay/10.9.0.1", "esp/10.9.0.1", "esp-raw/10.9.0.1" */
+  /** "underlay/10.9.0.1", "esp/10.9.0.1", "esp-raw/10.9.0.1", "esp-tcp" */
   readonly name: string;
   readonly address: string;
   /** What the port's datagrams are: VXLAN in UDP, ESP in UDP, or ESP as IP protocol 50. */
@@ -31,6 +32,9 @@ export interface HostPort {
 
 /** The port that workers use to pass datagrams on to the first one. */
 export const BETWEEN_WORKERS = "between workers";
+
+const leadsTo = (own: string, address: string): boolean =>
+  isIpv6(own) === isIpv6(address) && isStreamAddress(own) === isStreamAddress(address);
 
 export class UnderlayPorts {
   /** Whether there are several workers. */
@@ -59,7 +63,7 @@ export class UnderlayPorts {
   /** The port that leads to this address. */
   towards(address: string, framing: HostPort["framing"]): HostPort | undefined {
     const ports = framing === "vxlan" ? this.#underlays : this.#esp;
-    return ports.find((port) => port.framing === framing && isIpv6(port.address) === isIpv6(address));
+    return ports.find((port) => port.framing === framing && leadsTo(port.address, address));
   }
 
   *rows({ index, captured }: RowContext): Generator<Row> {
