@@ -38,6 +38,21 @@ export const DROPS = [
 ] as const;
 export type Drop = (typeof DROPS)[number];
 
+/** Where a datagram has come from: a UDP port, or its sender's TCP stream. */
+export type Source = SocketAddress | "stream";
+
+/** The TCP streams that carry datagrams where UDP is blocked. */
+export interface GossipStreams {
+  isOpen(member: number): boolean;
+  /** The members to which one is open. */
+  open(): readonly number[];
+  send(datagram: Uint8Array, member: number): void;
+  /** Gets a stream to the member if that is possible, and keeps it for a while. */
+  need(member: number): void;
+}
+
+export const NO_STREAMS: GossipStreams = { isOpen: () => false, open: () => [], send: () => {}, need: () => {} };
+
 export interface Incoming {
   readonly member: GossipMember;
   readonly message: Message;
@@ -50,8 +65,8 @@ export interface Purpose {
   readonly target?: number;
   /** Where to send it, instead of the member's best address. */
   readonly address?: string;
-  /** The same for a roaming member. */
-  readonly place?: SocketAddress;
+  /** The only way to use. For an answer, that is where the member's datagram has come from. */
+  readonly place?: Source;
   /** The incarnation that the member reports for itself; otherwise the last known one. */
   readonly claimed?: Incarnation;
 }
@@ -65,6 +80,7 @@ export interface DatagramParts {
   readonly verdicts: Verdicts;
   readonly seal: Seal;
   readonly send: (datagram: Uint8Array, address: string, port: number) => void;
+  readonly streams: GossipStreams;
 }
 
 export class Datagrams {
@@ -79,21 +95,33 @@ export class Datagrams {
   }
 
   /**
-   * Sends a datagram with as much news as fits. A member that this host doesn't consider alive is told so first, so that it can refute
-   * that.
+   * Sends a message by UDP, and also through the member's stream if it has one. An answer only goes back the way its question came, so
+   * that the member finds out whether UDP works.
    */
   post(kind: Kind, member: GossipMember, purpose: Purpose = {}): void {
-    const { self, tuning, members, news, verdicts } = this.#parts;
+    const { members, streams, send } = this.#parts;
+    const source = purpose.place;
+    const usesStream = source === "stream" || (source === undefined && streams.isOpen(member.number));
+    if (usesStream) streams.send(this.#compose(kind, member, purpose, true), member.number);
+    if (source === "stream") return;
     const known = members.peek(member);
     const address = purpose.address ?? known.address ?? member.addresses[0]!;
     const own = { address, port: member.ports?.[address] ?? member.port };
-    const place = member.isRoaming ? (purpose.place ?? known.place) : own;
-    if (place === null) return;
+    const place = member.isRoaming ? (source ?? known.place) : own;
+    if (place !== null) send(this.#compose(kind, member, purpose, false), place.address, place.port);
+  }
+
+  /** Adds as much news as fits. A member that this host doesn't consider alive is told so first, so that it can refute that. */
+  #compose(kind: Kind, member: GossipMember, purpose: Purpose, isForStream: boolean): Uint8Array {
+    const { self, tuning, members, news, verdicts } = this.#parts;
+    const known = members.peek(member);
     const claimed = purpose.claimed ?? known;
     const isWrong = known.state !== "alive" || compareIncarnations(known, claimed) > 0;
     const { life, refutations, state } = known;
     const told = isWrong ? [{ member: member.number, life, refutations, state, accuser: self }] : [];
-    const others = news.take(CLAIMS_MAX - told.length, repeatsFor(members.size, tuning.newsRepeats));
+    const room = CLAIMS_MAX - told.length;
+    // Streams must not use up the repeats that spread the news by UDP.
+    const others = isForStream ? news.peek(room) : news.take(room, repeatsFor(members.size, tuning.newsRepeats));
     const text = encodeMessage({
       kind,
       health: this.#parts.health.score,
@@ -106,18 +134,18 @@ export class Datagrams {
       revision: this.revision,
       claims: [...told, ...others],
     });
-    this.#parts.send(this.#parts.seal.seal(self, text), place.address, place.port);
+    return this.#parts.seal.seal(self, text);
   }
 
   /** Returns null for a datagram that is dropped. */
-  open(datagram: Uint8Array): Incoming | null {
-    const opened = this.#read(Buffer.from(datagram.buffer, datagram.byteOffset, datagram.length));
+  open(datagram: Uint8Array, source: Source): Incoming | null {
+    const opened = this.#read(Buffer.from(datagram.buffer, datagram.byteOffset, datagram.length), source);
     if (typeof opened !== "string") return opened;
     this.drops[opened]++;
     return null;
   }
 
-  #read(datagram: Buffer): Incoming | Drop {
+  #read(datagram: Buffer, source: Source): Incoming | Drop {
     const { self, members, seal, verdicts } = this.#parts;
     const sender = senderOf(datagram);
     if (typeof sender === "string") return sender;
@@ -131,8 +159,10 @@ export class Datagrams {
     if (message.to !== self) return "misdirected";
     const known = members.of(member);
     const { life, count } = message;
-    if (life < known.newest.life || (life === known.newest.life && count <= known.newest.count)) return "replayed";
-    known.newest = { life, count };
+    // TLS allows no replays, and UDP may have overtaken the stream.
+    const isCounted = source !== "stream";
+    if (life < known.newest.life || (isCounted && life === known.newest.life && count <= known.newest.count)) return "replayed";
+    if (isCounted) known.newest = { life, count };
     const isProven = message.toLife === verdicts.own.life;
     return isProven || message.kind === "ping" ? { member, message, isProven } : "outdated";
   }

@@ -12,10 +12,9 @@
 // support for simulation, or bring 400 packages.
 import type { Clock } from "../base/clock.ts";
 import { invalidArgument } from "../base/errors.ts";
-import type { SocketAddress } from "../net/socket-address.ts";
 import { AwakeClock } from "./awake-clock.ts";
 import type { MemberState } from "./claims.ts";
-import { Datagrams, type Drop, type Incoming } from "./datagrams.ts";
+import { Datagrams, type Drop, type GossipStreams, type Incoming, NO_STREAMS, type Source } from "./datagrams.ts";
 import { Health } from "./health.ts";
 import { type GossipMember, isViaTcpOnly, Members } from "./members.ts";
 import { News } from "./news.ts";
@@ -36,6 +35,10 @@ export interface GossipOptions {
   /** 0 <= n < 1 */
   readonly random: () => number;
   readonly send: (datagram: Uint8Array, address: string, port: number) => void;
+  /** Absent: there are none. */
+  readonly streams?: GossipStreams;
+  /** Called when a member has sent `askToConnect`. */
+  readonly onConnect?: (member: number) => void;
   /** Reports whether a member answers over TCP. */
   readonly reach: (member: number) => Promise<boolean>;
   /** Sends states to a member's answerSync() over TCP, and returns its answer. */
@@ -102,7 +105,8 @@ export class Gossip {
     this.#seal = new Seal(options.ring);
     const members = new Members(self);
     this.#members = members;
-    const common = { tuning, self, members, news: this.#news, health, random: options.random };
+    const { random, streams = NO_STREAMS } = options;
+    const common = { tuning, self, members, news: this.#news, health, random, streams };
     this.#verdicts = new Verdicts(life, {
       ...common,
       outlived: options.onLife,
@@ -159,11 +163,27 @@ export class Gossip {
   }
 
   /** `from` is in the form of Node's sockets. */
-  receive(datagram: Uint8Array, from: SocketAddress): void {
+  receive(datagram: Uint8Array, from: Source): void {
     const nowMs = this.#clock.nowMs();
-    const incoming = this.#datagrams.open(datagram);
-    if (incoming !== null) this.#take(incoming, { ...from, address: from.address.replace(/^::ffff:(?=\d+\.)/i, "") }, nowMs);
+    const incoming = this.#datagrams.open(datagram, from);
+    const source = from === "stream" ? from : { ...from, address: from.address.replace(/^::ffff:(?=\d+\.)/i, "") };
+    if (incoming !== null) this.#take(incoming, source, nowMs);
     this.#arm();
+  }
+
+  /** Call this when a stream has opened. Until then, the two hosts may have missed each other's news. */
+  streamOpened(number: number): void {
+    const member = this.#members.find(number);
+    if (member === undefined || member.isRoaming) return;
+    void this.#sync.with(member);
+    this.#sync.repeatSoon(this.#clock.nowMs());
+    this.#arm();
+  }
+
+  /** Passes on that this host needs a connection from the member. */
+  askToConnect(number: number): void {
+    const member = this.#members.find(number);
+    if (member !== undefined) this.#datagrams.post("connect", member);
   }
 
   /** Call this at the time that was passed to wakeAt. */
@@ -218,7 +238,7 @@ export class Gossip {
     return { ...this.#datagrams.drops };
   }
 
-  #take({ member, message, isProven }: Incoming, place: SocketAddress, nowMs: number): void {
+  #take({ member, message, isProven }: Incoming, place: Source, nowMs: number): void {
     const { kind, sequence, target, life, refutations } = message;
     const claimed = { life, refutations };
     const purpose = { sequence, target: this.#options.self.number, claimed, place };
@@ -231,7 +251,11 @@ export class Gossip {
     }
     const known = this.#members.of(member);
     known.heardMs = this.#options.clock.monotonicMs();
-    if (member.isRoaming) known.place = place;
+    if (place !== "stream") {
+      if (member.isRoaming) known.place = place;
+      // The member's own datagrams may arrive although this host's don't.
+      if (kind === "ack" && target === member.number) this.#prober.udpAnsweredMs = nowMs;
+    }
     known.revision = message.revision;
     known.health = message.health;
     this.#verdicts.hear({ member: member.number, ...claimed, state: "alive", accuser: 0 }, nowMs);
@@ -239,9 +263,10 @@ export class Gossip {
     if (kind === "ping") this.#datagrams.post("ack", member, purpose);
     else if (known.state !== "alive") this.#datagrams.post("news", member, purpose);
     if (kind === "ack") {
-      if (member.addresses.includes(place.address)) known.address = place.address;
-      this.#prober.acked(member, sequence, target, nowMs);
+      if (place !== "stream" && member.addresses.includes(place.address)) known.address = place.address;
+      this.#prober.acked(member, place, sequence, target, nowMs);
     }
+    if (kind === "connect") this.#options.onConnect?.(member.number);
     if (kind === "nack") this.#prober.nacked(sequence);
     const wanted = kind === "ask" ? this.#members.find(target) : undefined;
     if (wanted !== undefined) this.#prober.asked(member, sequence, wanted, nowMs);
@@ -255,7 +280,10 @@ export class Gossip {
   #spread(nowMs: number): void {
     if (!this.#news.isUrgent || nowMs < this.#newsMs) return;
     this.#newsMs = nowMs + this.#tuning.newsIntervalMs;
-    const { random } = this.#options;
+    const { random, streams = NO_STREAMS } = this.#options;
+    // A host without UDP has few partners, so it can't rely on being drawn.
+    for (const member of streams.open().flatMap((number) => this.#members.find(number) ?? []))
+      this.#datagrams.post("news", member, { place: "stream" });
     const partners = this.#members.draw(this.#tuning.newsPartners - 1, random);
     const near = this.#members.drawNear(random, (member) => !partners.includes(member));
     if (near !== undefined) partners.push(near);

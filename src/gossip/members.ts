@@ -18,6 +18,8 @@ export interface GossipMember {
   readonly ports?: Readonly<Record<string, number>>;
   /** Whether nothing reaches its addresses, because it is behind a NAT. Answers go to wherever its newest datagram came from. */
   readonly isRoaming?: boolean;
+  /** Whether hosts without UDP keep a TCP stream to it, so that it can probe them for others. */
+  readonly isHub?: boolean;
   /** Its newest life, if the list contains it. Two hosts that know each other's life trust each other from the first datagram on. */
   readonly life?: number;
 }
@@ -154,9 +156,9 @@ export class Members {
     return digest;
   }
 
-  /** Reports whether this host can send anything to the member. */
+  /** Reports whether this host can send anything to the member, or could when it last heard it. */
   isWithinReach(member: GossipMember): boolean {
-    return !member.isRoaming || this.peek(member).place !== null;
+    return !member.isRoaming || this.peek(member).heardMs !== null;
   }
 
   isDead(number: number): boolean {

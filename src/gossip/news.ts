@@ -23,6 +23,11 @@ export class News {
     this.#urgent.delete(member);
   }
 
+  /** Returns the next claims without counting that. */
+  peek(count: number): Claim[] {
+    return [...this.#pending.values()].slice(0, count).map(({ claim }) => claim);
+  }
+
   /** Returns up to `count` claims. Each is forgotten after it was returned `repeats` times. */
   take(count: number, repeats: number): Claim[] {
     const taken: { readonly claim: Claim; sent: number }[] = [];

@@ -8,13 +8,15 @@
 // A host whose own health is bad does all this more slowly. The members that were asked report after a while that they got no answer either
 // (nack). If nacks are missing, this host's own network is bad.
 //
+// A member that only answers over TCP gets a stream, which carries all kinds of datagrams. A host that hears no UDP at all doesn't wait for
+// its probes to find the hubs. One of the members that are asked is always a hub, so such a host is never accused for want of a path.
+//
 // Dead members are pinged now and then forever, or a healed network would remain two clusters. The whole cluster pings a dead member about
 // three times a second at most, however many members it has. When one comes back, others may too, so the pauses start again from the
 // shortest.
 
-import type { SocketAddress } from "../net/socket-address.ts";
 import type { Incarnation } from "./claims.ts";
-import type { Purpose } from "./datagrams.ts";
+import type { GossipStreams, Purpose, Source } from "./datagrams.ts";
 import type { Health } from "./health.ts";
 import { type GossipMember, isViaTcpOnly, type Members } from "./members.ts";
 import { Round } from "./round.ts";
@@ -25,6 +27,8 @@ import type { Kind } from "./wire.ts";
 const HELPERS_SHARE = 0.8;
 /** In larger clusters, each member pings the dead less often. */
 const PAUSE_MEMBERS = 100;
+/** A host gets an answer each period, so this long without UDP means that it may be blocked. */
+const UDP_SILENCE_MS = 2000;
 const SEQUENCES = 2 ** 32;
 
 export interface ProbeParts {
@@ -34,6 +38,7 @@ export interface ProbeParts {
   readonly health: Health;
   readonly random: () => number;
   readonly post: (kind: Kind, member: GossipMember, purpose: Purpose) => void;
+  readonly streams: GossipStreams;
   /** Tries TCP. The answer arrives through reached(). */
   readonly reach: (member: number) => void;
   readonly accuse: (member: number, nowMs: number) => void;
@@ -71,10 +76,13 @@ export class Prober {
   readonly #errands = new Map<number, Errand>();
   #deadMs = Number.POSITIVE_INFINITY;
   #deadPauseMs = 0;
+  /** When a ping was last answered by UDP. */
+  udpAnsweredMs: number;
 
   constructor(parts: ProbeParts, nowMs: number) {
     this.#parts = parts;
     this.#round = new Round(parts.random);
+    this.udpAnsweredMs = nowMs;
     // Prevents hosts that start together from pinging together.
     this.#nextMs = nowMs + parts.random() * parts.tuning.probePeriodMs;
   }
@@ -91,7 +99,7 @@ export class Prober {
       this.#errands.delete(sequence);
       this.#parts.post("nack", errand.asker, { sequence: errand.askersSequence, target: errand.target.number });
     }
-    if (this.#probe !== null && nowMs >= this.#probe.widenMs) this.#widen(this.#probe);
+    if (this.#probe !== null && nowMs >= this.#probe.widenMs) this.#widen(this.#probe, nowMs);
     if (nowMs >= this.#nextMs) {
       this.#end(nowMs);
       this.#begin(nowMs);
@@ -100,7 +108,7 @@ export class Prober {
   }
 
   /** An answer from `from`, about itself or about a member that it was asked to ping. */
-  acked(from: GossipMember, sequence: number, target: number, nowMs: number): void {
+  acked(from: GossipMember, source: Source, sequence: number, target: number, nowMs: number): void {
     const errand = this.#errands.get(sequence);
     if (errand?.target.number === from.number) {
       this.#errands.delete(sequence);
@@ -114,9 +122,15 @@ export class Prober {
       probe.isVouched = true;
       return;
     }
-    this.#probe = null;
-    this.#parts.health.improve();
     const known = this.#parts.members.of(probe.member);
+    if (!probe.isReached || source !== "stream") this.#parts.health.improve();
+    if (source === "stream") {
+      // The probe goes on, because UDP may still answer.
+      if (!probe.isReached && isViaTcpOnly(known)) known.roundTrip.measured(nowMs - probe.sentMs);
+      probe.isReached = true;
+      return;
+    }
+    this.#probe = null;
     known.tcpAnswers = 0;
     this.#route(probe.member, true);
     // It is unknown which of several pings was answered.
@@ -142,7 +156,7 @@ export class Prober {
   }
 
   /** Pings a member that claims another life than the known one. Its answer proves that. */
-  greet(member: GossipMember, claimed: Incarnation, place: SocketAddress): void {
+  greet(member: GossipMember, claimed: Incarnation, place: Source): void {
     this.#parts.post("ping", member, { sequence: this.#take(), claimed, place });
   }
 
@@ -174,21 +188,34 @@ export class Prober {
     this.#probe = { member, sequence, sentMs: nowMs, widenMs, asked: 0, nacks: 0, isReached: false, isVouched: false };
     this.#parts.post("ping", member, { sequence });
     // A connection may take longer than the rest of the period after the ping's timeout.
-    if (isViaTcpOnly(members.peek(member))) this.#parts.reach(member.number);
+    if (isViaTcpOnly(members.peek(member))) this.#tryTcp(member);
   }
 
-  #widen(probe: Probe): void {
-    const { tuning, members, random, post, reach } = this.#parts;
+  /** A stream has got the ping already. */
+  #tryTcp({ number }: GossipMember): void {
+    if (!this.#parts.streams.isOpen(number)) this.#parts.reach(number);
+  }
+
+  #widen(probe: Probe, nowMs: number): void {
+    const { members, post, streams } = this.#parts;
     const { member, sequence } = probe;
     probe.widenMs = Number.POSITIVE_INFINITY;
+    if (nowMs - this.udpAnsweredMs >= UDP_SILENCE_MS) for (const { number, isHub } of members.list) if (isHub) streams.need(number);
     const tried = members.peek(member).address ?? member.addresses[0];
     if (!member.isRoaming) for (const address of member.addresses) if (address !== tried) post("ping", member, { sequence, address });
-    const isHelper = (one: GossipMember): boolean => one !== member && members.peek(one).state === "alive" && !one.isRoaming;
-    for (const helper of members.draw(tuning.helpers, random, isHelper)) {
+    for (const helper of probe.isReached ? [] : this.#helpersFor(member)) {
       probe.asked++;
       post("ask", helper, { sequence, target: member.number });
     }
-    if (!isViaTcpOnly(members.peek(member))) reach(member.number);
+    if (!isViaTcpOnly(members.peek(member))) this.#tryTcp(member);
+  }
+
+  #helpersFor(member: GossipMember): GossipMember[] {
+    const { tuning, members, random } = this.#parts;
+    const isHelper = (one: GossipMember): boolean => one !== member && members.peek(one).state === "alive" && !one.isRoaming;
+    const helpers = members.draw(tuning.helpers, random, isHelper);
+    if (helpers.length < tuning.helpers || helpers.some(({ isHub }) => isHub) || !members.list.some(({ isHub }) => isHub)) return helpers;
+    return [...members.draw(1, random, (one) => isHelper(one) && one.isHub === true), ...helpers].slice(0, tuning.helpers);
   }
 
   #end(nowMs: number): void {
@@ -198,6 +225,7 @@ export class Prober {
     if (probe.isReached) {
       const known = this.#parts.members.of(probe.member);
       known.tcpAnswers++;
+      if (known.tcpAnswers > 1) this.#parts.streams.need(probe.member.number);
       this.#route(probe.member, true);
       return;
     }
@@ -230,7 +258,7 @@ export class Prober {
     const sequence = this.#take();
     if (member.isRoaming) this.#parts.post("ping", member, { sequence });
     else for (const address of member.addresses) this.#parts.post("ping", member, { sequence, address });
-    if (isViaTcpOnly(members.peek(member))) this.#parts.reach(member.number);
+    if (isViaTcpOnly(members.peek(member))) this.#tryTcp(member);
   }
 
   #timeoutMs(member: GossipMember): number {

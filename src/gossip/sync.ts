@@ -9,6 +9,7 @@
 //   B → A   B's digest; if it differs, also B's claims
 //   A → B   A's digest and claims, unless the digests are equal by now
 import type { Claim } from "./claims.ts";
+import type { GossipStreams } from "./datagrams.ts";
 import type { GossipMember, Members } from "./members.ts";
 import type { Tuning } from "./tuning.ts";
 import type { Verdicts } from "./verdicts.ts";
@@ -21,12 +22,15 @@ const CLAIMS_AT = DIGEST_AT + DIGEST_BYTES;
 /** Larger clusters exchange less often, so a period of many changes doesn't cost each host more than in smaller ones. */
 const STRETCH_MEMBERS = 32;
 const FIRST_PAUSE_MS = 1000;
+/** Long enough for a suspect to refute, and shorter than any suspicion. */
+const REPEAT_MS = 3000;
 
 export interface SyncParts {
   readonly tuning: Tuning;
   readonly self: number;
   readonly members: Members;
   readonly verdicts: Verdicts;
+  readonly streams: Pick<GossipStreams, "isOpen" | "open">;
   readonly random: () => number;
   readonly sync: (member: number, states: Uint8Array) => Promise<Uint8Array>;
   readonly nowMs: () => number;
@@ -55,16 +59,23 @@ export class Sync {
     if (this.#dueMs === Number.POSITIVE_INFINITY && members.size > 1) this.#dueMs = nowMs + random() * FIRST_PAUSE_MS;
   }
 
+  /** Makes the next exchange come soon, because the partner may not have known everything yet. */
+  repeatSoon(nowMs: number): void {
+    this.#dueMs = nowMs + REPEAT_MS;
+  }
+
   tick(nowMs: number): void {
     if (nowMs < this.#dueMs) return;
-    const { members, random } = this.#parts;
+    const { members, random, streams } = this.#parts;
     if (this.#hasLearned) this.#dueMs = nowMs + this.#intervalMs();
     else {
       this.#dueMs = nowMs + this.#pauseMs;
       this.#pauseMs = Math.min(this.#pauseMs * 2, this.#intervalMs());
     }
+    // A host without UDP may only reach those to which it has a stream.
+    const [streamed] = streams.open().length === 0 ? [] : members.draw(1, random, (one) => !one.isRoaming && streams.isOpen(one.number));
     // A host that considers all others dead is the one that was cut off.
-    const partner = members.draw(1, random, ({ isRoaming }) => !isRoaming)[0] ?? members.nextDead();
+    const partner = streamed ?? members.draw(1, random, ({ isRoaming }) => !isRoaming)[0] ?? members.nextDead();
     if (partner !== undefined) void this.with(partner);
   }
 

@@ -1,6 +1,6 @@
 // The text of a gossip datagram, which seal.ts encrypts. All numbers are big-endian.
 //
-//    0  kind           1   ping 1, ack 2, ask 3, nack 4, news 5
+//    0  kind           1   ping 1, ack 2, ask 3, nack 4, news 5, connect 6 (open a TCP stream for ESP to the sender)
 //    1  health         1   of the sender: 0 is good
 //    2  count          6   grows with each datagram of the sender's life
 //    8  life           4   the sender's incarnation
@@ -20,7 +20,7 @@ const HEAD_BYTES = 40;
 export const CLAIM_BYTES = 17;
 export const CLAIMS_MAX = Math.floor((DATAGRAM_BYTES_MAX - SEAL_BYTES - HEAD_BYTES) / CLAIM_BYTES);
 
-const KINDS = ["ping", "ack", "ask", "nack", "news"] as const;
+const KINDS = ["ping", "ack", "ask", "nack", "news", "connect"] as const;
 const STATES: readonly MemberState[] = ["alive", "suspect", "dead"];
 
 export type Kind = (typeof KINDS)[number];

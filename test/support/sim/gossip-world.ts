@@ -1,6 +1,7 @@
 // Hosts with gossip over a network that delays, loses and is cut; time is moved by hand. A host can be down, or be stopped for a while,
 // like a process that gets no processor: its timers run late then, and before it reads what has arrived in the meantime, as in Node.
 import { setImmediate as turn } from "node:timers/promises";
+import type { GossipStreams } from "../../../src/gossip/datagrams.ts";
 import { Gossip } from "../../../src/gossip/gossip.ts";
 import type { GossipMember } from "../../../src/gossip/members.ts";
 import type { Ring } from "../../../src/gossip/seal.ts";
@@ -10,6 +11,7 @@ import type { Random } from "../random.ts";
 import { EventQueue } from "./gossip-events.ts";
 
 const PORT = 7946;
+const STREAM_LEASE_MS = 60_000;
 
 export interface WorldOptions {
   readonly tuning?: Partial<Tuning>;
@@ -21,6 +23,8 @@ export interface WorldOptions {
   readonly listsLives?: boolean;
   /** Members behind a NAT. The list has their private addresses, but others only reach them at the source address of their datagrams. */
   readonly roaming?: readonly number[];
+  /** The members that hosts without UDP keep a stream to. Absent: there are no streams. */
+  readonly hubs?: readonly number[];
   /** The one-way delay between two hosts. */
   readonly delayMs?: (from: number, to: number) => number;
 }
@@ -58,6 +62,10 @@ export class GossipWorld {
   passes: (from: number, to: number) => boolean = () => true;
   /** The same for datagrams only. */
   udpPasses: (from: number, to: number) => boolean = () => true;
+  /** The same for the first packet of a TCP connection. */
+  tcpConnects: (from: number, to: number) => boolean = () => true;
+  /** Until when streams stay, by "from to". */
+  readonly #streams = new Map<string, number>();
   readonly #events = new EventQueue();
   readonly #numbers = new Map<string, number>();
   readonly #options: WorldOptions;
@@ -71,6 +79,7 @@ export class GossipWorld {
       number: index + 1,
       addresses: [addressOf(index + 1)],
       port: PORT,
+      ...(options.hubs?.includes(index + 1) && { isHub: true }),
       ...(options.listsLives === false ? {} : { life: 1 }),
     }));
     for (const { number, addresses } of this.members) this.#numbers.set(addresses[0]!, number);
@@ -105,17 +114,39 @@ export class GossipWorld {
     return await new Promise((resolve, reject) => {
       this.at(this.nowMs + 3 * delayMs, () => {
         const host = this.host(to);
-        const isOpen =
-          (this.#options.hasTcp ?? true) &&
-          !this.#options.roaming?.includes(to) &&
-          this.passes(from, to) &&
-          this.passes(to, from) &&
-          host.isRunning;
+        const isOpen = this.#connects(from, to) && host.isRunning;
         this.#isPromised = true;
         if (isOpen) resolve(answer(host));
         else reject(new Error("no connection"));
       });
     });
+  }
+
+  #connects(from: number, to: number): boolean {
+    const { hasTcp = true, roaming = [] } = this.#options;
+    return hasTcp && !roaming.includes(to) && this.passes(from, to) && this.passes(to, from) && this.tcpConnects(from, to);
+  }
+
+  get streamCount(): number {
+    return [...this.#streams.values()].filter((untilMs) => untilMs > this.nowMs).length;
+  }
+
+  streamsOf(own: number): GossipStreams {
+    const isUp = (from: number, to: number): boolean => (this.#streams.get(`${from} ${to}`) ?? 0) > this.nowMs && this.#connects(from, to);
+    const isOpen = (member: number): boolean => (isUp(own, member) || isUp(member, own)) && this.host(member).gossip !== null;
+    return {
+      isOpen,
+      open: () => (this.#streams.size === 0 ? [] : this.members.map(({ number }) => number).filter(isOpen)),
+      send: (datagram, member) => this.at(this.nowMs + 1, () => this.host(member).gossip?.receive(datagram, "stream")),
+      need: (member) => {
+        if (this.#options.hubs === undefined || member === own || !this.#connects(own, member)) return;
+        this.at(this.nowMs + 3 * this.#delayMs(own, member), () => {
+          const wasOpen = isOpen(member);
+          this.#streams.set(`${own} ${member}`, this.nowMs + STREAM_LEASE_MS);
+          if (!wasOpen) this.host(own).gossip?.streamOpened(member);
+        });
+      },
+    };
   }
 
   async run(forMs: number): Promise<void> {
@@ -176,6 +207,7 @@ export class SimHost {
       clock: { monotonicMs: () => world.nowMs },
       random: () => world.random.below(2 ** 32) / 2 ** 32,
       send: (datagram, address) => world.send(this, datagram, address),
+      streams: world.streamsOf(this.number),
       reach: (member) => world.call(this.number, member, () => true),
       sync: async (member, states) => {
         const answer = await world.call(this.number, member, (host) => host.gossip!.answerSync(this.number, states));

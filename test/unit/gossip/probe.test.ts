@@ -1,5 +1,6 @@
 // How a member is probed, step by step, and how this host answers for others.
 import { describe, expect, it } from "vitest";
+import { NO_STREAMS } from "../../../src/gossip/datagrams.ts";
 import { Health } from "../../../src/gossip/health.ts";
 import { isViaTcpOnly, Members } from "../../../src/gossip/members.ts";
 import { Prober } from "../../../src/gossip/probe.ts";
@@ -7,6 +8,8 @@ import { TUNING } from "../../../src/gossip/tuning.ts";
 import { random } from "../../support/random.ts";
 
 /** Member 1 with some others. `sent` has what it did, without the times. */
+const BY_UDP = { address: "10.0.0.9", port: 7946 };
+
 function prober(others: number) {
   const dice = random(4);
   const members = new Members(1);
@@ -29,6 +32,7 @@ function prober(others: number) {
         const about = target === undefined ? "" : ` about ${target}`;
         sent.push(`${kind} ${member.number}${about}${address === undefined ? "" : ` at ${address}`}`);
       },
+      streams: NO_STREAMS,
       reach: (member) => sent.push(`reach ${member}`),
       accuse: (member) => sent.push(`accuse ${member}`),
       routeChanged: (member) => sent.push(`route ${member}`),
@@ -80,10 +84,10 @@ describe("a probe", () => {
       const target = members.find(Number(begun.did[0]!.split(" ")[1]))!;
       const helper = members.list.find(({ number }) => number !== 1 && number !== target.number)!;
       if (!isDirect) next(); // asks others
-      one.acked(helper, sequences[0]! + 1, target.number, begun.atMs + 10);
-      one.acked(helper, sequences[0]!, helper.number, begun.atMs + 10);
+      one.acked(helper, BY_UDP, sequences[0]! + 1, target.number, begun.atMs + 10);
+      one.acked(helper, BY_UDP, sequences[0]!, helper.number, begun.atMs + 10);
       expect(health.score).toBe(2);
-      one.acked(isDirect ? target : helper, sequences[0]!, target.number, begun.atMs + 30);
+      one.acked(isDirect ? target : helper, BY_UDP, sequences[0]!, target.number, begun.atMs + 30);
       expect(health.score).toBe(1);
       expect(members.peek(target).roundTrip.ms).toBe(isDirect ? 30 : Number.POSITIVE_INFINITY);
       const lost = isDirect ? [] : [`route ${target.number}`];
@@ -112,7 +116,7 @@ describe("a ping for another member", () => {
     for (const isAnswered of [true, false]) {
       one.asked(asker!, 77, target!, -10_000);
       expect(sent.splice(0)).toEqual(["ping 3"]);
-      if (isAnswered) one.acked(target!, sequences.at(-1)!, 3, -9900);
+      if (isAnswered) one.acked(target!, BY_UDP, sequences.at(-1)!, 3, -9900);
       else {
         expect(one.dueMs()).toBe(-10_000 + 400);
         one.tick(one.dueMs());

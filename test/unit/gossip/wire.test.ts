@@ -67,7 +67,7 @@ describe("a gossip message", () => {
   it("is refused with a reason if it is of another kind, too short, or has half a claim or another state", () => {
     const bytes = encodeMessage(MESSAGE);
     expect(decodeMessage(Buffer.alloc(0))).toBe("unknown");
-    expect(decodeMessage(Buffer.from([6, ...bytes.subarray(1)]))).toBe("unknown");
+    expect(decodeMessage(Buffer.from([7, ...bytes.subarray(1)]))).toBe("unknown");
     expect(decodeMessage(bytes.subarray(0, 39))).toBe("malformed");
     expect(decodeMessage(bytes.subarray(0, -1))).toBe("malformed");
     bytes[40 + 12] = 3;
