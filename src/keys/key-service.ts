@@ -58,10 +58,10 @@ export type PeerSecret = SeedSecret | ManualSecret;
 
 /** The path that ESP takes to a peer. */
 export type PeerPath =
-  /** `roundTripMs`: null if it hasn't been measured. */
-  | { readonly kind: "direct"; readonly roundTripMs: number | null }
+  /** `roundTripMs`: null if it hasn't been measured. `overTcp`: it leaves this host in a TCP stream, because UDP is blocked. */
+  | { readonly kind: "direct"; readonly roundTripMs: number | null; readonly overTcp?: true }
   /** `by`: the peer that relays it. `reason`: why it isn't sent directly. */
-  | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string }
+  | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string; readonly overTcp?: true }
   /** `shut`: the side where UDP seems to be blocked, if that is the reason. */
   | { readonly kind: "none"; readonly reason: string; readonly shut?: "here" | "there" };
 
@@ -75,6 +75,8 @@ export interface PeerAbility {
   readonly nearby: readonly string[];
   /** Where it accepts ESP from this host, if that isn't just its address: at a public one in front of it. */
   readonly places?: readonly SocketAddress[];
+  /** Its number in the cluster, if the two hosts can have a TCP stream. */
+  readonly streamMember?: number;
 }
 
 /** One direction between two other hosts whose ESP this host relays. */

@@ -64,6 +64,8 @@ export interface KeysOptions extends RandomSources {
   readonly underlayAddresses: readonly string[];
   readonly limits: KeyLimits;
   readonly relay: RelaySettings;
+  /** Gets or keeps a TCP stream to the host with this number. Absent: there are none. */
+  readonly needStream?: (member: number) => void;
   readonly log: DatapathLog;
   /** Absent: clones aren't detected. */
   readonly machine?: Machine;
@@ -128,6 +130,7 @@ export class Keys implements KeyService {
       peer: (address) => this.#held.get(address)?.peer,
       peers: () => [...this.#held.values()].map(({ peer }) => peer),
       monotonicMs: () => clock.monotonicMs(),
+      needStream: (member) => options.needStream?.(member),
     });
     this.#host = {
       datapath,

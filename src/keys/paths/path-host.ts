@@ -29,8 +29,12 @@ export interface PathHost {
   /** The peer has answered just now. */
   heardFrom(address: string): void;
   tell(address: string, note: Note): Promise<void>;
+  /** Reports once that this host has asked the peer to relay, and has no answer yet. */
+  takeUnanswered(relay: string): boolean;
   /** A note between a host and a relay, whichever of the two this host is. */
   relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: SocketAddress): Promise<void>;
+  /** Gets or keeps a TCP stream to the host with this number. */
+  needStream(member: number): void;
   /** The kind of path to the peer has changed. */
   changed(): void;
 }

@@ -2,19 +2,24 @@
 //
 //   follows   one of the two hosts can reach the other. ESP goes to where the peer's newest datagram came from (liveness.ts)
 //   searches  neither can reach the other, the peer is silent, or it sends through a relay. paths.ts decides
+//   on TCP    UDP doesn't answer, but a stream does. That comes before relays. tcp-path.ts decides
 //
 // If one of the two can reach the other, the search ends when the peer answers directly.
 import { createHash } from "node:crypto";
 import { compareText } from "../../base/text.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
-import type { PeerPath } from "../key-service.ts";
+import { isStreamAddress, streamAddress } from "../../net/stream-address.ts";
+import type { PeerAbility, PeerPath } from "../key-service.ts";
 import { homeOf, isNowhere, isSameRemote, UNHEARD_DOUBTFUL, UNHEARD_MAX } from "./liveness.ts";
 import type { Note, Refusal } from "./notes.ts";
 import type { RouteHost } from "./path-host.ts";
 import { type Outgoing, Paths, type RelayAddress } from "./paths.ts";
+import { TcpPath } from "./tcp-path.ts";
 
 /** For how long a new session can be silent. */
 const PATIENCE_MS = 4000;
+/** The same before TCP is tried. */
+const TCP_PATIENCE_MS = 500;
 
 interface Session {
   readonly isHeard: boolean;
@@ -30,6 +35,14 @@ export class PathSearch {
   readonly #host: Pick<RouteHost, "directory" | "random">;
   readonly #home: SocketAddress;
   #paths: Paths | null = null;
+  /** Null: the pair can't have a stream, or UDP has never been in doubt. */
+  #tcp: TcpPath | null = null;
+  /** Whether the peer has used its stream since the last tick. */
+  #isStreamHeard = false;
+  /** Where the peer's last datagram by UDP has come from, unless a relay sent it. */
+  #source: SocketAddress | null = null;
+  /** Whether ESP goes into the peer's own stream. */
+  #isOnStream = false;
   /** Where ESP was sent before the search. */
   #followed: SocketAddress;
   /** The place of the last relay that was chosen. */
@@ -53,12 +66,12 @@ export class PathSearch {
 
   /** Where to send ESP; null: the search has found nothing, or isn't running. */
   get place(): SocketAddress | null {
-    return this.#paths?.chosen?.place ?? null;
+    return this.#tcp?.chosen?.place ?? this.#paths?.chosen?.place ?? (this.#isOnStream ? this.#tcp?.udpPlace : null) ?? null;
   }
 
   get isByRelay(): boolean {
     const relay = this.#paths?.chosen?.relay ?? null;
-    return relay !== null;
+    return relay !== null && !this.#tcp?.chosen;
   }
 
   /**
@@ -71,12 +84,17 @@ export class PathSearch {
 
   /** Null: no search is running. */
   get path(): PeerPath | null {
+    const stream = this.#tcp?.chosen;
+    if (stream) return { kind: "direct", roundTripMs: stream.roundTripMs, overTcp: true };
     const paths = this.#paths;
     if (paths === null) return null;
     const { chosen } = paths;
     if (chosen === null || !chosen.works) return { kind: "none", ...this.#whyNone(paths) };
     const { relay, roundTripMs } = chosen;
-    return relay === null ? { kind: "direct", roundTripMs } : { kind: "relayed", by: relay, roundTripMs, reason: this.#whyRelayed(paths) };
+    if (relay === null) return { kind: "direct", roundTripMs };
+    const relayed = { kind: "relayed", by: relay, roundTripMs } as const;
+    if (isStreamAddress(chosen.place.address)) return { ...relayed, reason: "UDP is blocked", overTcp: true };
+    return { ...relayed, reason: this.#whyRelayed(paths) };
   }
 
   #whyNone({ chosen, refusals, isDeaf }: Paths): Omit<PeerPath & { readonly kind: "none" }, "kind"> {
@@ -101,9 +119,44 @@ export class PathSearch {
     const { directory: host } = this.#host;
     const ability = host.abilityOf(this.peer.address);
     if (ability === undefined) {
-      this.#paths = null; // the host runs an earlier version
-      return this.#noted([]);
+      this.restart(); // the host runs an earlier version
+      return [];
     }
+    const tests = this.#testTcp(nowMs, session, ability);
+    if (!this.#tcp?.chosen) return this.#noted([...tests, ...this.#search(nowMs, session, ability)]);
+    this.#paths = null;
+    return this.#noted(tests);
+  }
+
+  /** Compares UDP with the stream while UDP is in doubt, or isn't used. */
+  #testTcp(nowMs: number, session: Session, { streamMember, places = [] }: PeerAbility): Outgoing[] {
+    const isStreamHeard = this.#isStreamHeard;
+    this.#isStreamHeard = false;
+    if (streamMember === undefined) {
+      this.#tcp = null;
+      return [];
+    }
+    const { directory } = this.#host;
+    const stream = streamAddress(streamMember);
+    const { isBusy, unheard } = directory.talkWith(this.peer.address);
+    this.#isOnStream = isSameRemote(session.remote, stream);
+    const isUnanswered = session.isHeard ? unheard >= UNHEARD_DOUBTFUL : session.ageMs >= TCP_PATIENCE_MS;
+    const isInDoubt =
+      directory.takeUnanswered(this.peer.address) || isUnanswered || this.isByRelay || (this.#isOnStream && !this.#tcp?.udpPlace);
+    if (!isInDoubt && !isStreamHeard && this.#tcp?.isOver !== false) return [];
+    this.#tcp ??= new TcpPath(stream, this.#host.random().readUInt32BE());
+    const tcp = this.#tcp;
+    const current = this.isOfRelay(session.remote) ? [] : [session.remote];
+    for (const place of [...current, ...(this.#source ? [this.#source] : []), ...places, this.#home]) tcp.heardOf(place);
+    if (isStreamHeard) tcp.heardOnStream(nowMs);
+    else if (isInDoubt) tcp.test(nowMs);
+    const round = { isBusy, isHeard: session.isHeard };
+    if (tcp.needsStream(round)) directory.needStream(streamMember);
+    return tcp.tick(nowMs, round);
+  }
+
+  #search(nowMs: number, session: Session, ability: PeerAbility): Outgoing[] {
+    const { directory: host } = this.#host;
     const proved = this.#paths?.proved ?? null;
     if (proved !== null && isSameRemote(session.remote, proved) && !ability.apart) this.#paths = null;
     // After a start, ESP goes to where it went before. That may be a relay, which this host finds out only later.
@@ -130,9 +183,7 @@ export class PathSearch {
     const text = JSON.stringify(own);
     if (this.#own !== text) paths.searchAgain();
     this.#own = text;
-    return this.#noted(
-      paths.tick(nowMs, { isBusy, isApart: ability.apart }, [...(ability.places ?? []), ...ability.nearby.map(homeOf)], own),
-    );
+    return paths.tick(nowMs, { isBusy, isApart: ability.apart }, [...(ability.places ?? []), ...ability.nearby.map(homeOf)], own);
   }
 
   /** Each pair has its own order, which both ends compute, so that pairs are distributed among the relays. */
@@ -152,6 +203,7 @@ export class PathSearch {
   /** Forgets what the search has found. */
   restart(): void {
     this.#paths = null;
+    this.#tcp = null;
     this.#noted([]);
   }
 
@@ -167,7 +219,7 @@ export class PathSearch {
   #noted(outgoing: Outgoing[]): Outgoing[] {
     const { path, place } = this;
     if (place !== null) this.#relayPlace = this.isByRelay ? place : null;
-    const shown = path === null ? "" : `${path.kind} ${path.kind === "relayed" ? path.by : ""}`;
+    const shown = path === null ? "" : `${path.kind} ${path.kind === "relayed" ? path.by : ""} ${"overTcp" in path}`;
     if (shown !== this.#shown) this.#host.directory.changed();
     this.#shown = shown;
     return outgoing;
@@ -176,6 +228,8 @@ export class PathSearch {
   /** Reports whether a datagram's source doesn't show where to send to, because paths are searched or a relay sent it. */
   takesOver(source: SocketAddress): boolean {
     if (this.#comesFrom(source)) return true;
+    this.#noteSource(source);
+    if (isStreamAddress(source.address) || this.#tcp?.chosen) return true;
     const paths = this.#paths;
     if (paths === null) return false;
     // A host that connects from elsewhere is back. Others can't have connected by chance, so their places are tested first.
@@ -185,6 +239,11 @@ export class PathSearch {
     }
     paths.heardOf(source);
     return true;
+  }
+
+  #noteSource(source: SocketAddress): void {
+    if (isStreamAddress(source.address)) this.#isStreamHeard = true;
+    else this.#source = source;
   }
 
   /**
@@ -219,11 +278,15 @@ export class PathSearch {
 
   /** `mayChange`: as for Paths. */
   async told(note: Note, source: SocketAddress, nowMs: number, mayChange: boolean): Promise<readonly Outgoing[]> {
-    if (!this.#comesFrom(source)) this.#paths?.heardOf(source);
+    if (!this.#comesFrom(source)) {
+      this.#noteSource(source);
+      this.#paths?.heardOf(source);
+    }
     switch (note.kind) {
       case "ping":
         return [{ to: "peer", place: source, note: { kind: "answer", number: note.number, seen: source } }];
       case "answer":
+        this.#tcp?.answered(note.number, nowMs);
         this.#paths?.answered(note.number, nowMs, mayChange);
         return this.#noted([]);
       case "places":

@@ -10,6 +10,7 @@
 // each host chooses for itself. Pings follow the traffic: idle pairs send none.
 import { isHostAddress } from "../../net/host-address.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
+import { isStreamAddress } from "../../net/stream-address.ts";
 import type { Note, Refusal } from "./notes.ts";
 
 export interface RelayAddress {
@@ -64,7 +65,7 @@ const DIRECT_MAX = 12;
 /** Another relay takes over if this many pings in a row are a fifth faster. */
 const FASTER = 5;
 
-class Candidate {
+export class Candidate {
   /** The peer that relays; null: a direct path. */
   readonly relay: string | null;
   place: SocketAddress;
@@ -332,7 +333,7 @@ export class Paths {
 
   /** The peer connected from this place, or reports that it can be reached there. */
   heardOf(place: SocketAddress): void {
-    if (place.port === 0) return;
+    if (place.port === 0 || isStreamAddress(place.address)) return;
     const known = this.#direct.get(keyOf(place));
     if (known !== undefined) {
       if (this.#isUrgent) known.heldUntilMs = Number.NEGATIVE_INFINITY;

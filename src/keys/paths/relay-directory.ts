@@ -3,6 +3,7 @@
 
 import { RELAY_SPI_MASK } from "../../../wasm/shared/abi.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
+import { isStreamAddress } from "../../net/stream-address.ts";
 import type { PeerAbility } from "../key-service.ts";
 import { isSameRemote, type Talk, type TrafficLog } from "./liveness.ts";
 import type { Note } from "./notes.ts";
@@ -25,6 +26,7 @@ export interface RelayDirectoryOptions {
   readonly peer: (address: string) => PathPeer | undefined;
   readonly peers: () => Iterable<PathPeer>;
   readonly monotonicMs: () => number;
+  readonly needStream: (member: number) => void;
   readonly tell: (address: string, note: Note) => Promise<void>;
 }
 
@@ -40,6 +42,8 @@ export class RelayDirectory implements PathHost {
   /** Where each relay sees this host. */
   readonly #seen = new Map<string, SocketAddress>();
   readonly #expected = new Map<number, string>();
+  /** The relays that haven't answered the last request. */
+  readonly #asked = new Set<string>();
   onChange: () => void = () => {};
 
   constructor(options: RelayDirectoryOptions) {
@@ -92,7 +96,16 @@ export class RelayDirectory implements PathHost {
   }
 
   tell(address: string, note: Note): Promise<void> {
+    if (note.kind === "register") this.#asked.add(address);
     return this.#options.tell(address, note);
+  }
+
+  takeUnanswered(relay: string): boolean {
+    return this.#asked.delete(relay);
+  }
+
+  needStream(member: number): void {
+    this.#options.needStream(member);
   }
 
   changed(): void {
@@ -104,7 +117,8 @@ export class RelayDirectory implements PathHost {
     if (note.kind === "register") return await relaying.register(from, note, { seen, isOn: settings.mbit > 0, nowMs: monotonicMs() });
     if (!this.#relaying.includes(from.address)) return;
     if (note.kind === "registered") {
-      this.#seen.set(from.address, note.seen);
+      this.#asked.delete(from.address);
+      if (!isStreamAddress(note.seen.address)) this.#seen.set(from.address, note.seen);
       for (const { seeker } of peers()) if (seeker?.spi === note.spi) return await seeker.registered(from.address, note.refusal);
     } else if (note.kind === "coming") {
       for (const { address, seeker } of peers()) {
@@ -124,6 +138,7 @@ export class RelayDirectory implements PathHost {
 
   forget(address: string): void {
     this.#seen.delete(address);
+    this.#asked.delete(address);
     for (const [spi, one] of this.#expected) if (one === address) this.#expected.delete(spi);
   }
 }

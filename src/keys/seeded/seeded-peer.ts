@@ -14,6 +14,7 @@
 // before the disk works again, the next one starts at an index that was in use, as after a restored backup (SECURITY.md).
 import type { AssociationDeclaration } from "../../datapath/declarations.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
+import { isStreamAddress } from "../../net/stream-address.ts";
 import type { SeedSecret } from "../key-service.ts";
 import { followed, isNowhere, isSameRemote, ProbeSchedule, sourceOf } from "../paths/liveness.ts";
 import { decodeNote } from "../paths/notes.ts";
@@ -197,13 +198,16 @@ export class SeededPeer implements Peer {
     this.#built.keepOnly(associations);
   }
 
-  /**
-   * Writes only what has changed. The peer's place isn't stored before an authentic datagram arrives, because it may come from a replay.
-   */
+  /** Not before an authentic datagram arrives, because the place may come from a replay. And no stream, which older versions can't use. */
+  #placeToStore(remote: SocketAddress): SocketAddress {
+    return this.#isHeard && !isStreamAddress(remote.address) ? remote : this.#storedRemote;
+  }
+
+  /** Writes only what has changed. */
   async #store(next: ring.RingState, remote: SocketAddress): Promise<void> {
     const before = this.#state;
     const isStored = before !== null && before.index === next.index && before.peer === next.peer && before.own === next.own;
-    const place = this.#isHeard ? remote : this.#storedRemote;
+    const place = this.#placeToStore(remote);
     if (!isStored || this.isUnstored || !isSameRemote(place, this.#storedRemote)) {
       try {
         await storeRing(this.#host, this.address, this.#secret.seed, { index: next.index, peer: next.peer, remote: place });
@@ -305,7 +309,7 @@ export class SeededPeer implements Peer {
     const { index, peerIndex } = this.#state!;
     const remote = this.#pending.remote === null ? this.#route.remote : followed(this.#route.remote, this.#pending.remote, this.roams);
     const next = heard > peerIndex ? ring.heard(this.#state!, heard) : this.#state!;
-    if (next !== this.#state || !isSameRemote(remote, this.#route.remote) || (this.#isHeard && !isSameRemote(remote, this.#storedRemote)))
+    if (next !== this.#state || !isSameRemote(remote, this.#route.remote) || !isSameRemote(this.#placeToStore(remote), this.#storedRemote))
       await this.#enter(next, remote);
     this.#pending.remote = null;
     if (this.#state!.index > index) await this.#sendDummy(); // shows the peer that we have followed

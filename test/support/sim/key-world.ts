@@ -13,10 +13,12 @@ import type { SeedSecret } from "../../../src/keys/key-service.ts";
 import type { RelaySettings } from "../../../src/keys/paths/relay-directory.ts";
 import { Keys } from "../../../src/keys/service.ts";
 import type { SocketAddress } from "../../../src/net/socket-address.ts";
+import { isStreamAddress, streamAddress } from "../../../src/net/stream-address.ts";
 import type { CommitResult, Entry, Json, Transaction } from "../../../src/store/store.ts";
 import { MemoryStore } from "../fakes/memory-store.ts";
 import type { Random } from "../random.ts";
 import type { SimRouter } from "./sim-router.ts";
+import { SimStreams } from "./sim-streams.ts";
 
 const ESP_PORT = 4500;
 
@@ -31,6 +33,10 @@ export interface Sent {
   readonly payload: string | null;
   /** The text in a dummy. */
   readonly text?: Uint8Array;
+  /** Absent: a test has made it. */
+  readonly sender?: SimHost;
+  /** Set if it is in a TCP stream: the receiver. */
+  readonly streamTo?: SimHost;
 }
 
 export const isHandshake = ({ bytes }: Sent): boolean => senderIdOf(bytes) !== null;
@@ -80,6 +86,9 @@ export class World {
   readonly logged: string[] = [];
   readonly sealedBy = new Set<string>();
   nowMs = 1000;
+  readonly streams = new SimStreams(this);
+  /** Whether a datagram passes the firewalls between two hosts. */
+  udpPasses: (from: SimHost, to: SimHost) => boolean = () => true;
   /** When two hosts can reach each other again. */
   readonly #cuts = new Map<string, number>();
 
@@ -97,7 +106,9 @@ export class World {
 
   deliver(sent: Sent): void {
     const until = this.#cuts.get([sent.from, sent.to].sort().join()) ?? 0;
-    if (this.nowMs >= until) this.#at(sent)?.arrive(sent);
+    sent.streamTo?.arrive(sent);
+    const to = sent.streamTo === undefined && this.nowMs >= until ? this.#at(sent) : undefined;
+    if (to !== undefined && (sent.sender === undefined || this.udpPasses(sent.sender, to))) to.arrive(sent);
   }
 
   /** Routers with NAT, by the address of the host behind them. */
@@ -224,6 +235,7 @@ export class SimHost {
       randomBytes: (count) => this.randomBytes(count),
       underlayAddresses: [this.address],
       relay: this.relay,
+      needStream: (member) => this.world.streams.need(this, member),
       limits: { rekeyS: this.rekeyS, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
       log: (level, message, fields) => void this.world.logged.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`),
     });
@@ -234,6 +246,7 @@ export class SimHost {
   crash(): void {
     // As after a restored backup, it may accept again what it has received with the keys that it couldn't store.
     for (const name of this.#takenUnstored.splice(0)) if (this.store.refused.size > 0) this.#taken.delete(name);
+    this.world.streams.close(this);
     this.keys = null;
     this.#hears = false;
     this.#owners.clear();
@@ -365,9 +378,15 @@ export class SimHost {
   }
 
   #post(to: SocketAddress, sent: Pick<Sent, "bytes" | "payload" | "text">): void {
+    if (isStreamAddress(to.address)) {
+      const streamTo = this.world.streams.endAt(this, to.address);
+      const { address: from, port: fromPort } = streamAddress(this.world.streams.numberOf(this));
+      if (streamTo !== undefined) this.world.send({ ...sent, from, fromPort, to: to.address, toPort: to.port, streamTo });
+      return;
+    }
     const own = { address: this.address, port: ESP_PORT };
     const from = this.world.routers.get(this.address)?.out(to) ?? this.world.nat.get(this.address) ?? own;
-    this.world.send({ ...sent, from: from.address, fromPort: from.port, to: to.address, toPort: to.port });
+    this.world.send({ ...sent, from: from.address, fromPort: from.port, to: to.address, toPort: to.port, sender: this });
   }
 
   /** The destination of the peer's ESP. */
@@ -377,7 +396,7 @@ export class SimHost {
   }
 
   /** Relays the datagram if it belongs to a pair and comes from the sender's address. */
-  #passOn({ from, fromPort, ...sent }: Sent): boolean {
+  #passOn({ from, fromPort, streamTo: _, ...sent }: Sent): boolean {
     const spi = (sent.bytes.readUInt32BE(0) & 0x9fffffff) >>> 0;
     const relay = [...this.#relays.values()].find(({ declared }) => declared.spi === spi);
     if (relay === undefined) return false;

@@ -26,6 +26,9 @@ export class Cluster {
   /** What the rows say about the members' versions. "unknown": no manager answers. */
   keying: Keying | "unknown";
 
+  /** The members that have the TCP fallback. */
+  hasTcpFallback: (member: Member) => boolean = () => false;
+
   constructor(seed: number, keying: Keying) {
     this.keying = keying;
     this.world = new World(random(seed));
@@ -81,7 +84,9 @@ export class Cluster {
     const handshakes = new Map<string, boolean>();
     for (const other of this.members.filter((member) => member !== one)) {
       const name = this.nameOf(other);
-      abilities.set(name, { apart: one.isRoaming && other.isRoaming, relays: this.relays.has(other), nearby: [] });
+      const apart = one.isRoaming && other.isRoaming;
+      const canStream = !apart && [one, other].every(this.hasTcpFallback);
+      abilities.set(name, { apart, relays: this.relays.has(other), nearby: [], ...(canStream && { streamMember: other.number }) });
       if (this.keying !== "unknown") handshakes.set(name, this.keying === "handshakes" && other.host.version === one.host.version);
     }
     await one.host.keys!.setAbilities(abilities, handshakes);
