@@ -78,6 +78,7 @@ export const pathMessage = (path: HostPath): NodeWay => ({
   by: path.kind === "relayed" ? path.by : "",
   reason: path.kind === "direct" ? "" : path.reason,
   roundTripUs: path.kind === "none" ? 0 : microseconds(path.roundTripMs),
+  overTcp: path.kind !== "none" && path.overTcp === true,
 });
 
 const nodeMessage = ({

@@ -5,6 +5,7 @@ import { compareText } from "../base/text.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { AssociationView, KeyedPeer, KeyService } from "../keys/key-service.ts";
+import { isStreamAddress } from "../net/stream-address.ts";
 import { bracketed } from "../net/text.ts";
 import { otherHosts, pathMessage } from "./cluster.ts";
 import type { Association } from "./generated/weft/v1/Association.ts";
@@ -18,7 +19,7 @@ export const encryptionText = (keyed: Pick<KeyedPeer, "kind"> | null): string =>
 export function espRemoteText(keyed: Pick<KeyedPeer, "remote"> | null): string {
   if (keyed === null || keyed.remote === null) return "";
   const { address, port } = keyed.remote;
-  return `${bracketed(address)}:${port}`;
+  return isStreamAddress(address) ? "" : `${bracketed(address)}:${port}`;
 }
 
 const keyedPeerMessage = (peer: KeyedPeer, hosts: ReadonlyMap<string, string>): KeyedPeerMessage => ({

@@ -74,7 +74,8 @@ function registerList(parent: Command, host: CliRun): void {
     async run(session, _, flags) {
       const { nodes } = await session.client.call("cluster", "ListNodes", { filters: flags.filter ?? [] });
       // The status already shows hosts without a path.
-      const pathCell = (one: ReturnType<typeof row>): string => (one.Status === UNREACHABLE ? "" : one.Scope || one.Way);
+      const pathCell = (one: ReturnType<typeof row>): string =>
+        one.Status === UNREACHABLE ? "" : one.Way.replace(/^direct/, one.Scope || "direct");
       const areAllDirect = nodes.every((one) => ["", "direct"].includes(pathCell(row(one))));
       // Managers always may, so the column only tells something about workers.
       const showsDeploy = nodes.some(({ role, deploy }) => role === "worker" && deploy === "on");
@@ -122,11 +123,12 @@ function registerList(parent: Command, host: CliRun): void {
 /** The address where others reach a port of the host. */
 const at = (node: ClusterNode__Output): string => `${bracketed(node.addresses[0] ?? "")}:${node.clusterPort}`;
 
-const pathDocument = ({ kind, by, reason, roundTripUs, scope }: NodeWay__Output) => ({
+const pathDocument = ({ kind, by, reason, roundTripUs, scope, overTcp }: NodeWay__Output) => ({
   Kind: kind,
   By: by,
   Reason: reason,
   Scope: scope,
+  OverTcp: overTcp,
   RoundTripUs: roundTripUs === 0 ? null : roundTripUs,
 });
 

@@ -47,6 +47,7 @@ import { statusOf } from "./status.ts";
 import { StoreMove } from "./store-move.ts";
 import { storeStatusOf } from "./store-status.ts";
 import { Succession } from "./succession.ts";
+import type { Streams } from "./tcp-fallback/streams.ts";
 import type { ClusterHost, ClusterView, Self } from "./view.ts";
 import type { UseLink } from "./wire.ts";
 
@@ -386,6 +387,11 @@ export class Cluster implements ClusterView, ClusterAdmin {
 
   distances(isEncrypted = false): ReadonlyMap<NodeId, number> {
     return this.#agent?.liveness?.distances(isEncrypted) ?? new Map();
+  }
+
+  /** Null: this host isn't in a cluster. */
+  get espStreams(): Streams | null {
+    return this.#agent?.port.espStreams ?? null;
   }
 
   pathMtus = (): ReadonlyMap<NodeId, number> => this.#agent?.port.pathMtus?.limits ?? new Map();

@@ -76,6 +76,8 @@ export const MASQUERADE = "ports-masquerade";
 export const MASQUERADE_CLAIMS = "masquerade-claims";
 /** A pair of hosts agrees on its keys by a handshake (src/keys). No host needs this: pairs with a host that lacks it derive their keys. */
 export const HANDSHAKE = "handshake";
+/** ESP and gossip use the cluster's TCP port where UDP is blocked (tcp-fallback). Only the two hosts need this. */
+export const TCP_FALLBACK = "tcp-fallback";
 const ENCAPSULATE = "weft.encapsulate";
 const EGRESS = "weft.egress";
 const INGRESS = "weft.ingress";
@@ -147,6 +149,7 @@ export const FEATURES: readonly Feature[] = [
     userIn: () => null,
   },
   { name: HANDSHAKE, what: "keys with forward secrecy", userIn: () => null },
+  { name: TCP_FALLBACK, what: "the TCP fallback", userIn: () => null },
   { name: EXPIRY, what: "removal of short-lived hosts", userIn: () => null },
   { name: OWNERS, what: "owners of projects' data", userIn: () => null },
   { name: PROJECT_IDS, what: "ids of projects", userIn: () => null },

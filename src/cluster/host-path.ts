@@ -3,16 +3,17 @@ import { someOf } from "../base/text.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy } from "../diagnostics/diagnostic.ts";
 
 export type HostPath =
-  /** `roundTripMs`: null if nothing has come back on this path yet. */
-  | { readonly kind: "direct"; readonly roundTripMs: number | null }
+  /** `roundTripMs`: null if nothing has come back on this path yet. `overTcp`: it leaves this host by the TCP fallback. */
+  | { readonly kind: "direct"; readonly roundTripMs: number | null; readonly overTcp?: true }
   /** `by`: the name of the relaying host. `reason`: why the traffic isn't sent directly. */
-  | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string }
+  | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string; readonly overTcp?: true }
   /** `shut`: the side where UDP seems to be blocked, if that is the reason. */
   | {
       readonly kind: "none";
       readonly reason: string;
       readonly shut?: "here" | "there";
       readonly isTooOld?: true;
+      readonly lacksTcpFallback?: true;
       readonly lacksDisk?: true;
     };
 
@@ -25,6 +26,13 @@ export const TOO_OLD = { kind: "none", reason: "its version of Weft doesn't supp
 
 /** A daemon only has keys after it has stored the number of its start. */
 export const LACKS_DISK = { kind: "none", reason: "it can't write to its disk", lacksDisk: true } as const;
+
+/** Between this host and one without the TCP fallback. */
+export const NEEDS_UDP = {
+  kind: "none",
+  reason: "it doesn't answer over UDP, and its version of Weft has no TCP fallback",
+  lacksTcpFallback: true,
+} as const;
 
 export interface HostWithPath {
   readonly name: string;
@@ -41,9 +49,10 @@ export const pathWarnings = (hosts: readonly HostWithPath[]): Diagnostic[] =>
     return noPath`encrypted networks can't reach ${namesOf(all)} (${all[0].path.reason}): ${remedyOf(all[0].path)}`;
   });
 
-function remedyOf({ isTooOld, lacksDisk, shut }: NoPath): Phrase {
+function remedyOf({ isTooOld, lacksDisk, lacksTcpFallback, shut }: NoPath): Phrase {
   if (lacksDisk) return remedy`free some space there, or mount its disk writable`;
   if (isTooOld) return remedy`install a newer version there`;
+  if (lacksTcpFallback) return remedy`allow UDP port 4500 between the two hosts, or install a newer version there`;
   if (shut !== undefined)
     return remedy`allow UDP port 4500 ${shut === "here" ? "through the firewall in front of this host" : "there"}, in both directions, unless ${command("weft status")} on the other host names another cause`;
   return remedy`promote a host that both can reach with ${command("weft node promote")}, or set relay.mbit on it`;

@@ -67,6 +67,8 @@ interface NewStore {
 const FIRST_ROWS_MS = 15_000;
 const ROAMING =
   "other hosts can't connect to this one, because it is behind a NAT or a firewall: it can only use encrypted networks, and reaches hosts behind other NATs directly or through a relay";
+const USES_TCP = "UDP to the manager is blocked, so Weft uses TCP, which is slower";
+const BYPASSED = "until these ports are open, encrypted networks use TCP, which is slower, and unencrypted networks may not work";
 /** How long a manager can take to answer. */
 const ANSWER_MS = 2000;
 
@@ -267,14 +269,17 @@ export class Joining {
         vnis: (driverState.vnis ?? []) as readonly number[],
       })),
     };
+    const withOwnFirewall = async (shut: readonly string[]): Promise<string[]> => {
+      const own = shut.some((one) => / of this host is closed/.test(one)) ? await wire.findShutHere?.(addresses[0]!) : [];
+      return [...shut, ...(own ?? []).map(({ phrase }) => render(phrase))];
+    };
     // A manager that stands by also answers, but can't admit hosts.
     const admitted = await firstThatAnswers(places, async (manager) => {
       const certificate = await wire.greet(manager, authority);
       const place = { manager: textOf(manager), authority: certificate };
       const asked = { ...place, secret, addresses, port: clusterPort, isRoaming, advertised };
       const reach: Reach = (await wire.findReach?.(asked)) ?? { shut: [], isRoaming };
-      const own = reach.shut.some((one) => / of this host is closed/.test(one)) ? await wire.findShutHere?.(addresses[0]!) : [];
-      if (reach.shut.length > 0) return [...reach.shut, ...(own ?? []).map(({ phrase }) => render(phrase))];
+      if (reach.shut.length > 0) return await withOwnFirewall(reach.shut);
       const request: JoinRequest = {
         ...asking,
         ...(reach.isRoaming && { isRoaming: true }),
@@ -307,7 +312,10 @@ export class Joining {
     await host.follow();
     const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
     const ofLife = agent.isShortLived && !node.isShortLived ? [neverExpires(name)] : [];
-    return [...(isStationary(agent.located) ? warnings : [ROAMING]), ...ofLife];
+    const { bypassed = [] } = reach;
+    const ofPorts =
+      bypassed.length === 0 ? [] : isRoaming || agent.isShortLived ? [USES_TCP] : [...(await withOwnFirewall(bypassed)), BYPASSED];
+    return [...(isStationary(agent.located) ? warnings : [ROAMING]), ...ofPorts, ...ofLife];
   }
 
   /** Leaves out addresses that this host has itself: a manager at another provider may have the same private one. */

@@ -14,6 +14,7 @@ import { nameOf } from "./member/options.ts";
 import { placeOf, placesOf } from "./node-places.ts";
 import type { Replica } from "./replica.ts";
 import { ENDPOINT_PREFIX, type NodeId, type NodeRow } from "./rows.ts";
+import { tcpFallbackDiagnostics } from "./tcp-fallback/diagnostics.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
 
 /** The serving manager, as far as this host knows. */
@@ -43,6 +44,7 @@ export function statusOf(agent: Agent | null, damage: Phrase | null, settings: S
   const nodes = [...replica.nodes.values()];
   const managers = joinAddresses(agent);
   const paths = agent.liveness?.encryptedPaths() ?? [];
+  const ofPorts = portDiagnostics(agent);
   return {
     state: agent.cloneCheck.isApart ? "cut-off" : (session?.state ?? "following"),
     clusterId: membership.self.clusterId,
@@ -61,13 +63,23 @@ export function statusOf(agent: Agent | null, damage: Phrase | null, settings: S
       ...addressWarnings(replica, membership.self),
       ...(agent.locating?.locator.warning ? [agent.locating.locator.warning] : []),
       ...pathWarnings(paths),
-      ...(agent.port.overlays?.warnings ?? []),
+      ...ofPorts.warnings,
     ],
-    notes: pathNotes(paths),
+    notes: [...pathNotes(paths), ...ofPorts.notes],
     // The member also remembers former managers, to find the one that serves.
     managerAddresses: managers.length > 0 ? managers : agent.managerAddresses,
     needs: needsOf(replica, settings.features ?? FEATURES),
   };
+}
+
+/** Which ports for overlays are closed, and where the TCP fallback replaces them. */
+function portDiagnostics({ node: self, liveness, port: { overlays }, membership }: Agent): { warnings: Diagnostic[]; notes: Diagnostic[] } {
+  const hosts = liveness?.hostsOverTcp() ?? [];
+  const closed = [...(overlays?.warnings(hosts) ?? [])];
+  if (self === undefined) return { warnings: closed, notes: [] };
+  const hasWarning = (host: NodeRow): boolean => (overlays?.shutWith(host).length ?? 0) > 0;
+  const { warnings, notes } = tcpFallbackDiagnostics({ self, roams: membership.self.roams === true, hosts, hasWarning });
+  return { warnings: [...closed, ...warnings], notes };
 }
 
 /** Where new hosts find the managers. DNS names stand for their addresses, so that the hosts remember them. */

@@ -1,5 +1,6 @@
 // How hosts reach each other: what the cluster needs from a network. The daemon provides gRPC with mutual TLS, tests a simulated wire.
 
+import type { Duplex } from "node:stream";
 import type { Said } from "../base/phrase.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
@@ -89,6 +90,9 @@ export interface PeerAnswers extends HostAnswers {
   pathMtu?(fingerprint: string, bytes: number): void;
 }
 
+/** What a stream of the TCP fallback carries. */
+export type StreamKind = "esp" | "gossip";
+
 export interface ListenOptions {
   readonly addresses: readonly string[];
   readonly port: number;
@@ -100,6 +104,8 @@ export interface ListenOptions {
   /** Reports whether a certificate belongs to a member, by its fingerprint. `role`: only members with this role count. */
   readonly isMember: (fingerprint: string, role?: NodeRole) => boolean;
   readonly answers: PeerAnswers;
+  /** Gets a stream that a member has opened. `fingerprint`: of its certificate. */
+  readonly acceptStream: (fingerprint: string, kind: StreamKind, socket: Duplex) => void;
 }
 
 /** A manager's address as specified by a user: a name or an address. */
@@ -172,6 +178,8 @@ export interface ReachRequest {
 export interface Reach {
   /** Closed ports that the host needs, described in sentences. */
   readonly shut: readonly string[];
+  /** The same for those that the TCP fallback replaces. Absent: there are none. */
+  readonly bypassed?: readonly string[];
   /** As in the host's row. */
   readonly isRoaming: boolean;
   readonly location?: HostLocation;
@@ -220,6 +228,8 @@ export interface ClusterWire {
   connect(manager: string, identity: () => Identity, session: string): Promise<Connection>;
   /** Returns the certificate of the cluster's authority, in PEM, if it has this SHA-256. Nothing secret is sent. */
   greet(manager: ManagerAddress, authority: Uint8Array): Promise<string>;
+  /** Connects to `node` for the TCP fallback, and fails if another host answers. Absent: this host has no fallback. */
+  readonly connectStream?: (place: string, identity: Identity, node: NodeId, kind: StreamKind) => Duplex;
   /** Absent: this host doesn't learn which others are alive. */
   readonly probes?: ProbeWire;
   /** Finds out which traffic passes between this host and a manager. Absent: the manager isn't asked. */

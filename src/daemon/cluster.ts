@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import type { OverlayProbing } from "../api/hosts/overlay-probe.ts";
 import type { ListenOptions } from "../api/hosts/server.ts";
+import { connectStream } from "../api/hosts/stream-tls.ts";
 import { systemClock, systemTimers, within } from "../base/clock.ts";
 import { invalidArgument, unavailable } from "../base/errors.ts";
 import { whyUnreadable } from "../base/file-errors.ts";
@@ -101,6 +102,7 @@ export function createCluster(
     chooseUnderlay: (advertised, towards) => underlay.choose(datapath, advertised, towards),
     ...{ clusterPort: config.cluster.port, version: VERSION, relayMbit: config.relay.mbit, caddy },
     doorReport,
+    espStreams: datapath.streams,
     ...(config.kubernetes.config === null ? {} : { whyUnavailable: OF_KUBERNETES }),
     managers: managerPlaces(config),
     etcd,
@@ -117,6 +119,7 @@ export function createCluster(
       return await askMembers({ endpoints: etcd.memberUrls(shared), tls: server.tls, isManaged: true });
     },
   });
+  datapath.streams.onRecords = (member, records) => cluster.espStreams?.send(member, records);
   return cluster;
 }
 
@@ -149,6 +152,7 @@ function wireTo(
   const client = () => import("../api/hosts/client.ts");
   return {
     probes: probeWire,
+    connectStream,
     standings: {
       ask: async (place, identity, onlyManager) => {
         const peer = (await client()).connectPeer(place, identity, onlyManager ? "manager" : "node");

@@ -86,7 +86,7 @@ export async function startKeys(
   store: Store,
   datapath: WeftDatapath,
   underlay: HostUnderlay,
-  cluster: Pick<Cluster, "relayMbit" | "mayBeClone" | "onCleared">,
+  cluster: Pick<Cluster, "relayMbit" | "mayBeClone" | "onCleared" | "espStreams">,
   machine: Machine,
 ): Promise<Keys> {
   const options = {
@@ -105,6 +105,7 @@ export async function startKeys(
         return cluster.relayMbit;
       },
     },
+    needStream: (member: number) => cluster.espStreams?.need(member),
     log: logTo(log),
     machine,
     mayBeClone: () => cluster.mayBeClone,

@@ -3,7 +3,8 @@
 // names, whatever address was dialled, because addresses of hosts change. Both sides read the identity at each new connection, so a renewed
 // certificate needs no restart.
 import { constants, X509Certificate } from "node:crypto";
-import { checkServerIdentity, connect, createSecureContext, type PeerCertificate, type SecureContext } from "node:tls";
+import type { Socket } from "node:net";
+import { checkServerIdentity, connect, createSecureContext, type PeerCertificate, type SecureContext, type TLSSocket } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { ChannelCredentials, credentials, ServerCredentials, type ServerUnaryCall } from "@grpc/grpc-js";
 import { PEER_NAMES, type PeerRole } from "./authority.ts";
@@ -25,7 +26,7 @@ const MIN_VERSION = "TLSv1.3";
 // ── servers ──
 
 /** The authority's certificate is sent too, because a joining host only knows its hash. */
-const contextOptions = ({ authority, certificate, key }: Identity) =>
+export const serverOptions = ({ authority, certificate, key }: Identity) =>
   ({
     ca: authority,
     cert: `${certificate}\n${authority}`,
@@ -43,7 +44,7 @@ interface ServerSocket {
 class ClusterServerCredentials extends ServerCredentials {
   constructor(current: () => Identity) {
     let latest = current();
-    let context = createSecureContext(contextOptions(latest));
+    let context = createSecureContext(serverOptions(latest));
     // Node calls this function for each connection whose client names a server. All Weft clients do.
     function SNICallback(
       this: ServerSocket | undefined,
@@ -52,7 +53,7 @@ class ClusterServerCredentials extends ServerCredentials {
     ): void {
       try {
         const identity = current();
-        if (!isDeepStrictEqual(identity, latest)) context = createSecureContext(contextOptions(identity));
+        if (!isDeepStrictEqual(identity, latest)) context = createSecureContext(serverOptions(identity));
         latest = identity;
         // With a context in the answer, Node forgets ALPN after a HelloRetryRequest, which hosts with different key groups need.
         this?.setKeyCert?.(context);
@@ -64,7 +65,7 @@ class ClusterServerCredentials extends ServerCredentials {
     }
     // A client that names no server gets this context as long as the server runs. It trusts nobody, because an authority may be replaced in
     // the meantime.
-    super({ requestCert: true, rejectUnauthorized: false, SNICallback }, { ...contextOptions(latest), ca: [] });
+    super({ requestCert: true, rejectUnauthorized: false, SNICallback }, { ...serverOptions(latest), ca: [] });
   }
 
   override _equals(other: ServerCredentials): boolean {
@@ -80,9 +81,11 @@ export const serverCredentials = (current: () => Identity): ServerCredentials =>
  * authority. The caller of this function has to check each time whether the host is still a member.
  */
 export function callerOf(call: Pick<ServerUnaryCall<unknown, unknown>, "getAuthContext">): string | null {
-  const certificate = call.getAuthContext().sslPeerCertificate;
-  return certificate?.fingerprint256?.replaceAll(":", "").toLowerCase() ?? null;
+  return fingerprintOf(call.getAuthContext().sslPeerCertificate);
 }
+
+export const fingerprintOf = (certificate: PeerCertificate | undefined): string | null =>
+  certificate?.fingerprint256?.replaceAll(":", "").toLowerCase() ?? null;
 
 /** The host that a certificate was issued for. */
 export interface Holder {
@@ -146,18 +149,38 @@ export interface ExactPeer {
   readonly node: string;
 }
 
+const roleOf = (peer: PeerRole | ExactPeer): PeerRole => (typeof peer === "string" ? peer : "node");
+
+/** Starts TLS on the socket. It fails unless the server is this peer. `protocol`: for ALPN. */
+export function connectMember(socket: Socket, trust: Trust, peer: PeerRole | ExactPeer, protocol: string): TLSSocket {
+  return connect({
+    socket,
+    secureContext: clientContext(trust),
+    ALPNProtocols: [protocol],
+    servername: PEER_NAMES[roleOf(peer)],
+    checkServerIdentity: (_name, other) => refuseServer(other, peer),
+    rejectUnauthorized: true,
+  });
+}
+
+/** At this point, Node has verified that a trusted authority signed the certificate. */
+function refuseServer(other: PeerCertificate, peer: PeerRole | ExactPeer): Error | undefined {
+  const role = roleOf(peer);
+  if (checkServerIdentity(PEER_NAMES[role], other) !== undefined)
+    return new Error(`the certificate of node ${other.subject.CN} isn't that of a ${role}: connect to a ${role} of the cluster`);
+  if (typeof peer === "string" || other.subject.CN === peer.node) return undefined;
+  return new Error(`node ${other.subject.CN} answers there, not ${peer.node}, which has another address`);
+}
+
 class ClusterChannelCredentials extends ChannelCredentials {
   readonly #current: () => Trust;
-  readonly #role: PeerRole;
-  /** Null: any host with this role. */
-  readonly #node: string | null;
+  readonly #peer: PeerRole | ExactPeer;
   readonly #timeoutMs: number;
 
   constructor(current: () => Trust, peer: PeerRole | ExactPeer, timeoutMs: number) {
     super();
     this.#current = current;
-    this.#role = typeof peer === "string" ? peer : "node";
-    this.#node = typeof peer === "string" ? null : peer.node;
+    this.#peer = peer;
     this.#timeoutMs = timeoutMs;
   }
 
@@ -189,14 +212,7 @@ class ClusterChannelCredentials extends ChannelCredentials {
 
   #connect(socket: Parameters<Connector["connect"]>[0]): ReturnType<Connector["connect"]> {
     return new Promise((resolve, reject) => {
-      const secure = connect({
-        socket,
-        secureContext: clientContext(this.#current()),
-        ALPNProtocols: ["h2"],
-        servername: PEER_NAMES[this.#role],
-        checkServerIdentity: (_name, other) => this.#refusal(other),
-        rejectUnauthorized: true,
-      });
+      const secure = connectMember(socket, this.#current(), this.#peer, "h2");
       const silent = new Error(
         `the server accepts connections, but didn't answer within ${this.#timeoutMs} ms: check that weft is running there`,
       );
@@ -211,17 +227,6 @@ class ClusterChannelCredentials extends ChannelCredentials {
       });
       secure.on("error", (error: NodeJS.ErrnoException) => reject(FOREIGN.has(error.code ?? "") ? foreign(error) : error));
     });
-  }
-
-  /** At this point, Node has verified that a trusted authority signed the certificate. */
-  #refusal(other: PeerCertificate): Error | undefined {
-    if (checkServerIdentity(PEER_NAMES[this.#role], other) !== undefined) {
-      return new Error(
-        `the certificate of node ${other.subject.CN} isn't that of a ${this.#role}: connect to a ${this.#role} of the cluster`,
-      );
-    }
-    if (this.#node === null || other.subject.CN === this.#node) return undefined;
-    return new Error(`node ${other.subject.CN} answers there, not ${this.#node}, which has another address`);
   }
 }
 

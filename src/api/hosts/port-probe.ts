@@ -103,6 +103,8 @@ export interface Probed {
   readonly isTranslated: boolean;
   /** What is closed, in full sentences. */
   readonly shut: readonly string[];
+  /** The protocols that `shut` is about. Absent: it has another reason, or none. */
+  readonly closed?: readonly ("TCP" | "UDP")[];
 }
 
 /** Listens on the host's own ports while a manager connects to them. */
@@ -154,7 +156,7 @@ export async function whatIsShut(probe: Probe): Promise<Probed> {
       if (heard.size < 2 && attempt < ATTEMPTS && (!isTranslated || publicPort !== undefined)) await wait(FORWARDER_MS);
       else {
         const closed = (["TCP", "UDP"] as const).filter((how) => !heard.has(how));
-        return { seen, isTranslated, shut: closed.map((how) => (isTranslated ? shutOutside : shut)(how, seen)) };
+        return { seen, isTranslated, closed, shut: closed.map((how) => (isTranslated ? shutOutside : shut)(how, seen)) };
       }
     }
   } catch (error) {

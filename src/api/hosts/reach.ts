@@ -1,5 +1,5 @@
 // Finds out, before a host joins, how it and a manager reach each other: at their own addresses or at public ones, and which ports are
-// closed. Nothing is stored until all is well.
+// closed. Those that the TCP fallback replaces only cause a warning. Nothing is stored until all is well.
 
 import { randomBytes } from "node:crypto";
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
@@ -9,6 +9,7 @@ import { managerAt } from "../../cluster/manager-place.ts";
 import { overlayAddress, placeOf } from "../../cluster/node-places.ts";
 import type { HostLocation, PublicAddress } from "../../cluster/rows.ts";
 import { FIRST_SITE, locationOf, siteOf } from "../../cluster/sites.ts";
+import { hasTcpFallback } from "../../cluster/tcp-fallback/streams.ts";
 import type { CurrentHost, Reach, ReachedAt, ReachRequest } from "../../cluster/wire.ts";
 import { isPrivateAddress, tryParseAddress } from "../../net/address.ts";
 import { isHostAddress } from "../../net/host-address.ts";
@@ -24,6 +25,8 @@ import { shutAtPublic } from "./public-probe.ts";
 const WORD_BYTES = 16;
 /** The alternative for a host whose ports others can't reach. */
 const OR_ROAM = "or join with --roaming, if you can't change the firewall";
+const OR_UPGRADE = "or upgrade Weft on the manager, so that TCP can replace UDP";
+const JOIN_AGAIN = "if this host needs unencrypted networks, open its ports, run `weft cluster leave`, and join again";
 
 /** What a manager has found when it called back, and what it says about itself. */
 interface Knocked extends Probed {
@@ -67,8 +70,28 @@ async function reachedAt({ manager, authority, addresses }: ReachRequest, { id }
 }
 
 export async function findReach(request: ReachRequest, probing: OverlayProbing): Promise<Reach> {
-  const { manager, authority, addresses, advertised } = request;
   const knocked = await knock(request);
+  const { host, closed = [], isTranslated } = knocked;
+  if (!hasTcpFallback(host ?? undefined)) {
+    const { bypassed = [], ...reach } = await reachAfter(request, knocked, probing);
+    const isUdpClosed = bypassed.length > 0 || (reach.shut.length > 0 && closed.includes("UDP") && !closed.includes("TCP"));
+    return { ...reach, shut: [...reach.shut, ...bypassed, ...(isUdpClosed ? [OR_UPGRADE] : [])] };
+  }
+  const isTcpClosed = closed.includes("TCP");
+  // Nothing is expected to come in through a NAT, unless the user has said so.
+  const isAsExpected = closed.length === 0 || (isTcpClosed && (isTranslated || request.advertised !== undefined));
+  if (isAsExpected) return await reachAfter(request, knocked, probing);
+  // A host that nobody can connect to joins like one behind a NAT.
+  const reach = await reachAfter({ ...request, isRoaming: isTcpClosed }, { ...knocked, shut: [] }, probing);
+  const isRepeated = (reach.bypassed ?? []).length > 0 && isTranslated;
+  // With a private address, it finds the manager's site by itself once its port is open.
+  const mustRejoin = isTcpClosed && !isPrivateAddress(knocked.seen);
+  return { ...reach, bypassed: [...(isRepeated ? [] : knocked.shut), ...(reach.bypassed ?? []), ...(mustRejoin ? [JOIN_AGAIN] : [])] };
+}
+
+/** `bypassed` has the closed UDP ports for overlays. */
+async function reachAfter(request: ReachRequest, knocked: Knocked, probing: OverlayProbing): Promise<Reach> {
+  const { manager, authority, addresses, advertised } = request;
   const { host, isTranslated } = knocked;
   if (host === null && advertised !== undefined)
     return refused([
@@ -98,8 +121,8 @@ export async function findReach(request: ReachRequest, probing: OverlayProbing):
   const there = isKnown ? known : { ...standard, clusterPort: isNear ? host.clusterPort : reached.clusterPort };
   const here = isTranslated ? advertised : !isNear && !request.isRoaming ? location.public : undefined;
   const isNews = !isNear && there.address === reached.address;
-  const shut = await hail(request, probing, { here, there, port: host.clusterPort }, isNews ? reached : null);
-  return { shut, isRoaming, location, place: placeOf(there) };
+  const ports = await hail(request, probing, { here, there, port: host.clusterPort }, isNews ? reached : null);
+  return { ...ports, isRoaming, location, place: placeOf(there) };
 }
 
 const refused = (shut: readonly string[]): Reach => ({ shut, isRoaming: false });
@@ -145,16 +168,17 @@ interface Ends {
 async function hail(request: ReachRequest, probing: OverlayProbing, { here, there, port }: Ends, reached: ReachedAt | null) {
   const { authority, secret, addresses } = request;
   const own = addresses.find((address) => isIpv6(address) === isIpv6(there.address));
-  if (own === undefined) return [whyNoCommonFamily(addresses, [there.address])!];
+  if (own === undefined) return { shut: [whyNoCommonFamily(addresses, [there.address])!] };
   const caller = new Caller(placeOf(there), () => ({ authority }), "manager");
   try {
-    return await shutAtPublic(
+    const bypassed = await shutAtPublic(
       probing,
       { address: own, port: request.port, public: here },
       { name: `manager ${there.address}`, address: there.address, port, public: there },
       (word, publicProbe) =>
         caller.call("enrolment", "Hail", { secret, word, publicProbe, reached: reached ? JSON.stringify(reached) : "" }),
     );
+    return { shut: [], bypassed };
   } finally {
     caller.close();
   }
@@ -195,12 +219,13 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
       });
     if (onlySends) {
       const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask);
-      return { shut: closed.map((one) => render(one)), isRoaming };
+      return { shut: [], bypassed: closed.map((one) => render(one)), isRoaming };
     }
     const { here, there } = await shutForOverlays(probing, own, { address, vxlanPort, name }, word, needs, ask);
     // Without a NAT, the manager connects from an address that it has in the cluster.
     const [translated] = knocked.addresses.some((one) => callers.has(one)) ? [] : callers;
-    if (here.length === 0 || translated === undefined) return { shut: [...here, ...there].map((one) => render(one)), isRoaming };
+    if (here.length === 0 || translated === undefined)
+      return { shut: [], bypassed: [...here, ...there].map((one) => render(one)), isRoaming };
     const nat = `the manager connects from ${translated}, but the cluster has it at ${address}: it is behind a NAT, which unencrypted overlays can't cross. Join with --roaming, and use encrypted networks`;
     return { shut: [nat], isRoaming };
   } finally {

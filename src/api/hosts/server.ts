@@ -1,7 +1,7 @@
 // The cluster's port: what other hosts ask this one, over gRPC with mutual TLS. It opens when the host enters a cluster and closes when it
 // leaves. Each request is passed on to the manager, if this host is one, with the caller's rights.
 import { once } from "node:events";
-import { createServer, type Server as Listener } from "node:net";
+import { createServer, type Server as Listener, type Socket } from "node:net";
 import { Server } from "@grpc/grpc-js";
 import { systemTimers, within } from "../../base/clock.ts";
 import { addressInUse, unavailable } from "../../base/errors.ts";
@@ -15,10 +15,13 @@ import { managerHandlers } from "./manager.ts";
 import { type PeerOptions, peerHandlers } from "./peer.ts";
 import { BETWEEN } from "./services.ts";
 import { Strangers } from "./strangers.ts";
+import { type AcceptStream, peekAtHello, StreamServer } from "./stream-tls.ts";
 
 export interface ListenOptions extends PeerOptions {
   /** Read for each new connection. */
   readonly identity: () => Identity;
+  /** Absent: this host has no TCP fallback. */
+  readonly acceptStream?: AcceptStream;
   /** Sets the MSS of a listening socket. */
   readonly limitSegments?: ((fd: number, bytes: number) => void) | undefined;
 }
@@ -82,9 +85,27 @@ export async function listenBetween(options: ListenOptions, log: Logger): Promis
     server.addService(BETWEEN[name], implementation(BETWEEN[name], handlers[name] as unknown as Record<string, AnyHandler>, calls));
   }
   const injector = server.createConnectionInjector(serverCredentials(options.identity));
+  const streams = new StreamServer(options.identity, (fingerprint, kind, socket) => {
+    if (options.acceptStream === undefined || !options.isMember(fingerprint)) return void socket.destroy();
+    strangers.recognise(`${socket.remoteAddress}:${socket.remotePort}`);
+    options.acceptStream(fingerprint, kind, socket);
+  });
+  /** The connections that gRPC's server won't close. */
+  const outsideGrpc = new Set<Socket>();
+  const accept = (socket: Socket): void => {
+    if (!strangers.accept(socket)) return;
+    outsideGrpc.add(socket);
+    socket.on("error", () => {}).once("close", () => outsideGrpc.delete(socket));
+    peekAtHello(socket, (isStream) => {
+      if (isStream) return streams.inject(socket);
+      outsideGrpc.delete(socket);
+      injector.injectConnection(socket);
+    });
+  };
   const listeners: Listener[] = [];
   const stopListening = (): void => {
     for (const listener of listeners) listener.close();
+    for (const socket of outsideGrpc) socket.destroy();
   };
   let { port } = options;
   try {
@@ -92,9 +113,7 @@ export async function listenBetween(options: ListenOptions, log: Logger): Promis
       const listener = await listen(address, port);
       listeners.push(listener);
       options.limitSegments?.(descriptorOf(listener), SEGMENT_BYTES);
-      listener.on("connection", (socket) => {
-        if (strangers.accept(socket)) injector.injectConnection(socket);
-      });
+      listener.on("connection", accept);
       listener.on("error", (error) => log.warn({ err: error, address }, "cannot accept a connection to the cluster's port"));
       ({ port } = listener.address() as { readonly port: number });
     }

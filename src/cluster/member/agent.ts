@@ -179,6 +179,7 @@ export class Agent {
       this.#followStore();
       this.#adjustCopy();
       this.liveness?.follow(changes.nodes);
+      if (changes.nodes.size > 0) this.port.followStreams();
       this.#renewal.changed(changes);
       // A manager of an earlier version drops them when it changes anything else in this host's row.
       const own = changes.nodes.get(keys.membership.self.id);

@@ -11,6 +11,7 @@ import { type Diagnostic, diagnostic } from "../../diagnostics/diagnostic.ts";
 import { overlayAddress } from "../node-places.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
 import { isSameSite, isStationary } from "../sites.ts";
+import { SLOWER_MEANWHILE } from "../tcp-fallback/diagnostics.ts";
 import type { ClusterWire, PortsRequest } from "../wire.ts";
 import { endsWith, hostsToTest, needsOf, type OverlayPeers, usesPlainVxlan } from "./overlay-peers.ts";
 
@@ -98,12 +99,19 @@ export class ClosedPorts {
     this.#shutHere = (here && isStationary(here) && (await wire.findShutHere?.(own, mayJoin ? undefined : plain))) || [];
   }
 
-  /** What is closed between this host and others. */
-  get warnings(): readonly Diagnostic[] {
+  /** What is closed between this host and others. `overTcp`: the hosts that encrypted traffic reaches by the TCP fallback. */
+  warnings(overTcp: readonly NodeRow[]): readonly Diagnostic[] {
     const distances = this.#options.distances();
     const near = [...this.#options.replica.nodes.values()].filter(({ id }) => distances.get(id) !== Number.POSITIVE_INFINITY);
-    const shut = near.flatMap((node) => (this.#needs(node) === null ? [] : (this.#tested.get(node.id)?.shut ?? [])));
-    return [...shut.map((one) => diagnostic("cluster-port-closed")`${one}`), ...this.#shutHere];
+    const closed = diagnostic("cluster-port-closed");
+    const ofHost = (node: NodeRow): Diagnostic[] =>
+      this.shutWith(node).map((one) => (overTcp.includes(node) ? closed`${one}. ${SLOWER_MEANWHILE}` : closed`${one}`));
+    return [...near.flatMap(ofHost), ...this.#shutHere];
+  }
+
+  /** What the last test has found, in sentences. */
+  shutWith(node: NodeRow): readonly Said[] {
+    return this.#needs(node) === null ? [] : (this.#tested.get(node.id)?.shut ?? []);
   }
 
   /** The hosts whose last test is old enough. */

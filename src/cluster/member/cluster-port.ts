@@ -1,18 +1,22 @@
 // The cluster's port on this host. Over TCP, it answers other hosts, and serves them if this host is the manager. Over UDP, the hosts probe
-// each other.
+// each other. It also has the streams that replace UDP where that is blocked.
 
 import type { Timers } from "../../base/clock.ts";
 import { isRoamingAddress } from "../../net/roaming-address.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
 import { isSameSite } from "../sites.ts";
+import { Streams, type StreamUser } from "../tcp-fallback/streams.ts";
 import type { ClusterWire, LastRevision, ListenOptions, PeerAnswers } from "../wire.ts";
 import { ClosedPorts } from "./closed-ports.ts";
 import { Liveness, type LivenessOptions } from "./liveness.ts";
 import { PathMtus } from "./path-mtus.ts";
 import type { SeenClones } from "./seen-clones.ts";
 
-export interface ClusterPortOptions extends Omit<LivenessOptions, "wire" | "port">, Pick<ListenOptions, "manager" | "whyIdle"> {
+export interface ClusterPortOptions
+  extends Omit<LivenessOptions, "wire" | "port" | "streams" | "askedForStream">,
+    Pick<ListenOptions, "manager" | "whyIdle"> {
   readonly wire: ClusterWire;
+  readonly espStreams?: StreamUser;
   readonly clusterPort: number;
   readonly timers: Timers;
   /** The answers that don't depend on which host asks. */
@@ -33,6 +37,8 @@ export class ClusterPort {
   #listening: { close(): Promise<void> } | null = null;
   #cancelRetry = (): void => {};
   #isClosed = false;
+  readonly #gossipStreams: Streams;
+  readonly espStreams: Streams;
   /** Null: the port isn't open. */
   liveness: Liveness | null = null;
   /** Which overlay ports are closed between this host and others. Null: this host's port isn't open. */
@@ -44,6 +50,27 @@ export class ClusterPort {
 
   constructor(options: ClusterPortOptions) {
     this.#options = options;
+    const common = { ...options, self: options.self.id, addresses: options.self.addresses };
+    this.#gossipStreams = new Streams({
+      ...common,
+      kind: "gossip",
+      user: {
+        receive: async (_, records) => this.liveness?.receiveRecords(records),
+        opened: (member) => this.liveness?.streamOpened(member),
+      },
+    });
+    this.espStreams = new Streams({
+      ...common,
+      kind: "esp",
+      user: options.espStreams ?? { receive: async () => {} },
+      askToConnect: (member) => this.liveness?.askForStream(member),
+    });
+  }
+
+  /** Call this when hosts have changed. */
+  followStreams(): void {
+    this.#gossipStreams.follow();
+    this.espStreams.follow();
   }
 
   /** Opens the port in the background, and tries again if another program uses it. */
@@ -67,6 +94,8 @@ export class ClusterPort {
         const holder = this.#holderOf(print);
         return holder !== undefined && (role === undefined || holder.role === role);
       },
+      acceptStream: (print, kind, socket) =>
+        (kind === "esp" ? this.espStreams : this.#gossipStreams).accept(this.#holderOf(print)!, socket),
       answers: {
         ...answers,
         sync: (print, states) => this.liveness?.answer(this.#holderOf(print)?.id ?? "", states) ?? new Uint8Array(),
@@ -89,7 +118,13 @@ export class ClusterPort {
     });
     try {
       if (wire.probes !== undefined) {
-        const liveness = new Liveness({ ...this.#options, wire: wire.probes, port });
+        const liveness = new Liveness({
+          ...this.#options,
+          wire: wire.probes,
+          port,
+          streams: this.#gossipStreams,
+          askedForStream: (member) => this.espStreams.connectBack(member),
+        });
         await liveness.start();
         this.liveness = liveness;
       }
@@ -110,6 +145,8 @@ export class ClusterPort {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelRetry();
+    this.#gossipStreams.close();
+    this.espStreams.close();
     await Promise.all([this.overlays?.end(), this.pathMtus?.end()]);
     await this.liveness?.stop();
     await this.#listening?.close();

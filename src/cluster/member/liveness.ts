@@ -12,10 +12,11 @@ import { Gossip, type MemberView } from "../../gossip/gossip.ts";
 import type { GossipMember } from "../../gossip/members.ts";
 import type { Ring } from "../../gossip/seal.ts";
 import { isRoamingAddress } from "../../net/roaming-address.ts";
+import { encodeRecord, recordsIn } from "../../net/stream-records.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import type { NodeState } from "../admin.ts";
 import { RELAY } from "../features.ts";
-import { type HostPath, type HostWithPath, LACKS_DISK, leads, pathWarnings, TOO_OLD } from "../host-path.ts";
+import { type HostPath, type HostWithPath, LACKS_DISK, leads, NEEDS_UDP, pathWarnings, TOO_OLD } from "../host-path.ts";
 import { type Hearsay, NO_HEARSAY } from "../manager/expiry.ts";
 import { areApart, isLost, placesOf } from "../node-places.ts";
 import { newsMs } from "../protocol.ts";
@@ -23,11 +24,17 @@ import type { Replica, ReplicaChanges } from "../replica.ts";
 import type { NodeId, NodeRow, RingRow } from "../rows.ts";
 import { callAddresses, isAtOwnAddresses, locationOf } from "../sites.ts";
 import { generationIn, generationOf, stampOf } from "../store-id.ts";
+import { isFixable } from "../tcp-fallback/diagnostics.ts";
+import { hasTcpFallback, type Streams } from "../tcp-fallback/streams.ts";
 import type { DatagramSocket, ProbeWire } from "../wire.ts";
 import type { StoredSelf } from "./identity.ts";
 
 export interface LivenessOptions {
   readonly wire: ProbeWire;
+  /** For probes where UDP is blocked. */
+  readonly streams: Pick<Streams, "isOpen" | "open" | "need" | "room" | "send">;
+  /** Called when a host needs a stream for ESP from this one. */
+  readonly askedForStream: (member: number) => void;
   readonly replica: Replica;
   readonly self: StoredSelf;
   readonly port: number;
@@ -84,7 +91,7 @@ export class Liveness {
   }
 
   #begin(ring: RingRow): Gossip {
-    const { self, clock, random, onLife, timers, changed, log, wire, identity, replica } = this.#options;
+    const { self, clock, random, onLife, timers, changed, log, wire, identity, replica, streams, askedForStream } = this.#options;
     return new Gossip({
       self: { number: self.number, life: self.life },
       ring: keysOf(ring),
@@ -93,6 +100,17 @@ export class Liveness {
       send: (datagram, address, port) => {
         if (!isRoamingAddress(address)) this.#socket?.send(datagram, address, port);
       },
+      streams: {
+        isOpen: (member) => streams.isOpen(member),
+        open: () => streams.open(),
+        need: (member) => {
+          if (member !== self.number) streams.need(member);
+        },
+        send: (datagram, member) => {
+          if (streams.room(member) > 0) streams.send(member, encodeRecord(datagram));
+        },
+      },
+      onConnect: askedForStream,
       reach: (member) =>
         this.#ask(member, (place, node) => wire.ping(place, identity, node)).then(
           () => true,
@@ -135,6 +153,19 @@ export class Liveness {
     this.#socket = null;
     this.#cancelTick();
     await socket?.close();
+  }
+
+  /** Takes the datagrams that have come through a stream. */
+  receiveRecords(records: Uint8Array): void {
+    for (const { datagrams } of recordsIn(records)) this.#gossip?.receive(datagrams, "stream");
+  }
+
+  streamOpened(member: number): void {
+    this.#gossip?.streamOpened(member);
+  }
+
+  askForStream(member: number): void {
+    this.#gossip?.askToConnect(member);
   }
 
   /** Applies what the rows say. `nodes`: the hosts that have changed. */
@@ -269,7 +300,9 @@ export class Liveness {
     if (paths.size === 0 || node === undefined || member.state === "dead" || this.#isUnheard(member, paths)) return undefined;
     if (node.lacksDisk && paths.get(node.id)?.kind === "none") return LACKS_DISK;
     const isTooOld = this.#isFar(member) && !member.viaOthersOnly && !node.features?.includes(RELAY);
-    return isTooOld ? TOO_OLD : paths.get(node.id);
+    const path = paths.get(node.id);
+    const needsUdp = path?.kind === "none" && path.shut === "there" && !hasTcpFallback(node);
+    return isTooOld ? TOO_OLD : needsUdp ? NEEDS_UDP : path;
   }
 
   /** Where encrypted traffic hasn't tried its path yet, probes decide, as without encrypted networks. */
@@ -304,13 +337,23 @@ export class Liveness {
           ]
         : viaOthersOnly && !leads(encrypted)
           ? [unreachable`host ${name} answers other hosts, but not this one: ${allow("TCP and UDP")}`]
-          : viaTcpOnly
+          : viaTcpOnly && this.#isFixable(node)
             ? [unreachable`host ${name} only answers over TCP: ${allow("UDP")}`]
             : [];
     const ofPath = pathWarnings(this.#knownPath(member, encrypted));
     const ifMoved = remedy`start it. If it runs, and the managers have new addresses, set cluster.managers there`;
     const unheard = state === "unknown" ? [unreachable`host ${name} is behind NAT, and hasn't contacted this host: ${ifMoved}`] : [];
     return { state, since: iso(sinceMs), roundTripMs, path, warnings: node?.isShortLived ? [] : [...warnings, ...unheard, ...ofPath] };
+  }
+
+  #isFixable(node: NodeRow | undefined): boolean {
+    return node === undefined || this.#self === undefined || isFixable(this.#self, this.#options.self.roams === true, node);
+  }
+
+  /** The hosts to which ESP goes directly, but over TCP. */
+  hostsOverTcp(): NodeRow[] {
+    const { paths, replica } = this.#options;
+    return [...paths()].flatMap(([id, path]) => (path.kind === "direct" && path.overTcp ? (replica.nodes.get(id) ?? []) : []));
   }
 
   /** How far away the other hosts are, in milliseconds; infinite if they are down or can't be reached from here. */
@@ -342,7 +385,8 @@ function memberOf(node: NodeRow, self: NodeRow | undefined): GossipMember {
   if (calls.length === 0) return { number, addresses, port, isRoaming: !isAtOwnAddresses(node, self) };
   const forwarded = calls.filter(({ clusterPort }) => clusterPort !== port);
   const ports = forwarded.length === 0 ? {} : { ports: Object.fromEntries(forwarded.map((one) => [one.address, one.clusterPort])) };
-  return { number, addresses: calls.map(({ address }) => address), port, isRoaming: false, ...ports };
+  const isHub = node.role === "manager" && hasTcpFallback(node);
+  return { number, addresses: calls.map(({ address }) => address), port, isRoaming: false, isHub, ...ports };
 }
 
 function keysOf({ position, keys }: RingRow): Ring {

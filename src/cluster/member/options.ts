@@ -15,6 +15,7 @@ import type { ManagerOptions } from "../manager/manager.ts";
 import type { ManagerSecrets } from "../protocol.ts";
 import type { RandomBytes } from "../random-id.ts";
 import type { SharedStore } from "../rows.ts";
+import type { StreamUser } from "../tcp-fallback/streams.ts";
 import type { ClusterWire } from "../wire.ts";
 import type { OwnKeys } from "./own-keys.ts";
 
@@ -27,6 +28,8 @@ export interface AgentOptions {
   readonly randomBytes: RandomBytes;
   readonly log: Logger;
   readonly wire: ClusterWire;
+  /** Where ESP from TCP streams goes. Absent: it is dropped. */
+  readonly espStreams?: StreamUser;
   readonly vxlanPort: number;
   readonly clusterPort: number;
   /** Where the settings say managers are, in case none answers elsewhere: "db-1:7946". */

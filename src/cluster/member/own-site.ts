@@ -40,7 +40,7 @@ export async function findSite(options: SiteOptions): Promise<number | undefined
   }
   const sites = [...members.keys()].sort((a, b) => a - b).filter((site, index) => index < SITES_MAX || site === current);
   const isShared = async (site: number): Promise<boolean> =>
-    (await Promise.all(members.get(site)!.map((host) => isNear(options, host)))).includes(true);
+    (await Promise.all(members.get(site)!.map((host) => isNear(options, host, site === FIRST_SITE && current !== site)))).includes(true);
   const shared = await Promise.all(sites.map(isShared));
   const found = sites.find((_, index) => shared[index]);
   if (found !== undefined || current === undefined || current >= started) return found;
@@ -51,11 +51,19 @@ export async function findSite(options: SiteOptions): Promise<number | undefined
   return hasLeft ? undefined : current;
 }
 
-/** Reports whether the host answers at its private address, and sees this one without a NAT in between. */
-async function isNear({ wire, located, identity }: SiteOptions, { id, addresses, clusterPort }: NodeRow): Promise<boolean> {
+/**
+ * Reports whether the host answers at its private address, and sees this one without a NAT in between. `mustCallBack`: it also has to reach
+ * this host, which may have joined as roaming because its firewall lets nothing in.
+ */
+async function isNear(
+  { wire, located, identity }: SiteOptions,
+  { id, addresses, clusterPort }: NodeRow,
+  mustCallBack: boolean,
+): Promise<boolean> {
   const own = located().addresses;
   const place = placeOf({ address: overlayAddress(own, addresses)!, clusterPort });
   if (!(await wire.answers(place, identity, id))) return false;
-  const answer = await wire.locate(place, identity, id, { port: 0, known: "", places: [] }).catch(() => null);
-  return answer !== null && own.includes(answer.seen);
+  const port = mustCallBack ? located().clusterPort : 0;
+  const answer = await wire.locate(place, identity, id, { port, known: "", places: [] }).catch(() => null);
+  return answer !== null && own.includes(answer.seen) && (!mustCallBack || answer.answered.length > 0);
 }

@@ -17,6 +17,7 @@ export const CLUSTER = {
   "endpoints-unknown": ["warning", "host", "No manager answers, so this host can't list the sandboxes of other hosts."],
   "no-encrypted-path": ["error", "node", "Encrypted traffic reaches a host neither directly nor through a relay."],
   "traffic-relayed": ["note", "node", "Encrypted traffic with a host passes through a relay."],
+  "traffic-over-tcp": ["note", "node", "Encrypted traffic with a host uses the TCP fallback, because UDP is blocked."],
   "keys-missing": ["error", "host", "Encrypted networks don't reach a peer, because it has no valid keys or this host has no cipher."],
   "forward-secrecy-missing": ["note", "host", "Traffic with an older host, or a peer with an old key file, has no forward secrecy."],
   "forward-secrecy-lost": ["warning", "host", "Traffic with a host had forward secrecy, until that host was downgraded."],

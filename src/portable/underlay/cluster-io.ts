@@ -64,6 +64,7 @@ function loopbackWire(wire: ClusterWire): ClusterWire {
     greet: (manager, authority) => wire.greet(managerAt(realPlace(textOf(manager)), 0), authority),
     connect: routed(wire.connect),
     enrol: routed(wire.enrol),
+    connectStream: routed(wire.connectStream!),
     askUses: routed(wire.askUses!),
     probes: { open: probes.open, ping: routed(probes.ping), sync: routed(probes.sync) },
     standings: { ask: routed(standings.ask), takeOver: routed(standings.takeOver), announce: routed(standings.announce) },

@@ -206,6 +206,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "sleep-prevented": "Follow its advice, or [let it stay awake](sleep.md#limits).",
   "store-unwritable": SPACE,
   "subnet-conflict": "Recreate it with a free [subnet](networks.md#subnets).",
+  "traffic-over-tcp": "For full speed, [allow UDP port 4500](tcp-fallback.md).",
   "traffic-relayed": "For a direct path, give one host a [public address](nat.md#public-addresses).",
   "unit-broken": "Correct the override, and reload systemd.",
   "vm-wrong-mac": "Give its NIC the endpoint's MAC.",

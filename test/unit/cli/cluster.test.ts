@@ -400,8 +400,16 @@ describe("weft node", () => {
     expect(stdout).toMatch(/ laptop-c .* none\n/);
     expect((await weft(["node", "ls", "--filter", "name=laptop", "--format", "{{.Way}}"])).stdout).toBe("by db-1\nnone\n");
     const [document] = JSON.parse((await weft("node inspect laptop-b")).stdout);
-    expect(document.Way).toEqual({ Kind: "relayed", Scope: "", By: "db-1", Reason: path.reason, RoundTripUs: 44_000 });
+    expect(document.Way).toEqual({ Kind: "relayed", Scope: "", OverTcp: false, By: "db-1", Reason: path.reason, RoundTripUs: 44_000 });
     expect((await weft("node inspect --pretty laptop-b")).stdout).toMatch(/\nway +by db-1, 44 ms: its NAT changes ports\n/);
+  });
+
+  it("shows a path over TCP, also beside its scope", async () => {
+    const path = { kind: "direct", roundTripMs: 12, overTcp: true } as const;
+    api.cluster.add("walled-a", { roundTripMs: 12, path });
+    api.cluster.add("walled-b", { roundTripMs: 12, path, scope: "public" });
+    expect((await weft("node ls --filter name=walled")).stdout).toMatch(/ walled-a .* direct \(TCP\)\n.* walled-b .* public \(TCP\)\n/);
+    expect(JSON.parse((await weft("node inspect walled-a")).stdout)[0].Way).toMatchObject({ Kind: "direct", OverTcp: true });
   });
 
   it("ls has Docker's fields and filters, and -q whole ids", async () => {

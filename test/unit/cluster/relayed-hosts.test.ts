@@ -2,7 +2,7 @@
 // and users.
 import { beforeEach, describe, expect, it } from "vitest";
 import { relayNames } from "../../../src/api/trace.ts";
-import { pathNotes, pathWarnings, TOO_OLD } from "../../../src/cluster/host-path.ts";
+import { NEEDS_UDP, pathNotes, pathWarnings, TOO_OLD } from "../../../src/cluster/host-path.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { countingBytes } from "../../support/fakes/controller.ts";
@@ -46,6 +46,7 @@ it("have one sentence for each reason, with what helps", () => {
     ...[
       none("d", "it doesn't answer", "there"),
       { name: "e", path: TOO_OLD },
+      { name: "j", path: NEEDS_UDP },
       { name: "f", path: { kind: "direct", roundTripMs: 1 } } as const,
     ],
     ...[relayed("g", "db-2", "its NAT"), relayed("h", "db-1", "its NAT"), relayed("i", "db-1", "no traffic")],
@@ -55,6 +56,7 @@ it("have one sentence for each reason, with what helps", () => {
     expect.stringMatching(/ reach b, d \(it doesn't answer\): allow UDP port 4500 there/),
     expect.stringMatching(/ reach c .*: allow UDP port 4500 through the firewall in front of this host/),
     expect.stringMatching(/ reach e .*: install a newer version there/),
+    expect.stringMatching(/ reach j .* has no TCP fallback\): allow UDP port 4500 between the two hosts, or install a newer/),
   ]);
   expect(sentences(pathNotes(hosts))).toEqual([
     "encrypted traffic with g, h is relayed by db-1 and db-2 (its NAT)",
@@ -78,7 +80,7 @@ describe("two hosts behind NATs", () => {
     expect([...b!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", atC]);
     expect([...c!.keys.stored.keys()].sort()).toEqual(["192.0.2.1", "240.0.0.2"]);
     expect(Object.fromEntries(b!.keys.abilities)).toEqual({
-      "192.0.2.1": { apart: false, relays: true, nearby: [] },
+      "192.0.2.1": { apart: false, relays: true, nearby: [], streamMember: 1 },
       [atC]: { apart: true, relays: false, nearby: [] },
     });
   });

@@ -20,7 +20,12 @@ it("listens at the others", async () => {
   const address = (text: string) => ({ address: text, cidr: `${text}/64`, family: "IPv6" }) as NetworkInterfaceInfo;
   const restore = replaceBuiltin(os, "networkInterfaces", () => ({ lo: [address("::1"), address("::2")] }));
   try {
-    expect(await whatIsShut({ addresses: ["::1"], port, word, manager: "m", ask })).toEqual({ seen: "::1", isTranslated: false, shut: [] });
+    expect(await whatIsShut({ addresses: ["::1"], port, word, manager: "m", ask })).toEqual({
+      seen: "::1",
+      isTranslated: false,
+      closed: [],
+      shut: [],
+    });
   } finally {
     restore();
   }

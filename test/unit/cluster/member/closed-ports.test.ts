@@ -66,7 +66,7 @@ it("asks ten hosts soon and then two a minute, and none that is down or shares n
   expect(names).not.toContain("h2");
   expect(asked.find(({ host }) => host.name === "h3")).toMatchObject({ place: "192.0.2.3:7946", needs: { plain: true, encrypted: false } });
   expect(asked.find(({ host }) => host.name === "h10")).toMatchObject({ needs: { plain: false, encrypted: true } });
-  expect(ports.warnings).toEqual([]);
+  expect(ports.warnings([])).toEqual([]);
 });
 
 it("starts with another host on each, so that none is asked by all at once", async () => {
@@ -85,16 +85,16 @@ it("warns if a port stays closed, and until it is open or the host is down", asy
   const { time, ports, distances } = watch(({ host }) => (host.name === "h3" && closed-- > 0 ? [CLOSED] : []));
   ports.start();
   await time.pass(150_000);
-  expect(ports.warnings).toEqual([]); // it was busy once
+  expect(ports.warnings([])).toEqual([]); // it was busy once
   closed = Number.POSITIVE_INFINITY;
   await time.pass(HOSTS * 30_000);
-  expect(sentences(ports.warnings)).toEqual([CLOSED]);
+  expect(sentences(ports.warnings([]))).toEqual([CLOSED]);
   distances.set(idOfHost(3), Number.POSITIVE_INFINITY);
-  expect(ports.warnings).toEqual([]);
+  expect(ports.warnings([])).toEqual([]);
   distances.clear();
   await expectRemedy(
     "cluster-port-closed",
-    () => ports.warnings,
+    () => ports.warnings([]),
     () => {
       closed = 0;
       return time.pass(150_000);
@@ -109,9 +109,9 @@ it("asks all hosts soon once a port is closed", async () => {
   await time.pass(600_000);
   isClosed = true;
   await time.pass(40_000);
-  expect(ports.warnings).not.toEqual([]);
+  expect(ports.warnings([])).not.toEqual([]);
   await time.pass(HOSTS * 7000);
-  expect(ports.warnings).toHaveLength(HOSTS - 3);
+  expect(ports.warnings([])).toHaveLength(HOSTS - 3);
 });
 
 it("asks a part of the hosts at once for users who wait, and the others the next time", async () => {
@@ -120,7 +120,7 @@ it("asks a part of the hosts at once for users who wait, and the others the next
   await time.pass(1001);
   await done;
   expect(asked).toHaveLength(16);
-  expect(sentences(ports.warnings)).toEqual([CLOSED]);
+  expect(sentences(ports.warnings([]))).toEqual([CLOSED]);
   void ports.all();
   await time.pass(1);
   expect(new Set(asked.map(({ host }) => host.name)).size).toBe(HOSTS - 3);
