@@ -81,7 +81,8 @@ test("a roaming host is told that the manager's port for ESP is closed, and need
     await laptop.router.must(["nft", "-f", "-"], { input: rules });
     return (await worker.cli("cluster", "join", "--roaming", "--token", token, addressOf(0))).stderr;
   };
-  expect(await joinWithout(4500)).toContain(`UDP port 4500 of manager ${addressOf(0)} is closed to this host`);
-  expect(await joinWithout(4789)).not.toContain("closed");
+  expect(await joinWithout(4500)).toContain("UDP to the manager is blocked, so Weft uses TCP");
+  await worker.api.cluster.leave();
+  expect(await joinWithout(4789)).not.toMatch(/closed|blocked/);
   expect((await worker.api.cluster.status()).state).toBe("following");
 }, 120_000);

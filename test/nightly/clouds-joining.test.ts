@@ -156,7 +156,10 @@ describe("a port that a security group blocks", () => {
           ? `${AWS}:7946 doesn't answer: .* this TCP port`
           : `inbound ${spoken(port)} of [^:]*${site.publicOf(machine)}`;
         expect.soft(stdout).toMatch(new RegExp(wanted));
-        expect(await stateOf(gcp)).toBe("alone");
+        // TCP replaces UDP.
+        const hasJoined = (await stateOf(gcp)) !== "alone";
+        expect(hasJoined).toBe(port.startsWith("udp"));
+        if (hasJoined) await gcp.daemon.must("cluster", "leave");
       }
       await site.open(machine, CLUSTER_PORTS);
     }

@@ -70,7 +70,7 @@ describe("a cluster with faults", () => {
     expect((await a!.json("node", "ls")).length).toBe(3);
   });
 
-  it("names what is closed before a host joins, and follows the address of one without settings", async () => {
+  it("names what is closed when a host joins, and follows the address of one without settings", async () => {
     const late = await cluster.lab.host("late");
     await cluster.lab.wire([late, "up0", "10.79.0.9/24"], [cluster.link, "late"]);
     await cluster.link.ip("link set late master br0");
@@ -80,11 +80,9 @@ describe("a cluster with faults", () => {
       input:
         "add table inet shut\nadd chain inet shut input { type filter hook input priority 0; }\nadd rule inet shut input udp dport 7946 drop\n",
     });
-    const refused = await daemon.cli(["cluster", "join", "--token", token, addressOf(0)]);
-    expect(refused.stderr).toMatch(/can't join yet: UDP port 7946 of this host is closed to manager 10\.79\.0\.1:7946/);
-    expect((await a!.json("node", "ls")).length).toBe(3);
+    const joined = await daemon.cli(["cluster", "join", "--token", token, addressOf(0)]);
+    expect(joined.stderr).toMatch(/warning: UDP port 7946 of this host is closed to manager 10\.79\.0\.1:7946/);
     await late.must(["nft", "delete", "table", "inet", "shut"]);
-    await daemon.must("cluster", "join", "--token", token, addressOf(0));
     expect((await a!.json("node", "ls")).length).toBe(4);
     await daemon.must("sandbox", "create", "--network", "shop", "newcomer");
     await reaches(b!, "s1", "newcomer");

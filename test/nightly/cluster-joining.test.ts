@@ -1,4 +1,4 @@
-// A host that can't exchange the traffic of overlays with a manager is told so before it joins, and nothing has changed then.
+// A host that can't exchange the traffic of overlays with a manager is told so when it joins.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -53,14 +53,13 @@ describe.each([
   ])("is told what host %i doesn't let in", async (host, whose, address) => {
     await manager!.must("network", "create", "-d", "overlay", "plain");
     const { code, stderr } = await behind(hosts[host]!, ["udp dport { 4500, 4789 } drop"], join);
-    await manager!.must("network", "rm", "plain");
-    expect(code).not.toBe(0);
+    expect(code).toBe(0);
     const named = [4789, 4500].map(
       (port) => `UDP port ${port} ${whose}, but the cluster's networks need it: allow UDP to ${at(address)}:${port}`,
     );
-    expect(stderr).toContain(`can't join yet: ${named.join("; ")}`);
-    expect(await joiner!.must("cluster", "status")).toMatch(/alone|no cluster/);
-    expect(await manager!.json("node", "ls")).toHaveLength(1);
+    for (const sentence of [...named, "encrypted networks use TCP, which is slower"]) expect(stderr).toContain(sentence);
+    await joiner!.must("cluster", "leave");
+    await manager!.must("network", "rm", "plain");
   });
 
   it("joins although every third datagram is lost, and a firewall lets only answers into the port of ESP", async () => {

@@ -33,6 +33,7 @@ it("names all closed ports at once, and accepts rules for single hosts", async (
   const { stderr } = await attempt(b, ...join);
   expect(stderr).toContain(ALL);
   await shell(b, /run `(ufw [^`]*)`/.exec(stderr)![1]!.replace("ADDRESS", a.address));
+  await b.weft("cluster", "leave");
   await b.weft(...join);
   const { stdout } = await attempt(a, "doctor");
   expect(stdout).toMatch(/^note +daemon\n.*ports \(UDP 7946, UDP 4500\)/m);

@@ -110,17 +110,14 @@ describe("two laptops that reach each other directly", () => {
     SHUT_S * 1000 + 60_000,
   );
 
-  it("say why there is no path where UDP port 4500 is shut, and find one when it is open", async () => {
+  it("reach a relay over TCP where UDP port 4500 is shut, and over UDP when it is open", async () => {
     const { near, far } = members;
     await near.laptop.rebind(addressOf(61), "shut");
-    await eventually("it says that there is no path", async () => (await pathTo(near, far)) === "none", 60_000);
+    await eventually("it goes by a relay's stream", async () => /^by . \(TCP\)$/.test(await pathTo(near, far)), 60_000);
+    await reaches(near, far);
     expect((await near.daemon.cli(["doctor"])).stdout).toMatch(/UDP port 4500/);
-    // The relays have never seen its new address. It only sends them handshakes from now on, with SPIs that they can't know either.
-    await eventually("it has given up on both relays", async () => {
-      const { peers } = await near.daemon.api.call("key", "List", {});
-      return [0, 1].every((at) => peers.some(({ address, way }) => address === addressOf(at) && way?.kind === "none"));
-    });
     await near.laptop.rebind(addressOf(61), "keeps");
+    await eventually("it has left TCP", async () => !(await pathTo(near, far)).includes("TCP"), 60_000);
     await reaches(near, far);
   });
 });

@@ -3,7 +3,7 @@
 //   ann's host (192.0.2.1, 2001:db8::1) ── out ── bob's host (198.51.100.1)
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { processOf } from "../../src/netns/process.ts";
 import { eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -125,6 +125,16 @@ it("joins hosts of other users by an encrypted overlay", async () => {
   const [network] = JSON.parse(await bob!.weft("network", "inspect", "shop"));
   expect(Number(network.Options["com.docker.network.driver.mtu"])).toBeLessThan(1450); // the host's interface has 1500
   expect(await bob!.weft("run", "--rm", "--network", "shop", "--", "ping", "-c", "2", "-w", "10", "db")).toMatch(/ 0% packet loss/);
+  expect(await bob!.weft("run", "--rm", "--network", "shop", "--", "curl", "-s", "-m", "5", "http://db/")).toContain("Directory listing");
+});
+
+it("moves that overlay to TCP when UDP is blocked", async () => {
+  const rules =
+    "add table ip blocked; add chain ip blocked in { type filter hook input priority 0; }; add rule ip blocked in udp dport { 4500, 7946 } drop";
+  await ann!.host.must(["nft", rules]);
+  onTestFinished(async () => void (await ann!.host.must(["nft", "delete table ip blocked"])));
+  await bob!.weft("run", "--rm", "--network", "shop", "--", "ping", "-c", "2", "-w", "30", "db");
+  expect(await bob!.weft("node", "ls", "--format", "{{.Status}} {{.Way}}")).toContain("Ready direct (TCP)");
   expect(await bob!.weft("run", "--rm", "--network", "shop", "--", "curl", "-s", "-m", "5", "http://db/")).toContain("Directory listing");
 });
 

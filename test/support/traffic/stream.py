@@ -2,6 +2,7 @@
 
   stream.py serve FAMILY PORT               TCP: hashes what arrives until EOF, and returns the digest; runs until it is killed
   stream.py send ADDRESS PORT BYTES         TCP: sends BYTES, compares digests
+  stream.py flow ADDRESS PORT               TCP: the same at about 2 MB/s, until SIGUSR1; prints a dot for each 20 kB
   stream.py offer FAMILY PORT BYTES         TCP: sends each client BYTES and their digest; runs until it is killed
   stream.py fetch ADDRESS PORT BYTES        TCP: receives those, compares digests
   stream.py echo FAMILY PORT                UDP: sends every datagram back
@@ -13,6 +14,7 @@ The TCP data doesn't repeat at a power of two, so that lost, doubled and swapped
 
 import hashlib
 import os
+import signal
 import socket
 import struct
 import sys
@@ -81,6 +83,22 @@ def send(address, port, total):
     if answer != digest.digest():
         sys.exit("the receiver's digest is another one")
     print(f"equal {int(total) * 8 / seconds / 1e9:.2f} Gbit/s", flush=True)
+
+
+def flow(address, port):
+    ending = threading.Event()
+    signal.signal(signal.SIGUSR1, lambda *_: ending.set())
+    digest = hashlib.blake2b()
+    with socket.create_connection((address, int(port)), timeout=120) as sock, sock.makefile("rb") as answer:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65536)
+        print("flowing", flush=True)
+        while not ending.wait(0.01):
+            chunk = os.urandom(20011)
+            sock.sendall(chunk)
+            print(".", end="", flush=True)
+            digest.update(chunk)
+        sock.shutdown(socket.SHUT_WR)
+        print("equal" if answer.read() == digest.digest() else "different", flush=True)
 
 
 def offer(family, port, total):
@@ -164,5 +182,5 @@ def sequence(address, port, milliseconds):
         time.sleep(int(milliseconds) / 1000)
 
 
-COMMANDS = {"serve": serve, "send": send, "offer": offer, "fetch": fetch, "echo": echo, "sizes": sizes, "sequence": sequence}
+COMMANDS = {"serve": serve, "send": send, "flow": flow, "offer": offer, "fetch": fetch, "echo": echo, "sizes": sizes, "sequence": sequence}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

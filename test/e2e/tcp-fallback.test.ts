@@ -1,0 +1,64 @@
+// A host that can only open TCP connections to the manager, in a cluster with another worker.
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
+import { type Daemon, eventually } from "../support/daemon.ts";
+import { expectRemedy } from "../support/diagnostics.ts";
+import { addressIn, diagnosticsOf, pathBecomes, reaches, statesOn } from "../support/encryption/fallback-hosts.ts";
+import { Lab } from "../support/hosts.ts";
+import { addressOf, type ClusterHosts, clusterHosts, init } from "../support/topologies/cluster-hosts.ts";
+import { allButTcpToFirst, dropOnLink, type Lift } from "../support/topologies/link-firewall.ts";
+import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
+
+const lab = new Lab();
+let cluster: ClusterHosts;
+let a: Daemon;
+let b: Daemon;
+let c: Daemon;
+let token: string;
+let lift: Lift;
+
+beforeAll(async () => {
+  cluster = await clusterHosts(lab, 3);
+  [a, b, c] = cluster.daemons as [Daemon, Daemon, Daemon];
+  token = await init(a);
+  await b.must("cluster", "join", "--token", token, addressOf(0));
+  await a.must("network", "create", "-d", "overlay", "--opt", "encrypted", "safe");
+  lift = await dropOnLink(cluster, allButTcpToFirst(2));
+});
+afterEach(async () => {
+  for (const daemon of cluster.daemons) await daemon.law();
+});
+afterAll(() => lab.dispose());
+
+it("joins without a flag, and is told which ports are closed", async () => {
+  const { code, stdout, stderr } = await c.cli(["cluster", "join", "--token", token, addressOf(0)]);
+  expect([code, stdout], stderr).toEqual([0, "This host has joined the cluster as a worker.\n"]);
+  expect(stderr).toMatch(/TCP port 7946 of this host is closed.*UDP port 4500 of manager .* encrypted networks use TCP, which is slower/s);
+});
+
+it("reaches the manager directly, and the other worker through the manager", async () => {
+  await Promise.all([a, b, c].map((daemon, index) => daemon.must("sandbox", "create", "--network", "safe", `on-${"abc"[index]}`)));
+  await Promise.all([reaches(c, "on-c", "on-a"), reaches(b, "on-b", "on-c")]);
+  await Promise.all([pathBecomes(c, "a", "direct (TCP)"), pathBecomes(a, "c", "direct (TCP)")]);
+  await Promise.all([pathBecomes(c, "b", "by a (TCP)"), pathBecomes(b, "c", "by a"), pathBecomes(a, "b", "direct")]);
+  await servers(lab, await c.enter("on-c"));
+  const address = await addressIn(c, "on-c");
+  await transfer(await a.enter("on-a"), address, 50);
+  await transfer(await b.enter("on-b"), address, 5);
+  await datagramSizes(await a.enter("on-a"), address, 1300, 1600);
+});
+
+it("is Ready everywhere, and knows that the others are", async () => {
+  for (const daemon of [a, b, c])
+    await eventually("all are ready", async () => (await statesOn(daemon)).join() === "a Ready,b Ready,c Ready");
+  expect((await diagnosticsOf(a)).map(({ code }) => code)).toEqual(["traffic-over-tcp"]);
+});
+
+it("warns of the closed port, and returns to UDP when it is opened", async () => {
+  const patience = { timeoutMs: 40_000 };
+  const open = () => expectRemedy("traffic-over-tcp", () => diagnosticsOf(a), lift, patience);
+  const warning = await expectRemedy("cluster-port-closed", () => diagnosticsOf(c), open, patience);
+  expect(warning.text).toBe("UDP port 4500 is closed between this host and a");
+  expect(warning.remedy).toContain("uses TCP, which is slower");
+  await pathBecomes(c, "a", "direct");
+  await reaches(c, "on-c", "on-a");
+});
