@@ -1,6 +1,6 @@
 // What does an encrypted overlay cost, and how does it compare with other tunnels on the same machine? TCP with one stream, datagrams of 64
-// bytes in overload, and request and response: on Weft's encrypted network, its plain network, the kernel's VXLAN, and wireguard-go,
-// OpenVPN (tap, AES-256-GCM), tinc and nebula, if they are there (bench/tunnels.mjs).
+// bytes in overload, and request and response: on Weft's encrypted network over UDP and TCP, its plain network, the kernel's VXLAN, and
+// wireguard-go, OpenVPN (tap, AES-256-GCM), tinc and nebula, if they are there (bench/tunnels.mjs).
 //
 // The packet rate is what arrives when the sender offers as much as it can, because all of them can be measured so.
 import { offer } from "./rate.mjs";
@@ -9,7 +9,7 @@ import { throughput } from "./tcp.mjs";
 
 export const OTHERS = ["wireguard-go", "openvpn", "tinc", "nebula"];
 
-export const subjects = ["weft-encrypted", "engine-overlay", "kernel-vxlan", ...OTHERS];
+export const subjects = ["weft-encrypted", "weft-tcp", "engine-overlay", "kernel-vxlan", ...OTHERS];
 
 export const metrics = {
   gbps1: { title: "encrypted: TCP, 1 stream", unit: "Gbit/s", digits: 2 },

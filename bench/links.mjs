@@ -6,6 +6,7 @@ import { checkoutOf, OTHERS } from "./builds.mjs";
 import { distantHosts, useLink } from "./line.mjs";
 import { soon } from "./mesh.mjs";
 import { throughput } from "./tcp.mjs";
+import { tcpFallbackPair } from "./tcp-fallback.mjs";
 import { at, ip, lab, weftPair } from "./topology.mjs";
 import { tunnelSubjects } from "./tunnels.mjs";
 
@@ -27,7 +28,7 @@ export const unable =
   UNKNOWN.length === 0 ? null : `is left out: WEFT_BENCH_LINKS has ${UNKNOWN.join(", ")}: use ${Object.keys(ALL_LINKS).join(", ")}`;
 export const LINKS = unable === null ? CHOSEN : [];
 export const BARE = "no tunnel";
-export const TUNNELS = ["encrypted", "plain", "wireguard-go", ...OTHERS];
+export const TUNNELS = ["encrypted", "over TCP", "plain", "wireguard-go", ...OTHERS];
 export const subjects = LINKS.flatMap((link) => [BARE, ...TUNNELS].map((path) => `${link}: ${path}`));
 export const isShuffled = true;
 
@@ -49,6 +50,7 @@ async function prepare() {
   const hosts = { client: lab.namespacePath("la"), server: lab.namespacePath("lb") };
   /** @type {Record<string, Subject | undefined>} */
   const paths = { [BARE]: { key: BARE, title: BARE, ...hosts, address: `${NET}.2`, daemons: [] }, encrypted, plain };
+  paths["over TCP"] = await tcpFallbackPair("lt", "10.235.0", distantHosts);
   paths["wireguard-go"] = wireguard;
   for (const [index, name] of OTHERS.entries())
     paths[name] = (await weftPair(`l${index}`, `10.239.${index}`, await checkoutOf(name), distantHosts))[1];

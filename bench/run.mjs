@@ -61,6 +61,7 @@ import * as sleep from "./sleep.mjs";
 import * as slow from "./slow.mjs";
 import * as start from "./start.mjs";
 import * as tcp from "./tcp.mjs";
+import { tcpFallbackPair } from "./tcp-fallback.mjs";
 import { buildSubjects, lab } from "./topology.mjs";
 
 // Node reads this file in each process, which takes 50 ms. A daemon started by systemd doesn't have the variable.
@@ -222,6 +223,8 @@ async function measureAll(chosen, titles, versions) {
         services: !chosen.kernel && chosen.only.includes("service"),
       }),
     );
+    if (subjects.some(({ key }) => key === "weft-encrypted"))
+      subjects.push(await step("a cluster without UDP", () => tcpFallbackPair("tf", "10.234.0")));
     for (const subject of subjects) titles[subject.key] = subject.title;
     for (const { key, version } of subjects) if (version !== undefined) versions[key] = version;
     if (Object.keys(versions).length > 0) console.log(dim(namesAndValues(versions)));
