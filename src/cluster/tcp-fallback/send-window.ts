@@ -5,7 +5,7 @@
 // The window covers all queues on the way: Node's, the kernel's, the network's and the receiver's. It is pure: the caller passes the time.
 
 /** The multiple without a queue, and how much it falls for each further round trip that packets wait. */
-const GAIN = { most: 6, perRoundTrip: 1.5, least: 1 } as const;
+const GAIN = { most: 4, perRoundTrip: 0.5, least: 1 } as const;
 /** Two full batches, so that a new or idle stream can speed up. */
 const LEAST_BYTES = 128 * 1024;
 export const WINDOW_MAX_BYTES = 8 * 1024 * 1024;
