@@ -115,6 +115,17 @@ describe("a host that has never had UDP, and only connects to the manager", () =
     expect(cluster.world.violations).toEqual([]);
   });
 
+  it("is followed to UDP by a manager that starts without a stream to it", async () => {
+    const { cluster, manager, laptop } = await walledIn();
+    await cluster.meet();
+    await cluster.pass(20, [laptop, manager]);
+    cluster.world.udpPasses = () => true;
+    cluster.hasTcpFallback = () => false;
+    for (const member of [manager, laptop]) member.host.crash();
+    for (const member of [manager, laptop]) await cluster.start(member);
+    expect(await cluster.talk(laptop, manager, 60)).toBeLessThanOrEqual(MOVE_S);
+  });
+
   it("reaches a host of 0.6.0 if that has UDP to the manager", async () => {
     const { cluster, worker, laptop } = await walledIn();
     worker.host.crash();

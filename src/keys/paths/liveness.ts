@@ -5,6 +5,7 @@ import type { AssociationEntry } from "../../datapath/datapath-api.ts";
 import { parseAddress } from "../../net/address.ts";
 import { isRoamingAddress } from "../../net/roaming-address.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
+import { isStreamAddress } from "../../net/stream-address.ts";
 import type { PeerTraffic } from "../key-service.ts";
 
 // ── traffic ──
@@ -184,6 +185,6 @@ export function sourceOf(event: { readonly sender: string; readonly senderPort: 
 /** Returns where to send from now on, after a datagram arrived from `source`. */
 export function followed(current: SocketAddress, source: SocketAddress, isNamed: boolean): SocketAddress {
   if (source.port === 0 || isSameRemote(current, source)) return current;
-  if (source.address === current.address) return source;
+  if (source.address === current.address || isStreamAddress(current.address)) return source;
   return isNamed && parseAddress(source.address).family === parseAddress(current.address).family ? source : current;
 }
