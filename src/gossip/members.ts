@@ -34,6 +34,8 @@ export interface Known extends Standing {
   heardMs: number | null;
   /** How many probes in a row it has answered only over TCP. */
   tcpAnswers: number;
+  /** How many probes in a row only others have got an answer to. */
+  vouchedProbes: number;
   /** Answers others but not this host. */
   viaOthersOnly: boolean;
   roundTrip: RoundTrip;
@@ -208,6 +210,7 @@ export class Members {
       sinceMs: this.#startedMs,
       heardMs: null,
       tcpAnswers: 0,
+      vouchedProbes: 0,
       viaOthersOnly: false,
       roundTrip: new RoundTrip(),
       address: null,

@@ -29,6 +29,8 @@ const HELPERS_SHARE = 0.8;
 const PAUSE_MEMBERS = 100;
 /** A host gets an answer each period, so this long without UDP means that it may be blocked. */
 const UDP_SILENCE_MS = 2000;
+/** A single probe that only others answer may have been lost, or its connection may have been slow. */
+const VOUCHED_PROBES = 2;
 const SEQUENCES = 2 ** 32;
 
 export interface ProbeParts {
@@ -143,8 +145,18 @@ export class Prober {
   }
 
   /** The member answered over TCP. */
-  reached(member: number): void {
-    if (this.#probe?.member.number === member) this.#probe.isReached = true;
+  reached(number: number): void {
+    const member = this.#parts.members.find(number);
+    if (this.#probe?.member.number === number) this.#probe.isReached = true;
+    // Over a long path, the connection takes longer than the probe.
+    else if (member !== undefined && this.#parts.members.peek(member).vouchedProbes > 0) this.#answeredOverTcp(member);
+  }
+
+  #answeredOverTcp(member: GossipMember): void {
+    const known = this.#parts.members.of(member);
+    known.tcpAnswers++;
+    if (known.tcpAnswers > 1) this.#parts.streams.need(member.number);
+    this.#route(member, true);
   }
 
   /** Pings a member on behalf of another. */
@@ -223,10 +235,7 @@ export class Prober {
     this.#probe = null;
     if (probe === null) return;
     if (probe.isReached) {
-      const known = this.#parts.members.of(probe.member);
-      known.tcpAnswers++;
-      if (known.tcpAnswers > 1) this.#parts.streams.need(probe.member.number);
-      this.#route(probe.member, true);
+      this.#answeredOverTcp(probe.member);
       return;
     }
     if (probe.isVouched) {
@@ -240,8 +249,10 @@ export class Prober {
 
   #route(member: GossipMember, isReached: boolean): void {
     const known = this.#parts.members.of(member);
-    if (known.viaOthersOnly !== isReached) return;
-    known.viaOthersOnly = !isReached;
+    known.vouchedProbes = isReached ? 0 : known.vouchedProbes + 1;
+    const viaOthersOnly = known.vouchedProbes >= VOUCHED_PROBES;
+    if (known.viaOthersOnly === viaOthersOnly) return;
+    known.viaOthersOnly = viaOthersOnly;
     this.#parts.routeChanged(member.number);
   }
 

@@ -55,6 +55,18 @@ it("says that a host only answers over TCP until UDP works again, and then ends 
   expect(world.streamCount).toBe(0);
 });
 
+it("doesn't call a host unreachable whose connections take longer than a probe", async () => {
+  const delayMs = (from: number, to: number): number => (from === MANAGER || to === MANAGER ? 10 : 320);
+  const world = new GossipWorld(random(1), 3, { hubs: [MANAGER], delayMs });
+  await world.run(30_000);
+  world.udpPasses = (from, to) => from !== BLOCKED && to !== BLOCKED;
+  for (let step = 0; step < 600; step++) {
+    await world.run(100);
+    expect(viewOf(world, 3, BLOCKED).viaOthersOnly).toBe(false);
+  }
+  expect(viewOf(world, 3, BLOCKED)).toMatchObject({ state: "alive", viaTcpOnly: true });
+});
+
 it.each(sample(3, [1, 2, 3, 4, 5, 6]))(
   "nobody dies while UDP is blocked and opened at random in either direction (seed %i)",
   async (seed) => {

@@ -83,6 +83,7 @@ describe("a probe", () => {
       const begun = next();
       const target = members.find(Number(begun.did[0]!.split(" ")[1]))!;
       const helper = members.list.find(({ number }) => number !== 1 && number !== target.number)!;
+      members.of(target).vouchedProbes = 1; // one such probe alone changes no route
       if (!isDirect) next(); // asks others
       one.acked(helper, BY_UDP, sequences[0]! + 1, target.number, begun.atMs + 10);
       one.acked(helper, BY_UDP, sequences[0]!, helper.number, begun.atMs + 10);
