@@ -2,12 +2,13 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, it, onTestFinished } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { addressIn, diagnosticsOf, pathBecomes, reaches, statesOn } from "../support/encryption/fallback-hosts.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { machine } from "../support/portable/hosts.ts";
 import { PortableDaemon, WITHOUT_CAPABILITIES } from "../support/portable/portable-daemon.ts";
-import { addressOf, clusterForFile, hostOnLink } from "../support/topologies/cluster-hosts.ts";
+import { addressOf, clusterForFile, hostOnLink, placeOf } from "../support/topologies/cluster-hosts.ts";
 import { allButTcpToFirst, dropOnLink, type Lift, udpOf } from "../support/topologies/link-firewall.ts";
 import { fieldsOf } from "../support/traffic/link-capture.ts";
 import { STREAM, servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";
@@ -138,8 +139,30 @@ it("a portable host joins with only TCP, and loses its streams when it is remove
 
   const guestAddress = /\(([\d.]+)\)/.exec(await a.must("exec", "on-a", "ping", "-c", "1", "guest"))![1]!;
   await a.must("node", "rm", "--force", "laptop");
-  const connections = () => cluster.hosts[0]!.must(["ss", "-Htn", "state", "established", "dst", addressOf(3)]);
+  const connections = () => cluster.hosts[0]!.must(["ss", "-Htn", "state", "established", "dst", placeOf(3)]);
   await eventually("its connections have ended", async () => (await connections()).trim() === "");
   expect(await (await a.enter("on-a")).reaches(guestAddress)).toBe(false);
   guest.close();
+});
+
+const PROGRAM = `
+const [library, token, manager] = process.argv.slice(1);
+require(library).startHost({ name: "job", settings: { resolvConf: "/dev/null" } }).then(async (host) => {
+  await host.cluster.join({ token, managers: [manager] });
+  process.once("SIGUSR2", () => host.close());
+  console.log("joined");
+});
+`;
+
+it("a program exits when its host is closed, although workers drop its attempts to connect", { timeout: SLOW_MS }, async () => {
+  const host = await hostOnLink(cluster.lab, cluster.link, 4, "job");
+  await drop(allButTcpToFirst(4));
+  const token = await a.must("cluster", "token", "worker", "-q");
+  const argv = [process.execPath, "-e", PROGRAM, join(ROOT, "build/library.cjs"), token, placeOf(0)];
+  const program = cluster.lab.background(host, argv, { TMPDIR: temporaryFolder() });
+  await program.until(/joined/);
+  await eventually("it tries a worker", async () => (await host.must(["ss", "-Htn", "state", "syn-sent"])) !== "");
+  process.kill(program.pid, "SIGUSR2");
+  // The kernel gives up after two minutes.
+  await eventually("it has exited", () => program.over, 30_000);
 });

@@ -1,5 +1,5 @@
 // Makes gRPC calls to one other host of the cluster, each with a time limit, and turns their failures into Weft's errors.
-import { Client, Metadata, type MethodDefinition, type ServiceError, status } from "@grpc/grpc-js";
+import { Client, connectivityState, Metadata, type MethodDefinition, type ServiceError, status } from "@grpc/grpc-js";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { callWithin } from "../../base/grpc-time-limit.ts";
 import { onAbort } from "../../base/waiting.ts";
@@ -8,6 +8,7 @@ import type { PeerRole } from "../../trust/authority.ts";
 import { channelCredentials, type ExactPeer, type Trust } from "../../trust/credentials.ts";
 import type { MethodsOf, RequestOf, ResponseOutOf } from "../proto.ts";
 import { fromStatus } from "../status.ts";
+import { abortableTarget } from "./abortable-address.ts";
 import { KEEPALIVE } from "./server.ts";
 import { BETWEEN, SESSION_METADATA } from "./services.ts";
 
@@ -33,13 +34,16 @@ export class Caller {
   readonly #client: Client;
   readonly #peer: string;
   readonly #metadata = new Metadata();
+  readonly #connecting = new AbortController();
   #isClosed = false;
 
   /** `address`: "192.0.2.1:7946" */
   constructor(address: string, trust: () => Trust, peer: PeerRole | ExactPeer, session: string | null = null) {
     if (session !== null) this.#metadata.set(SESSION_METADATA, session);
     this.#peer = `${peer === "manager" ? "manager" : "host"} ${address}`;
-    this.#client = new Client(address, channelCredentials(trust, peer), {
+    const { target, options } = abortableTarget(address, this.#connecting.signal);
+    this.#client = new Client(target, channelCredentials(trust, peer), {
+      ...options,
       ...KEEPALIVE,
       "grpc.max_receive_message_length": RECEIVE_MAX_BYTES,
       // The connection belongs to this identity, and its failures to this client.
@@ -128,8 +132,11 @@ export class Caller {
   }
 
   close(): void {
+    // On an open connection, what was sent is still answered.
+    const isOpen = this.#isClosed || this.#client.getChannel().getConnectivityState(false) === connectivityState.READY;
     this.#isClosed = true;
     this.#client.close();
+    if (!isOpen) this.#connecting.abort();
   }
 
   #explain(error: ServiceError): WeftError {

@@ -1,0 +1,44 @@
+// Lets a gRPC client end its attempt to connect. grpc-js leaves that socket open when the client is closed. Behind a firewall that drops
+// packets, it would stay for two minutes, and keep a program from exiting. So a resolver adds a signal to the address, which grpc-js passes
+// on to `net.connect`.
+import { type ChannelOptions, experimental } from "@grpc/grpc-js";
+import { tryParseAddress } from "../../net/address.ts";
+import { tryHostAndPort } from "../../net/host-and-port.ts";
+
+const SCHEME = "weft-host";
+const OPTION = "weft.address";
+
+class AddressResolver implements experimental.Resolver {
+  readonly #listener: experimental.ResolverListener;
+  readonly #address: experimental.SubchannelAddress;
+  #hasAnswered = false;
+
+  constructor(_target: experimental.GrpcUri, listener: experimental.ResolverListener, options: ChannelOptions) {
+    this.#listener = listener;
+    this.#address = options[OPTION];
+  }
+
+  static getDefaultAuthority({ path }: experimental.GrpcUri): string {
+    return path;
+  }
+
+  updateResolution(): void {
+    if (this.#hasAnswered) return;
+    this.#hasAnswered = true;
+    process.nextTick(() => this.#listener(experimental.statusOrFromValue([{ addresses: [this.#address] }]), {}, null, ""));
+  }
+
+  /** An idle channel calls this, and asks again later. */
+  destroy(): void {
+    this.#hasAnswered = false;
+  }
+}
+
+experimental.registerResolver(SCHEME, AddressResolver);
+
+/** Returns a client's target and options. `signal` destroys its socket. DNS names stay with grpc-js' own resolver. */
+export function abortableTarget(place: string, signal: AbortSignal): { target: string; options: ChannelOptions } {
+  const address = tryHostAndPort(place, 0);
+  if (!address || tryParseAddress(address.host) === null) return { target: place, options: {} };
+  return { target: `${SCHEME}:${place}`, options: { [OPTION]: { ...address, signal } } };
+}
