@@ -10,6 +10,7 @@
 
 import { addressInUse, forbidden, WeftError } from "../../../base/errors.ts";
 import type { Phrase } from "../../../base/phrase.ts";
+import { isPortable } from "../../../cluster/portable-hosts.ts";
 import { diagnostic, option, remedy, say } from "../../../diagnostics/diagnostic.ts";
 import { newSubnetCommand } from "../../../diagnostics/recreate.ts";
 import type { AddressLease } from "../../../ipam/ipam.ts";
@@ -127,6 +128,9 @@ async function joinHost(context: Context, id: Id): Promise<void> {
       context.warnings.delete(WARNING_KEY + id);
     } catch (error) {
       if (error instanceof WeftError && ["UNAVAILABLE", "FORBIDDEN", "NOT_FOUND"].includes(error.code)) throw error;
+      // A portable host's programs are sandboxes, and need no address of the host.
+      const self = context.cluster?.node(context.cluster.self?.id ?? "");
+      if (self !== undefined && isPortable(self)) return;
       const hostWithoutAddress = diagnostic("host-without-address", network.name);
       const warning = hostWithoutAddress`this host has no address on network ${network.name}, so its programs can't reach the sandboxes there: ${error as Error}`;
       context.warnings.set(WARNING_KEY + id, warning);

@@ -1,6 +1,7 @@
 // When a host joins and leaves an overlay.
 import { setImmediate } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
+import { PORTABLE_FEATURE } from "../../../../../src/cluster/portable-hosts.ts";
 import { NETWORK_PREFIX } from "../../../../../src/store/keys.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
 import { ControlledCluster, type ControlledHost } from "../../../../support/sim/cluster-controllers.ts";
@@ -93,4 +94,16 @@ it("joins two overlays at once, although one change opens the other's interface"
   datapath.onChange = () => setImmediate();
   await cluster.finish(Promise.all(names.map((name) => controller.sandboxes.create({ name, networks: [{ network: name }] }))));
   expect(names.map((name) => controller.networks.inspect(name).network.host?.ipv4)).toEqual([expect.any(String), expect.any(String)]);
+});
+
+it("doesn't warn on a portable host, whose programs need no address of the host", async () => {
+  const cluster = await ControlledCluster.of(1, true);
+  const { controller, namespaces, host } = cluster.hosts[0] as ControlledHost;
+  await cluster.finish(controller.networks.create({ name: "shop", driver: "overlay", ipam: [{ subnet: "10.1.0.0/24" }] }));
+  const row = host.cluster!.node(host.nodeId)!;
+  vi.spyOn(host.cluster!, "node").mockReturnValue({ ...row, features: [...row.features!, PORTABLE_FEATURE.name] });
+  namespaces.routing.attached = ["10.1.0.0/16"];
+  await cluster.finish(controller.sandboxes.create({ name: "web", networks: [{ network: "shop" }] }));
+  expect(controller.networks.inspect("shop").network.host).toBeUndefined();
+  expect(sentences(controller.warnings()).join()).not.toContain("no address on network shop");
 });
