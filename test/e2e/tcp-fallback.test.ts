@@ -35,6 +35,14 @@ it("joins without a flag, and is told which ports are closed", async () => {
   expect(stderr).toMatch(/TCP port 7946 of this host is closed.*UDP port 4500 of manager .* encrypted networks use TCP, which is slower/s);
 });
 
+it("doesn't warn of the worker that it can't connect to", async () => {
+  const attempts = () => cluster.hosts[2]!.must(["ss", "-Htn", "state", "syn-sent"]);
+  await eventually("it has probed the worker in vain", async () => (await attempts()) !== "");
+  await eventually("it has a view of the worker", async () => (await c.json("node", "inspect", "b"))[0].Way === null);
+  expect(await statesOn(c)).toEqual(["a Ready", "b Ready", "c Ready"]);
+  expect((await c.cli(["node", "ls"])).stderr).toBe("");
+});
+
 it("reaches the manager directly, and the other worker through the manager", async () => {
   await Promise.all([a, b, c].map((daemon, index) => daemon.must("sandbox", "create", "--network", "safe", `on-${"abc"[index]}`)));
   await Promise.all([reaches(c, "on-c", "on-a"), reaches(b, "on-b", "on-c")]);
@@ -51,14 +59,15 @@ it("is Ready everywhere, and knows that the others are", async () => {
   for (const daemon of [a, b, c])
     await eventually("all are ready", async () => (await statesOn(daemon)).join() === "a Ready,b Ready,c Ready");
   expect((await diagnosticsOf(a)).map(({ code }) => code)).toEqual(["traffic-over-tcp"]);
+  expect((await diagnosticsOf(c)).map(({ code }) => code).filter((code) => /^(traffic|host|cluster)-/.test(code))).toEqual([
+    "traffic-relayed",
+    "traffic-over-tcp",
+  ]);
 });
 
-it("warns of the closed port, and returns to UDP when it is opened", async () => {
-  const patience = { timeoutMs: 40_000 };
-  const open = () => expectRemedy("traffic-over-tcp", () => diagnosticsOf(a), lift, patience);
-  const warning = await expectRemedy("cluster-port-closed", () => diagnosticsOf(c), open, patience);
-  expect(warning.text).toBe("UDP port 4500 is closed between this host and a");
-  expect(warning.remedy).toContain("uses TCP, which is slower");
+it("returns to UDP when that is opened", async () => {
+  const note = await expectRemedy("traffic-over-tcp", () => diagnosticsOf(c), lift, { timeoutMs: 40_000 });
+  expect(note.text).toBe("encrypted traffic with a uses TCP, which is slower, because UDP port 4500 is blocked");
   await pathBecomes(c, "a", "direct");
   await reaches(c, "on-c", "on-a");
 });

@@ -22,7 +22,7 @@ import { areApart, isLost, placesOf } from "../node-places.ts";
 import { newsMs } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
 import type { NodeId, NodeRow, RingRow } from "../rows.ts";
-import { callAddresses, isAtOwnAddresses, locationOf } from "../sites.ts";
+import { callAddresses, isAtOwnAddresses, isStationary, locationOf } from "../sites.ts";
 import { generationIn, generationOf, stampOf } from "../store-id.ts";
 import { isFixable } from "../tcp-fallback/diagnostics.ts";
 import { hasTcpFallback, type Streams } from "../tcp-fallback/streams.ts";
@@ -278,9 +278,14 @@ export class Liveness {
     return isAway && !this.#isUntried(member) ? "unreachable" : STATES[member.state];
   }
 
-  /** Two roaming hosts will find each other through a relay when they need to. */
+  /** Reports whether no host can connect to this one. It is normal if such a host can't connect to all others either. */
+  get #isRoaming(): boolean {
+    return this.#self !== undefined && !isStationary(this.#self);
+  }
+
+  /** A roaming host will find the other through a relay when it needs to. */
   #isUntried({ number, viaOthersOnly }: MemberView): boolean {
-    return !viaOthersOnly && this.#options.isUntried(this.#byNumber.get(number)?.id ?? "");
+    return (!viaOthersOnly || this.#isRoaming) && this.#options.isUntried(this.#byNumber.get(number)?.id ?? "");
   }
 
   /** The paths of encrypted traffic to live hosts, except those still being looked for. Empty: there are no encrypted networks. */
@@ -309,8 +314,8 @@ export class Liveness {
   #pathOf(member: MemberView, encrypted: HostPath | undefined): HostPath | null {
     if (member.state === "dead") return null;
     if (encrypted !== undefined && (encrypted.kind !== "direct" || encrypted.roundTripMs !== null)) return encrypted;
-    if (member.viaOthersOnly) return { kind: "none", reason: "it answers other hosts, but not this one" };
     if (this.#isFar(member) && this.#isUntried(member)) return null;
+    if (member.viaOthersOnly) return { kind: "none", reason: "it answers other hosts, but not this one" };
     if (this.#isFar(member))
       return { kind: "none", reason: "both hosts are behind a NAT or firewall, which only encrypted networks can cross" };
     return { kind: "direct", roundTripMs: member.roundTripMs };
@@ -335,7 +340,7 @@ export class Liveness {
         ? [
             unreachable`another host now uses the address of host ${name}: ${remedy`start ${name}, which then announces its new address. If it is gone for good, run ${command(`weft node rm --force ${name}`)}`}`,
           ]
-        : viaOthersOnly && !leads(encrypted)
+        : viaOthersOnly && !leads(encrypted) && !this.#isRoaming
           ? [unreachable`host ${name} answers other hosts, but not this one: ${allow("TCP and UDP")}`]
           : viaTcpOnly && this.#isFixable(node)
             ? [unreachable`host ${name} only answers over TCP: ${allow("UDP")}`]

@@ -18,9 +18,9 @@ export interface TcpFallbackUse {
   readonly hasWarning: (host: NodeRow) => boolean;
 }
 
-/** Reports whether a blocked path is the user's to fix. A laptop can't change the network that it is in, and servers don't warn for it. */
+/** Reports whether a blocked path is the user's to fix, as between servers. A laptop can't change the network that it is in. */
 export const isFixable = (self: NodeRow, roams: boolean, host: NodeRow): boolean =>
-  !roams && !self.isShortLived && !host.isShortLived && isStationary(host);
+  !roams && [self, host].every((one) => isStationary(one) && !one.isShortLived);
 
 export function tcpFallbackDiagnostics({ self, roams, hosts, hasWarning }: TcpFallbackUse): {
   warnings: Diagnostic[];
