@@ -66,7 +66,7 @@ export const pathNotes = (hosts: readonly HostWithPath[]): Diagnostic[] =>
     return trafficRelayed`encrypted traffic with ${namesOf(all)} is relayed by ${relays.join(" and ")} (${all[0].path.reason})`;
   });
 
-const namesOf = (hosts: readonly { readonly name: string }[]): string => someOf(hosts.map(({ name }) => name));
+export const namesOf = (hosts: readonly { readonly name: string }[]): string => someOf(hosts.map(({ name }) => name));
 
 type Reached<K> = HostWithPath & { readonly path: Extract<Reasoned, { kind: K }> };
 

@@ -314,8 +314,9 @@ export class Joining {
     const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
     const ofLife = agent.isShortLived && !node.isShortLived ? [neverExpires(name)] : [];
     const { bypassed = [] } = reach;
-    const ofPorts =
-      bypassed.length === 0 ? [] : isRoaming || agent.isShortLived ? [USES_TCP] : [...(await withOwnFirewall(bypassed)), BYPASSED];
+    const describeBypassed = async (): Promise<string[]> =>
+      isRoaming || agent.isShortLived ? [USES_TCP] : [...(await withOwnFirewall(bypassed)), BYPASSED];
+    const ofPorts = bypassed.length === 0 ? [] : await describeBypassed();
     return [...(isStationary(agent.located) ? warnings : [ROAMING]), ...ofPorts, ...ofLife];
   }
 

@@ -103,9 +103,7 @@ export class Liveness {
       streams: {
         isOpen: (member) => streams.isOpen(member),
         open: () => streams.open(),
-        need: (member) => {
-          if (member !== self.number) streams.need(member);
-        },
+        need: (member) => streams.need(member),
         send: (datagram, member) => {
           if (streams.room(member) > 0) streams.send(member, encodeRecord(datagram));
         },
@@ -278,7 +276,7 @@ export class Liveness {
     return isAway && !this.#isUntried(member) ? "unreachable" : STATES[member.state];
   }
 
-  /** Reports whether no host can connect to this one. It is normal if such a host can't connect to all others either. */
+  /** Reports whether this host accepts no inbound connections. Such a host often can't reach the workers either. */
   get #isRoaming(): boolean {
     return this.#self !== undefined && !isStationary(this.#self);
   }

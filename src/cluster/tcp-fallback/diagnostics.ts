@@ -1,7 +1,7 @@
 // How users learn that encrypted traffic uses the TCP fallback: by a warning where somebody can open the port, and otherwise by a note.
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
-import { someOf } from "../../base/text.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import { namesOf } from "../host-path.ts";
 import type { NodeRow } from "../rows.ts";
 import { isStationary } from "../sites.ts";
 
@@ -26,7 +26,6 @@ export function tcpFallbackDiagnostics({ self, roams, hosts, hasWarning }: TcpFa
   warnings: Diagnostic[];
   notes: Diagnostic[];
 } {
-  const namesOf = (some: readonly NodeRow[]): string => someOf(some.map(({ name }) => name));
   const closed = hosts.filter((host) => isFixable(self, roams, host) && !hasWarning(host));
   const noted = hosts.filter((host) => !isFixable(self, roams, host));
   const warning = (): Diagnostic =>

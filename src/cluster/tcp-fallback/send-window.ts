@@ -4,7 +4,7 @@
 //
 // The window covers all queues on the way: Node's, the kernel's, the network's and the receiver's. It is pure: the caller passes the time.
 
-/** The multiple without a queue, and how much it falls for each further round trip that packets wait. */
+/** The gain is `most` without a queue, and falls by `perRoundTrip` for each RTT of queueing delay. */
 const GAIN = { most: 4, perRoundTrip: 0.5, least: 1 } as const;
 /** Two full batches, so that a new or idle stream can speed up. */
 const LEAST_BYTES = 128 * 1024;
@@ -13,9 +13,9 @@ export const WINDOW_MAX_BYTES = 8 * 1024 * 1024;
 const ROUND_MIN_MS = 2;
 /** The best of so many rounds counts, because a sender pauses after a loss. */
 const ROUNDS_KEPT = 10;
-/** The route may change. So the shortest round trip only counts until a short write finds the stream empty, and measures it again. */
+/** A write up to this size on an empty stream measures the base RTT. Its sample replaces the minimum, because routes change. */
 const SHORT_WRITE_BYTES = 2048;
-/** On a stream that is never empty, a write that meets only a short queue does that after this long. */
+/** On a stream that is never empty, the minimum expires after this long. The next write behind a short queue replaces it. */
 const SHORTEST_KEPT_MS = 10_000;
 
 interface Write {

@@ -92,7 +92,8 @@ export class Streams {
     const known = this.#hosts.get(member);
     if (known !== undefined) return known.streams;
     const node = [...this.#options.replica.nodes.values()].find(({ number }) => number === member);
-    return hasTcpFallback(node) ? this.#with(node!) : undefined;
+    if (node === undefined || node.id === this.#options.self || !hasTcpFallback(node)) return undefined;
+    return this.#with(node);
   }
 
   #with(node: NodeRow): HostStreams {

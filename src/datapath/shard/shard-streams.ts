@@ -10,7 +10,7 @@ import { addressBytes } from "../address-codec.ts";
 import { rxDescriptor, type Views } from "../memory.ts";
 import { type Notify, STREAM_HANDED, STREAM_ROOM, type StreamRoom } from "../messages.ts";
 
-/** A full stream still takes short datagrams for this long, such as pings and the sandboxes' TCP acknowledgements. */
+/** Short datagrams, such as pings and the sandboxes' TCP ACKs, get extra room, so bulk traffic doesn't crowd them out. */
 const SHORT = { bytes: 256, extraRoomBytes: 32 * 1024 } as const;
 const MEMBER_IN_ADDRESS = 12;
 const ALIGNMENT = 64;
