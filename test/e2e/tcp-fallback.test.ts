@@ -6,7 +6,7 @@ import { addressIn, diagnosticsOf, pathBecomes, reaches, statesOn } from "../sup
 import { Lab } from "../support/hosts.ts";
 import { addressOf, type ClusterHosts, clusterHosts, init } from "../support/topologies/cluster-hosts.ts";
 import { allButTcpToFirst, dropOnLink, type Lift } from "../support/topologies/link-firewall.ts";
-import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
+import { datagramSizes, STREAM, servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";
 
 const lab = new Lab();
 let cluster: ClusterHosts;
@@ -31,7 +31,8 @@ afterAll(() => lab.dispose());
 
 it("joins without a flag, and is told which ports are closed", async () => {
   const { code, stdout, stderr } = await c.cli(["cluster", "join", "--token", token, addressOf(0)]);
-  expect([code, stdout], stderr).toEqual([0, "This host has joined the cluster as a worker.\n"]);
+  expect(code, stderr).toBe(0);
+  expect(stdout).toBe("This host has joined the cluster as a worker.\n");
   expect(stderr).toMatch(/TCP port 7946 of this host is closed.*UDP port 4500 of manager .* encrypted networks use TCP, which is slower/s);
 });
 
@@ -53,6 +54,17 @@ it("reaches the manager directly, and the other worker through the manager", asy
   await transfer(await a.enter("on-a"), address, 50);
   await transfer(await b.enter("on-b"), address, 5);
   await datagramSizes(await a.enter("on-a"), address, 1300, 1600);
+});
+
+it("serves a service's VIP, and applies its member's allowlist", async () => {
+  await a.must("service", "create", "--network", "safe", "web");
+  await eventually("it knows the service", async () => (await c.must("service", "ls")).includes("web"));
+  await c.must("sandbox", "create", "--network", "safe", "--service", "web", "--ingress", "on-b", "member");
+  await servers(lab, await c.enter("member"));
+  const send = (daemon: Daemon, from: string) => daemon.cli(["exec", from, ...STREAM, "send", "web", String(TCP_PORT), "100000"]);
+  await eventually("the allowed client is served through the relay", async () => (await send(b, "on-b")).code === 0);
+  expect((await send(a, "on-a")).stderr).toMatch(/ConnectionRefusedError|No route to host/);
+  expect((await c.drops())["ingress-denied"]).toBeGreaterThan(0);
 });
 
 it("is Ready everywhere, and knows that the others are", async () => {

@@ -11,7 +11,8 @@ import { encodeAcknowledgement, encodeRecord, recordsIn } from "../../../src/net
 
 it("gives each host an address that is recognised as a stream's", () => {
   for (const member of [1, 65_536, 2 ** 32 - 1]) expect(isStreamAddress(streamAddress(member).address)).toBe(true);
-  expect([OWN_STREAM_ADDRESS, "100::1", "100.0.0.1", "100:0:0:10::1"].map(isStreamAddress)).toEqual([true, false, false, false]);
+  expect(isStreamAddress(OWN_STREAM_ADDRESS)).toBe(true);
+  for (const other of ["100::1", "100.0.0.1", "100:0:0:10::1"]) expect(isStreamAddress(other), other).toBe(false);
 });
 
 it("finds the same records and acknowledgements wherever the chunks end", () => {
@@ -152,7 +153,9 @@ describe("the streams to one host", () => {
     pass(59, false);
     expect(streams.isOpen).toBe(true);
     pass(1, false);
-    expect([streams.isOpen, streams.isUnused, state.room]).toEqual([false, true, null]);
+    expect(streams.isOpen).toBe(false);
+    expect(streams.isUnused).toBe(true);
+    expect(state.room).toBeNull();
   });
 
   it("asks a host that it can't connect to, ever less often, until that connects", async () => {
@@ -167,6 +170,7 @@ describe("the streams to one host", () => {
     await turn();
     const { asked } = state;
     pass(100, true);
-    expect([streams.isOpen, state.asked]).toEqual([true, asked]);
+    expect(streams.isOpen).toBe(true);
+    expect(state.asked).toBe(asked);
   });
 });

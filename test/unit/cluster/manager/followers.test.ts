@@ -148,8 +148,10 @@ it("gives a slow follower one batch for all that it missed", async () => {
   const { rows } = await following.next();
   const endpoints = rows.filter(({ key }) => key.startsWith("endpoint/"));
   const formerNames = rows.filter(({ key }) => key.startsWith("former-name/"));
-  expect([endpoints.length, endpoints.filter(({ value }) => value === null).length]).toEqual([30, 10]);
-  expect([formerNames.length, rows.length]).toEqual([10, 40]);
+  expect(endpoints).toHaveLength(30);
+  expect(endpoints.filter(({ value }) => value === null)).toHaveLength(10);
+  expect(formerNames).toHaveLength(10);
+  expect(rows).toHaveLength(40);
 });
 
 it("tells workers nothing of what only managers have, and still beats", async () => {
