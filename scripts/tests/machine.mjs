@@ -65,6 +65,7 @@ export async function examineMachine(needs) {
   /** @type {Map<string, string>} */
   const lacks = new Map();
   const note = (/** @type {string} */ need, /** @type {string | null} */ reason) => reason !== null && lacks.set(need, reason);
+  if (process.platform !== "linux") note("linux", "they need Linux");
   note("root", await rootProblem());
   const { prefix, problem } = await namespaceAccess();
   note("namespaces", problem);

@@ -16,8 +16,10 @@ const NETWORK_TOOLS = [...Object.keys(DEMO_PACKAGES), "procps"];
 
 /** `stages` are those of scripts/build.mjs. @type {Readonly<Record<string, { also?: string[], stages?: string[] }>>} */
 const NAMED = {
+  /** What only Linux has, such as /proc, /dev/full, abstract sockets and loopback addresses other than 127.0.0.1. */
+  linux: {},
   /** Network namespaces and TAPs, which a user namespace can provide. */
-  namespaces: { also: NETWORK_TOOLS },
+  namespaces: { also: ["linux", ...NETWORK_TOOLS] },
   /** The machine's own root, such as for BPF, cgroups and other users. */
   root: { also: ["namespaces", "ethtool"] },
   /** The address ::1, and sockets of that family. */
@@ -26,7 +28,7 @@ const NAMED = {
   /** The commit of the latest release, which a source archive or a shallow clone lacks. */
   history: { also: ["git"] },
   engine: { stages: ["wasm", "wasm-tests"] },
-  addon: { also: ["cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
+  addon: { also: ["linux", "cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
   /** smoltcp, compiled to WebAssembly. */
   tcp: { stages: ["tcp"] },
   /** The bundled JavaScript. */

@@ -79,7 +79,7 @@ function folderCircleIn(all: readonly Import[]): readonly string[] | undefined {
 
 // ── src ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
 // Values and small tools that know nothing of the product; each room may use them.
-const LEAVES = ["base", "diagnostics", "net", "config"];
+const LEAVES = ["base", "diagnostics", "net", "config", "system"];
 
 const SRC_ROOMS: Record<string, readonly string[]> = {
   // argv, exit codes; the composition root, the only place that constructs and orders subsystems.

@@ -1,0 +1,5 @@
+// Which operating system this process runs on. The portable daemon never asks this: it calls the other files of this folder.
+
+export const IS_LINUX: boolean = process.platform === "linux";
+export const IS_MACOS: boolean = process.platform === "darwin";
+export const IS_WINDOWS: boolean = process.platform === "win32";
