@@ -29,7 +29,7 @@ export const DOCKER = ["docker.io", "docker-cli", "docker-compose"];
 /** What tests and pages may install there. */
 const OPTIONAL = [DOCKER, ["podman"], ["busybox-static", "dnsmasq-base", "nftables", "openssh-server", "passt", "ufw"]];
 
-const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
+export const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
 /** Debian has no package with Ubuntu's keys. This one is F6EC B376 2474 EDA9 D21B 7022 8719 20D1 991B C93C. */
 export const UBUNTU = { mirror: "http://archive.ubuntu.com/ubuntu", keys: "test/fixtures/ubuntu-archive-2018.gpg" };
 
@@ -44,9 +44,9 @@ const STOCK = {
 /** `current` is Debian 13 with Docker 29 and Compose 5. */
 export type Suite = keyof typeof STOCK | "current";
 
-async function make(folder: string, suite: keyof typeof STOCK): Promise<void> {
+/** Installs a system into an empty folder. */
+export async function bootstrap(folder: string, suite: string, { mirror, keys, installed, cached }: Recipe): Promise<void> {
   await debianPackages({ mmdebstrap: "mmdebstrap", gpgv: "gpgv", "debian-archive-keyring": null });
-  const { mirror, keys, installed, cached } = STOCK[suite];
   const download = "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -q -y install --download-only --no-install-recommends";
   // A machine whose mirror is a snapshot has these settings. mmdebstrap doesn't read them.
   const ofMirror = (await run(["apt-config", "dump"])).match(/^Acquire::Check-(Valid-Until|Date) ".*"/gm) ?? [];
@@ -65,5 +65,5 @@ async function make(folder: string, suite: keyof typeof STOCK): Promise<void> {
 export async function stockSystem(suite: Suite): Promise<string> {
   if (suite === "current") return (await Promise.all([currentDockerLayer(), stockSystem("trixie")])).join(":");
   const key = createHash("sha256").update(JSON.stringify(STOCK[suite])).digest("hex").slice(0, 8);
-  return makeOnce(join(ROOT, "build/stock", `${suite}-${key}`), (made) => make(made, suite));
+  return makeOnce(join(ROOT, "build/stock", `${suite}-${key}`), (made) => bootstrap(made, suite, STOCK[suite]));
 }
