@@ -111,7 +111,7 @@ describe("the tarball", () => {
   it("needs no script and no other package, and runs a host", () => {
     const description = JSON.parse(readFileSync(join(project.installed, "package.json"), "utf8"));
     expect(Object.keys(description).filter((key) => /^(scripts|(optionalD|peerD|d)ependencies)$/.test(key))).toEqual([]);
-    expect(description.os).toEqual(["darwin", "linux"]);
+    expect(description.os).toEqual(["darwin", "linux", "win32"]);
     project.expectToWork();
   });
 
