@@ -1,9 +1,9 @@
 // The smallest machine that can use a network: it asks for its address with DHCP, and speaks ARP, DNS, ping and UDP over IPv4. It takes the
 // place of QEMU in the portable demo and in tests, and knows nothing about Weft except the socket of its NIC.
 import { randomInt } from "node:crypto";
-import { EventEmitter, once } from "node:events";
-import { connect } from "node:net";
+import { EventEmitter } from "node:events";
 import dnsPacket from "dns-packet";
+import { connectNic } from "./nic-socket.mjs";
 import * as wire from "./packets.mjs";
 
 const BROADCAST = "ff:ff:ff:ff:ff:ff";
@@ -38,8 +38,7 @@ export class Guest extends EventEmitter {
 
   /** Connects to a stream socket, where each frame follows its length. @param {{ mac: string, path: string }} card */
   static async connect({ mac, path }) {
-    const socket = connect(path);
-    await once(socket, "connect");
+    const socket = await connectNic(path);
     const guest = new Guest(mac, { send: (frame) => socket.write(wire.withLength(frame)), close: () => socket.destroy() });
     let rest = Buffer.alloc(0);
     socket.on("error", () => {});

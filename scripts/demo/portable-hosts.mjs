@@ -1,16 +1,18 @@
 // The hosts of the portable demo: three daemons of this user, in a temporary folder. They end with this process, however it ends, unless it
 // is killed.
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { dim } from "../steps.mjs";
-import { type, WEFT } from "./screen.mjs";
+import { IS_WINDOWS, startWeft, type } from "./screen.mjs";
 
 /** @typedef {import("./screen.mjs").Host} Host */
 
-export const FOLDER = mkdtempSync(join(tmpdir(), "weft-demo-"));
+/** On Windows, daemons only keep their keys in the user's profile, and TEMP may be elsewhere. */
+const TEMPORARY = IS_WINDOWS ? join(userInfo().homedir, "AppData", "Local", "Temp") : tmpdir();
+mkdirSync(TEMPORARY, { recursive: true });
+export const FOLDER = mkdtempSync(join(TEMPORARY, "weft-demo-"));
 
 /** @param {string} name @returns {Host} */
 const hostNamed = (name) => ({ name, prompt: `${name}$`, socket: join(FOLDER, name, "weft.sock") });
@@ -26,9 +28,9 @@ const logOf = (/** @type {Host} */ host) => join(FOLDER, `${host.name}.log`);
 export function startDaemon(host) {
   const argv = ["daemon", "--portable"];
   type(host, ["weft", ...argv], " &");
-  argv.push("--socket", host.socket, "--state-dir", join(FOLDER, host.name), "--node-name", host.name);
+  argv.push("--state-dir", join(FOLDER, host.name), "--node-name", host.name);
   const log = openSync(logOf(host), "a");
-  daemons.set(host, spawn(WEFT, argv, { stdio: ["ignore", log, log] }));
+  daemons.set(host, startWeft(host, argv, ["ignore", log, log]));
   closeSync(log);
 }
 
@@ -36,7 +38,7 @@ export function startDaemon(host) {
 export async function killDaemon(host) {
   const daemon = daemons.get(host);
   if (daemon === undefined) return;
-  type(host, ["kill", "-9", String(daemon.pid)]);
+  type(host, [...(IS_WINDOWS ? ["taskkill", "/f", "/pid"] : ["kill", "-9"]), String(daemon.pid)]);
   daemon.kill("SIGKILL");
   await once(daemon, "exit");
 }

@@ -1,16 +1,17 @@
 // The demo that needs only Node: three portable daemons form a cluster, and small machines on their stream sockets use an encrypted network.
 // It shows names, ping, the encryption, a service, an allowlist and HTTP. Then it kills the manager's daemon under traffic, and starts it
 // again. Every result comes from frames that the machines (guest.mjs) or programs (programs.mjs) have sent and received.
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
+import { inspect } from "node:util";
 import { cyan, StepError } from "../steps.mjs";
 import { Guest } from "./guest.mjs";
 import { FOLDER, HOSTS, killDaemon, removeHosts, showLogs, startDaemon } from "./portable-hosts.mjs";
 import { showHttp } from "./programs.mjs";
-import { ask, formCluster, heading, seen, serves, show, showMap, showResults, type, WEFT, weft } from "./screen.mjs";
+import { ask, formCluster, heading, IS_WINDOWS, seen, serves, show, showMap, showResults, startWeft, type, weft } from "./screen.mjs";
 
 /** @typedef {import("./screen.mjs").Host} Host */
 /** @typedef {Guest & { prompt: string }} Machine */
@@ -42,12 +43,34 @@ async function awaited(what, look) {
   throw new StepError(`${what} within ${NEWS_MS / 1000} s`);
 }
 
-/** Creates a machine, and boots it. It answers UDP with its name. @param {Host} host @param {string} name @param {string[]} flags */
-async function boot(host, name, ...flags) {
+/** @typedef {{ service?: string, egress?: string[] }} MachineOptions */
+
+/** Returns the MAC and the socket of its NIC. @param {Host} host @param {string} name @param {MachineOptions} options */
+async function createByCommand(host, name, options) {
+  const flags = Object.entries(options).flatMap(([option, value]) => [`--${option}`, String(value)]);
   const argv = ["vm", "create", "--network", NETWORK, ...flags, name];
   type(host, ["weft", ...argv]);
   const [card] = JSON.parse(await ask(host, ...argv, "--format", "json")).Cards;
-  const machine = Object.assign(await Guest.connect({ mac: card.MacAddress, path: card.Stream }), { prompt: `${name}>` });
+  return { mac: card.MacAddress, path: card.Stream };
+}
+
+/** The same on Windows, where `weft vm create` has nothing to offer QEMU. @type {typeof createByCommand} */
+async function createByApi(host, name, options) {
+  /** @type {typeof import("../../src/portable/library.ts")} */
+  const { connect } = createRequire(import.meta.url)("../../build/library.cjs");
+  const request = { name, machine: {}, attachments: [{ network: NETWORK }], ...options };
+  const text = inspect(request, { breakLength: Number.POSITIVE_INFINITY });
+  type({ prompt: "node>" }, [], `await ${host.name}.sandbox.create(${text})`);
+  const api = await connect({ socket: host.socket });
+  const { sandbox } = await api.sandbox.create(request).finally(() => api.close());
+  const nic = sandbox?.endpoints[0]?.endpoint;
+  return { mac: nic?.mac, path: nic?.card?.streamPath };
+}
+
+/** Creates a machine that answers UDP with its name. @param {Host} host @param {string} name @param {MachineOptions} [options] */
+async function boot(host, name, options = {}) {
+  const card = await (IS_WINDOWS ? createByApi : createByCommand)(host, name, options);
+  const machine = Object.assign(await Guest.connect(card), { prompt: `${name}>` });
   machines.push(machine);
   await machine.boot();
   machine.serve(ECHO_PORT, () => name);
@@ -76,24 +99,31 @@ async function showPing(client) {
   return db;
 }
 
-/** Starts a capture, and returns a function that ends it and returns its bytes. @param {Host} host @param {string} target */
+/**
+ * Starts a capture. Returns a function that waits for the packets that are expected, and returns all. The capture is killed, because
+ * Windows has no signal that a process could handle.
+ * @param {Host} host
+ * @param {string} target
+ */
 async function capture(host, target) {
   const file = join(FOLDER, `${target}.pcapng`);
   type(host, ["weft", "capture", "-w", `${target}.pcapng`, target], " &");
-  const child = spawn(WEFT, ["--socket", host.socket, "capture", "-w", file, target], { stdio: ["ignore", "ignore", "pipe"] });
+  const child = startWeft(host, ["capture", "-w", file, target], ["ignore", "ignore", "pipe"]);
   const ended = once(child, "close");
-  await once(child.stderr, "data");
-  return async () => {
-    child.kill("SIGINT");
+  if (child.stderr) await once(child.stderr, "data");
+  const read = () => packetsOf(readFileSync(file));
+  return async (/** @type {(packets: Buffer[]) => boolean} */ isComplete) => {
+    await awaited(`the capture of ${target} doesn't have the datagram`, async () => isComplete(read()));
+    child.kill("SIGKILL");
     await ended;
-    return readFileSync(file);
+    return read();
   };
 }
 
-/** Returns the packets of a capture, which are in pcapng's blocks of type 6. @param {Buffer} file */
+/** Returns the packets of a capture, which are in pcapng's blocks of type 6. The last block may be incomplete. @param {Buffer} file */
 function packetsOf(file) {
   const packets = [];
-  for (let at = 0; at < file.length; at += file.readUInt32LE(at + 4))
+  for (let at = 0; at + 8 <= file.length && at + file.readUInt32LE(at + 4) <= file.length; at += file.readUInt32LE(at + 4))
     if (file.readUInt32LE(at) === 6) packets.push(file.subarray(at + 28, at + 28 + file.readUInt32LE(at + 20)));
   return packets;
 }
@@ -101,12 +131,13 @@ function packetsOf(file) {
 /** @param {Machine} client @param {string} db */
 async function showEncryption(client, db) {
   heading("The wire only carries ESP");
-  const ends = await Promise.all([capture(C, "client"), capture(C, "underlay")]);
+  const [endAtNic, endOnWire] = await Promise.all([capture(C, "client"), capture(C, "underlay")]);
   type(client, ["send", SECRET, "to", `db:${ECHO_PORT}/udp`]);
   if ((await client.ask(db, ECHO_PORT, SECRET)) !== "db") throw new StepError("db doesn't answer the datagram");
-  const [atNic = [], onWire = []] = await Promise.all(ends.map(async (end) => packetsOf(await end())));
   const hasSecret = (/** @type {Buffer} */ packet) => packet.includes(SECRET);
-  if (!atNic.some(hasSecret) || onWire.length === 0 || onWire.some(hasSecret)) throw new StepError("the traffic isn't encrypted");
+  const atNic = await endAtNic((packets) => packets.some(hasSecret));
+  const onWire = await endOnWire((packets) => packets.length >= 2);
+  if (onWire.some(hasSecret)) throw new StepError("the traffic isn't encrypted");
   show(`at the client's NIC: ...${atNic.find(hasSecret)?.subarray(-SECRET.length)}`);
   show(`on the wire:         ...${onWire[0]?.subarray(-24).toString("hex")}`);
   conclude("a datagram on the wire", `${onWire.length} ESP packets, and "${SECRET}" in none`);
@@ -116,7 +147,7 @@ async function showEncryption(client, db) {
 async function showBalancing(client) {
   heading("A service balances over two hosts");
   await weft(A, "service", "create", "--network", NETWORK, "web");
-  for (const host of [B, C]) await boot(host, `web-${host.name}`, "--service", "web");
+  for (const host of [B, C]) await boot(host, `web-${host.name}`, { service: "web" });
   await awaited(
     "service web doesn't have both members",
     async () => (await ask(C, "service", "ps", "web")).match(/serving/g)?.length === 2,
@@ -132,7 +163,7 @@ async function showBalancing(client) {
 
 async function showAllowlist() {
   heading("An allowlist refuses what it doesn't name");
-  const worker = await boot(C, "worker", "--egress", `db:${ECHO_PORT}/udp`);
+  const worker = await boot(C, "worker", { egress: [`db:${ECHO_PORT}/udp`] });
   const db = await addressOf(worker, "db");
   type(worker, ["send", "to", `db:${ECHO_PORT}/udp`, "and", "db:22/udp"]);
   await awaited("the allowed port doesn't answer", async () => (await worker.ask(db, ECHO_PORT, "hello", 500)) === "db");

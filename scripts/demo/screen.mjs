@@ -7,6 +7,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { bold, cyan, dim, green, ROOT, run, StepError } from "../steps.mjs";
 
 export const WEFT = join(ROOT, "bin/weft");
+export const IS_WINDOWS = process.platform === "win32";
 /** It takes some seconds until hosts suspect a silent host, and longer on a busy machine. */
 const NOTICE_MS = 60_000;
 
@@ -27,8 +28,20 @@ export function type(host, argv, end = "") {
 /** @param {string} text */
 export const show = (text) => console.log(dim(text.trimEnd().replace(/^(?=.)/gm, "  ")));
 
+/** Returns the words that start `weft` for a host. Windows has no sh for bin/weft. @param {Host} host @param {string[]} argv */
+function commandFor(host, ...argv) {
+  const program = IS_WINDOWS ? [process.execPath, "--", join(ROOT, "bin/start.cjs")] : [WEFT];
+  return [...program, "--socket", host.socket, ...argv];
+}
+
+/** Starts `weft` in the background. @param {Host} host @param {string[]} argv @param {import("node:child_process").StdioOptions} stdio */
+export function startWeft(host, argv, stdio) {
+  const [program = "", ...words] = commandFor(host, ...argv);
+  return spawn(program, words, { stdio });
+}
+
 /** Runs a `weft` command against a host's daemon. @param {Host} host @param {string[]} argv */
-export const ask = (host, ...argv) => run([WEFT, "--socket", host.socket, ...argv]);
+export const ask = (host, ...argv) => run(commandFor(host, ...argv));
 
 /** Prints a `weft` command, runs it, and prints and returns its output. @param {Host} host @param {string[]} argv */
 export async function weft(host, ...argv) {
@@ -81,7 +94,7 @@ export async function showMap(manager) {
   heading("The hosts keep running, with traffic. Press Ctrl-C to remove them");
   const argv = ["map", "--cluster", "--port", "0"];
   type(manager, ["weft", ...argv]);
-  const map = spawn(WEFT, ["--socket", manager.socket, ...argv], { stdio: ["ignore", "inherit", "inherit"] });
+  const map = startWeft(manager, argv, ["ignore", "inherit", "inherit"]);
   process.once("exit", () => map.kill());
   const [code] = await once(map, "exit");
   if (code !== 0 && code !== null) throw new StepError(`\`weft map\` ended with exit code ${code}`);

@@ -3,12 +3,15 @@
 //
 // Calls have no time limit, but connecting has one, because gRPC would wait forever for a server that doesn't answer. For a daemon on
 // another host, that time starts after the login. All calls share one ssh, and the first call after its end starts another.
-import { Client, connectivityState, credentials, type ServiceError, status } from "@grpc/grpc-js";
+import { Client, connectivityState, type ServiceError, status } from "@grpc/grpc-js";
 import { invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { onAbort, unlessAborted } from "../base/waiting.ts";
 import type { SshHost } from "../remote/host.ts";
 import type { SshOptions } from "../remote/ssh.ts";
 import type { Tunnel } from "../remote/tunnel.ts";
+import type { ChannelAddress } from "../system/channels/channel.ts";
+import { channels } from "../system/local-channel.ts";
+import { credentialsFor } from "./channel-credentials.ts";
 import { type MethodsOf, type RequestOf, type ResponseOutOf, SERVICES, type Services } from "./proto.ts";
 import { fromStatus } from "./status.ts";
 import { unreachable } from "./unreachable.ts";
@@ -37,6 +40,7 @@ export interface CallOptions {
 
 interface Channel {
   readonly client: Client;
+  readonly address: ChannelAddress;
   /** Null: the daemon is on this host. */
   readonly tunnel: Tunnel | null;
 }
@@ -48,8 +52,8 @@ const RECEIVE_MAX_BYTES = 64 * 1024 * 1024;
 const GREETING_MS = 10_000;
 const RECONNECT_MS = 50;
 
-const grpcClient = (path: string): Client =>
-  new Client(`unix:${path}`, credentials.createInsecure(), {
+const grpcClient = (address: ChannelAddress): Client =>
+  new Client(`unix:${address.path}`, credentialsFor(address), {
     "grpc.max_receive_message_length": RECEIVE_MAX_BYTES,
     // Otherwise a failed connection of another client in this process would delay this one.
     "grpc.use_local_subchannel_pool": 1,
@@ -161,8 +165,12 @@ export class ApiClient {
   /** Returns undefined if a login has to come first. */
   #current(): Channel | undefined {
     if (this.#closed.signal.aborted) throw this.#closedError();
-    if (typeof this.#daemon === "string") this.#channel ??= { client: grpcClient(this.#daemon), tunnel: null };
-    return this.#channel?.tunnel?.isOver ? undefined : this.#channel;
+    if (typeof this.#daemon !== "string") return this.#channel?.tunnel?.isOver ? undefined : this.#channel;
+    // A daemon on Windows has a new pipe after each start.
+    const address = channels.locate(this.#daemon);
+    if (address.path !== this.#channel?.address.path) this.#drop();
+    this.#channel ??= { client: grpcClient(address), address, tunnel: null };
+    return this.#channel;
   }
 
   #loggedIn(): Promise<Channel> {
@@ -180,7 +188,7 @@ export class ApiClient {
     const tunnel = await openTunnel(host, socketPath, { ...ssh, signal }).catch((error: unknown) => {
       throw signal.aborted ? this.#closedError() : error;
     });
-    this.#channel = { client: grpcClient(tunnel.path), tunnel };
+    this.#channel = { client: grpcClient(tunnel.address), address: tunnel.address, tunnel };
     if (!signal.aborted) return this.#channel;
     this.#drop();
     throw this.#closedError();

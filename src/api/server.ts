@@ -1,4 +1,4 @@
-// The gRPC server on a Unix socket, for clients of this host. It also serves health checks and reflection, so supervisors and grpcurl work
+// The gRPC server on a local channel, for clients of this host. It also serves health checks and reflection, so supervisors and grpcurl work
 // without the proto files.
 //
 // The socket is created under another name and then renamed, so it has its mode from the beginning and replaces the socket of a dead daemon
@@ -13,6 +13,7 @@ import { WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { makeFolders } from "../base/paths.ts";
 import { endsWithin } from "../base/waiting.ts";
+import { channels } from "../system/local-channel.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "./calls.ts";
 import { addLateServices } from "./late-services.ts";
 import { SERVICES, type Services } from "./proto.ts";
@@ -63,6 +64,15 @@ async function listen(server: Server, path: string, mode = SOCKET_MODE): Promise
   return () => rmSync(path, { force: true });
 }
 
+/** The same where gRPC can't listen by itself, because each client has to be authenticated first. */
+async function listenOnChannel(server: Server, path: string): Promise<() => void> {
+  const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
+  makeFolders(dirname(path), 0o700);
+  rmSync(path, { force: true });
+  const listener = await channels.listen(path, (connection) => injector.injectConnection(connection));
+  return () => void listener.close();
+}
+
 /** Takes over a socket. Returns a function that stops accepting connections; systemd keeps new ones for the next daemon. */
 async function inherit(server: Server, fd: number): Promise<() => void> {
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
@@ -90,7 +100,8 @@ export async function startApi(options: ApiOptions): Promise<ApiServer> {
 
   let stopListening: () => void;
   try {
-    stopListening = await (inheritedFd === null ? listen(server, path, options.mode) : inherit(server, inheritedFd));
+    if (inheritedFd !== null) stopListening = await inherit(server, inheritedFd);
+    else stopListening = await (channels.areUnixSockets ? listen(server, path, options.mode) : listenOnChannel(server, path));
   } catch (error) {
     server.forceShutdown();
     if (error instanceof WeftError) throw error;

@@ -1,11 +1,13 @@
 // Why the daemon's socket on this host doesn't answer, and what to do about it.
-import { existsSync, statSync } from "node:fs";
+import { existsSync, realpathSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import { whyCpuIsTooOld } from "../base/cpu.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { hostGroups } from "../base/groups.ts";
 import { command, remedy, say } from "../base/phrase.ts";
 import { TO_GET_TUN } from "../base/platform.ts";
+import { IMPOSTOR } from "../system/channels/keyed-pipes.ts";
+import { channels } from "../system/local-channel.ts";
 import { isService, startCommand } from "./start-command.ts";
 
 /** `details`: the message of gRPC or of Node. `hostOption`: for weft-cli, which can't start a daemon: how its user names another host. */
@@ -20,13 +22,17 @@ export function unreachable(socketPath: string, details: string, hostOption?: st
   if (oldCpu !== null) return unavailable(oldCpu, { missing: "simd" });
   if (isService(socketPath) && !existsSync("/dev/net/tun"))
     return unavailable(say`the weft daemon can't start, because /dev/net/tun is missing: ${remedy`${TO_GET_TUN}`}`);
+  if (details.includes(IMPOSTOR))
+    return unavailable(
+      say`cannot reach the weft daemon at ${at}: another program answers in its place, and has been sent nothing; ${remedy`start the daemon again`}`,
+    );
   if (/EACCES|EPERM/.test(details)) {
     return new WeftError(
       "PERMISSION_DENIED",
       say`no permission to talk to the weft daemon at ${at}: ${remedy`${accessRemedy(socketPath)}`}`,
     );
   }
-  if (/ECONNREFUSED|ENOENT|ENOTDIR/.test(details)) {
+  if (/ECONNREFUSED|ENOENT|ENOTDIR|ENOTSOCK/.test(details)) {
     if (isOtherFile(socketPath))
       return unavailable(say`cannot reach the weft daemon at ${at}: this isn't a socket; ${remedy`set the right one with --socket`}`);
     const advice =
@@ -69,7 +75,7 @@ function accessRemedy(socketPath: string): string {
 /** Reports whether the path exists and isn't a socket. */
 function isOtherFile(path: string): boolean {
   try {
-    return !statSync(path).isSocket();
+    return !channels.exists(realpathSync(path));
   } catch {
     return false;
   }

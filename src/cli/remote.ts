@@ -44,7 +44,6 @@ export function requireWholeWeft(): void {
 
 /** Throws unless this installation can run a portable daemon. */
 export function requireDaemon(): void {
-  if (process.platform === "win32") throw noHostError();
   if (IS_CLIENT_PACKAGE)
     throw unavailable(
       "the package weft-cli has no daemon and starts no programs: install the package weft, or name a host that has it, with -H or WEFT_HOST",

@@ -2,9 +2,12 @@
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import type { SandboxEndpoint__Output } from "../api/generated/weft/v1/SandboxEndpoint.ts";
+import { unavailable } from "../base/errors.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { monitorWords, qemuPath } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";
+import { ownUid } from "../system/folders.ts";
+import { channels } from "../system/local-channel.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
 import { displayName, sandboxRow } from "./documents.ts";
@@ -49,6 +52,7 @@ function registerCreate(parent: Command, host: CliRun): void {
     ],
     remote: "there",
     async run(session, [given], flags) {
+      requireUnixSockets();
       const request = createRequest(given ?? flags.name, flags, {});
       const machine = { ownerUid: ownerOf(flags.owner, session.host.env), mtuBytes: flags.mtu ?? 0, taps: flags.tap ?? false };
       const call = session.client.call("sandbox", "Create", { ...request, machine });
@@ -78,9 +82,18 @@ function registerCreate(parent: Command, host: CliRun): void {
     .option("-l, --label <key=value>", "set a label; repeatable", collect);
 }
 
+/** With -H, this runs on the other host. */
+function requireUnixSockets(): void {
+  if (channels.areUnixSockets) return;
+  throw unavailable(
+    "virtual machines can't connect on Windows: QEMU would need a TCP port or a named pipe, which all users of this computer can open; " +
+      "run the daemon and QEMU in WSL, or create the machine on a Linux host, with -H",
+  );
+}
+
 /** Returns the id of a user given by name or number; by default, of the user who runs this command. */
 function ownerOf(owner: string | undefined, env: Readonly<Record<string, string | undefined>>): number {
-  const uid = process.getuid?.() ?? 0;
+  const uid = ownUid();
   if (owner === undefined) return uid === 0 && /^\d+$/.test(env.SUDO_UID ?? "") ? Number(env.SUDO_UID) : uid;
   return userOf(owner).uid;
 }
@@ -196,6 +209,7 @@ function registerShow(parent: Command, host: CliRun): void {
     async run(session, [reference]) {
       const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference! });
       requireMachine(sandbox!);
+      requireUnixSockets();
       session.printObject(document(sandbox!), () => words(sandbox!));
     },
   });

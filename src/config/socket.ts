@@ -1,9 +1,10 @@
 // Where the daemon's socket is. This is apart from defaults.ts, which reads files of the installation: programs may bundle the client
 // library.
 import { existsSync } from "node:fs";
-import { homedir } from "node:os";
 import { join } from "node:path";
 import { unavailable, type WeftError } from "../base/errors.ts";
+import { dataFolder } from "../system/folders.ts";
+import { IS_LINUX } from "../system/name.ts";
 
 export const DEFAULT_SOCKET = "/run/weft/weft.sock";
 export const SOCKET_VARIABLE = "WEFT_SOCKET";
@@ -16,17 +17,17 @@ export function socketPath(given: string | undefined, env: Environment): string 
 }
 
 /** The default state directory of this user's portable daemon. */
-export const portableFolder = (env: Environment): string =>
-  join(env.XDG_DATA_HOME || join(env.HOME || homedir(), ".local", "share"), "weft-portable");
+export const portableFolder = (env: Environment): string => join(dataFolder(env), "weft-portable");
 
 /** The default socket of that daemon. */
 export const portableSocket = (env: Environment): string => join(portableFolder(env), "weft.sock");
 
 /** For macOS and Windows. */
 export function noHostError(): WeftError {
-  const portable =
-    process.platform === "darwin" ? ". For virtual machines and programs, the package weft has `weft daemon --portable`" : "";
-  return unavailable(`the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST${portable}`);
+  return unavailable(
+    "the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST. " +
+      "For programs and their networks, the package weft has `weft daemon --portable`",
+  );
 }
 
 /**
@@ -38,6 +39,6 @@ export function localSocketPath(given: string | undefined, env: Environment): st
   // bin/rootless sets the socket's variable, and this one if that is only a guess.
   const isNamed = Boolean(given || (env[SOCKET_VARIABLE] && !env.WEFT_OR_PORTABLE));
   if (!isNamed && !existsSync(path) && existsSync(portableFolder(env))) return portableSocket(env);
-  if (path === DEFAULT_SOCKET && process.platform !== "linux") throw noHostError();
+  if (path === DEFAULT_SOCKET && !IS_LINUX) throw noHostError();
   return path;
 }

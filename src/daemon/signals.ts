@@ -1,21 +1,20 @@
 // How the daemon reacts to signals and bugs. The first SIGTERM or SIGINT stops it regularly; a second one and any bug end it immediately.
 // SIGHUP, SIGUSR1 and SIGUSR2 have no effect.
+import { constants } from "node:os";
 import type { Logger } from "../base/log.ts";
+import { HINT_SIGNALS, STOP_SIGNALS } from "../system/signals.ts";
 
 const SIGNALLED = 128;
 
-/** Waits for the first SIGTERM or SIGINT. Later ones end the process. */
+/** Waits for the first signal that stops it. Later ones end the process. */
 export function firstSignal(log: Logger): { readonly came: Promise<NodeJS.Signals>; readonly seen: () => boolean } {
   let seen = false;
   const came = new Promise<NodeJS.Signals>((done) => {
-    for (const [signal, number] of [
-      ["SIGTERM", 15],
-      ["SIGINT", 2],
-    ] as const) {
+    for (const signal of STOP_SIGNALS) {
       process.on(signal, () => {
         if (seen) {
           log.warn({ signal }, "second signal: ending immediately");
-          process.exit(SIGNALLED + number);
+          process.exit(SIGNALLED + constants.signals[signal]);
         }
         seen = true;
         done(signal);
@@ -25,12 +24,9 @@ export function firstSignal(log: Logger): { readonly came: Promise<NodeJS.Signal
   return { came, seen: () => seen };
 }
 
-/**
- * Ignores signals that ask other programs to reopen their log or reload their settings, and that shells send to their jobs at logout. The
- * listener also keeps SIGUSR1 from opening Node's debugger.
- */
+/** Ignores the signals that are hints. The listener also keeps SIGUSR1 from opening Node's debugger. */
 export function surviveHints(log: Logger): void {
-  for (const signal of ["SIGHUP", "SIGUSR1", "SIGUSR2"] as const) {
+  for (const signal of HINT_SIGNALS) {
     process.on(signal, () =>
       log.info({ signal }, "nothing to reopen or reload: the log goes to stderr, and settings are only read at the start"),
     );

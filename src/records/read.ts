@@ -3,6 +3,7 @@
 //
 // Unknown fields are dropped, except for those of networks and services, which are also rows of a cluster. Missing ones are refused. Fields
 // that were added to store format 1 later have a default, which gives records of earlier versions their old meaning.
+import { isAbsolute } from "node:path";
 import { z } from "zod";
 import { type Family, tryParseAddress } from "../net/address.ts";
 import { DOMAIN_PROTOCOLS } from "../net/domain.ts";
@@ -26,6 +27,7 @@ import { readStack, storedStack } from "./stack.ts";
 export const WEIGHT_MAX = 65535;
 
 const id = z.string().regex(/^[0-9a-f]{64}$/, "64 hexadecimal digits");
+const absolutePath = z.string().refine(isAbsolute, "an absolute path");
 const prefix = z.string().refine((text) => tryParsePrefix(text) !== null, "a prefix");
 export const address = z.string().refine((text) => tryParseAddress(text) !== null, "an address");
 const interfaceAddress = z.string().refine((text) => tryParseInterfaceAddress(text) !== null, "an address with prefix length");
@@ -150,7 +152,7 @@ const endpoint = z.object({
     })
     .exactOptional(),
   card: z
-    .object({ path: z.string().startsWith("/"), tap: z.string().exactOptional(), ownerUid: z.int().min(0), mtuBytes: z.int().positive() })
+    .object({ path: absolutePath, tap: z.string().exactOptional(), ownerUid: z.int().min(0), mtuBytes: z.int().positive() })
     .exactOptional(),
 }) satisfies z.ZodType<EndpointRecord>;
 
@@ -179,7 +181,7 @@ const storedSandbox = z.object({
   name: z.string().min(1),
   createdAt: z.string(),
   hostname: z.string(),
-  namespacePath: z.string().startsWith("/"),
+  namespacePath: absolutePath,
   ownsNamespace: z.boolean(),
   joinedTo: id.nullable().default(null),
   labels: texts,
@@ -212,7 +214,7 @@ const storedSandbox = z.object({
   audit: z.object({ egress: z.array(z.string()).exactOptional(), ingress: z.array(z.string()).exactOptional() }).exactOptional(),
   machine: z
     .object({
-      folder: z.string().startsWith("/"),
+      folder: absolutePath,
       ownerUid: z.int().min(0),
       mtuBytes: z.int().positive(),
       hasTaps: z.literal(true).exactOptional(),

@@ -1,11 +1,11 @@
 // Connects gRPC's client to a daemon on another host. `weft dial-stdio` there joins its input and output to the daemon's socket.
 //
-// grpc-js only connects to addresses, not to streams. So it gets a socket in a private folder, or on Windows a named pipe, which other
-// users can't write to. That takes one connection, and is removed as soon as it has it. A TCP port would be open to all users of the
-// computer.
-import { once } from "node:events";
-import { createServer } from "node:net";
+// grpc-js only connects to addresses, not to streams. So it gets a local channel in a private folder. That takes one connection, and is
+// removed as soon as it has it. A TCP port would be open to all users of the computer.
+import type { Socket } from "node:net";
 import { unavailable } from "../base/errors.ts";
+import type { ChannelAddress, ChannelListener } from "../system/channels/channel.ts";
+import { channels } from "../system/local-channel.ts";
 import { EXIT_SSH, lostError, type SshError } from "./errors.ts";
 import type { SshHost } from "./host.ts";
 import { privatePath } from "./private-path.ts";
@@ -15,7 +15,7 @@ export const DIAL_COMMAND = "dial-stdio";
 
 export interface Tunnel {
   /** Where gRPC connects. */
-  readonly path: string;
+  readonly address: ChannelAddress;
   /** Whether the daemon's output has ended. */
   readonly isOver: boolean;
   /** Resolves when ssh has ended: with an error if it lost the host, and with null if the daemon closed the connection. */
@@ -31,11 +31,11 @@ export const dial = (host: SshHost, socketPath: string | undefined, options: Ssh
 export async function openTunnel(host: SshHost, socketPath: string | undefined, options: SshOptions): Promise<Tunnel> {
   const weft = await dial(host, socketPath, options);
   const { stdin, stdout } = weft.child;
-  const server = createServer();
+  let listener: ChannelListener | undefined;
   let place: ReturnType<typeof privatePath> | undefined;
   let isOver = false;
   const stopListening = (): void => {
-    server.close();
+    void listener?.close();
     place?.remove();
   };
   const close = (): void => {
@@ -47,7 +47,7 @@ export async function openTunnel(host: SshHost, socketPath: string | undefined, 
   stdout.once("end", () => {
     isOver = true;
   });
-  server.once("connection", (socket) => {
+  const accept = (socket: Socket): void => {
     stopListening();
     socket.on("error", () => {}).pipe(stdin);
     stdout.pipe(socket);
@@ -56,16 +56,16 @@ export async function openTunnel(host: SshHost, socketPath: string | undefined, 
       stdin.end();
       stdout.resume();
     });
-  });
+  };
   try {
     place = privatePath();
-    await once(server.listen(place.path), "listening");
+    listener = await channels.listen(place.path, accept);
   } catch (error) {
     close();
     throw unavailable(`cannot create a socket for ${host.name}: ${(error as Error).message}: set TMPDIR to a folder that you may write to`);
   }
   return {
-    path: place.path,
+    address: channels.locate(place.path),
     get isOver() {
       return isOver;
     },

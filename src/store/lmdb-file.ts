@@ -5,25 +5,14 @@
 // So known causes are checked before each write. After a failure, a small file next to the store is written and synced first, until that
 // works again. On a full disk, changes go into the file's reserve (lmdb-reserve.ts). On a read-only file system, the store can be read, and
 // is reopened for writing when that becomes possible.
-import {
-  accessSync,
-  chmodSync,
-  closeSync,
-  constants,
-  existsSync,
-  fsyncSync,
-  openSync,
-  rmSync,
-  type Stats,
-  statSync,
-  writeSync,
-} from "node:fs";
+import { accessSync, closeSync, constants, existsSync, fsyncSync, openSync, rmSync, type Stats, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { crc32 } from "node:zlib";
 import { open, type RootDatabase } from "lmdb";
 import { orNull, unavailable, WeftError } from "../base/errors.ts";
 import type { Phrase } from "../base/phrase.ts";
 import { freeBytes } from "../base/reserve.ts";
+import { restrictToOwner } from "../system/folders.ts";
 import { corrupt, hostFailure, lmdbFailure } from "./lmdb-failures.ts";
 import { LMDB_OPTIONS } from "./lmdb-probe.ts";
 import { refill, reservedBytes, tryReserve } from "./lmdb-reserve.ts";
@@ -52,13 +41,6 @@ export interface Outcome {
   readonly result: CommitResult;
   /** Keys of existing entries that the transaction has deleted. */
   readonly deleted: readonly string[];
-}
-
-/** Removes other users' access to the files, which LMDB creates with permissions from the umask. */
-function restrict(path: string): void {
-  for (const file of [path, `${path}-lock`]) {
-    if (existsSync(file) && (statSync(file).mode & 0o777) !== FILE_MODE) chmodSync(file, FILE_MODE);
-  }
 }
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? "";
@@ -112,7 +94,8 @@ export class LmdbFile {
       if (existsSync(this.#path)) accessSync(this.#path, constants.W_OK);
       else closeSync(openSync(this.#path, "a", FILE_MODE));
       const db = open<string, string>(options);
-      restrict(this.#path);
+      // LMDB creates its files with permissions from the umask.
+      for (const file of [this.#path, `${this.#path}-lock`]) restrictToOwner(file);
       this.#isReadOnly = false;
       return db;
     } catch (error) {

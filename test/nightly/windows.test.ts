@@ -2,6 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { noHostError } from "../../src/config/socket.ts";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { countAnswers, curl, forward, runApp, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
@@ -22,8 +23,8 @@ beforeAll(async () => {
 }, 240_000);
 afterAll(() => lab.dispose());
 
-test.each([[["ps"]], [["doctor"]], [["daemon"]]])("%j without a host says that one is needed", async (argv) => {
-  const stderr = "weft: the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST\n";
+test.each([[["ps"]], [["daemon"]]])("%j without a host says that one is needed", async (argv) => {
+  const stderr = `weft: ${noHostError().message}\n`;
   expect(await laptop.weft(argv)).toEqual({ code: 1, stdout: "", stderr });
 });
 

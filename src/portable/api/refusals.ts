@@ -5,6 +5,7 @@ import type { AllHandlers } from "../../api/server.ts";
 import { forbidden, orNull, unavailable } from "../../base/errors.ts";
 import type { Controller } from "../../controller/controller.ts";
 import { SETTING_LABELS } from "../../records/settings.ts";
+import { ownUid } from "../../system/folders.ts";
 import { compiledModule } from "../../tcp/module.ts";
 
 type RequestOf<Handler> = Handler extends (request: infer Request, ...rest: never[]) => unknown ? Request : never;
@@ -91,7 +92,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
         const isForProgram = namespacePath !== "" || argv.length > 0 || environment.length > 0 || supervisor !== null;
         if (machine === null || isForProgram) refusePrograms();
         else if (machine.taps) refuse("create TAPs", "that needs root", "leave out --tap, and use the stream socket");
-        else if (![0, process.getuid?.()].includes(machine.ownerUid))
+        else if (![0, ownUid()].includes(machine.ownerUid))
           refuse(`give sockets to user ${machine.ownerUid}`, "that needs root", "leave out --owner, or let that user start a daemon");
         if (attachments.length === 0 && service === "") requireTcp("name a network, with --network");
         checkPorts(publishAll ? [...publish, ...expose] : publish);

@@ -2,14 +2,15 @@
 // and big-endian. A program in this process attaches directly. The latest connection counts, as on Linux (native/src/poller/machine.rs).
 //
 // A machine that sends faster than the engine forwards has to wait. One that doesn't read loses whole frames, never a part of one.
-import { lstatSync, rmdirSync, unlinkSync } from "node:fs";
-import { createServer, type Server, type Socket } from "node:net";
+import { rmdirSync, unlinkSync } from "node:fs";
+import type { Socket } from "node:net";
 import { dirname } from "node:path";
 import { FRAME_LENGTH_MAX } from "../../../wasm/shared/limits.ts";
 import { orNull } from "../../base/errors.ts";
 import { makeFolders } from "../../base/paths.ts";
+import type { ChannelListener } from "../../system/channels/channel.ts";
+import { channels } from "../../system/local-channel.ts";
 import { Channel, EAGAIN, ENOTCONN, SENT, segmentsOf } from "./channel.ts";
-import { closeServer, listenPrivately } from "./unix-socket.ts";
 
 const LENGTH_BYTES = 4;
 /** An Ethernet header. */
@@ -32,7 +33,7 @@ export interface Guest {
 
 export class MachineChannel extends Channel {
   readonly #path: string;
-  readonly #server: Server = createServer((socket) => this.#accept(socket));
+  #listener: ChannelListener | undefined;
   #guest: Guest | null = null;
 
   constructor(path: string) {
@@ -43,11 +44,11 @@ export class MachineChannel extends Channel {
   /** Opens the stream socket. */
   async listen(): Promise<void> {
     const path = this.#path;
+    channels.checkPath(path, "name for the machine, or a shorter --socket");
     makeFolders(dirname(path), 0o700);
     // A daemon that was killed has left it.
-    if (lstatSync(path, { throwIfNoEntry: false })?.isSocket()) unlinkSync(path);
-    await listenPrivately(this.#server, path, "use a shorter name for the machine, or a shorter --socket");
-    this.#server.on("error", () => {}); // a connection that couldn't be accepted
+    if (channels.exists(path)) unlinkSync(path);
+    this.#listener = await channels.listen(path, (socket) => this.#accept(socket));
   }
 
   /** Returns a function that detaches the guest again. */
@@ -97,7 +98,7 @@ export class MachineChannel extends Channel {
 
   /** Also removes the socket, and its folder if that leaves it empty. */
   async close(): Promise<void> {
-    const closed = closeServer(this.#server);
+    const closed = this.#listener?.close();
     this.#guest?.end();
     this.#guest = null;
     await closed;

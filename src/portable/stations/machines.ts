@@ -8,6 +8,7 @@ import type { MachineServicesOptions } from "../../machines/machines.ts";
 import type { MachineService } from "../../machines/served.ts";
 import { ICMP, packetOf, readDatagram } from "../../net/packets.ts";
 import type { Id } from "../../records/records.ts";
+import { ownUid } from "../../system/folders.ts";
 import type { MemoryInterface } from "./interface.ts";
 import type { MemoryNamespaces } from "./namespaces.ts";
 import { route } from "./router.ts";
@@ -75,6 +76,6 @@ export class PortableMachines extends LeasedMachines {
 
   /** Only the daemon's user can use its sockets. */
   userOf(): number {
-    return process.getuid?.() ?? 0;
+    return ownUid();
   }
 }
