@@ -31,8 +31,7 @@ const silent = (_text, ...rest) => {
 const { stdout, stderr } = process;
 const writes = [stdout.write, stderr.write];
 
-server.listen(socket, () => {
-  server.unref();
+function runCommands() {
   stdout.write = silent;
   stderr.write = silent;
   const scripts = Object.entries(COMMANDS).map(([name, argv]) => {
@@ -52,4 +51,8 @@ server.listen(socket, () => {
     }
     process.exitCode = 0;
   });
-});
+}
+
+// Node has no Unix sockets on Windows, so the command gets no answer there.
+if (process.platform === "win32") runCommands();
+else server.listen(socket, runCommands).unref();
