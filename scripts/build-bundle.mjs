@@ -17,14 +17,14 @@
 // npm and containers.
 import { execFileSync } from "node:child_process";
 import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, relative, sep } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { compileFunction } from "node:vm";
 import { rolldown } from "rolldown";
 import { bindGlobals } from "./bind-globals.mjs";
 import { writeClientEntries, writeLibraryEntries } from "./build-client.mjs";
 import { licenseTexts } from "./licenses.mjs";
 import { lmdbTarget } from "./lmdb-addons.mjs";
-import { ROOT, StepError } from "./steps.mjs";
+import { ROOT, StepError, withSlashes } from "./steps.mjs";
 
 const OUTPUT = join(ROOT, "build");
 const MODULES = join(ROOT, "node_modules");
@@ -40,7 +40,7 @@ const ENTRIES = {
 };
 /** What a bundle could import, but never does. Only the library has programs. @type {Readonly<Record<string, (string | RegExp)[]>>} */
 const NEVER_LOADED = {
-  "weft.cjs": [/(daemon|portable)\/daemon\.ts$/],
+  "weft.cjs": [/(daemon|portable)[\\/]daemon\.ts$/],
   "weft-daemon.cjs": ["undici"],
 };
 /** The bundles of weft-cli. */
@@ -54,7 +54,7 @@ const ownFolders = {
   /** @param {string} code @param {string} id */
   transform(code, id) {
     if (!id.startsWith(MODULES) || !code.includes("__dirname")) return null;
-    const folder = JSON.stringify(join("modules", relative(MODULES, dirname(id))));
+    const folder = JSON.stringify(withSlashes(join("modules", relative(MODULES, dirname(id)))));
     return code.replaceAll(/\b__dirname\b/g, `(require("node:path").join(__dirname, ${folder}))`);
   },
 };
@@ -92,7 +92,7 @@ const SERVER_FILES =
 const clientsOnly = {
   name: "gRPC for clients",
   /** @param {string} id */
-  load: (id) => (SERVER_FILES.test(id) ? "exports.setup = () => {};" : null),
+  load: (id) => (SERVER_FILES.test(withSlashes(id)) ? "exports.setup = () => {};" : null),
 };
 
 /**
@@ -161,7 +161,7 @@ function copyPackageFiles() {
 }
 
 /** "node_modules/a/node_modules/@b/c/index.js" -> "node_modules/a/node_modules/@b/c" @param {string} file */
-const packageFolder = (file) => /^.*[/]node_modules[/](?:@[^/]+[/])?[^/]+/.exec(file.split(sep).join("/"))?.[0];
+const packageFolder = (file) => /^.*[/]node_modules[/](?:@[^/]+[/])?[^/]+/.exec(withSlashes(file))?.[0];
 
 /** Returns the packages that contain the files. @param {string[]} files @returns {import("./licenses.mjs").Package[]} */
 function packagesOf(files) {
@@ -178,6 +178,11 @@ const filesOf = (/** @type {string[]} */ bundles) => bundles.flatMap((name) => b
 writeFileSync(join(OUTPUT, "client/LICENSES"), licenseTexts(packagesOf(filesOf(CLIENTS))));
 const packages = packagesOf([...filesOf(Object.keys(ENTRIES)), join(addon, "package.json")]);
 writeFileSync(join(OUTPUT, "LICENSES"), licenseTexts(packages));
-const listed = packages.map(({ name, version, license, folder }) => ({ name, version, license, folder: relative(ROOT, folder) }));
+const listed = packages.map(({ name, version, license, folder }) => ({
+  name,
+  version,
+  license,
+  folder: withSlashes(relative(ROOT, folder)),
+}));
 writeFileSync(join(OUTPUT, "bundled.json"), JSON.stringify(listed));
 execFileSync(process.execPath, [join(ROOT, "bin/code-cache.cjs")], { stdio: "inherit" });

@@ -10,7 +10,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, wri
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { checkNode, DEMO_PACKAGES, nodeModules, provide, setup, whyNoAddon } from "./setup.mjs";
-import { ROOT, report, run, StepError, step } from "./steps.mjs";
+import { IS_WINDOWS, ROOT, report, run, StepError, step } from "./steps.mjs";
 import { offerTcpTarget, whyNoTcpToolchain } from "./tcp-toolchain.mjs";
 
 /**
@@ -195,7 +195,7 @@ export function addToHash(hash, path) {
   const full = join(ROOT, path);
   if (!existsSync(full)) return;
   if (statSync(full).isDirectory()) {
-    for (const name of readdirSync(full).sort()) addToHash(hash, join(path, name));
+    for (const name of readdirSync(full).sort()) addToHash(hash, `${path}/${name}`);
   } else {
     hash.update(`${path}\0`).update(readFileSync(full)).update("\0");
   }
@@ -282,6 +282,10 @@ function lockIsDead(lock) {
   return Date.now() - (statSync(lock, { throwIfNoEntry: false })?.mtimeMs ?? Date.now()) > 5000;
 }
 
+const IF_UNWRITABLE = IS_WINDOWS
+  ? "Use a clone in a folder that you can write to"
+  : 'If root has built here, run `sudo chown -R "$USER" .`, or use a fresh clone';
+
 /**
  * Allows only one build at a time in a checkout; a second build waits. The lock is a folder, because creating a folder is atomic. It
  * contains its owner's pid, which shows whether the owner is still alive.
@@ -296,10 +300,7 @@ async function withLock(work) {
       break;
     } catch (error) {
       const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
-      if (code !== "EEXIST")
-        throw new StepError(
-          `cannot build in ${ROOT}: ${message}. If root has built here, run \`sudo chown -R "$USER" .\`, or use a fresh clone`,
-        );
+      if (code !== "EEXIST") throw new StepError(`cannot build in ${ROOT}: ${message}. ${IF_UNWRITABLE}`);
       if (lockIsDead(lock)) rmSync(lock, { recursive: true, force: true });
       else await wait(200);
     }

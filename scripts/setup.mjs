@@ -5,7 +5,7 @@
 import { accessSync, constants, existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { rootProblem } from "./namespaces.mjs";
-import { ROOT, run, StepError, step } from "./steps.mjs";
+import { IS_WINDOWS, npmScript, ROOT, run, StepError, step } from "./steps.mjs";
 
 const NODE_MIN = [20, 19];
 /** What napi needs. @type {[number, number]} */
@@ -115,11 +115,12 @@ async function provided(program, folders) {
 
 /** Returns the path of a program, if it is in one of the folders. @param {string} program @param {readonly string[]} [folders] */
 export function programOnPath(program, folders = (process.env.PATH ?? "").split(delimiter)) {
+  const file = IS_WINDOWS ? `${program}.exe` : program;
   for (const folder of folders) {
     if (!folder) continue;
     try {
-      accessSync(join(folder, program), constants.X_OK);
-      return join(folder, program);
+      accessSync(join(folder, file), constants.X_OK);
+      return join(folder, file);
     } catch {
       // not in this folder
     }
@@ -249,18 +250,33 @@ function nodeModulesMatch() {
   return Object.keys(there).every((path) => path in wanted);
 }
 
+function requireNpm() {
+  if (onPath("npm") || (IS_WINDOWS && npmScript() !== undefined)) return;
+  const remedy = onPath("apt-get") ? "install it with `apt-get install npm`" : "install Node from https://nodejs.org, which includes it";
+  throw new StepError(`npm is missing: ${remedy}`);
+}
+
+/** npm's codes for a registry that it can't reach. */
+const NETWORK_FAILURE = /\b(ENOTFOUND|EAI_AGAIN|ECONN\w+|ETIMEDOUT|E\w+TIMEOUT|ERR_SOCKET_TIMEOUT|E(NET|HOST)UNREACH)\b/;
+
+/** @param {StepError} error */
+function installationFailure({ message, output }) {
+  if (NETWORK_FAILURE.test(output))
+    return new StepError("`npm ci` failed, because it can't reach its registry: check the network, and npm's settings for proxies", output);
+  return new StepError(output === "" ? message : "`npm ci` failed: npm's output above says why", output);
+}
+
 /** Installs the packages of package-lock.json, unless they are there. */
 export async function nodeModules() {
   if (nodeModulesMatch()) return null;
-  if (!onPath("npm")) throw new StepError("npm is missing: install it with `apt-get install npm`");
+  requireNpm();
   try {
     // Without a network, npm would retry for ten minutes before failing.
     await run(["npm", "ci", "--no-audit", "--no-fund", "--fetch-retries=1", "--fetch-retry-mintimeout=2000"], {
       env: { WEFT_SETUP: "1" }, // the build comes next
     });
   } catch (error) {
-    const output = error instanceof StepError ? error.output : "";
-    throw new StepError("`npm ci` failed. Is the network reachable, and does package-lock.json match package.json?", output);
+    throw error instanceof StepError ? installationFailure(error) : error;
   }
   return undefined;
 }

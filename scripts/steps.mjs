@@ -1,14 +1,20 @@
 // Prints progress: one line for each step, with its duration. The output of a step is shown only if it fails. This file uses only modules
 // of Node, because it runs before node_modules exists.
 import { spawn } from "node:child_process";
-import { dirname } from "node:path";
+import { existsSync } from "node:fs";
+import { basename, delimiter, dirname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** The top folder of the checkout. */
 export const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
 
+export const IS_WINDOWS = process.platform === "win32";
+
+/** Writes a path as imports, patterns and lists do on every system. @param {string} path */
+export const withSlashes = (path) => path.replaceAll(sep, "/");
+
 // Debian has ip, ethtool and sysctl in sbin folders, which may be missing from PATH.
-process.env.PATH = `${process.env.PATH ?? ""}:/usr/sbin:/sbin`;
+if (!IS_WINDOWS) process.env.PATH = `${process.env.PATH ?? ""}:/usr/sbin:/sbin`;
 
 /** Has the user's settings for downloads, as JSON, while tests run without them (test/support/vitest/environment.ts). */
 export const SET_ASIDE = "WEFT_TEST_SET_ASIDE";
@@ -67,6 +73,20 @@ export async function step(name, work) {
   }
 }
 
+/** Returns the script of the npm that started this process, or else of one that is installed as Node's installer for Windows does it. */
+export function npmScript() {
+  const folders = [dirname(process.execPath), ...(process.env.PATH ?? "").split(delimiter)];
+  const scripts = [process.env.npm_execpath ?? "", ...folders.map((folder) => join(folder, "node_modules/npm/bin/npm-cli.js"))];
+  // pnpm and Yarn also set the variable.
+  return scripts.find((path) => basename(path) === "npm-cli.js" && existsSync(path));
+}
+
+/** On Windows, `npm` is a batch file. Only cmd.exe could start it, and would interpret the arguments. @param {string[]} argv */
+function startable(argv) {
+  const script = IS_WINDOWS && argv[0] === "npm" ? npmScript() : undefined;
+  return script === undefined ? argv : [process.execPath, script, ...argv.slice(1)];
+}
+
 /**
  * Runs a program and returns its output. Throws StepError if it can't be started or fails.
  * @param {string[]} argv
@@ -74,7 +94,7 @@ export async function step(name, work) {
  * @returns {Promise<string>}
  */
 export function run(argv, options = {}) {
-  const [program, ...rest] = /** @type {[string, ...string[]]} */ (argv);
+  const [program, ...rest] = /** @type {[string, ...string[]]} */ (startable(argv));
   return new Promise((resolve, reject) => {
     const child = spawn(program, rest, {
       cwd: options.cwd ?? ROOT,

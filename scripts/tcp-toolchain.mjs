@@ -1,13 +1,13 @@
 // Finds a Rust that can compile the TCP module (build-tcp.mjs). Only the gate, the slow suite, packaging and add-tcp-module.mjs download
 // one, and `npm run build` if the user agrees. A build without it just leaves the module out. This script uses only modules of Node.
 import { spawnSync } from "node:child_process";
-import { existsSync, renameSync, rmSync } from "node:fs";
-import { homedir } from "node:os";
+import { existsSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { homedir, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { createInterface } from "node:readline";
 import { makeOnce } from "./make-once.mjs";
 import { onPath } from "./setup.mjs";
-import { report, run, StepError, step } from "./steps.mjs";
+import { IS_WINDOWS, report, run, StepError, step } from "./steps.mjs";
 
 export const TARGET = "wasm32-unknown-unknown";
 /** smoltcp needs Rust 1.91. */
@@ -41,10 +41,22 @@ export function tcpToolchain() {
   return canBuild(rustc) ? { PATH: `${programs}${delimiter}${process.env.PATH}`, RUSTC: rustc } : undefined;
 }
 
+/** Reports whether Rust can link a program. On Windows, it finds Visual Studio's linker by itself, outside of PATH. */
+function canLink() {
+  const folder = mkdtempSync(join(tmpdir(), "weft-rust-"));
+  try {
+    const env = { ...process.env, ...tcpToolchain() };
+    return spawnSync("rustc", ["-", "--out-dir", folder], { env, input: "fn main() {}" }).status === 0;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
 /** Returns why the module can't be compiled here, with the remedy, or null. */
 export function whyNoTcpToolchain() {
   if (tcpToolchain() === undefined) return NO_RUST;
-  // Cargo links the crates' build scripts with it.
+  // Cargo links the crates' build scripts for this system.
+  if (IS_WINDOWS) return canLink() ? null : "Rust can't link programs here: install Visual Studio's Build Tools for C++";
   return onPath("cc") ? null : "a C compiler is missing: on Debian, run `sudo apt-get install gcc libc6-dev`";
 }
 
@@ -76,13 +88,13 @@ async function download(made) {
 export async function provideTcpToolchain() {
   if (tcpToolchain() !== undefined) return null;
   try {
-    if (onPath("micromamba")) await makeOnce(DOWNLOADED, download);
+    if (!IS_WINDOWS && onPath("micromamba")) await makeOnce(DOWNLOADED, download);
     else if (canAddTarget()) await run(ADD_TARGET);
   } catch (error) {
     if (!(error instanceof StepError)) throw error;
     throw new StepError(`the download has failed, and ${NO_RUST}`, error.output);
   }
-  if (tcpToolchain() === undefined) throw new StepError(`${NO_RUST}, or put micromamba into PATH`);
+  if (tcpToolchain() === undefined) throw new StepError(IS_WINDOWS ? NO_RUST : `${NO_RUST}, or put micromamba into PATH`);
   return undefined;
 }
 
