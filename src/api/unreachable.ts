@@ -6,6 +6,7 @@ import { unavailable, WeftError } from "../base/errors.ts";
 import { hostGroups } from "../base/groups.ts";
 import { command, remedy, say } from "../base/phrase.ts";
 import { TO_GET_TUN } from "../base/platform.ts";
+import { portableSocket } from "../config/socket.ts";
 import { IMPOSTOR } from "../system/channels/keyed-pipes.ts";
 import { channels } from "../system/local-channel.ts";
 import { isService, startCommand } from "./start-command.ts";
@@ -36,7 +37,7 @@ export function unreachable(socketPath: string, details: string, hostOption?: st
     if (isOtherFile(socketPath))
       return unavailable(say`cannot reach the weft daemon at ${at}: this isn't a socket; ${remedy`set the right one with --socket`}`);
     const advice =
-      hostOption === undefined || isService(socketPath)
+      hostOption === undefined || isService(socketPath) || socketPath === portableSocket(process.env)
         ? remedy`is it running? start it with ${command(startCommand(socketPath))}`
         : remedy`is it running? weft-cli has no daemon: name a host that runs one, with ${hostOption} or WEFT_HOST`;
     return unavailable(say`cannot reach the weft daemon at ${at}: ${advice}`, { missing: "daemon" });

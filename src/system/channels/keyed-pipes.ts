@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
-import type { CommonConnectionOptions, SecureContextOptions } from "node:tls";
+import { type CommonConnectionOptions, connect, createServer, type SecureContextOptions } from "node:tls";
 import { invalidArgument } from "../../base/errors.ts";
 import { isRunning } from "../processes.ts";
 import type { ChannelListener, Channels } from "./channel.ts";
@@ -25,9 +25,6 @@ const TLS: SecureContextOptions & CommonConnectionOptions = {
 const HANDSHAKE_MS = 10_000;
 const FILE_FORMAT = /^weft-channel (weft-[0-9a-f]{32}) ([0-9a-f]{64}) (\d+)\n$/;
 const FILE_MAX_BYTES = 256;
-
-/** A Linux daemon imports this file before it forwards, and doesn't need TLS for it. */
-const loadTls = (): Promise<typeof import("node:tls")> => import("node:tls");
 
 export interface PipeSystem {
   /** What comes before a pipe's name. */
@@ -68,9 +65,7 @@ function writeChannelFile(path: string, { pipe, key, pid }: ChannelFile): void {
 }
 
 async function authenticate(socket: Socket, key: Buffer): Promise<Socket> {
-  socket.on("error", () => {}); // the handshake reports it
-  const tls = await loadTls();
-  const secured = tls.connect({
+  const secured = connect({
     ...TLS,
     socket,
     pskCallback: () => ({ identity: "weft", psk: key }),
@@ -91,7 +86,6 @@ async function authenticate(socket: Socket, key: Buffer): Promise<Socket> {
 
 async function listen(path: string, pipeFolder: string, accept: (socket: Socket) => void): Promise<ChannelListener> {
   const file: ChannelFile = { pipe: `weft-${randomBytes(16).toString("hex")}`, key: randomBytes(32), pid: process.pid };
-  const tls = await loadTls();
   const open = new Set<Socket>();
   const accepted = new Set<Socket>();
   let isClosed = false;
@@ -100,7 +94,7 @@ async function listen(path: string, pipeFolder: string, accept: (socket: Socket)
     if (isClosed && accepted.size === 0) for (const socket of open) socket.destroy();
   };
   // It has no certificate, so a handshake only succeeds with the key.
-  const server = tls.createServer({ ...TLS, handshakeTimeout: HANDSHAKE_MS, pskCallback: () => file.key });
+  const server = createServer({ ...TLS, handshakeTimeout: HANDSHAKE_MS, pskCallback: () => file.key });
   server.on("connection", (socket: Socket) => open.add(socket.once("close", () => open.delete(socket))));
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   server.on("secureConnection", (socket) => {
