@@ -1,22 +1,21 @@
 // The program with which docs/api.md starts, and the one in README.md, as a user runs them.
 // @needs tcp
 import { execFile } from "node:child_process";
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { codeOf } from "../support/manual/pages.ts";
+import { installPackage, TMPDIR } from "../support/portable/programs.ts";
 
 /** Runs the text as a program that has installed the package. */
 function runProgram(text: string): Promise<{ stdout: string; stderr: string }> {
   const folder = temporaryFolder();
-  mkdirSync(join(folder, "node_modules"));
-  symlinkSync(ROOT, join(folder, "node_modules/weft"));
+  installPackage(join(folder, "node_modules/weft"));
   const program = join(folder, "example.mjs");
   writeFileSync(program, text);
-  return promisify(execFile)(process.execPath, [program], { env: { TMPDIR: folder, HOME: folder } });
+  return promisify(execFile)(process.execPath, [program], { env: { [TMPDIR]: folder, HOME: folder } });
 }
 
 it("has at most 20 lines, gets its answer, and ends by itself", async () => {

@@ -11,6 +11,7 @@ import { PORTABLE_MARK } from "../../src/daemon/state-dir.ts";
 import { startHost } from "../../src/portable/library.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { host, machine } from "../support/portable/hosts.ts";
+import { importOf, KILLED, TMPDIR } from "../support/portable/programs.ts";
 
 /** Prints the sockets, timers and watchers that are still open at the end, even those that don't keep the process alive. */
 const COUNT_HANDLES = `
@@ -29,11 +30,11 @@ process.once("beforeExit", () => setImmediate(() => console.log([...open.values(
 
 it("runs the manual's program, which ends by itself and leaves no socket, timer or file", async () => {
   const [, example] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, "docs/portable.md"), "utf8"))!;
-  const library = JSON.stringify(join(ROOT, "build/library.cjs"));
+  const library = importOf("build/library.cjs");
   const program = join(temporaryFolder(), "example.mjs");
   writeFileSync(program, COUNT_HANDLES + example!.replace('"weft"', library));
   const folder = temporaryFolder();
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, [program], { env: { TMPDIR: folder, HOME: folder } });
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [program], { env: { [TMPDIR]: folder, HOME: folder } });
   expect({ stdout, stderr }).toEqual({ stdout: "[ 'a', 'b' ]\n[]\n", stderr: "" });
   expect(readdirSync(folder)).toEqual([]);
 });
@@ -42,8 +43,8 @@ it("removes the temporary folder of a program that fails, and later that of one 
   const folder = temporaryFolder();
   const start = `const host = await require(${JSON.stringify(join(ROOT, "build/library.cjs"))}).startHost()`;
   const run = (then: string): Promise<unknown> =>
-    promisify(execFile)(process.execPath, ["-e", `(async () => { ${start}; ${then} })()`], { env: { TMPDIR: folder } });
-  await expect(run('process.kill(process.pid, "SIGKILL")')).rejects.toMatchObject({ signal: "SIGKILL" });
+    promisify(execFile)(process.execPath, ["-e", `(async () => { ${start}; ${then} })()`], { env: { [TMPDIR]: folder } });
+  await expect(run('process.kill(process.pid, "SIGKILL")')).rejects.toMatchObject(KILLED);
   expect(readdirSync(folder)).toHaveLength(1);
   await expect(run('throw new Error("a bug")')).rejects.toThrow("a bug");
   expect(readdirSync(folder)).toEqual([]);
@@ -57,7 +58,7 @@ it("removes the temporary folder of a host whose worker thread was terminated", 
     const worker = new (require("node:worker_threads").Worker)(${JSON.stringify(inWorker)}, { eval: true });
     worker.once("message", () => worker.terminate());
   `;
-  const run = (program: string): Promise<unknown> => promisify(execFile)(process.execPath, ["-e", program], { env: { TMPDIR: folder } });
+  const run = (program: string): Promise<unknown> => promisify(execFile)(process.execPath, ["-e", program], { env: { [TMPDIR]: folder } });
   await run(terminate);
   expect(readdirSync(folder)).toHaveLength(1);
   await run(`${start}.then((host) => host.close())`);
@@ -66,7 +67,7 @@ it("removes the temporary folder of a host whose worker thread was terminated", 
 
 it("keeps the folders of a host that is starting, of one that has lost its lock, and of somebody else", async () => {
   const folder = temporaryFolder();
-  vi.stubEnv("TMPDIR", folder);
+  vi.stubEnv(TMPDIR, folder);
   onTestFinished(() => void vi.unstubAllEnvs());
   const running = dirname((await host()).socket);
   for (const name of readdirSync(running).filter((one) => one.startsWith("lock-"))) rmSync(join(running, name));

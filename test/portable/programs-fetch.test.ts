@@ -1,12 +1,11 @@
 // A program's HTTP clients in a process of their own, whose globals the app has changed.
 // @needs tcp
 import { execFile } from "node:child_process";
-import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { CONFINED, FETCHED, REFUSED, tryToEscape } from "../support/portable/escape.ts";
+import { importOf, TMPDIR } from "../support/portable/programs.ts";
 
 const nodeAfter = (code: string): string[] => [process.execPath, "--import", `data:text/javascript,${encodeURIComponent(code)}`];
 
@@ -29,7 +28,7 @@ it.each(["http", "https"])("has no agents on a runtime whose node:%s ignores the
 /** Runs the code with a program `app`, whose peer `web` answers "hello", and never ends the path /endless. Returns what it prints. */
 async function printedBy(code: string): Promise<string> {
   const script = `import http from "node:http";
-    import { startHost } from ${JSON.stringify(join(ROOT, "build/library.mjs"))};
+    import { startHost } from ${importOf("build/library.mjs")};
     const host = await startHost();
     await host.network.create({ name: "lab", internal: true });
     const web = await host.createProgram({ name: "web", network: "lab" });
@@ -41,7 +40,7 @@ async function printedBy(code: string): Promise<string> {
     ${code}
     await host.close();`;
   const argv = ["--expose-gc", "--input-type=module", "--eval", script];
-  return (await promisify(execFile)(process.execPath, argv, { env: { TMPDIR: temporaryFolder() } })).stdout.trim();
+  return (await promisify(execFile)(process.execPath, argv, { env: { [TMPDIR]: temporaryFolder() } })).stdout.trim();
 }
 
 it("leaves the app's own fetch with Node's dispatcher", async () => {

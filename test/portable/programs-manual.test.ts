@@ -5,9 +5,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { ROOT } from "../../src/base/paths.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { codeOf } from "../support/manual/pages.ts";
+import { importOf, TMPDIR } from "../support/portable/programs.ts";
 
 const EXAMPLES = codeOf("docs/programs.md").filter(({ language }) => language === "js");
 const OUTPUTS = { "Serve HTTP": "hello\n", "Ports at localhost": "fetch failed\nhello\n", "Test a partition": "AbortError\nup\n" };
@@ -21,6 +21,9 @@ it.each(Object.entries(OUTPUTS))("runs %j, which ends by itself", async (heading
   const folder = temporaryFolder();
   const { text } = EXAMPLES.find(({ section }) => section === heading)!;
   const program = join(folder, "example.mjs");
-  writeFileSync(program, text.replace('"weft"', JSON.stringify(join(ROOT, "build/library.mjs"))));
-  expect(await promisify(execFile)(process.execPath, [program], { env: { TMPDIR: folder, HOME: folder } })).toEqual({ stdout, stderr: "" });
+  writeFileSync(program, text.replace('"weft"', importOf("build/library.mjs")));
+  expect(await promisify(execFile)(process.execPath, [program], { env: { [TMPDIR]: folder, HOME: folder } })).toEqual({
+    stdout,
+    stderr: "",
+  });
 });

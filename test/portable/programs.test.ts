@@ -13,6 +13,7 @@ import type { Host } from "../../src/portable/library.ts";
 import type { TcpSocket } from "../../src/tcp/types.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { cluster, host, machine, warningsOf } from "../support/portable/hosts.ts";
+import { KILLED } from "../support/portable/programs.ts";
 import { random } from "../support/random.ts";
 import { errorOf, readAll, seededBytes } from "../support/tcp/wire.ts";
 
@@ -173,7 +174,7 @@ describe("as a sandbox", () => {
       await host.createProgram({ name: "app", network: "lab" });
       process.kill(process.pid, "SIGKILL");
     })()`;
-    await expect(promisify(execFile)(process.execPath, ["-e", script, stateDir])).rejects.toMatchObject({ signal: "SIGKILL" });
+    await expect(promisify(execFile)(process.execPath, ["-e", script, stateDir])).rejects.toMatchObject(KILLED);
     const api = await host({ stateDir });
     expect(await sandboxNames(api)).toEqual(["vm"]);
     await api.createProgram({ name: "app", network: "lab" });

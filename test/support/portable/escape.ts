@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { ROOT } from "../../../src/base/paths.ts";
 import { temporaryFolder } from "../folders.ts";
+import { TMPDIR } from "./programs.ts";
 
 /** What a client gets from the program's network, and from the machine's ports with HTTP and HTTPS. */
 export const CONFINED = ["hello", "ENETUNREACH", "ENETUNREACH"];
@@ -26,6 +27,6 @@ interface Outcomes {
 export async function tryToEscape([program, ...options]: readonly string[]): Promise<Outcomes> {
   const folder = temporaryFolder();
   const argv = [...options, join(ROOT, "test/support/portable/escape.mjs"), join(ROOT, "build/library.cjs")];
-  const env = { TMPDIR: folder, HOME: folder, DO_NOT_TRACK: "1", DENO_NO_UPDATE_CHECK: "1" };
+  const env = { [TMPDIR]: folder, HOME: folder, DO_NOT_TRACK: "1", DENO_NO_UPDATE_CHECK: "1" };
   return JSON.parse((await promisify(execFile)(program!, argv, { env, timeout: 60_000, killSignal: "SIGKILL" })).stdout);
 }

@@ -1,5 +1,6 @@
 // Portable hosts in the test's process, and small machines on any daemon. All are closed after the test.
 // @needs bundle engine
+import { devNull } from "node:os";
 import { onTestFinished } from "vitest";
 import { Guest } from "../../../scripts/demo/guest.mjs";
 import type { Weft } from "../../../src/api/library.ts";
@@ -13,7 +14,7 @@ type SandboxRequest = NonNullable<Parameters<Api["sandbox"]["create"]>[0]>;
 
 /** It asks no DNS server of the machine. */
 export async function host(options: HostOptions = {}): Promise<Host> {
-  const started = await startHost({ ...options, settings: { resolvConf: "/dev/null", ...options.settings } });
+  const started = await startHost({ ...options, settings: { resolvConf: devNull, ...options.settings } });
   onTestFinished(() => started.close());
   return started;
 }
