@@ -2,6 +2,7 @@
 // (test/support/hosts.ts), which other files don't see. The others run Weft's code in vitest's own processes: "kernel" as root, and "unit"
 // and "unit-ipv6" without privileges (scripts/tests/confinement.mjs), as are those of test/portable. More files run at a time than two
 // cores could, because tests also wait, and host tests most of all. `--no-file-parallelism` runs one.
+import { readFileSync } from "node:fs";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { CONFINED, confinement } from "./scripts/tests/confinement.mjs";
 import { testFiles } from "./scripts/tests/imports.mjs";
@@ -10,8 +11,9 @@ import { COMPILED, compiledSources } from "./test/support/vitest/compiled-source
 import { confinedPool } from "./test/support/vitest/confined-pool.ts";
 import { LongestFirst } from "./test/support/vitest/longest-first.ts";
 
-/** scripts/tests/run-files.mjs names the files that this machine can run. vitest's arguments choose among them. */
-const FILES = process.env.WEFT_TEST_FILES?.split(" ") ?? testFiles();
+const { WEFT_TEST_FILES, WEFT_TEST_LIST } = process.env;
+/** scripts/tests/run-files.mjs lists the files that this machine can run, and run-job.mjs names one. vitest's arguments choose among them. */
+const FILES = (WEFT_TEST_LIST === undefined ? WEFT_TEST_FILES : readFileSync(WEFT_TEST_LIST, "utf8"))?.split(" ") ?? testFiles();
 const SETUP = ["environment", "undeclared", "equal-bytes"].map((name) => `test/support/vitest/${name}.ts`);
 /** They create many short-lived objects. */
 const FOR_SIMULATIONS = ["--min-semi-space-size=32", "--max-semi-space-size=32"];

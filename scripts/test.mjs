@@ -4,10 +4,11 @@ import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join, normalize, relative } from "node:path";
 import { buildOnly, optimiseLess } from "./build.mjs";
 import { setup } from "./setup.mjs";
-import { ROOT, run, StepError } from "./steps.mjs";
+import { IS_WINDOWS, ROOT, run, StepError, withSlashes } from "./steps.mjs";
 import { testFiles } from "./tests/imports.mjs";
 import { examineMachine } from "./tests/machine.mjs";
 import { needsOf, prerequisitesOf, stagesFor, suiteOf, withImplied } from "./tests/needs.mjs";
+import { whyNotOnWindows } from "./tests/on-windows.mjs";
 import { prepare } from "./tests/prerequisites.mjs";
 import { runFiles, SHORT, VITEST } from "./tests/run-files.mjs";
 import { Tally } from "./tests/tally.mjs";
@@ -25,6 +26,7 @@ Examples:
 
 const words = process.argv.slice(2);
 const whole = words.length === 0;
+const areFilesNamed = !whole && words.every((word) => word.endsWith(".test.ts") && existsSync(join(ROOT, word)));
 const isStrict = process.env.WEFT_TEST_STRICT === "1";
 const tally = new Tally();
 
@@ -46,14 +48,14 @@ async function testAddon() {
 /** Returns the test files to run. @returns {Promise<string[]>} below ROOT */
 async function chosenFiles() {
   if (whole) return testFiles().filter((file) => suiteOf(file) === "quick");
-  if (words.every((word) => word.endsWith(".test.ts") && existsSync(join(ROOT, word)))) return words.map(normalize);
+  if (areFilesNamed) return words.map(normalize).map(withSlashes);
   const list = join(ROOT, `build/test-files-${process.pid}.json`);
   try {
     await run([process.execPath, VITEST, "list", ...words, "--filesOnly", `--json=${list}`]);
     /** @type {{ file: string }[]} */
     const found = existsSync(list) ? JSON.parse(readFileSync(list, "utf8")) : [];
     if (found.length === 0) throw new StepError(`"${words.join(" ")}" selects no test: give a file or a folder below test/`);
-    const files = found.map(({ file }) => relative(ROOT, file));
+    const files = found.map(({ file }) => withSlashes(relative(ROOT, file)));
     // Options alone, such as `-t NAME`, select every file, and mustn't start the slow suite's builds.
     return files.length === testFiles().length ? files.filter((file) => suiteOf(file) === "quick") : files;
   } finally {
@@ -61,14 +63,23 @@ async function chosenFiles() {
   }
 }
 
+const nameOf = (/** @type {string} */ file) => file.slice("test/".length, -".test.ts".length);
+
+/** Reports whether a file runs on this system, and otherwise notes the reason. @param {string} file */
+function suitsSystem(file) {
+  const reason = IS_WINDOWS ? whyNotOnWindows(file, { isNamed: areFilesNamed }) : null;
+  if (reason !== null) tally.leaveOut(nameOf(file), reason);
+  return reason === null;
+}
+
 async function main() {
   mkdirSync(join(ROOT, "build"), { recursive: true });
   await setup({ compilers: false });
-  const chosen = await chosenFiles();
+  const chosen = (await chosenFiles()).filter(suitsSystem);
   const { lacks, prefix, whyUnconfined } = await examineMachine(chosen.flatMap(needsOf));
   if (isStrict && !lacks.has("root") && whyUnconfined !== null)
     throw new StepError(`unit tests can't be run without TUN and privileges: ${whyUnconfined}`);
-  const files = chosen.filter((file) => tally.admits(file.slice("test/".length, -".test.ts".length), needsOf(file), lacks));
+  const files = chosen.filter((file) => tally.admits(nameOf(file), needsOf(file), lacks));
   if (files.length === 0) return;
 
   if (!files.some((file) => suiteOf(file) === "slow")) {
@@ -78,7 +89,7 @@ async function main() {
   await buildOnly(new Set([...stagesFor(files.flatMap(needsOf)), ...(whole ? ["dist"] : [])]));
   const missing = await prepare(files.flatMap((file) => prerequisitesOf(file, process.env)));
   if (missing.size > 0) throw new StepError(`the tests need what could not be made: ${[...missing].join(", ")}`);
-  if (whole && tally.admits("native/", withImplied(["addon"]), lacks)) await testAddon();
+  if (whole && tally.admits("native/", IS_WINDOWS ? ["linux"] : withImplied(["addon"]), lacks)) await testAddon();
 
   const how = { words, env: whole ? SHORT : {}, allowSkipped: !whole, isConfined: whyUnconfined === null };
   const inUserNamespace = files.filter((file) => prefix.length > 0 && needsOf(file).includes("namespaces"));

@@ -1,8 +1,8 @@
 // Follows the imports of a test file through the checkout. What a test needs, and which changes can alter its result, follow from these
 // files. This module uses only modules of Node, because it runs before node_modules exists.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { ROOT } from "../steps.mjs";
+import { join, posix } from "node:path";
+import { ROOT, withSlashes } from "../steps.mjs";
 
 /** Imports of types load nothing. Biome has formatted all files, so each static import starts a line. */
 const IMPORT = /^(?:import|export) (?!type )(?:[^";]*? from )?"(\.[^"]+)";|\bawait import\("(\.[^"]+)"\)/gm;
@@ -17,7 +17,7 @@ function read(path) {
   if (file === undefined) {
     const text = existsSync(join(ROOT, path)) ? readFileSync(join(ROOT, path), "utf8") : "";
     const tags = [...text.matchAll(TAG)].map(([, words = ""]) => words.trim().split(/\s+/));
-    file = { text, imports: [...text.matchAll(IMPORT)].map((match) => join(dirname(path), match[1] ?? match[2] ?? "")), tags };
+    file = { text, imports: [...text.matchAll(IMPORT)].map((match) => posix.join(posix.dirname(path), match[1] ?? match[2] ?? "")), tags };
     known.set(path, file);
   }
   return file;
@@ -44,5 +44,5 @@ export function declared(path, tag) {
 export const testFiles = () =>
   readdirSync(join(ROOT, "test"), { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".test.ts"))
-    .map((path) => `test/${path}`)
+    .map((path) => `test/${withSlashes(path)}`)
     .sort();

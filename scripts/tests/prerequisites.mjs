@@ -63,6 +63,7 @@ const FIXED = {
   "python-grpc": { name: "gRPC for Python", seconds: 20, make: pythonGrpcFolder },
   windows: { name: "wine and Windows' Node", seconds: 120, make: windowsPrograms },
   wine: { name: "Wine 10 and Windows' Node 24", seconds: 180, make: () => support("windows/wine-system.ts", "wineSystem") },
+  "wine-packages": { name: "npm packages for Windows", seconds: 20, make: () => support("windows/checkout.ts", "windowsPackages") },
   docker: { name: "Docker", seconds: 15, make: dockerPackages },
   compose: { name: "Docker Compose", seconds: 5, make: composePackages },
   "debian-package": {

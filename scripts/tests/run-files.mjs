@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { rmSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { hostState, leftovers } from "../leftovers.mjs";
 import { green, ROOT } from "../steps.mjs";
@@ -29,6 +29,9 @@ export async function runFiles(tally, name, files, { words = [], env = {}, prefi
   const report = reportPath(name);
   rmSync(report, { force: true });
   const runId = randomUUID();
+  // Windows limits a variable to 32,767 characters.
+  const list = join(ROOT, `build/test-files-${runId}.txt`);
+  writeFileSync(list, files.join(" "));
   const before = hostState();
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
   const [program = "", ...argv] = [...prefix, node ?? process.execPath, VITEST, "run", ...reporters, ...words];
@@ -41,14 +44,16 @@ export async function runFiles(tally, name, files, { words = [], env = {}, prefi
       [CONFINED]: isConfined ? "1" : "0",
       WEFT_BUILT: "1",
       WEFT_TEST_RUN: runId,
-      WEFT_TEST_FILES: files.join(" "),
+      WEFT_TEST_LIST: list,
     },
     stdio: ["ignore", "inherit", "inherit"],
   });
   const [code] = await once(child, "close");
+  rmSync(list);
   const { passed, failures } = verdict(report, code ?? 1, { allowSkipped });
   const left = await leftovers(before, runId);
-  if (left.length === 0) console.log(green("nothing was left behind: no namespace, interface, mount or process"));
+  if (left.length === 0 && process.platform === "linux")
+    console.log(green("nothing was left behind: no namespace, interface, mount or process"));
   tally.passed += passed;
   tally.failures.push(...failures, ...left.map((line) => `left behind: ${line}`));
 }

@@ -1,10 +1,23 @@
 // Counts the results of `npm test` or the gate, and prints the end of their output. The last line is `N passed, N failed`.
+import { posix } from "node:path";
 import { bold, red, report, step } from "../steps.mjs";
 
 const WIDTH = 100;
 
 /** @param {readonly string[]} names */
 const wrapped = (names) => names.join(", ").replaceAll(new RegExp(`(.{1,${WIDTH - 4}})(?: |$)`, "g"), "    $1\n");
+
+/** Longer lists are given by folders. */
+const NAMES_MAX = 60;
+
+/** Replaces the names of a folder by their number, if the list is long. @param {readonly string[]} names */
+function shortened(names) {
+  if (names.length <= NAMES_MAX) return names;
+  return [...new Set(names.map(posix.dirname))].map((folder) => {
+    const inside = names.filter((name) => posix.dirname(name) === folder);
+    return inside.length === 1 ? inside.join() : `${folder}/ (${inside.length})`;
+  });
+}
 
 export class Tally {
   passed = 0;
@@ -30,8 +43,13 @@ export class Tally {
    */
   admits(name, needs, lacks) {
     const reasons = new Set(needs.flatMap((need) => lacks.get(need) ?? []));
-    for (const reason of reasons) this.#notRun.set(reason, [...(this.#notRun.get(reason) ?? []), name]);
+    for (const reason of reasons) this.leaveOut(name, reason);
     return reasons.size === 0;
+  }
+
+  /** @param {string} name of a test @param {string} reason */
+  leaveOut(name, reason) {
+    this.#notRun.set(reason, [...(this.#notRun.get(reason) ?? []), name]);
   }
 
   /** @param {boolean} isStrict whether a test that wasn't run is a failure @returns {{ text: string, code: number }} */
@@ -39,7 +57,7 @@ export class Tally {
     const notRun = new Set([...this.#notRun.values()].flat()).size;
     const failed = this.failures.length + (isStrict ? notRun : 0);
     const lines = [
-      ...[...this.#notRun].map(([reason, names]) => `${bold("Not run,")} because ${reason}\n${wrapped(names).trimEnd()}`),
+      ...[...this.#notRun].map(([reason, names]) => `${bold("Not run,")} because ${reason}\n${wrapped(shortened(names)).trimEnd()}`),
       ...this.failures.map((line) => red(`failed: ${line}`)),
       ...(notRun === 0 ? [] : [`Files not run: ${notRun}${isStrict ? ", which count as failures" : ""}`]),
       `${this.passed} passed, ${failed} failed`,

@@ -5,6 +5,7 @@
 import { existsSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import type { Plugin } from "vitest/config";
+import { withSlashes } from "../../../scripts/steps.mjs";
 
 /** Matches the compiled modules, which Node must load by itself. */
 export const COMPILED = /\/build\/dist\//;
@@ -18,7 +19,7 @@ export function compiledSources(root: string): Plugin {
       if (importer === undefined || !source.startsWith(".") || !source.endsWith(".ts")) return undefined;
       const path = relative(root, resolve(dirname(importer), source));
       const compiled = join(root, "build/dist", path.replace(/\.ts$/, ".js"));
-      return existsSync(compiled) ? compiled : undefined;
+      return existsSync(compiled) ? withSlashes(compiled) : undefined;
     },
   };
 }

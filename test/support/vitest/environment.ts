@@ -4,17 +4,17 @@
 // Downloads and builds still need the user's proxies and certificates: `run` of scripts/steps.mjs gives them back to its programs.
 import { createHash } from "node:crypto";
 import { symlinkSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { programOnPath, SYSTEM_FOLDERS } from "../../../scripts/setup.mjs";
-import { ROOT, SET_ASIDE } from "../../../scripts/steps.mjs";
+import { IS_WINDOWS, ROOT, SET_ASIDE } from "../../../scripts/steps.mjs";
 
 const REMOVED: readonly RegExp[] = [
   /_proxy$/i,
   // With the first, every start of Node takes twice as long.
   /^(NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR)|CURL_CA_BUNDLE)$/,
-  // This long list is only for vitest.
-  /^WEFT_TEST_FILES$/,
+  // They are only for this vitest.
+  /^WEFT_TEST_(FILES|LIST)$/,
   // They would lead tests to the user's own daemons.
   /^WEFT_(HOST|SOCKET|STATE_DIR)$/,
   /^(DOCKER|COMPOSE|CONTAINERS?|CONTAINERD|CNI|ETCD|ETCDCTL|KUBERNETES)_/,
@@ -42,6 +42,8 @@ const COMPILERS = ["npm", "cargo", "rustc", "go"];
 
 /** Debian's programs come before those of the same name from elsewhere, such as pyenv's python3 or a docker in /usr/local/bin. */
 async function searchPath(): Promise<string> {
+  // Windows has none of Debian's programs, and its links need privileges.
+  if (IS_WINDOWS) return [dirname(process.execPath), process.env.PATH].join(delimiter);
   const links = Object.entries({ node: process.execPath, ...Object.fromEntries(COMPILERS.map((name) => [name, programOnPath(name)])) });
   const key = createHash("sha256").update(JSON.stringify(links)).digest("hex").slice(0, 16);
   const folder = await makeOnce(join(ROOT, `build/test-programs-${key}`), async (made) => {

@@ -6,15 +6,16 @@ import { delimiter, join, relative } from "node:path";
 import { expect } from "vitest";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { TEST_PACKAGES } from "../../../scripts/setup.mjs";
-import { ROOT } from "../../../scripts/steps.mjs";
+import { IS_WINDOWS, ROOT, withSlashes } from "../../../scripts/steps.mjs";
 import { needsOf } from "../../../scripts/tests/needs.mjs";
 
 const STAND_INS = join(ROOT, "build/undeclared");
 /** Without those of the last file in this process. */
 const folders = process.env.PATH!.split(delimiter).filter((folder) => !folder.startsWith(STAND_INS));
-const needs = needsOf(relative(ROOT, expect.getState().testPath!));
+const needs = needsOf(withSlashes(relative(ROOT, expect.getState().testPath!)));
 
-if (!needs.includes("root")) {
+// The stand-ins are scripts for sh.
+if (!needs.includes("root") && !IS_WINDOWS) {
   const undeclared = Object.entries({ ...TEST_PACKAGES, cargo: "cargo" }).filter(([name]) => !needs.includes(name));
   const key = createHash("sha256").update(JSON.stringify(undeclared)).digest("hex").slice(0, 16);
   const folder = await makeOnce(join(STAND_INS, key), async (made) => {
