@@ -1,4 +1,4 @@
-# The unit tests of the command line and the client library on macOS and Windows, and the portable daemon with its demo on macOS.
+# The README's two commands on macOS and Windows, from a fresh clone, with the oldest and the newest Node.
 name: laptops
 
 on:
@@ -15,35 +15,24 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  unit:
+  commands:
     strategy:
       fail-fast: false
       matrix:
         os: [macos-latest, windows-latest]
-        node: [20, 24, 26]
+        node: ["20.19.0", latest]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
-      - name: Keep the line endings, because tests read the documentation
-        run: git config --global core.autocrlf false
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
           node-version: ${{ matrix.node }}
+      # Without the target, the oldest Node shows what a user with Node alone gets.
       - name: Rust's target for the TCP module
-        if: runner.os == 'macOS'
+        if: matrix.node == 'latest'
         run: rustup target add wasm32-unknown-unknown
-      - name: The demo, from a fresh clone
-        if: runner.os == 'macOS'
-        run: npm run demo -- --portable
-      - name: The optimised build, without the addon
-        if: runner.os == 'macOS'
-        run: npm run build
-      # The package isn't for Windows, and its script would build the daemon.
-      - if: runner.os == 'Windows'
-        run: npm ci --force --ignore-scripts
-      - if: runner.os == 'Windows'
-        run: node scripts/build-proto.mjs
-      - run: npx vitest run --config vitest.laptop.config.ts
+      - run: npm run demo
+      - run: npm test
