@@ -4,6 +4,12 @@ import { buildPossible } from "./build.mjs";
 import { BUILD_PACKAGES, missingPackages, whyNoAddon } from "./setup.mjs";
 import { report, StepError } from "./steps.mjs";
 
+/** Only Linux can make the tarball, which has the native addon. */
+const GLOBAL_REMEDY =
+  process.platform === "linux"
+    ? "in a clone, run `npm run package -- npm` and `npm install --global ./build/packages/weft-[0-9]*.tgz`"
+    : "install it in a project, or install a release's tarball";
+
 /** Returns which compilers are missing, and the remedy, or null. */
 async function whyNoCompilers() {
   const missing = await missingPackages(BUILD_PACKAGES);
@@ -14,9 +20,7 @@ if (process.env.WEFT_SETUP === undefined) {
   try {
     // npm passes --global on to the npm that prepares the package. That npm then links the temporary folder instead of installing into it.
     if (process.env.npm_config_global === "true") {
-      throw new StepError(
-        "npm can't install from git with --global: in a clone, run `npm run package` and `npm install --global build/packages/weft-[0-9]*.tgz`",
-      );
+      throw new StepError(`npm can't install from git with --global: ${GLOBAL_REMEDY}`);
     }
     const reason = (await whyNoAddon()) ?? (await whyNoCompilers());
     await buildPossible(reason, { isTcpOptional: true });
