@@ -57,6 +57,11 @@ const FIXED = {
   "program-clients": { name: "clients for programs", seconds: 40, make: programClientsFolder },
   bundlers: { name: "esbuild, Vite, Next.js and Prisma", seconds: 60, make: bundlersFolder },
   "other-runtimes": { name: "Bun and Deno", seconds: 20, make: otherRuntimes },
+  "package-managers": {
+    name: "npm, pnpm and Yarn",
+    seconds: 30,
+    make: () => support("packages/package-managers.ts", "packageManagers"),
+  },
   "mocking-tools": { name: "jest, nock and msw", seconds: 40, make: mockingTools },
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },

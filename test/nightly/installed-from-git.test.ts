@@ -20,7 +20,7 @@ afterAll(async () => {
 
 it("builds the TCP module, and a daemon that connects two sandboxes", { timeout: 1_200_000 }, async () => {
   writeFileSync(join(folder, "package.json"), "{}");
-  execFileSync("npm", ["install", `git+file://${ROOT}`], { cwd: folder, stdio: "pipe" });
+  execFileSync("npm", ["install", "--allow-git=root", `git+file://${ROOT}`], { cwd: folder, stdio: "pipe" });
   expectTcpModule(join(folder, "node_modules/weft"));
   const weft = join(folder, "node_modules/.bin/weft");
   const commit = execFileSync("git", ["rev-parse", "--short=12", "HEAD"], { cwd: ROOT, encoding: "utf8" }).trim();

@@ -29,6 +29,8 @@ import { expectTcpModule } from "../support/packages/tcp-module.ts";
 
 const NOBODY = 65_534;
 const MINUTE_MS = 60_000;
+/** Where a file of Windows has the position of its header. */
+const PE_HEADER_POINTER = 0x3c;
 /** What git's own scripts and bin/weft run. */
 const TOOLS = ["sh", "git", "basename", "dirname", "id", "readlink", "sed", "uname"];
 
@@ -137,6 +139,16 @@ describe("the tarball", () => {
     expect(addon.includes("libc.so.6")).toBe(platform === "linux" && !isMusl);
   });
 
+  // PE's signature, and its numbers for processors.
+  it.each([
+    ["x64", "504500006486"],
+    ["arm64", "5045000064aa"],
+  ])("has LMDB's addon for Windows on %s", (arch, header) => {
+    const addon = readFileSync(lmdbAddonPath(join(project.installed, "build"), "win32", arch, false));
+    const start = addon.readUInt32LE(PE_HEADER_POINTER);
+    expect(addon.toString("hex", start, start + 6)).toBe(header);
+  });
+
   it("has types for import and for require, which refuse mistakes", async () => {
     const program = `
       import { connect, type Host, type Network, startHost, WeftError } from "weft";
@@ -172,7 +184,7 @@ it("a git URL builds all but the addon and the TCP module, which one command add
   const registry = (await run(["npm", "config", "get", "registry"])).trim();
   const offline = { npm_config_offline: "true", npm_config_registry: registry };
 
-  project.must(["npm", "install", "--prefix", ".", "--no-audit", `git+file://${repository}`], offline);
+  project.must(["npm", "install", "--prefix", ".", "--no-audit", "--allow-git=root", `git+file://${repository}`], offline);
   expect(readdirSync(join(project.installed, "build"))).not.toContain("weft.node");
   expect(readdirSync(join(project.installed, "build/wasm"))).not.toContain("tcp.wasm");
   expect(existsSync(join(project.installed, "build/map.html"))).toBe(true);

@@ -10,12 +10,20 @@ export const INSTALLING: Omissions = {
           "npm run package",
           "apt install ./build/packages/weft*.deb",
           "npm install --global ./weft-[0-9]*.tgz",
-          "npm install --global ./weft-cli*.tgz",
+          "npm install --global ./weft-cli-VERSION.tgz",
         ],
       },
       {
-        reason: "test/nightly/installed-library.test.ts installs both",
-        commands: ["npm install ./weft-[0-9]*.tgz", "npm install git+URL"],
+        reason: "test/nightly/installed-managers.test.ts runs them",
+        commands: ["npm install ./weft-VERSION.tgz", "pnpm add ./weft-VERSION.tgz", "yarn add ./weft-VERSION.tgz"],
+      },
+      {
+        reason: "test/nightly/installed-managers-git.test.ts runs them",
+        commands: [
+          "npm config set allow-git=root --location=project",
+          "npm install git+URL",
+          "pnpm add --allow-build=weft@git+URL git+URL",
+        ],
       },
       {
         reason: "test/nightly/installed-repository.test.ts runs them",
