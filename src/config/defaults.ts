@@ -7,7 +7,6 @@ import { orNull, WeftError } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import type { Phrase } from "../base/phrase.ts";
 import { IS_ROOTLESS, SERVES_HOST } from "../base/platform.ts";
-import { readText } from "../base/read-text.ts";
 
 const PACKAGE = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { name: string; version: string };
 
@@ -165,11 +164,3 @@ export const WORKERS_DEFAULT = Math.min(8, Math.max(1, Math.floor(availableParal
  * Without root, traffic leaves through pasta, which is several times faster with large packets, and splits them for the external network.
  */
 export const BRIDGE_MTU_BYTES = IS_ROOTLESS ? 65_520 : 1500;
-
-const DESCRIPTORS_UNKNOWN = 1024;
-
-/** How many files the daemon can open. What others can make it open, such as connections and DNS queries, is limited to a part of them. */
-export function descriptorLimit(): number {
-  const [, soft] = /^Max open files\s+(\d+)/m.exec(readText("/proc/self/limits") ?? "") ?? [];
-  return soft === undefined ? DESCRIPTORS_UNKNOWN : Number(soft);
-}

@@ -5,12 +5,12 @@
 
 import { randomInt } from "node:crypto";
 import type { Clock } from "../base/clock.ts";
-import { descriptorLimit } from "../config/defaults.ts";
 import { bareAddress } from "../net/text.ts";
 import type { EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
 import { composeNamesOf } from "../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
+import { descriptorLimit } from "../system/limits.ts";
 import { addressText } from "./allowlists.ts";
 import { AnswerCache } from "./cache.ts";
 import { isOnNetworks, withEngineDns, withEngineNames, withoutContainer } from "./engine-view.ts";

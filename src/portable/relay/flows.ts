@@ -1,8 +1,8 @@
 // The connections and UDP flows that a portable host relays. Each has a socket of the process, so their number is limited: for each
 // sandbox, and for all hosts of the process together. Incoming and outgoing ones count separately, so neither can crowd out the other.
 import type { Clock } from "../../base/clock.ts";
-import { descriptorLimit } from "../../config/defaults.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
+import { descriptorLimit } from "../../system/limits.ts";
 
 /** For each direction. */
 const FLOWS_MAX = 4096;
