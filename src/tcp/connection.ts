@@ -14,6 +14,8 @@ const SILENCE_MS = 300_000;
 const ORPHAN_MS = 60_000;
 /** Keep-alive probes are sent each second for this long, as in Node. */
 const PROBING_MS = 10_000;
+/** A timer that is this late shows that the process didn't run. It must be less than PROBING_MS. */
+const PAUSE_MS = 5000;
 
 /** The socket, or whatever waits for the handshake. */
 export interface Owner {
@@ -46,8 +48,9 @@ export class Connection {
   readonly #around: Surroundings;
   readonly #instance: Instance;
   readonly #number: number;
-  readonly #handshakeEndMs: number;
+  readonly #handshakeMs: number;
   readonly #inbox: Buffer[] = [];
+  #handshakeEndMs: number;
   #status = 0;
   #wishes: number = WISH.noDelay;
   #pending: { readonly chunks: Buffer[]; index: number; readonly done: (code?: Errno) => void } | undefined;
@@ -68,6 +71,7 @@ export class Connection {
     this.#instance = instance;
     this.#number = instance.open(flow, syn !== undefined, around.link.mtuTo(flow.remote));
     this.#silentSinceMs = around.clock.monotonicMs();
+    this.#handshakeMs = handshakeMs;
     this.#handshakeEndMs = this.#silentSinceMs + handshakeMs;
     if (syn !== undefined) this.#inbox.push(syn);
     around.schedule(this);
@@ -186,6 +190,7 @@ export class Connection {
 
   step(): void {
     const nowMs = this.#around.clock.monotonicMs();
+    if (this.#timer !== undefined) this.#restartLimitsIfLate(this.#timer.atMs);
     let hasHeard = false;
     for (const segment of this.#inbox.splice(0)) hasHeard = this.#instance.receive(this.#number, nowMs, segment) || hasHeard;
     // An orphan's peer can't extend its time by sending.
@@ -303,6 +308,17 @@ export class Connection {
     return this.#silentSinceMs + (this.#has(STATUS.dataQueued | STATUS.finQueued) ? SILENCE_MS : this.#keepAliveMs + PROBING_MS);
   }
 
+  /**
+   * The clock goes on while a Mac sleeps, or a debugger stops the process. Nothing was sent or read in that time, so the peer's silence
+   * means nothing.
+   */
+  #restartLimitsIfLate(dueMs: number): void {
+    const nowMs = this.#around.clock.monotonicMs();
+    if (nowMs - dueMs < PAUSE_MS) return;
+    this.#silentSinceMs = nowMs;
+    this.#handshakeEndMs = nowMs + this.#handshakeMs;
+  }
+
   /** Data that arrived before a reset is still delivered. */
   #closed(): void {
     const pending = this.#pending;
@@ -322,6 +338,7 @@ export class Connection {
     if (atMs === Infinity) return;
     const cancel = this.#around.timers.after(Math.min(Math.max(1, Math.ceil(atMs - nowMs)), 2 ** 31 - 1), () => {
       this.#timer = undefined;
+      this.#restartLimitsIfLate(atMs);
       this.#schedule();
     });
     this.#timer = { atMs, cancel };
