@@ -5,6 +5,7 @@ import { connect, type TLSSocket } from "node:tls";
 import { invalidArgument, unavailable, type WeftError } from "../base/errors.ts";
 import { onAbort } from "../base/waiting.ts";
 import { bracketed } from "../net/text.ts";
+import { LOCAL_NETWORK_ADVICE } from "../system/network.ts";
 import { PEER_NAMES } from "./authority.ts";
 
 export interface Greeting {
@@ -23,7 +24,7 @@ const UNREACHABLE: Readonly<Record<string, string>> = {
     "refuses connections: check the port, and that weft is running there as a manager of a cluster. Use the address that `weft cluster token worker` prints there. If this host can't reach that address, set underlayAddresses on the manager to another of its addresses and restart its daemon. Don't use an address that moves between hosts, as with keepalived",
   ENOTFOUND: "can't be resolved: check the name, or use an address",
   EAI_AGAIN: "can't be resolved, because no DNS server answers: use an address",
-  EHOSTUNREACH: "can't be reached: check the address, and the firewalls between the hosts",
+  EHOSTUNREACH: `can't be reached: check the address, and the firewalls between the hosts${LOCAL_NETWORK_ADVICE}`,
   ENETUNREACH: "can't be reached, because this host has no route to it: check the address and this host's routes",
   ETIMEDOUT: "doesn't answer: check the address, and that firewalls allow this TCP port",
 };

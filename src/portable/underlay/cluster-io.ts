@@ -11,6 +11,7 @@ import { whereIs } from "../../host/addresses.ts";
 import { machineWith } from "../../host/this-machine.ts";
 import { addressesBeside, isOwnAddress } from "../../net/own-addresses.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
+import { HAS_LASTING_MACS } from "../../system/network.ts";
 import { isOnLoopback, LOCALHOST, type LoopbackLink, portOf, realPlace } from "./loopback.ts";
 import { nicAddresses, nics } from "./nics.ts";
 import { testUdpPorts } from "./port-test.ts";
@@ -28,8 +29,7 @@ export function portableClusterIo(link: LoopbackLink, udp: UdpPorts, addresses: 
   const { hasFreePorts, isShortLived } = kind;
   const isLocal = (): boolean => addresses().some(isOnLoopback);
   return {
-    // macOS gives Wi-Fi a random MAC address under an ordinary name, so MACs don't identify the machine.
-    machine: machineWith(process.platform === "linux" ? nics().map(({ name, mac }) => ({ name, mac, kind: "" })) : []),
+    machine: machineWith(HAS_LASTING_MACS ? nics().map(({ name, mac }) => ({ name, mac, kind: "" })) : []),
     features: [...FEATURES.filter(({ name }) => name !== SECOND_PORT), PORTABLE_FEATURE, ...(isShortLived ? [SHORT_LIVED_FEATURE] : [])],
     probeUdpPorts: (options) => testUdpPorts(udp, options),
     isOwnAddress: (address) => (isOnLoopback(address) ? address === link.address : isOwnAddress(address)),
