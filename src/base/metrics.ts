@@ -219,9 +219,7 @@ export interface MetricsServer {
 
 /** `address` is for example "127.0.0.1:9469" or "[::1]:9469". */
 export async function serveMetrics(address: string, source: MetricsSource): Promise<MetricsServer> {
-  const cut = address.lastIndexOf(":");
-  const host = address.slice(0, cut).replace(/^\[|\]$/g, "");
-  const port = Number(address.slice(cut + 1));
+  const { host, port } = metricsPlace(address);
   const registry = metricsRegistry(source);
   const server: Server = createServer((request, response) => {
     if (request.url?.split("?")[0] !== "/metrics") {
@@ -247,4 +245,10 @@ export async function serveMetrics(address: string, source: MetricsSource): Prom
         server.closeAllConnections();
       }),
   };
+}
+
+/** Splits "[::1]:9100". */
+export function metricsPlace(address: string): { readonly host: string; readonly port: number } {
+  const cut = address.lastIndexOf(":");
+  return { host: address.slice(0, cut).replace(/^\[|\]$/g, ""), port: Number(address.slice(cut + 1)) };
 }

@@ -4,8 +4,9 @@ import { allHandlers } from "../api/handlers.ts";
 import type { NodeFacts } from "../api/node.ts";
 import { type AllHandlers, type ApiServer, startApi } from "../api/server.ts";
 import { folded } from "../api/warnings.ts";
+import { addressInUse } from "../base/errors.ts";
 import { job } from "../base/jobs.ts";
-import { type ClusterFigures, type ServiceFigures, serveMetrics } from "../base/metrics.ts";
+import { type ClusterFigures, metricsPlace, type ServiceFigures, serveMetrics } from "../base/metrics.ts";
 import { SERVES_HOST } from "../base/platform.ts";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -22,6 +23,7 @@ import type { DoorAdmin } from "../doors/doors.ts";
 import type { Keys } from "../keys/service.ts";
 import type { KubernetesNode } from "../kubernetes/node.ts";
 import type { Store } from "../store/store.ts";
+import { wouldSharePort } from "../system/busy-ports.ts";
 import { openAcceptedWarnings } from "./accepted-warnings.ts";
 import { type Diagnosed, monitorDiagnostics } from "./diagnostics.ts";
 import { missingInterfaces } from "./host-warnings.ts";
@@ -142,6 +144,11 @@ export async function serve(served: Served): Promise<Serving> {
 
   const listen = async (address: string): Promise<void> => {
     const sizes = () => ({ ...controller.sizes(), ...controller.reconciled });
+    const { host, port } = metricsPlace(address);
+    if (await wouldSharePort([host], port))
+      throw addressInUse(
+        `cannot serve metrics on ${address}, because another program uses that port: change the setting metrics (--metrics)`,
+      );
     const metrics = await serveMetrics(address, {
       stats: () => datapath.stats(),
       services: () => serviceFigures(controller),

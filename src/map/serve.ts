@@ -9,8 +9,9 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { addressInUse, forbidden } from "../base/errors.ts";
-import { listenOnLoopback } from "../base/loopback.ts";
+import { LOOPBACK_ADDRESSES, listenOnLoopback } from "../base/loopback.ts";
 import { linkedController } from "../base/waiting.ts";
+import { wouldSharePort } from "../system/busy-ports.ts";
 import { isOfUser } from "./browser.ts";
 import type { MapLine } from "./line.ts";
 
@@ -151,6 +152,7 @@ export async function serveMap({ port, page, lines }: MapServerOptions): Promise
     response.writeHead(status, { ...headers, ...type, ...more }).end(text);
   };
 
+  if (await wouldSharePort(LOOPBACK_ADDRESSES, port)) throw listenError("EADDRINUSE", port, LOOPBACK_ADDRESSES[0]);
   const { servers } = await listenOnLoopback(port, () => createServer(handle), listenError);
   const { family, address, port: bound } = servers[0]!.address() as AddressInfo;
   const origin = `http://${family === "IPv6" ? `[${address}]` : address}:${bound}`;

@@ -7,6 +7,7 @@ import { systemTimers, within } from "../../base/clock.ts";
 import { addressInUse, unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
+import { wouldSharePort } from "../../system/busy-ports.ts";
 import { type Identity, serverCredentials } from "../../trust/credentials.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "../calls.ts";
 import { enrolmentHandlers } from "./enrolment.ts";
@@ -47,6 +48,7 @@ const descriptorOf = (listener: Listener): number => (listener as unknown as { _
 async function listen(host: string, port: number): Promise<Listener> {
   const listener = createServer({ noDelay: true });
   try {
+    if (await wouldSharePort([host], port)) throw Object.assign(new Error("the port is in use"), { code: "EADDRINUSE" });
     listener.listen({ host, port, ipv6Only: isIpv6(host) });
     await once(listener, "listening");
     return listener;

@@ -3,6 +3,8 @@ import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { addressInUse, forbidden } from "../../base/errors.ts";
 import { LOOPBACK_ADDRESSES, listenOnLoopback } from "../../base/loopback.ts";
+import { wouldSharePort } from "../../system/busy-ports.ts";
+import { IS_MACOS } from "../../system/name.ts";
 import { reset, splice } from "../splice.ts";
 import type { Dialer } from "./dialer.ts";
 import { AIRPLAY_PORTS, otherPort, type PortPair } from "./specs.ts";
@@ -27,10 +29,9 @@ export async function connectLocally(port: number): Promise<Socket | null> {
 
 /** Listens on loopback. `advice` ends the errors. */
 export async function listenLocally(wanted: number, create: () => Server, advice: string): Promise<Listening> {
-  const user = process.platform === "darwin" && AIRPLAY_PORTS.includes(wanted) ? ", probably by macOS's AirPlay Receiver" : "";
+  const user = IS_MACOS && AIRPLAY_PORTS.includes(wanted) ? ", probably by macOS's AirPlay Receiver" : "";
   const inUse = (port: number): Error => addressInUse(`port ${port} is in use on this computer${user}: ${advice}`);
-  // macOS and Windows would let this listener take the connections of a program that listens on all addresses.
-  if (process.platform !== "linux" && wanted !== 0 && (await connectLocally(wanted))?.destroy()) throw inUse(wanted);
+  if (await wouldSharePort(LOOPBACK_ADDRESSES, wanted)) throw inUse(wanted);
   const sockets = new Set<Socket>();
   const note = (socket: Socket): void => void sockets.add(socket.on("error", () => {}).once("close", () => sockets.delete(socket)));
   const { servers, port } = await listenOnLoopback(

@@ -7,6 +7,7 @@ import { someOf } from "../../base/text.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { HostPort } from "../../nat/types.ts";
 import { ANYWHERE, bracketed, isIpv6 } from "../../net/text.ts";
+import { holdLoopback, wouldSharePort } from "../../system/busy-ports.ts";
 import type { Place } from "../../tcp/errors.ts";
 import type { Budget } from "../relay/flows.ts";
 
@@ -17,7 +18,7 @@ export const placeText = ({ address, port }: Place): string => `${bracketed(addr
 export const placesOf = ({ hostAddress, hostPort, count }: HostPort): Place[] =>
   Array.from({ length: count }, (_, n) => ({ address: hostAddress, port: hostPort + n }));
 
-function explain(place: Place, { code, message }: NodeJS.ErrnoException): Error {
+function explain(place: Place, { code, message }: Partial<NodeJS.ErrnoException>): Error {
   const what = `failed to bind host port ${placeText(place)}/tcp`;
   if (code === "EADDRINUSE")
     return addressInUse(`${what}: address already in use: stop the program that listens there, or choose another port`);
@@ -33,8 +34,8 @@ export class Listeners {
   readonly #budget: Budget;
   readonly #accepted: (client: Socket, place: Place) => void;
   readonly #changes = new SerialQueue();
-  /** By `placeText`. The server is null if the machine has no IPv6. */
-  readonly #open = new Map<string, { readonly place: Place; readonly server: Server | null }>();
+  /** By `placeText`. A place has no server if the machine has no IPv6. */
+  readonly #open = new Map<string, { readonly place: Place; readonly servers: readonly Server[] }>();
   /** The published ports that couldn't be opened, with the reasons. */
   readonly #closed = new Map<string, { readonly place: Place; readonly error: Error }>();
   #isOver = false;
@@ -101,22 +102,27 @@ export class Listeners {
     if (this.#isOver) throw unavailable("the daemon is stopping");
     if (used >= most)
       throw exhausted(`failed to bind host port ${placeText(place)}/tcp: a portable host listens on at most ${most} ports: publish fewer`);
-    const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (client) => this.#accepted(client, place));
+    if (await wouldSharePort([address], port)) throw explain(place, { code: "EADDRINUSE" });
+    const create = (): Server => createServer({ allowHalfOpen: true, pauseOnConnect: true }, (client) => this.#accepted(client, place));
+    const servers: Server[] = [];
     try {
+      const server = create();
       await once(server.listen({ host: address, port, ipv6Only: isIpv6(address), exclusive: true }), "listening");
       // A client that can't be accepted only concerns that client.
-      server.on("error", () => {});
+      servers.push(server.on("error", () => {}));
+      const onLoopback = await holdLoopback(address, port, create);
+      if (onLoopback !== null) servers.push(onLoopback);
     } catch (error) {
       const lacksIpv6 = address === "::" && (error as NodeJS.ErrnoException).code === "EAFNOSUPPORT";
       if (!lacksIpv6) throw explain(place, error as Error);
     }
-    this.#open.set(placeText(place), { place, server: server.listening ? server : null });
+    this.#open.set(placeText(place), { place, servers });
     this.#budget.used++;
   }
 
   /** The port is free at once. Its connections stay. */
   #release(key: string): void {
-    this.#open.get(key)!.server?.close();
+    for (const server of this.#open.get(key)!.servers) server.close();
     this.#open.delete(key);
     this.#budget.used--;
   }

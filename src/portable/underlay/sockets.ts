@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { exhausted, orNull } from "../../base/errors.ts";
 import { isIpv6 } from "../../net/text.ts";
+import { wouldSharePort } from "../../system/busy-ports.ts";
 
 /** The system may allow less: Linux lowers it silently, and macOS refuses. */
 const BUFFER_BYTES = [4 << 20, 1 << 20];
@@ -35,8 +36,9 @@ export async function bindUdp(address: string, port: number): Promise<Socket> {
 
 export const closeUdp = (socket: Socket): Promise<void> => new Promise((done) => void socket.close(done));
 
-function isFreeForTcp(address: string, port: number): Promise<boolean> {
-  return new Promise((resolve) => {
+async function isFreeForTcp(address: string, port: number): Promise<boolean> {
+  if (await wouldSharePort([address], port)) return false;
+  return await new Promise((resolve) => {
     const server = createServer().once("error", () => resolve(false));
     server.listen({ host: address, port, exclusive: true }, () => server.close(() => resolve(true)));
   });

@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, Socket } from "node:net";
 import { addressInUse, forbidden, unavailable } from "../../../base/errors.ts";
+import { wouldSharePort } from "../../../system/busy-ports.ts";
 import { pastMocks } from "../../io/past-mocks.ts";
 
 const IPV4 = "127.0.0.1";
@@ -51,7 +52,7 @@ async function listenAtBoth(wanted: number, accept: Accept): Promise<LocalPort> 
   return { port, close };
 }
 
-function explain(port: number, { code, message }: NodeJS.ErrnoException): Error {
+function explain(port: number, { code, message }: Partial<NodeJS.ErrnoException>): Error {
   const what = `cannot listen on port ${port} of localhost`;
   if (code === "EADDRINUSE") return addressInUse(`${what}, because it is in use: choose another, or leave out the port to get a free one`);
   if (code === "EACCES") return forbidden(`${what}, because only root may: choose a port from 1024 on`);
@@ -63,6 +64,7 @@ function explain(port: number, { code, message }: NodeJS.ErrnoException): Error 
  * The clients allow half-open connections. Throws WeftError.
  */
 export async function listenLocally(port: number, accept: Accept): Promise<LocalPort> {
+  if (await wouldSharePort(LOCALHOST, port)) throw explain(port, { code: "EADDRINUSE" });
   for (let candidates = 1; ; candidates++) {
     try {
       return await listenAtBoth(port, accept);
