@@ -45,6 +45,9 @@ export function asksForEgress(config: Config): boolean {
   return (config.egress && given.includes("egress")) || (config.bridge.enabled && given.some((path) => path.startsWith("bridge.")));
 }
 
+/** Reports whether the user has named a file with the DNS servers. */
+export const namesResolvConf = (config: Config): boolean => givenSettings(config).includes("resolvConf");
+
 /** Returns the configuration for a build without the TCP module. */
 export const withoutEgress = (config: Config): Config =>
   withSettings(config, { egress: false, bridge: { ...config.bridge, enabled: false } });

@@ -2,6 +2,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { readText } from "../base/read-text.ts";
 import { tryParseAddress } from "../net/address.ts";
+import type { DnsServers } from "../system/resolvers.ts";
 import { isLoopback } from "./upstream.ts";
 
 export interface ResolvConf {
@@ -108,6 +109,11 @@ export class HostConf {
   /** For programs in the host's network namespace. */
   get current(): ResolvConf {
     return this.#own.read();
+  }
+
+  /** The servers for a name in lower case. The file has the same for all. */
+  serversFor(_name: string): DnsServers {
+    return { addresses: this.current.servers };
   }
 
   /** Everything in it that affects sandboxes, as one text that changes whenever any of it does. */

@@ -57,7 +57,8 @@ export interface View {
 
 export interface ResolverOptions {
   view(): View;
-  servers(): readonly Server[];
+  /** A name may have servers of its own. Absent: those for most names. */
+  servers(name?: string): readonly Server[];
   /** How long programs wait for an answer. */
   patienceMs(): number;
   readonly upstream: UpstreamQueries;
@@ -214,7 +215,7 @@ export class Resolver {
   }
 
   async #upstream(query: Query, overTcp: boolean, limit: number): Promise<Uint8Array> {
-    const servers = this.#options.servers();
+    const servers = this.#options.servers(query.name);
     const fitted = (answer: Uint8Array): Uint8Array => (answer.length > limit ? truncatedAnswer(query) : answer);
     const failed = (rcode: number): Uint8Array => encodeAnswer(query, rcode, 0, [], [], limit);
     if (servers.length === 0) return failed(RCODE.SERVFAIL);

@@ -91,7 +91,7 @@ export class Resolvers {
 
   /** `limits` null: it can look up everything, and opens nothing. */
   of(id: Id, limits: (() => LookupLimits | null) | null = () => this.#options.limits(id)): Resolver {
-    const servers = (): Server[] => this.upstreamServers(id);
+    const servers = (name?: string): Server[] => this.upstreamServers(id, name);
     const limited = limits === null ? {} : { limits };
     return new Resolver({ ...this.#common(id), view: () => this.view(id), servers, ...limited, patienceMs: () => this.#patienceMs(id) });
   }
@@ -265,12 +265,14 @@ export class Resolvers {
     return (search.length > 0 ? search : this.#options.hostConf.current.search).map((domain) => domain.toLowerCase().replace(/\.$/, ""));
   }
 
-  upstreamServers(id: Id): Server[] {
+  upstreamServers(id: Id, name = ""): Server[] {
     const endpoints = ownAddresses(this.#options.records(), this.#options.records().sandbox(id)!);
     const addresses = endpoints.flatMap(({ ipv4, ipv6 }) => [ipv4, ipv6].flatMap((text) => (text === null ? [] : bareAddress(text))));
     const asker = { isClosed: this.#isClosed(id), isLimited: this.#options.limits(id) !== null, addresses };
     const lan = { leased: this.#options.records().lease?.(id)?.dnsServers ?? [], hostAddresses: this.#options.hostAddresses() };
-    return upstreamServers(this.#sandbox(id), { ...asker, ...lan }, this.#options.hostConf.current.servers);
+    const { addresses: ofHost, port } = this.#options.hostConf.serversFor(name);
+    const servers = upstreamServers(this.#sandbox(id), { ...asker, ...lan }, ofHost);
+    return port === undefined ? servers : servers.map((server) => (server.namespacePath === null ? { ...server, port } : server));
   }
 
   #isClosed(id: Id): boolean {

@@ -17,8 +17,8 @@ export type SocketSource = Pick<Native, "openUdp" | "connectTcp" | "closeFd">;
 export type Connect = (protocol: "tcp" | "udp", address: string, port: number) => Promise<number>;
 
 /** Asks from the daemon's own namespace, with Node's sockets. */
-export const hostExchange: Exchange = ({ address }, bytes, overTcp, ...rest) =>
-  (overTcp ? exchangeTcp : exchangeUdp)(withNamedZone(address), null, bytes, ...rest);
+export const hostExchange: Exchange = ({ address, port }, bytes, overTcp, ...rest) =>
+  (overTcp ? exchangeTcp : exchangeUdp)(withNamedZone(address), null, bytes, ...rest, port);
 
 /** `fromHost` connects from the host's namespace, if the daemon has a different one. */
 export function socketExchange(sockets: SocketSource, fromHost: Connect | null = null): Exchange {
@@ -60,6 +60,7 @@ async function exchangeUdp(
   timeoutMs: number,
   accept: (answer: Uint8Array) => boolean,
   over: AbortSignal,
+  port: number = DNS_PORT,
 ): Promise<Uint8Array> {
   const socket = createSocket(isIPv6(address) ? "udp6" : "udp4");
   let timer: NodeJS.Timeout | undefined;
@@ -70,7 +71,7 @@ async function exchangeUdp(
       // Other messages on this port are late or forged answers.
       socket.on("message", (answer) => accept(answer) && answered(answer));
       const send = (): void => {
-        socket.connect(DNS_PORT, address, (error?: Error) => (error === undefined ? socket.send(bytes) : failed(error)));
+        socket.connect(port, address, (error?: Error) => (error === undefined ? socket.send(bytes) : failed(error)));
       };
       if (fd === null) send();
       else socket.bind({ fd }, send);
@@ -100,8 +101,9 @@ export async function exchangeTcp(
   timeoutMs: number,
   accept: (answer: Uint8Array) => boolean,
   over: AbortSignal,
+  port: number = DNS_PORT,
 ): Promise<Uint8Array> {
-  const socket = fd === null ? connect(DNS_PORT, address) : new Socket({ fd });
+  const socket = fd === null ? connect(port, address) : new Socket({ fd });
   let timer: NodeJS.Timeout | undefined;
   try {
     return await new Promise((answered, failed) => {

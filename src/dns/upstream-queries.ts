@@ -33,7 +33,8 @@ export interface Question {
   readonly patienceMs: number;
 }
 
-const nameOf = ({ address, namespacePath }: Server): string => `${address}@${namespacePath ?? ""}`;
+const nameOf = ({ address, port, namespacePath }: Server): string =>
+  `${address}${port === undefined ? "" : `#${port}`}@${namespacePath ?? ""}`;
 
 /** Identifies a list of servers in the cache. */
 export const serversKey = (servers: readonly Server[]): string => servers.map(nameOf).join(",");

@@ -16,6 +16,8 @@ import type { SandboxRecord } from "../records/records.ts";
 
 export interface Server {
   readonly address: string;
+  /** Absent: 53. Only macOS names others. */
+  readonly port?: number;
   /** The namespace to ask from; null for the daemon's own. */
   readonly namespacePath: string | null;
   /** Whether programs there could forge the server's answers. */

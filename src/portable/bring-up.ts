@@ -49,7 +49,7 @@ import { Programs } from "./programs/programs.ts";
 import { stackWarnings } from "./stack-warnings.ts";
 import { lockPortableState } from "./state-dir.ts";
 import { portableProbe } from "./stations/health.ts";
-import { PortableNames } from "./stations/names.ts";
+import { hostConfOf, PortableNames } from "./stations/names.ts";
 import { MemoryNamespaces } from "./stations/namespaces.ts";
 import { hasTcp, usableConfig } from "./stations/sockets.ts";
 import { type HostKind, portableClusterIo } from "./underlay/cluster-io.ts";
@@ -117,7 +117,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
   await cluster.open();
   const keys = await startKeys(startup, store, datapath, underlay, cluster, clusterIo.machine);
 
-  const names = new PortableNames(namespaces, config.resolvConf, log);
+  const names = new PortableNames(namespaces, await hostConfOf(config), log);
   teardown.push("DNS", () => names.stop());
   const machines = new FollowedMachines(namespaces, machinesFolder(config), logTo(log));
   teardown.push("DHCP", () => machines.closeAll());

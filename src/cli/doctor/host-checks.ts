@@ -267,8 +267,11 @@ function boundTo(table: string, port: number): string[] {
 const inNetworkOrder = (hex: string): string => hex.replace(/(..)(..)(..)(..)/g, "$4$3$2$1");
 
 async function dnsServers({ settings: { resolvConf }, host }: Examined): Promise<Finding[]> {
-  const { servers } = parseResolvConf(host.read(resolvConf) ?? "");
+  const ofSystem = await host.systemDnsServers(resolvConf);
+  const servers = ofSystem ?? parseResolvConf(host.read(resolvConf) ?? "").servers;
+  const source = ofSystem === null ? resolvConf : "the system's network settings";
   const consequence = "sandboxes can't resolve outside names";
+  if (ofSystem?.length === 0) return [note(`the system has no DNS server, so ${consequence}`, "connect to a network")];
   if (servers.length === 0) return [note(`${resolvConf} lists no DNS server, so ${consequence}`, `add a line \`nameserver ADDRESS\``)];
   const silent = (
     await Promise.all(
@@ -281,9 +284,9 @@ async function dnsServers({ settings: { resolvConf }, host }: Examined): Promise
     )
   ).flat();
   if (silent.length === 0) return [];
-  const remedy = `test it with \`dig @${silent[0]} . NS\`, and correct ${resolvConf} or the network path to the server`;
+  const remedy = `test it with \`dig @${silent[0]} . NS\`, and correct ${source} or the network path to the server`;
   if (silent.length < servers.length) return [note(`DNS server ${silent.join(", ")} doesn't answer, which delays some lookups`, remedy)];
-  return [problem(`no DNS server in ${resolvConf} answers (${silent.join(", ")}), so ${consequence}`, remedy)];
+  return [problem(`no DNS server in ${source} answers (${silent.join(", ")}), so ${consequence}`, remedy)];
 }
 
 /** Many healthy machines have no time service, because their host sets the clock. So only a failing one is reported. */

@@ -6,7 +6,7 @@ import { accessSync, constants, existsSync, readdirSync, readFileSync, readlinkS
 import { statfs } from "node:fs/promises";
 import { request } from "node:http";
 import { createConnection } from "node:net";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { json } from "node:stream/consumers";
 import { systemTimers, within } from "../../base/clock.ts";
 import { ROOT } from "../../base/paths.ts";
@@ -18,6 +18,7 @@ import { shutPort } from "../../nat/shut-port.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { isDockerRunning, whyDockerIsHidden } from "../../netns/dockerd.ts";
 import { checkPrivileges, checkTun, probes, underlayMtu } from "../../netns/host.ts";
+import { readSystemDns } from "../../system/resolvers.ts";
 import type { HostAccess, Space } from "./check.ts";
 
 const DNS_TRIES = 2;
@@ -50,6 +51,7 @@ export const thisHost = (): HostAccess => ({
   shutPort: portFinder(),
   clockIsSynchronised: () => probes().clockIsSynchronised(),
   askDns,
+  systemDnsServers,
   sendProbe,
   refusedLengths,
   connect,
@@ -170,4 +172,11 @@ function connect(address: string, port: number): Promise<string | null> {
     clearTimeout(timer);
     socket.destroy();
   });
+}
+
+async function systemDnsServers(resolvConf: string): Promise<readonly string[] | null> {
+  if (readSystemDns === null || resolve(resolvConf) !== resolve("/etc/resolv.conf")) return null;
+  const system = await readSystemDns().catch(() => null);
+  // askDns only knows the standard port.
+  return system === null || system.servers.port !== undefined ? null : system.servers.addresses;
 }

@@ -3,13 +3,16 @@
 
 import type { Socket } from "node:net";
 import { systemClock } from "../../base/clock.ts";
-import type { Job } from "../../base/jobs.ts";
+import { type Job, job } from "../../base/jobs.ts";
 import type { Logger } from "../../base/log.ts";
+import type { Config } from "../../config/load.ts";
+import { namesResolvConf } from "../../config/portable.ts";
 import { Conversation } from "../../dns/conversation.ts";
 import type { LookupLimits, NameRecords, NameService, WhereTo } from "../../dns/names.ts";
 import { HostConf } from "../../dns/resolv-conf.ts";
 import type { Resolver } from "../../dns/resolver.ts";
 import { Resolvers } from "../../dns/resolvers.ts";
+import { SystemConf } from "../../dns/system-conf.ts";
 import { hostExchange } from "../../dns/transport.ts";
 import type { ChangingHost } from "../../host/host-watch.ts";
 import { datagramFrame } from "../../machines/frames.ts";
@@ -17,6 +20,7 @@ import { SERVICE } from "../../machines/lease.ts";
 import { addressAt, packetOf, readDatagram, replyHeader, UDP } from "../../net/packets.ts";
 import { SERVICE_IPV4, SERVICE_MAC, SERVICE_RESOLVER_IPV6 } from "../../net/service-addresses.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
+import { readSystemDns } from "../../system/resolvers.ts";
 import type { Accept } from "../../tcp/gateway.ts";
 import { nics } from "../underlay/nics.ts";
 import type { MemoryInterface } from "./interface.ts";
@@ -26,6 +30,17 @@ import { type Handler, hasTcp } from "./sockets.ts";
 const DNS_PORT = 53;
 /** For each NIC, as on Linux. */
 const CONNECTIONS_MAX = 128;
+/** No event tells when the system's servers change, and each reading starts a program on macOS. */
+const READ_SYSTEM_MS = 5000;
+
+/** Returns the host's DNS servers: those in the user's own file, or else the system's. */
+export async function hostConfOf(config: Config): Promise<HostConf> {
+  if (readSystemDns === null || namesResolvConf(config)) return new HostConf(config.resolvConf);
+  const conf = new SystemConf(config.resolvConf, readSystemDns);
+  // The job that follows changes tries again, and reports failures.
+  await conf.refresh().catch(() => {});
+  return conf;
+}
 
 /** Accepts DNS over TCP, and refuses other connections. */
 function tcpHandler(service: MemoryInterface, resolver: Resolver): Handler {
@@ -67,14 +82,15 @@ export class PortableNames implements NameService {
   readonly #served = new Map<Id, () => void>();
   #records!: NameRecords;
   #checks: Job | undefined;
+  #readings: Job | undefined;
   #limits: (id: Id) => LookupLimits | null = () => null;
   #onFlush = (): void => {};
   #onHostSearch = async (): Promise<void> => {};
 
-  constructor(namespaces: MemoryNamespaces, resolvConf: string, log: Logger) {
+  constructor(namespaces: MemoryNamespaces, hostConf: HostConf, log: Logger) {
     this.#namespaces = namespaces;
     this.#log = log;
-    this.#hostConf = new HostConf(resolvConf);
+    this.#hostConf = hostConf;
     this.#resolvers = new Resolvers({
       // Only a machine on internal networks asks from its own namespace, and no server is reached from there.
       exchange: (server, ...query) =>
@@ -94,12 +110,18 @@ export class PortableNames implements NameService {
     this.#records = records;
     const read = (): string => this.#hostConf.text + JSON.stringify(nics());
     let before = read();
-    this.#checks = host.follow(["resolver", "addresses"], "resolv-conf", async () => {
+    const compare = async (): Promise<void> => {
       const now = read();
       if (now === before) return;
       before = now;
       this.flush();
       await this.#onHostSearch();
+    };
+    const conf = this.#hostConf;
+    if (conf instanceof SystemConf) this.#readings = job("system-dns", () => conf.refresh().then(compare), { everyMs: READ_SYSTEM_MS });
+    this.#checks = host.follow(["resolver", "addresses"], "resolv-conf", async () => {
+      this.#readings?.cause();
+      await compare();
     });
   }
 
@@ -205,5 +227,6 @@ export class PortableNames implements NameService {
 
   async stop(): Promise<void> {
     await this.#checks?.end();
+    await this.#readings?.end();
   }
 }
