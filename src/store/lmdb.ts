@@ -12,6 +12,7 @@ import { STORE_WORKER_PATH } from "../base/paths.ts";
 import { type Diagnostic, diagnostic, type Phrase, remedy } from "../diagnostics/diagnostic.ts";
 import { corrupt, hostFailure } from "./lmdb-failures.ts";
 import type { Outcome, TextTransaction } from "./lmdb-file.ts";
+import { inTurn, requireLocks } from "./lmdb-locks.ts";
 import { LMDB_OPTIONS, probeLmdb } from "./lmdb-probe.ts";
 import type { StoreReplies, StoreReply, StoreRequest } from "./lmdb-worker.ts";
 import { type Change, type CommitResult, type Entry, type Store, type Survey, type Transaction, Watchers } from "./store.ts";
@@ -63,6 +64,7 @@ export async function openLmdbStore(path: string, options: OpenOptions = {}): Pr
   const ahead = options.ahead ?? null;
   const thread = ahead?.thread ?? new StoreThread(path); // it starts while the file is checked
   try {
+    await requireLocks(path);
     if (found && statSync(path).size > 0) {
       const damage = await probeLmdb(path, LMDB_OPTIONS);
       if (damage !== null) throw corrupt(path, damage);
@@ -99,6 +101,10 @@ class StoreThread {
   }
 
   ask<K extends StoreRequest["kind"]>(request: StoreRequest & { readonly kind: K }): Promise<StoreReplies[K]> {
+    return inTurn(() => this.#send<K>(request));
+  }
+
+  #send<K extends StoreRequest["kind"]>(request: StoreRequest & { readonly kind: K }): Promise<StoreReplies[K]> {
     return new Promise((resolve, reject) => {
       if (this.#isOver) return reject(this.#ended("it ended"));
       const id = ++this.#lastId;
