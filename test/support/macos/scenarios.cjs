@@ -1,0 +1,115 @@
+// Scenarios with the library, for a process that behaves as on macOS (libc.ts). The arguments are a scenario's name and its values. The
+// result is printed as JSON.
+const { once } = require("node:events");
+const net = require("node:net");
+const { join } = require("node:path");
+const { Worker } = require("node:worker_threads");
+const { startHost } = require("../../../build/library.cjs");
+
+const settings = { resolvConf: "/dev/null" };
+
+/** Resolves to "ok", or to the error's message. */
+const outcomeOf = (work) =>
+  work.then(
+    () => "ok",
+    (error) => error.message,
+  );
+
+async function listen(options) {
+  const server = net.createServer((socket) => socket.destroy()).listen(options);
+  await once(server, "listening");
+  return server;
+}
+
+async function withHost(work) {
+  const host = await startHost({ settings });
+  await host.network.create({ name: "lab", enableIpv6: true });
+  return await work(host).finally(() => host.close());
+}
+
+const publish = (host, hostAddress, hostPortFirst) =>
+  host.sandbox.create({
+    name: "vm",
+    machine: {},
+    attachments: [{ network: "lab" }],
+    publish: [{ hostAddress, hostPortFirst, portFirst: 80 }],
+  });
+
+const SCENARIOS = {
+  /** Publishes the port of a server. */
+  async publishBeside(serverAddress, hostAddress) {
+    const server = await listen({ host: serverAddress, port: 0 });
+    return await withHost((host) => outcomeOf(publish(host, hostAddress, server.address().port)));
+  },
+
+  /** Starts a server at a published port, and again when that is withdrawn. */
+  listenBeside: (serverAddress) =>
+    withHost(async (host) => {
+      const { sandbox } = await publish(host, "", 0);
+      const place = { host: serverAddress, port: sandbox.ports[0].hostPort };
+      const during = await outcomeOf(listen(place));
+      await host.sandbox.remove({ sandbox: "vm", force: true });
+      return { during, after: await outcomeOf(listen(place)) };
+    }),
+
+  /** Lets a program forward the port of a server. */
+  async forwardBeside(serverAddress) {
+    const server = await listen({ host: serverAddress, port: 0 });
+    return await withHost(async (host) => {
+      const app = await host.createProgram({ name: "app", network: "lab" });
+      return await outcomeOf(app.forward("db:80", { port: server.address().port }));
+    });
+  },
+
+  /** Joins a manager to which the system allows no connection. */
+  joinUnreachable: () =>
+    withHost(async (manager) => {
+      const { token, status } = await manager.cluster.init();
+      net.Socket.prototype.connect = function () {
+        process.nextTick(() => this.destroy(Object.assign(new Error("connect EHOSTUNREACH"), { code: "EHOSTUNREACH" })));
+        return this;
+      };
+      return await withHost((worker) => outcomeOf(worker.cluster.join({ token, managers: status.managerAddresses })));
+    }),
+
+  /** Returns how many of so many clients a published port greets at a time. */
+  manyConnections: (count) =>
+    withHost(async (host) => {
+      const app = await host.createProgram({ name: "app", network: "lab" });
+      app.listen(80, (socket) => socket.on("error", () => {}).write("hello"));
+      const { sandbox } = await host.sandbox.update({ sandbox: "app", publishAdd: [{ hostAddress: "127.0.0.1", portFirst: 80 }] });
+      const greet = () =>
+        outcomeOf(
+          once(
+            net.connect(sandbox.ports[0].hostPort, "127.0.0.1").on("error", () => {}),
+            "data",
+          ),
+        );
+      const outcomes = await Promise.all(Array.from({ length: Number(count) }, greet));
+      return outcomes.filter((outcome) => outcome === "ok").length;
+    }),
+
+  /** Returns how many requests the stores of twelve hosts had under way at most. */
+  async busyStores(folder) {
+    let busy = 0;
+    let most = 0;
+    const { postMessage, emit } = Worker.prototype;
+    Worker.prototype.postMessage = function (message) {
+      most = Math.max(most, ++busy);
+      postMessage.call(this, message);
+    };
+    Worker.prototype.emit = function (name, ...values) {
+      if (name === "message" && values[0].id !== null) busy--;
+      return emit.call(this, name, ...values);
+    };
+    const hosts = await Promise.all(Array.from({ length: 12 }, (_, n) => startHost({ settings, stateDir: join(folder, `${n}`) })));
+    await Promise.all(hosts.map((host) => host.network.create({ name: "lab" })));
+    await Promise.all(hosts.map((host) => host.close()));
+    return most;
+  },
+
+  openStore: (stateDir) => outcomeOf(startHost({ settings, stateDir }).then((host) => host.close())),
+};
+
+const [name, ...values] = process.argv.slice(2);
+SCENARIOS[name](...values).then((result) => process.stdout.write(JSON.stringify(result), () => process.exit(0)));
