@@ -95,6 +95,7 @@ const PROVIDERS = {
   ping: ["-V", /iputils/],
   nsenter: ["--version", /util-linux/],
   sysctl: ["--version", /procps/],
+  openssl: ["version", /^OpenSSL/], // that of macOS is LibreSSL
   iperf3: ["--version", /^iperf 3/],
 };
 
