@@ -1,8 +1,12 @@
 // Scenarios with the library, for a process that behaves as on macOS (libc.ts). The arguments are a scenario's name and its values. The
 // result is printed as JSON.
 const { once } = require("node:events");
+const { createSocket } = require("node:dgram");
+const { writeFileSync } = require("node:fs");
 const net = require("node:net");
 const { join } = require("node:path");
+const { setTimeout: pause } = require("node:timers/promises");
+const dnsPacket = require("dns-packet");
 const { Worker } = require("node:worker_threads");
 const { startHost } = require("../../../build/library.cjs");
 
@@ -106,6 +110,36 @@ const SCENARIOS = {
     await Promise.all(hosts.map((host) => host.network.create({ name: "lab" })));
     await Promise.all(hosts.map((host) => host.close()));
     return most;
+  },
+
+  /** Looks up a company's name before and after a VPN comes up. `report` is the file that the stand-in for scutil prints. */
+  async splitDns(report) {
+    const entry = async (number, domain, address) => {
+      const server = createSocket("udp4").bind(0, "127.0.0.1");
+      server.on("message", (query, from) => {
+        const { id, questions } = dnsPacket.decode(query);
+        const answers = questions.filter(({ type }) => type === "A").map(({ name }) => ({ type: "A", name, ttl: 3600, data: address }));
+        server.send(dnsPacket.encode({ type: "response", id, questions, answers }), from.port, from.address);
+      });
+      await once(server, "listening");
+      return `\nresolver #${number}\n${domain}  nameserver[0] : 127.0.0.1\n  port     : ${server.address().port}\n`;
+    };
+    const home = `DNS configuration\n${await entry(1, "", "10.73.0.201")}`;
+    const withVpn = home + (await entry(2, "  domain   : corp.example\n", "10.73.0.202"));
+    const appOn = async (host) => {
+      await host.network.create({ name: "lab", ipam: [{ subnet: "10.73.0.0/24" }] });
+      const app = await host.createProgram({ name: "app", network: "lab" });
+      // Nothing has these addresses, so the error tells which one the name has led to.
+      return (name) => once(app.connect({ host: name, port: 80, timeoutMs: 100 }), "error").then(([error]) => error.address ?? error.code);
+    };
+    writeFileSync(report, home);
+    const lookUp = await appOn(await startHost());
+    const withOwnFile = await (await appOn(await startHost({ settings })))("wiki.corp.example");
+    const before = await lookUp("wiki.corp.example");
+    writeFileSync(report, withVpn);
+    let during = before;
+    while (during === before) during = await pause(50).then(() => lookUp("wiki.corp.example"));
+    return { withOwnFile, before, during, other: await lookUp("example.org") };
   },
 
   openStore: (stateDir) => outcomeOf(startHost({ settings, stateDir }).then((host) => host.close())),
