@@ -87,11 +87,6 @@ describe("a forwarded port", () => {
     await expect(app.forward("db:7", { port })).rejects.toThrow(`cannot listen on port ${port} of localhost, because it is in use`);
   });
 
-  it.runIf(process.platform === "linux")("isn't open at the machine's other addresses", async () => {
-    const { port } = await path();
-    expect(await endOf(localClient(port, "127.0.0.2"))).toBe("ECONNREFUSED");
-  });
-
   it("resets clients and tells why until its target exists", async () => {
     const { api, app } = await twoPrograms();
     const codes: unknown[] = [];

@@ -2,7 +2,7 @@
 // It also does what native does with the engine's records. Time and generations are the test's, so each case can be repeated.
 //
 // An object file of clang is a module that lacks only what a linker would arrange: memory, a stack, and the table of functions.
-// @needs clang
+// @needs linux clang
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { StationPrograms } from "../../../src/datapath/fast-path/stations.ts";

@@ -15,6 +15,8 @@ const FILES: ReadonlyMap<string, string | null> = new Map([
   ["/proc/self/cgroup", "0::/\n"],
   ["/proc/self/gid_map", ALL_IDS],
   ["/proc/self/uid_map", ALL_IDS],
+  // Simulated Linux hosts read it, on any system.
+  ...(process.platform === "linux" ? [] : [["/proc/sys/kernel/random/boot_id", "6f1c2a9e-4b7d-4e0a-9c35-8d2e7b1f0a64\n"] as const]),
   ["/run/docker.pid", null],
   ["/run/systemd/container", null],
   ["/run/systemd/system", null],
@@ -34,7 +36,8 @@ function replaceMachine(): void {
   replaceBuiltin(fs, "readFileSync", read as typeof readFileSync);
   replaceBuiltin(fs, "existsSync", (path) => contentOf(path) !== null && existsSync(path));
 
-  const { lo = [] } = os.networkInterfaces();
+  // Its name differs between systems.
+  const lo = Object.values(os.networkInterfaces()).flatMap((addresses = []) => addresses);
   replaceBuiltin(os, "networkInterfaces", () => ({ lo: lo.filter(({ address }) => ["127.0.0.1", "::1"].includes(address)) }));
   replaceBuiltin(os, "hostname", () => "test-host");
   replaceBuiltin(os, "release", () => "7.2.0");

@@ -1,4 +1,5 @@
 // The log's lines in systemd's journal. The prefixes are those of sd-daemon(3).
+// @needs linux
 import { execFileSync } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
 import { expect, it } from "vitest";

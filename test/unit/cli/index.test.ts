@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { forbidden } from "../../../src/base/errors.ts";
+import { noHostError } from "../../../src/config/socket.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
@@ -277,7 +278,9 @@ describe("sandbox create", () => {
     ["max-size=3g", 'invalid max-size "3g": at most 2g'],
     ["max-file=2", "unknown log opt 'max-file': only max-size is supported"],
   ])("has no log of %s", async (option, message) => {
-    expect(await weft(["run", "-d", "--log-opt", option, "--", "true"])).toMatchObject({ code: 125, stderr: `weft: ${message}\n` });
+    // Other systems refuse the whole command.
+    const stderr = `weft: ${process.platform === "linux" ? message : noHostError().message}\n`;
+    expect(await weft(["run", "-d", "--log-opt", option, "--", "true"])).toMatchObject({ code: 125, stderr });
     expect(api.controller.requests).toEqual([]);
   });
 
@@ -821,10 +824,11 @@ describe("capture", () => {
   it.each([
     { argv: ["none"], message: "no sandbox or network is named none" },
     { argv: ["-w", "/nowhere/x.pcapng", "s"], message: "cannot write /nowhere/x.pcapng: its directory doesn't exist" },
-    {
-      argv: ["-w", "/dev/full", "s"],
-      message: "capturing s to /dev/full, press ctrl-c to stop\nweft: cannot write /dev/full: no space left",
-    },
+    // Only Linux has this device.
+    ...(process.platform === "linux" ? ["/dev/full"] : []).map((path) => ({
+      argv: ["-w", path, "s"],
+      message: `capturing s to ${path}, press ctrl-c to stop\nweft: cannot write ${path}: no space left`,
+    })),
   ])("refuses $argv", async ({ argv, message }) => {
     const result = await weft(["capture", ...argv]);
     expect(result.code).toBe(1);

@@ -29,7 +29,7 @@ describe("the file", () => {
 
   it("is private, has no public client, and comes back as it was", async () => {
     expect([readdirSync(folder), statSync(path).mode & 0o777]).toEqual([["history.gz"], 0o600]);
-    const text = execFileSync("zcat", [path], { encoding: "utf8" });
+    const text = execFileSync("gzip", ["-dc", path], { encoding: "utf8" });
     expect(text).toContain("api.example");
     expect(text).not.toContain("93.184");
     expect(await readHistory(path, expect.unreachable)).toEqual(history.contents());

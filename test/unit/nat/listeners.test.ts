@@ -1,4 +1,5 @@
 // Finds programs' ports in the kernel's lists, with real sockets on the loopback.
+// @needs linux
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";

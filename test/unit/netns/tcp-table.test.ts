@@ -1,4 +1,5 @@
 // The kernel's list of TCP connections: a sample, and the real one of this test.
+// @needs linux
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

@@ -1,5 +1,5 @@
 // An embedded host under `ulimit -v`, which only Linux enforces.
-// @needs portable tcp
+// @needs linux portable tcp
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";

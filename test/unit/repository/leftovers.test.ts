@@ -1,4 +1,5 @@
 // The check of `npm test` for leftovers must find them.
+// @needs linux
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";

@@ -392,12 +392,6 @@ describe("checks of the host", () => {
       on: examined({ askDns: async () => refuse(new Error("silent"))() }),
       expected: /^problem: no DNS server/,
     },
-    {
-      check: "DNS servers",
-      what: "nothing if the system has servers, but no file",
-      on: examined({ files: { "/etc/resolv.conf": "" }, systemDnsServers: async () => ["192.0.2.53"] }),
-      expected: null,
-    },
     { check: "DNS servers", what: "none", on: examined({ files: { "/etc/resolv.conf": "" } }), expected: /^note: .*lists no DNS server/ },
     { check: "clock", what: "one from before the installation", on: examined({ nowMs: 0 }), expected: /^problem: .*1970-01-01/ },
     {
@@ -419,6 +413,11 @@ describe("checks of the host", () => {
     const findings = await found(name, on);
     if (expected === null) expect(findings).toBeNull();
     else expect(findings).toEqual([expect.stringMatching(expected)]);
+  });
+
+  it("accepts a system that has DNS servers, but no file with them", async () => {
+    const on = examined({ files: { "/etc/resolv.conf": "" }, systemDnsServers: async () => ["192.0.2.53"] });
+    expect(await found("DNS servers", on)).toEqual([]);
   });
 
   it("takes no other port, and no other address, for VXLAN's", async () => {

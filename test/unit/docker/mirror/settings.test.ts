@@ -1,4 +1,5 @@
 // The settings of dockerd that Weft follows: how they are read, and what they change.
+// @needs linux
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";

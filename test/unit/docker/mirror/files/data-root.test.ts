@@ -1,4 +1,5 @@
 // How Weft finds dockerd's data root. A shell plays dockerd: it has the flags, and keeps the volumes' database open.
+// @needs linux
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
