@@ -1,9 +1,8 @@
 // Machines with TCP and UDP in both IP versions, on any daemon: a stack of src/tcp on the stream socket of a NIC. They use no DHCP.
 // @needs tcp
-import { once } from "node:events";
-import { connect } from "node:net";
 import dnsPacket from "dns-packet";
 import { onTestFinished } from "vitest";
+import { connectNic } from "../../../scripts/demo/nic-socket.mjs";
 import { withLength } from "../../../scripts/demo/packets.mjs";
 import { LengthReader, lengthFramed } from "../../../src/dns/message.ts";
 import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../../../src/net/service-addresses.ts";
@@ -90,8 +89,7 @@ export class TcpGuest {
 export async function bootTcp(api: Api, name: string): Promise<TcpGuest> {
   const { endpoints } = (await api.sandbox.inspect({ sandbox: name })).sandbox!;
   const { mac, card, ipv4, ipv6 } = endpoints.find(({ endpoint }) => endpoint!.card)!.endpoint!;
-  const nic = connect(card!.streamPath).on("error", () => {});
-  await once(nic, "connect");
+  const nic = (await connectNic(card!.streamPath)).on("error", () => {});
   const addresses = [ipv4, ipv6].filter((address) => address !== "");
   const send = (frame: Buffer): void => void nic.write(withLength(frame));
   const stack = new Stack({ mac, mtuBytes: card!.mtuBytes, addresses, routes: TO_RESOLVERS, send });
