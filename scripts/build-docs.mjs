@@ -2,6 +2,7 @@
 // is a page for Weft and one for each of its commands, as Docker and Podman have them.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { ROOT } from "./steps.mjs";
 
 /**
@@ -189,7 +190,7 @@ export async function manPages(source) {
 }
 
 /** @param {string} path below src */
-const built = (path) => import(join(ROOT, "build/dist/src", path));
+const built = (path) => import(pathToFileURL(join(ROOT, "build/dist/src", path)).href);
 
 if (process.argv[1] === import.meta.filename) {
   const [{ programFor }, { examplesOf }, { shortcutsText }, { SETTINGS }, { VERSION }] = await Promise.all(
