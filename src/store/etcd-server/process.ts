@@ -1,7 +1,7 @@
 // The host's program etcd, as a process that belongs to a data folder. It keeps running if the daemon is killed, because other hosts may
 // need it. The next daemon ends it before it starts its own.
 import { type ChildProcess, execFile, spawn } from "node:child_process";
-import { closeSync, openSync, readdirSync, statSync, truncateSync } from "node:fs";
+import { closeSync, existsSync, openSync, readdirSync, statSync, truncateSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type Clock, pause, type Timers } from "../../base/clock.ts";
@@ -62,6 +62,8 @@ const option = (dataFolder: string): string => `--data-dir=${dataFolder}`;
 
 /** This program's processes that use the folder. */
 function holders(dataFolder: string): number[] {
+  // macOS and Windows have no /proc, and their portable hosts never start a member.
+  if (!existsSync("/proc")) return [];
   return readdirSync("/proc").flatMap((name) => {
     if (!/^\d+$/.test(name)) return [];
     const argv = (readText(`/proc/${name}/cmdline`) ?? "").split("\0");
