@@ -1,5 +1,5 @@
-// The gRPC server on a local channel, for clients of this host. It also serves health checks and reflection, so supervisors and grpcurl work
-// without the proto files.
+// The gRPC server on a local channel, for clients of this host. It also serves health checks and reflection, so supervisors and grpcurl
+// work without the proto files.
 //
 // The socket is created under another name and then renamed, so it has its mode from the beginning and replaces the socket of a dead daemon
 // in one step.
