@@ -36,6 +36,14 @@ function replaceMachine(): void {
   replaceBuiltin(fs, "readFileSync", read as typeof readFileSync);
   replaceBuiltin(fs, "existsSync", (path) => contentOf(path) !== null && existsSync(path));
 
+  if (process.platform !== "linux") {
+    // Simulated Linux hosts read this too.
+    const { readlinkSync } = fs;
+    const readLink = (...values: Parameters<typeof readlinkSync>): string | Buffer =>
+      values[0] === "/proc/self/ns/net" ? "net:[4026531840]" : readlinkSync(...values);
+    replaceBuiltin(fs, "readlinkSync", readLink as typeof readlinkSync);
+  }
+
   // Its name differs between systems.
   const lo = Object.values(os.networkInterfaces()).flatMap((addresses = []) => addresses);
   replaceBuiltin(os, "networkInterfaces", () => ({ lo: lo.filter(({ address }) => ["127.0.0.1", "::1"].includes(address)) }));
