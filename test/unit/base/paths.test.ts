@@ -1,4 +1,5 @@
 // Creates missing folders with their parents, or reports the kernel's error.
+// @needs linux
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 // What can't be read doesn't count as absent where that would remove a guard.
+// @needs linux
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { beforeEach, expect, it, vi } from "vitest";

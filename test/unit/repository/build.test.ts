@@ -1,4 +1,5 @@
 // Which stages scripts/build.mjs runs, in a checkout whose compilers only note that they were called.
+// @needs linux
 import { spawnSync } from "node:child_process";
 import { chmodSync, copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

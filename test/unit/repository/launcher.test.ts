@@ -1,5 +1,5 @@
 // bin/weft: how it starts Node, and one sentence that says what is needed if Node is missing or too old.
-// @needs bundle
+// @needs linux bundle
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
 // What Weft concludes from Docker's files. This process plays dockerd. test/nightly/docker-net-admin.test.ts has the real files.
+// @needs linux
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
