@@ -67,7 +67,7 @@ describe("the library", () => {
       saved(`${HOST_WITH_PROGRAM}
         import { once } from "node:events";
         import net from "node:net";
-        const publishing = (port) => ({ network: "lab", publish: [{ hostPortFirst: port, hostPortLast: port, port: 80 }] });
+        const publishing = (port) => ({ network: "lab", publish: [{ hostPortFirst: port, hostPortLast: port, portFirst: 80, portLast: 80 }] });
         (await host.createProgram(publishing(8080))).listen(80, (socket) => socket.end("published"));
         await once(net.createServer().listen(5432, "127.0.0.1"), "listening");
         await host.createProgram(publishing(5432)).then(() => console.log("outcome: taken"), (error) => console.log("outcome:", error.message));`),

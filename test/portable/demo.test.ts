@@ -8,6 +8,18 @@ import { ROOT } from "../../src/base/paths.ts";
 import { TCP_MODULE_PATH } from "../../src/tcp/module.ts";
 import { temporaryFolder } from "../support/folders.ts";
 
+/** Returns the map's feed up to its first reading or error. */
+async function firstNews(link: string): Promise<string> {
+  const { origin, hash } = new URL(link);
+  const { body } = await fetch(`${origin}/connections`, { headers: { Authorization: `Bearer ${hash.slice(1)}` } });
+  let text = "";
+  for await (const chunk of body!) {
+    text += Buffer.from(chunk);
+    if (/"(reading|error)"/.test(text)) break;
+  }
+  return text;
+}
+
 it("shows names, a service, encryption, a refusal and the manager's death, and then the map until Ctrl-C", async () => {
   const folder = temporaryFolder();
   // Without a display, the map only prints its address.
@@ -41,6 +53,7 @@ it("shows names, a service, encryption, a refusal and the manager's death, and t
   // The gate has the module.
   expect(output).toMatch(existsSync(TCP_MODULE_PATH) ? /HTTP between two programs +200 OK: hello, 10\./ : /has no TCP module: /);
   expect((await fetch(link, { redirect: "manual" })).status).toBeLessThan(400);
+  expect(await firstNews(link)).toContain('"reading"');
   demo.kill("SIGINT");
   expect(await once(demo, "close")).toEqual([0, null]);
   expect(readdirSync(folder).filter((name) => name.startsWith("weft"))).toEqual([]);

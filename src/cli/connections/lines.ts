@@ -22,10 +22,10 @@ export interface Shown {
   readonly sinceS: number | undefined;
 }
 
-/** Daemons of earlier versions don't have the call, and have no domains. If the daemon is gone, the stream of readings says so. */
+/** Earlier daemons don't have the call, and portable ones refuse it. If the daemon is gone, the stream of readings says so. */
 async function listDomains(client: CliSession["client"]): Promise<MapDomain[]> {
   const { domains } = await client.call("domain", "List", {}).catch((error: unknown) => {
-    if (error instanceof WeftError && error.code === "UNAVAILABLE") return { domains: [] };
+    if (error instanceof WeftError && ["UNAVAILABLE", "FORBIDDEN"].includes(error.code)) return { domains: [] };
     throw error;
   });
   return domains.map(({ domain, service, serviceDisplayName, open, problem }) => {
