@@ -4,7 +4,7 @@ import { Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { consumeUpTo } from "./base/limited-input.ts";
 import { type CliHost, runCli } from "./cli/index.ts";
-import { requireDaemon, requireWholeWeft } from "./cli/remote.ts";
+import { requireDaemon, requireLinuxDaemon } from "./cli/remote.ts";
 import { hasAddon, native } from "./ports/native.ts";
 
 // `weft network ls | head -1` closes the pipe early, which isn't a failure.
@@ -29,7 +29,7 @@ function canClose(fd: number): boolean {
 }
 
 function loadDaemon() {
-  requireWholeWeft();
+  requireLinuxDaemon();
   return import("./daemon/daemon.ts");
 }
 

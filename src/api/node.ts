@@ -1,10 +1,12 @@
 // NodeService: the state, versions and settings of the daemon.
+
 import { arch, release } from "node:os";
 import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { Controller } from "../controller/controller.ts";
 import type { DatapathService, DatapathStats } from "../datapath/datapath-api.ts";
 import type { History } from "../history/history.ts";
 import type { KeyService, RelayedPair } from "../keys/key-service.ts";
+import { KERNEL_NAME } from "../system/name.ts";
 import type { Replacement } from "../theft/replacement.ts";
 import { type WarningFacts, warningHandlers } from "./accepted-warnings.ts";
 import { clusterStatusMessage } from "./cluster.ts";
@@ -64,6 +66,7 @@ const versionMessage = (facts: NodeFacts, datapath: DatapathService): VersionRes
   engineAbi: datapath.info().abiVersion,
   nodeVersion: process.version,
   kernel: release(),
+  kernelName: KERNEL_NAME,
   architecture: arch(),
   gitCommit: facts.build.commit,
   buildTime: facts.build.time,

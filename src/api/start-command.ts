@@ -2,6 +2,8 @@
 import { existsSync } from "node:fs";
 import { IN_IMAGE, IS_ROOTLESS } from "../base/platform.ts";
 import { DEFAULT_SOCKET, portableSocket } from "../config/socket.ts";
+import { quotedPath } from "../system/advice.ts";
+import { IS_LINUX } from "../system/name.ts";
 
 /** This folder exists if systemd is running (sd_booted(3)). */
 const SYSTEMD = "/run/systemd/system";
@@ -16,6 +18,7 @@ export function isService(socketPath: string, exists: (path: string) => boolean 
 export function startCommand(socketPath: string, exists?: (path: string) => boolean, isRootless = IS_ROOTLESS): string {
   if (isService(socketPath, exists)) return "systemctl start weft";
   if (socketPath === portableSocket(process.env)) return "weft daemon --portable";
+  if (!IS_LINUX) return `weft daemon --portable --socket ${quotedPath(socketPath)}`;
   if (IN_IMAGE) return "docker restart weft";
   return isRootless && socketPath !== DEFAULT_SOCKET ? "weft daemon --rootless" : "weft daemon";
 }

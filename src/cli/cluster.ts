@@ -64,12 +64,15 @@ function registerInit(parent: Command, host: CliRun): void {
       const { managerAddresses, warnings } = status!;
       const command = joinLine(token, managerAddresses);
       const forServers = deployToken && joinLine(deployToken, managerAddresses);
-      const invitation = forServers
-        ? `To add a server, which may deploy sites, run this command on it within a day:\n\n    ${forServers}\n\n` +
-          `To add a laptop, or another host that shouldn't get their visitors:\n\n    ${command}\n\n` +
-          "After that, `weft cluster token worker` prints a new one, with --deploy for servers.\n"
-        : `To add another host, run this command on it within a day:\n\n    ${command}\n\nAfter that, \`weft cluster token worker\` prints a new one.\n`;
-      const reach = await reachText(managerAddresses, deployToken || token, flags);
+      const { portable } = await session.client.call("node", "Info", {});
+      const another = portable ? "another portable host (a portable manager can't manage Linux hosts)" : "another host";
+      const invitation =
+        forServers && !portable
+          ? `To add a server, which may deploy sites, run this command on it within a day:\n\n    ${forServers}\n\n` +
+            `To add a laptop, or another host that shouldn't get their visitors:\n\n    ${command}\n\n` +
+            "After that, `weft cluster token worker` prints a new one, with --deploy for servers.\n"
+          : `To add ${another}, run this command on it within a day:\n\n    ${command}\n\nAfter that, \`weft cluster token worker\` prints a new one.\n`;
+      const reach = await reachText(managerAddresses, (!portable && deployToken) || token, flags);
       session.reportWarnings(warnings);
       if (session.quiet) session.print(`${token}\n`);
       else

@@ -1,7 +1,9 @@
 // How commands are defined. All of them accept the global options, before and after the command's name.
+
 import { Command } from "commander";
 import { listWords } from "../base/text.ts";
 import { IS_CLIENT_PACKAGE } from "../config/defaults.ts";
+import { IS_LINUX } from "../system/name.ts";
 import { UsageError } from "./errors.ts";
 import type { RootNeed } from "./needs-root.ts";
 import { type RemoteUse, remoteOf, runElsewhere } from "./remote.ts";
@@ -16,7 +18,10 @@ const HELP_WIDTH_MIN = 24;
 export function prepared(command: Command): Command {
   return command
     .option("-H, --host <host>", "use the daemon of this host, over ssh: [USER@]HOST or ssh://USER@HOST:PORT (default: $WEFT_HOST)")
-    .option("--socket <path>", "the daemon's socket (default: $WEFT_SOCKET, else /run/weft/weft.sock)")
+    .option(
+      "--socket <path>",
+      `the daemon's socket (default: $WEFT_SOCKET, else ${IS_LINUX ? "/run/weft/weft.sock" : "that of your portable daemon"})`,
+    )
     .option("--format <format>", "output format: table, json or a Go template such as '{{.Name}}'")
     .option("-q, --quiet", "print only ids")
     .exitOverride()

@@ -6,8 +6,11 @@ import { type Command, Option } from "commander";
 import { ROOT } from "../base/paths.ts";
 import { render } from "../base/phrase.ts";
 import { type DaemonFlags, DEFAULT_CONFIG, hostsConfig } from "../config/defaults.ts";
+import { PORTABLE_FOLDER_NAME } from "../system/advice.ts";
+import { IS_LINUX } from "../system/name.ts";
 import { addCommand, collect } from "./command.ts";
 import { ReportedError, UsageError } from "./errors.ts";
+import { requireLinuxDaemon, requireWholeWeft } from "./remote.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
 interface Flags {
@@ -63,6 +66,7 @@ async function purge(session: CliSession, host: CliRun, flags: DaemonFlags, yes 
 
 /** --install and --uninstall. */
 async function changeService(session: CliSession, flags: Flags): Promise<void> {
+  requireWholeWeft("only Linux has Weft's service: let launchd or the Task Scheduler start `weft daemon --portable`");
   const allowed = flags.install ? ["install"] : ["uninstall", "purge", "yes"];
   if (Object.keys(flags).some((flag) => !allowed.includes(flag)))
     throw new UsageError(
@@ -109,6 +113,7 @@ export function register(program: Command, host: CliRun): void {
       const settings = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
       const daemon = { ...(config === undefined ? {} : { config }), settings, ...(flags.portable && { portable: true }) };
       if (flags.settings) {
+        if (!flags.portable && !IS_LINUX) requireLinuxDaemon();
         const { describeSettings } = await import("../config/schema.ts");
         const { loadConfig } = await import("../config/load.ts");
         const { portableConfig } = await import("../config/portable.ts");
@@ -132,10 +137,7 @@ export function register(program: Command, host: CliRun): void {
       "--config <file>",
       `JSON file with settings; options override it (default: ${DEFAULT_CONFIG}, if it exists and --state-dir isn't given)`,
     )
-    .option(
-      "--state-dir <folder>",
-      "directory for persistent state (default: /var/lib/weft; with --portable, ~/.local/share/weft-portable)",
-    )
+    .option("--state-dir <folder>", `directory for persistent state (default: /var/lib/weft; with --portable, ${PORTABLE_FOLDER_NAME})`)
     .option("--node-name <name>", "name of this node (default: the host name)")
     .option(
       "--underlay-address <address>",

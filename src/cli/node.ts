@@ -241,8 +241,17 @@ function registerVersion(program: Command, host: CliRun): void {
 /** ", commit 3a60ed009806 of 2026-12-21"; empty: unknown, or the daemon is too old to report it. */
 const commitText = (commit: string, time: string): string => (commit === "" ? "" : `, commit ${commit} of ${time.slice(0, 10)}`);
 
-const versionText = ({ version, nodeVersion, kernel, architecture, engineAbi, gitCommit, buildTime }: VersionResponse__Output): string =>
-  `${version} (Node ${nodeVersion}, Linux ${kernel} ${architecture}, engine ABI ${engineAbi}${commitText(gitCommit, buildTime)})`;
+const versionText = ({
+  version,
+  nodeVersion,
+  kernelName,
+  kernel,
+  architecture,
+  engineAbi,
+  gitCommit,
+  buildTime,
+}: VersionResponse__Output): string =>
+  `${version} (Node ${nodeVersion}, ${kernelName || "Linux"} ${kernel} ${architecture}, engine ABI ${engineAbi}${commitText(gitCommit, buildTime)})`;
 
 /** Empty for a daemon that is too old to report it. */
 function knownFlowsLines({ knownFlows, knownFlowsReason, knownFlowsExceptions }: InfoResponse__Output): [string, string][] {

@@ -1,9 +1,9 @@
 // What -H and WEFT_HOST mean for a command, on the laptop and on the host.
 import { unavailable, WeftError } from "../base/errors.ts";
 import { IS_CLIENT_PACKAGE } from "../config/defaults.ts";
-import { noHostError } from "../config/socket.ts";
 import { chosenHost, HOST_VARIABLE, type SshHost } from "../remote/host.ts";
 import type { Streams } from "../remote/run-there.ts";
+import { IS_LINUX } from "../system/name.ts";
 import { UsageError } from "./errors.ts";
 import { lacksRoot, needsRootError, type RootNeed } from "./needs-root.ts";
 import type { CliSession, GlobalOptions } from "./session.ts";
@@ -36,10 +36,18 @@ export function remoteOf(
   throw new UsageError(`weft ${command} only works on this computer: ${remedy}, or log in to ${remote.name} and run it there`);
 }
 
-/** Throws unless this installation can run the daemon and programs in sandboxes. */
-export function requireWholeWeft(): void {
-  if (process.platform !== "linux") throw noHostError();
+export const NEEDS_LINUX = "this command needs Linux's network namespaces: name a Linux host with -H or WEFT_HOST";
+
+/** Throws unless this installation can run the daemon and programs in sandboxes. `elsewhere`: the error on other systems. */
+export function requireWholeWeft(elsewhere = NEEDS_LINUX): void {
+  if (!IS_LINUX) throw unavailable(elsewhere);
   requireDaemon();
+}
+
+/** The same for `weft daemon` and `weft gvproxy`. */
+export function requireLinuxDaemon(): void {
+  requireDaemon();
+  requireWholeWeft("this needs the Linux daemon: on this system, only `weft daemon --portable` runs");
 }
 
 /** Throws unless this installation can run a portable daemon. */

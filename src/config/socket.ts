@@ -22,13 +22,11 @@ export const portableFolder = (env: Environment): string => join(dataFolder(env)
 /** The default socket of that daemon. */
 export const portableSocket = (env: Environment): string => join(portableFolder(env), "weft.sock");
 
-/** For macOS and Windows. */
-export function noHostError(): WeftError {
-  return unavailable(
-    "the daemon only runs on Linux: specify a host that runs it with -H or WEFT_HOST. " +
-      "For programs and their networks, the package weft has `weft daemon --portable`",
+/** For macOS and Windows, if the user has no portable daemon. */
+export const noHostError = (): WeftError =>
+  unavailable(
+    "this computer has no weft daemon: name a Linux host with -H or WEFT_HOST, or start `weft daemon --portable` of the package weft",
   );
-}
 
 /**
  * The same as `socketPath` for clients. If the user names no socket, and the host has no daemon, it is that of the user's portable daemon.

@@ -13,6 +13,7 @@ import { requirePrivate } from "../system/folders.ts";
 import { channels } from "../system/local-channel.ts";
 import { forgetOwner, mayOwnerRun, noteOwner } from "../system/processes.ts";
 
+const SETTING = "--state-dir (stateDir in a program)";
 const LOCK = /^lock-[0-9a-f]{6}$/;
 
 const isAbandoned = async (path: string): Promise<boolean> => (await channels.isAbandoned(path)) && !mayOwnerRun(path);
@@ -28,14 +29,14 @@ export async function hasDaemonEnded(stateDir: string): Promise<boolean> {
 
 /** Creates the directory if necessary, and locks it. Returns a function that releases the lock. */
 export async function lockPortableState(stateDir: string): Promise<() => Promise<void>> {
-  requirePrivate(stateDir, "--state-dir (stateDir in a program)");
+  requirePrivate(stateDir, SETTING);
   makeStateDir(stateDir);
   const mark = join(stateDir, PORTABLE_MARK);
   if (!existsSync(mark) && existsSync(join(stateDir, STORE_FILE)))
     throw forbidden(`state directory ${stateDir} belongs to a Linux daemon: leave out --portable, or use another --state-dir`);
   const own = `lock-${randomBytes(3).toString("hex")}`;
   const ownPath = join(stateDir, own);
-  channels.checkPath(ownPath, "--state-dir");
+  channels.checkPath(ownPath, SETTING);
   let listener: ChannelListener | undefined;
   const release = async (): Promise<void> => {
     await listener?.close();

@@ -1,6 +1,6 @@
 // The README's two commands on an imitated Mac with only Node, and what needs more of it than one process. The lid is in
 // portable-macos-sleep.test.ts.
-// @reads README.md docs/
+// @reads README.md test/portable/
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { DNS_REPORT } from "../support/macos/files.ts";
 import { MacHost } from "../support/macos/mac-host.ts";

@@ -1,6 +1,6 @@
 // The README's two commands on a Windows machine that has only Node, from a fresh copy of the checkout.
 // @needs tcp
-// @reads README.md docs/ test/datapath/ test/fuzz/ test/portable/ test/property/ test/sim/ test/support/ test/unit/ test/vectors/
+// @reads README.md test/portable/
 import { existsSync, readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ON_WINDOWS } from "../../scripts/tests/on-windows.mjs";

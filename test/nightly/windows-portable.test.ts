@@ -133,6 +133,19 @@ describe("the daemon", () => {
   });
 
   test.each([
+    ["run --network lab -- cmd", "name a Linux host with -H"],
+    ["sandbox create --network lab box", "connect a Node program with startHost()"],
+    ["daemon", "only `weft daemon --portable` runs"],
+    ["daemon --settings", "only `weft daemon --portable` runs"],
+    ["daemon --install", "the Task Scheduler"],
+    ["--socket C:\\users\\gone.sock ps", 'start it with `weft daemon --portable --socket "C:'],
+    ["version", "Windows 10."],
+  ])("answers `weft %s` in a way that suits Windows", async (line, says) => {
+    const { stdout, stderr } = await weft(...line.split(" "));
+    expect(stdout + stderr).toContain(says);
+  });
+
+  test.each([
     [[], "another weft daemon uses state directory"],
     [["--state-dir", `${LOCAL}\\second`], "another daemon serves on"],
     [["--state-dir", "C:\\work\\state"], "outside your profile"],

@@ -2,7 +2,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { noHostError } from "../../src/config/socket.ts";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { countAnswers, curl, forward, runApp, sessions, startApp, vipOf } from "../support/remote/forwarding.ts";
@@ -24,8 +23,7 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 test.each([[["ps"]], [["daemon"]]])("%j without a host says that one is needed", async (argv) => {
-  const stderr = `weft: ${noHostError().message}\n`;
-  expect(await laptop.weft(argv)).toEqual({ code: 1, stdout: "", stderr });
+  expect(await laptop.weft(argv)).toEqual({ code: 1, stdout: "", stderr: expect.stringContaining("with -H or WEFT_HOST") });
 });
 
 test("commands print the same as on the host, with the same exit code", async () => {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { TCP_MODULE_PATH } from "../../src/tcp/module.ts";
-import { temporaryFolder } from "../support/folders.ts";
+import { SHORT_TMPDIR, temporaryFolder } from "../support/folders.ts";
 
 /** Returns the map's feed up to its first reading or error. */
 async function firstNews(link: string): Promise<string> {
@@ -21,7 +21,7 @@ async function firstNews(link: string): Promise<string> {
 }
 
 it("shows names, a service, encryption, a refusal and the manager's death, and then the map until Ctrl-C", async () => {
-  const folder = temporaryFolder();
+  const folder = temporaryFolder(SHORT_TMPDIR);
   // Without a display, the map only prints its address.
   const env = { PATH: process.env.PATH, HOME: folder, TMPDIR: folder, NO_COLOR: "1" };
   // The test's own build is there, and another one mustn't start beside other tests.

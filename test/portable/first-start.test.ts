@@ -6,14 +6,15 @@ import { chmodSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
+import { NEEDS_LINUX } from "../../src/cli/remote.ts";
 import { DEFAULT_SOCKET } from "../../src/config/socket.ts";
-import { temporaryFolder } from "../support/folders.ts";
+import { SHORT_TMPDIR, temporaryFolder } from "../support/folders.ts";
 
 const NOBODY = { uid: 65_534, gid: 65_534 };
 
 // Commands prefer a Linux daemon of the machine, which a test mustn't change.
 it.skipIf(existsSync(DEFAULT_SOCKET))("finds the daemon while it starts, and names it when it has stopped", async () => {
-  const folder = temporaryFolder();
+  const folder = temporaryFolder(SHORT_TMPDIR);
   const home = join(folder, "a, b");
   mkdirSync(home);
   // bin/weft treats root differently, so root hands over to nobody if that user can read the checkout.
@@ -37,6 +38,6 @@ it.skipIf(existsSync(DEFAULT_SOCKET))("finds the daemon while it starts, and nam
   await once(shell, "exit");
   expect(output).toContain(`addr.path='${home.replace(",", ",,")}/.local/share/weft-portable/vm/db/eth0.stream'`);
   expect(output).toMatch(/another daemon serves on .*: stop it, or use another --socket/);
-  expect(output).toContain("a portable daemon can't serve `weft forward`");
+  expect(output).toContain(process.platform === "linux" ? "a portable daemon can't serve `weft forward`" : NEEDS_LINUX);
   expect(output).toContain("start it with `weft daemon --portable`");
 });

@@ -45,7 +45,9 @@ it("works without LMDB, and leaves only sockets and marks when it is killed", as
   const killed = run(library, `${CLUSTER} process.kill(process.pid, "SIGKILL");`, folder);
   await expect(killed).rejects.toMatchObject({ signal: "SIGKILL", stdout: "hello\n", stderr: "" });
   const left = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((path) => statSync(join(folder, path)).isFile());
-  expect(left.map((path) => basename(path)).sort()).toEqual(["portable", "portable", "temporary", "temporary"]);
+  // On macOS, a lock has a file with its pid.
+  const names = left.map((path) => basename(path)).filter((name) => !/^lock-\w+\.pid$/.test(name));
+  expect(names.sort()).toEqual(["portable", "portable", "temporary", "temporary"]);
   for (const name of readdirSync(folder)) expect(statSync(join(folder, name)).mode & 0o777).toBe(0o700);
   await expect(run(library, 'await startHost({ stateDir: "state" })', folder)).rejects.toThrow("store-worker.cjs");
 });

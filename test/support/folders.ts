@@ -5,8 +5,11 @@ import { join } from "node:path";
 
 const folders: string[] = [];
 
-export function temporaryFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), "weft-t"));
+/** A Mac's TMPDIR has half of the length that a socket's path may have. */
+export const SHORT_TMPDIR: string = process.platform === "darwin" ? "/tmp" : tmpdir();
+
+export function temporaryFolder(parent: string = tmpdir()): string {
+  const folder = mkdtempSync(join(parent, "weft-t"));
   folders.push(folder);
   return folder;
 }

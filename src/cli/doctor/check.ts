@@ -120,7 +120,7 @@ export interface HostAccess {
   /** Asks a DNS server. Rejects with the reason if it doesn't answer. */
   askDns(server: string): Promise<void>;
   /** Returns the servers that a portable daemon uses in place of those in this file. Null: it uses the file's. */
-  systemDnsServers(resolvConf: string): Promise<readonly string[] | null>;
+  systemDnsServers(resolvConf: string): Promise<readonly string[] | "unknown" | null>;
   /**
    * Sends a datagram to a port that doesn't answer. Returns the errno's name if the datagram is reported as lost; null: it seems to arrive.
    */

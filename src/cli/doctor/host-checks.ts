@@ -11,6 +11,7 @@ import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { addressBits, type Family, formatAddress } from "../../net/address.ts";
 import { ANYWHERE, bracketed } from "../../net/text.ts";
 import { OR_PORTABLE } from "../../netns/host.ts";
+import { dnsTestCommand } from "../../system/advice.ts";
 import { hasOneUser, ONE_USER_REMEDY } from "../user.ts";
 import { type Check, type Examined, type Finding, note, problem, problemOf } from "./check.ts";
 import { docker } from "./docker-check.ts";
@@ -268,6 +269,7 @@ const inNetworkOrder = (hex: string): string => hex.replace(/(..)(..)(..)(..)/g,
 
 async function dnsServers({ settings: { resolvConf }, host }: Examined): Promise<Finding[]> {
   const ofSystem = await host.systemDnsServers(resolvConf);
+  if (ofSystem === "unknown") return [note("the system's DNS servers can't be checked", "look a name up in a sandbox to test them")];
   const servers = ofSystem ?? parseResolvConf(host.read(resolvConf) ?? "").servers;
   const source = ofSystem === null ? resolvConf : "the system's network settings";
   const consequence = "sandboxes can't resolve outside names";
@@ -284,7 +286,7 @@ async function dnsServers({ settings: { resolvConf }, host }: Examined): Promise
     )
   ).flat();
   if (silent.length === 0) return [];
-  const remedy = `test it with \`dig @${silent[0]} . NS\`, and correct ${source} or the network path to the server`;
+  const remedy = `test it with \`${dnsTestCommand(silent[0]!)}\`, and correct ${source} or the network path to the server`;
   if (silent.length < servers.length) return [note(`DNS server ${silent.join(", ")} doesn't answer, which delays some lookups`, remedy)];
   return [problem(`no DNS server in ${source} answers (${silent.join(", ")}), so ${consequence}`, remedy)];
 }

@@ -174,9 +174,9 @@ function connect(address: string, port: number): Promise<string | null> {
   });
 }
 
-async function systemDnsServers(resolvConf: string): Promise<readonly string[] | null> {
+async function systemDnsServers(resolvConf: string): Promise<readonly string[] | "unknown" | null> {
   if (readSystemDns === null || resolve(resolvConf) !== resolve("/etc/resolv.conf")) return null;
   const system = await readSystemDns().catch(() => null);
   // askDns only knows the standard port.
-  return system === null || system.servers.port !== undefined ? null : system.servers.addresses;
+  return system === null || system.servers.port !== undefined ? "unknown" : system.servers.addresses;
 }

@@ -6,6 +6,7 @@ import { forbidden, orNull, unavailable } from "../../base/errors.ts";
 import type { Controller } from "../../controller/controller.ts";
 import { SETTING_LABELS } from "../../records/settings.ts";
 import { ownUid } from "../../system/folders.ts";
+import { channels } from "../../system/local-channel.ts";
 import { compiledModule } from "../../tcp/module.ts";
 
 type RequestOf<Handler> = Handler extends (request: infer Request, ...rest: never[]) => unknown ? Request : never;
@@ -46,7 +47,9 @@ const refusePrograms = (): never =>
   refuse(
     "run programs or containers",
     "they need Linux's network namespaces",
-    `connect a virtual machine with \`weft vm create\` or the API's field \`machine: {}\`, or a Node program with startHost(), or ${ON_LINUX}`,
+    channels.areUnixSockets
+      ? `connect a virtual machine with \`weft vm create\` or the API's field \`machine: {}\`, or a Node program with startHost(), or ${ON_LINUX}`
+      : `connect a Node program with startHost(), or ${ON_LINUX}`,
   );
 
 /** Options that configure the kernel's interfaces, NAT or sockets. */

@@ -31,7 +31,10 @@ export async function lookUp(
     },
     clock: systemClock,
     warn: undefined,
-    hostConf: { current: { servers: ["192.0.2.53"], search: ["lan"], options: [] } } as unknown as HostConf,
+    hostConf: {
+      current: { servers: ["192.0.2.53"], search: ["lan"], options: [] },
+      serversFor: () => ({ addresses: ["192.0.2.53"] }),
+    } as unknown as HostConf,
     hostAddresses: () => [],
     records: () => controller.nameRecords,
     limits: (id) => controller.allowlists.lookup(id),

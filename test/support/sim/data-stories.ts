@@ -257,7 +257,7 @@ export class DataStory {
     const { controller } = on;
     const { sandbox, endpoints } = controller.sandboxes.list().find((one) => one.sandbox.name === client)!;
     const records = controller.nameRecords;
-    const hostConf = { current: { servers: [], search: [], options: [] } };
+    const hostConf = { current: { servers: [], search: [], options: [] }, serversFor: () => ({ addresses: [] }) };
     const options = { records: () => records, limits: () => null, engineView: () => undefined, hostAddresses: () => [], hostConf };
     const resolver = new version.Resolvers(options as unknown as ResolversOptions).local(sandbox.id);
     const answer = resolver.answerLocally(parseQuery(encodeQuery(name)) as Query, false);

@@ -39,7 +39,7 @@ it.each([
   ["grant anna --network shop --to 10.0.0.0/24", "a grant only reaches names"],
   ["grant anna --network shop --to [fd00::2]:5432", "a grant only reaches names"],
   ["grant --end anna --to db:5432", "--end ends all of a user's sessions"],
-  ["ssh-session anna shop --to db:5432", "is started by other commands"],
+  ...(process.platform === "linux" ? [["ssh-session anna shop --to db:5432", "is started by other commands"]] : []),
   ["grant --end anna --network shop", "--end ends all of a user's sessions"],
 ])("weft %s is refused", async (line, message) => {
   expect(await cli(line.split(" "))).toMatchObject({ code: 2, stdout: "", stderr: expect.stringContaining(message) });

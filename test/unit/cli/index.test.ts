@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { forbidden } from "../../../src/base/errors.ts";
-import { noHostError } from "../../../src/config/socket.ts";
+import { NEEDS_LINUX } from "../../../src/cli/remote.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
@@ -279,7 +279,7 @@ describe("sandbox create", () => {
     ["max-file=2", "unknown log opt 'max-file': only max-size is supported"],
   ])("has no log of %s", async (option, message) => {
     // Other systems refuse the whole command.
-    const stderr = `weft: ${process.platform === "linux" ? message : noHostError().message}\n`;
+    const stderr = `weft: ${process.platform === "linux" ? message : NEEDS_LINUX}\n`;
     expect(await weft(["run", "-d", "--log-opt", option, "--", "true"])).toMatchObject({ code: 125, stderr });
     expect(api.controller.requests).toEqual([]);
   });
@@ -895,7 +895,9 @@ describe("usage", () => {
     { argv: ["sandbox", "exec", "s"], code: 2, says: "missing required argument 'command'" },
   ])("weft $argv ends with $code", async ({ argv, code, says }) => {
     const result = await weft(argv);
-    expect(result.stdout + result.stderr).toContain(says);
+    // Other systems refuse the whole command.
+    const isRefused = process.platform !== "linux" && /^run .*(-p|--log-opt) /.test(argv.join(" "));
+    expect(result.stdout + result.stderr).toContain(isRefused ? NEEDS_LINUX : says);
     expect(result.code).toBe(code);
   });
 

@@ -31,7 +31,7 @@ beforeEach(async () => {
   for (const name of ["shared", "back"]) await cluster.finish(a.controller.networks.create({ name, driver: "overlay" }));
   await cluster.settle();
   const records = a.controller.nameRecords;
-  const hostConf = { current: { servers: [], search: [], options: [] } };
+  const hostConf = { current: { servers: [], search: [], options: [] }, serversFor: () => ({ addresses: [] }) };
   const options = { records: () => records, limits: () => null, engineView: () => undefined, hostAddresses: () => [], hostConf };
   resolvers = new Resolvers(options as unknown as ResolversOptions);
   web = await start(a, "shop/web", "shared");

@@ -1,4 +1,5 @@
 // Follows the remedy of each warning about domains, with the real controller. No door runs, because the hosts have no Caddy.
+// @needs linux
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -100,14 +100,16 @@ it("answers by a forwarded port too", async () => {
   expect(await ask("/connections", headers)).toMatchObject({ status: 200 });
 });
 
-it("leads the user's browser to the map once, and no other user's", async () => {
-  const { pathname } = new URL(server.linkFor(process.getuid!()));
-  expect(await ask(pathname)).toMatchObject({ status: 302, headers: { location: `/#${secret}` } });
-  expect(await ask(pathname)).toMatchObject({ status: 404 });
-  const other = new URL(server.linkFor(process.getuid!() + 1)).pathname;
-  expect(await ask(other)).toMatchObject({ status: 403 });
-  expect(await ask(other)).toMatchObject({ status: 404 });
-});
+// Only Linux tells whose connection it is. The other systems get a private file.
+if (process.platform === "linux")
+  it("leads the user's browser to the map once, and no other user's", async () => {
+    const { pathname } = new URL(server.linkFor(process.getuid!()));
+    expect(await ask(pathname)).toMatchObject({ status: 302, headers: { location: `/#${secret}` } });
+    expect(await ask(pathname)).toMatchObject({ status: 404 });
+    const other = new URL(server.linkFor(process.getuid!() + 1)).pathname;
+    expect(await ask(other)).toMatchObject({ status: 403 });
+    expect(await ask(other)).toMatchObject({ status: 404 });
+  });
 
 it.each([
   ["no display", {}, 1000, undefined],
@@ -115,7 +117,7 @@ it.each([
   ["root, for whom browsers don't run", { DISPLAY: ":0" }, 0, undefined],
   ["sudo", { WAYLAND_DISPLAY: "wayland-0", SUDO_USER: "ada", SUDO_UID: "1000" }, 0, 1000],
 ])("opens a browser as the user who has it: %s", (_, env, uid, expected) => {
-  expect(browserOf(env, uid)?.uid).toBe(expected);
+  expect(browserOf(env, uid, "linux")?.uid).toBe(expected);
 });
 
 it("on macOS, gives the browser a private file that leads to the map", async () => {

@@ -1,4 +1,5 @@
 // What the daemon reads from a QMP socket, which belongs to the machine's owner. test/nightly/machines-sleep.test.ts has a real QEMU.
+// @needs linux
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Socket } from "node:net";

@@ -1,5 +1,6 @@
 // MACs and addresses that programs add. test/nightly/lan-neighbours.test.ts has the kernel's side.
 
+// @needs linux
 import { expect, test } from "vitest";
 import { placesOf } from "../../../../src/controller/upkeep/secondary-addresses.ts";
 import type { StationReader } from "../../../../src/netns/stations.ts";

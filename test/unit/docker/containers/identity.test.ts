@@ -1,4 +1,5 @@
 // What a container is known as when Join is answered. This process plays dockerd. test/nightly/docker-identity.test.ts has the real files.
+// @needs linux
 import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";

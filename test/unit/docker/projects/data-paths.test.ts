@@ -1,4 +1,5 @@
 // Where Docker's containers have data. This process stands in for dockerd, whose files are then below its root.
+// @needs linux
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

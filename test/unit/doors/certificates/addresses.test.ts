@@ -1,4 +1,5 @@
 // Which addresses the check before an order takes for a name's, on a host with systemd-resolved.
+// @needs linux
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";

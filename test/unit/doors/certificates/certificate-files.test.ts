@@ -1,4 +1,5 @@
 // Which folders in certificates/ get a key, and that a program which can change one gains nothing by that.
+// @needs linux
 import { lstatSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
