@@ -76,7 +76,8 @@ export async function examineMachine(needs) {
   const packages = packagesFor(needs);
   if (!lacks.has("root") && Object.keys(packages).length > 0) await step("Debian packages", () => debianPackages(packages)).catch(report);
   const missing = await missingPackages(packages);
-  for (const name of missing) note(name, `packages are missing: on Debian, run \`sudo apt-get install ${missing.join(" ")}\``);
+  const advice = `packages are missing: on Debian, run \`sudo apt-get install ${missing.join(" ")}\``;
+  for (const name of missing) note(name, process.platform === "linux" ? advice : `they need what Debian has in ${missing.join(", ")}`);
   if (needs.includes("tcp")) note("tcp", whyNoTcp());
 
   const canProbe = !["namespaces", "iproute2", "iputils-ping", "nftables"].some((need) => lacks.has(need));

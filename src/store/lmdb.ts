@@ -88,7 +88,8 @@ class StoreThread {
   readonly #worker: Worker;
   readonly #waiting = new Map<number, { resolve: (reply: never) => void; reject: (error: Error) => void }>();
   #lastId = 0;
-  #isOver = false;
+  /** Why the thread has ended. */
+  #endReason: string | undefined;
 
   constructor(path: string) {
     this.#path = path;
@@ -106,7 +107,7 @@ class StoreThread {
 
   #send<K extends StoreRequest["kind"]>(request: StoreRequest & { readonly kind: K }): Promise<StoreReplies[K]> {
     return new Promise((resolve, reject) => {
-      if (this.#isOver) return reject(this.#ended("it ended"));
+      if (this.#endReason !== undefined) return reject(this.#ended(this.#endReason));
       const id = ++this.#lastId;
       if (this.#waiting.size === 0) this.#worker.ref();
       this.#waiting.set(id, { resolve, reject });
@@ -129,7 +130,7 @@ class StoreThread {
     unavailable(`the thread of the store ${this.#path} doesn't answer (${reason}): restart the daemon`);
 
   #fail(reason: string): void {
-    this.#isOver = true;
+    this.#endReason ??= reason;
     for (const { reject } of this.#waiting.values()) reject(this.#ended(reason));
     this.#waiting.clear();
   }

@@ -1,4 +1,5 @@
 // @needs python3 python3-protobuf
+
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { renameSync, statSync, writeFileSync } from "node:fs";
@@ -26,6 +27,7 @@ import { createLogger } from "../../../src/base/log.ts";
 import { metricsRegistry, serveMetrics } from "../../../src/base/metrics.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { toStart } from "../../support/start-command.ts";
 
 const require = createRequire(import.meta.url);
 let api: ServedApi;
@@ -98,7 +100,7 @@ describe("errors", () => {
     await expect(client.call("node", "Status", {})).rejects.toEqual(
       new WeftError(
         "UNAVAILABLE",
-        `cannot reach the weft daemon at unix://${api.folder}/none.sock: is it running? start it with \`weft daemon\``,
+        `cannot reach the weft daemon at unix://${api.folder}/none.sock: is it running? start it with \`${toStart(`${api.folder}/none.sock`)}\``,
       ),
     );
     client.close();

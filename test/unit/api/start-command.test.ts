@@ -1,4 +1,5 @@
 // The command that remedies name for starting the daemon.
+// @needs linux
 import { expect, it } from "vitest";
 import { startCommand } from "../../../src/api/start-command.ts";
 

@@ -1,4 +1,5 @@
 // The command line with a served API over fakes: the requests, the output and the exit codes.
+
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { forbidden } from "../../../src/base/errors.ts";
 import { NEEDS_LINUX } from "../../../src/cli/remote.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { toStart } from "../../support/start-command.ts";
 
 let api: ServedApi;
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
@@ -843,7 +845,7 @@ describe("the daemon that is not there", () => {
     expect(await weft(["network", "ls"], { socketPath })).toMatchObject({
       code: 1,
       stdout: "",
-      stderr: `weft: cannot reach the weft daemon at unix://${socketPath}: is it running? start it with \`weft daemon\`\n`,
+      stderr: `weft: cannot reach the weft daemon at unix://${socketPath}: is it running? start it with \`${toStart(socketPath)}\`\n`,
     });
   });
 

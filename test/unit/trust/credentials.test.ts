@@ -1,5 +1,6 @@
 // Who is let in, and as whom: gRPC servers and clients on loopback with certificates of one cluster and of another.
 // @needs openssl ipv6
+
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -8,10 +9,10 @@ import { type AddressInfo, createServer as createTcpServer, type Socket } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { type ConnectionOptions, connect, createServer } from "node:tls";
+import tls, { type ConnectionOptions, connect, createServer } from "node:tls";
 import { promisify } from "node:util";
 import { type ChannelCredentials, Client, Server, type ServerUnaryCall, type sendUnaryData } from "@grpc/grpc-js";
-import { afterAll, afterEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, describe, expect, it, onTestFinished } from "vitest";
 import { type Authority, createAuthority, createNodeKey, fingerprint, issueCertificate, succeed } from "../../../src/trust/authority.ts";
 import { callerOf, channelCredentials, type Identity, serverCredentials } from "../../../src/trust/credentials.ts";
 
@@ -133,6 +134,12 @@ describe("a server", () => {
     { groups: "X25519", hellos: 1 },
     { groups: "ffdhe8192:X25519", hellos: 2 },
   ])("is verified by openssl with the groups $groups", async ({ groups, hellos }) => {
+    // The default groups depend on Node's version and on the machine's openssl.cnf.
+    const { DEFAULT_ECDH_CURVE } = tls;
+    tls.DEFAULT_ECDH_CURVE = "X25519";
+    onTestFinished(() => {
+      tls.DEFAULT_ECDH_CURVE = DEFAULT_ECDH_CURVE;
+    });
     const target = await serve(() => manager);
     writeFileSync(authorityFile, cluster.certificate);
     const checks = ["-CAfile", authorityFile, "-verify_hostname", "manager.weft", "-servername", "manager.weft", "-alpn", "h2"];

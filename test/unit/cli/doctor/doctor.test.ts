@@ -227,7 +227,7 @@ describe("checks of the host", () => {
       check: "daemon",
       what: "sandboxes without a daemon",
       on: examined({ folders: { "/var/lib/weft/sandboxes": ["a", "b"] } }),
-      expected: /^problem: .*so 2 sandboxes have no traffic: .*`weft daemon`$/,
+      expected: /^problem: .*so 2 sandboxes have no traffic: .*`weft daemon( --portable --socket \S+)?`$/,
     },
     {
       check: "daemon",
