@@ -106,6 +106,7 @@ export async function startKeys(
       },
     },
     needStream: (member: number) => cluster.espStreams?.need(member),
+    hasFastAes: () => datapath.info().cipher.hasFastAes === true,
     log: logTo(log),
     machine,
     mayBeClone: () => cluster.mayBeClone,

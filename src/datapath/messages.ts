@@ -153,6 +153,8 @@ export type CryptoChoice = "auto" | "native" | "wasm";
 export interface CipherInfo {
   readonly by: "native" | "wasm" | "none";
   readonly reason: string;
+  /** Whether it uses the CPU's instructions for AES-GCM. */
+  readonly hasFastAes?: boolean;
 }
 
 export interface WatchReply {

@@ -66,6 +66,8 @@ export interface KeysOptions extends RandomSources {
   readonly relay: RelaySettings;
   /** Gets or keeps a TCP stream to the host with this number. Absent: there are none. */
   readonly needStream?: (member: number) => void;
+  /** Reports whether the data path encrypts with the CPU's instructions for AES. Absent: it does. */
+  readonly hasFastAes?: () => boolean;
   readonly log: DatapathLog;
   /** Absent: clones aren't detected. */
   readonly machine?: Machine;
@@ -145,6 +147,7 @@ export class Keys implements KeyService {
       epoch: () => this.#epochs.current(),
       nextEpoch: () => this.#epochs.next(),
       rowsListHandshake: (address) => this.#handshakes.get(address),
+      hasFastAes: options.hasFastAes ?? (() => true),
       nextSerial: () => ++this.#serial,
       messageClock: new MessageClock(store, clock),
       peerSessions: new PeerSessions(),

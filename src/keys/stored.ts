@@ -10,7 +10,7 @@ import type { ManualAssociation, PeerSecret, SeedSecret } from "./key-service.ts
 
 // ── secrets: JSON with the bytes in base64, in separate store entries, apart from everything that is shown ──
 
-/** Native ChaCha20-Poly1305 was slower with every library that was tried. */
+/** With the CPU's instructions for AES, ChaCha20-Poly1305 was slower in every library that was tried. */
 export const DEFAULT_ALGORITHM = "aes-256-gcm";
 
 const transport = z.enum(["udp", "raw"]);

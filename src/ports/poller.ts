@@ -126,4 +126,6 @@ export interface Aead {
   run(at: number, count: number): number;
   /** Whether all pages that ever contained a key were locked in memory. */
   readonly locked: boolean;
+  /** Whether the CPU has the instructions that make AES-GCM fast. */
+  readonly hasFastAes: boolean;
 }

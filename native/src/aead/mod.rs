@@ -92,4 +92,16 @@ impl Aead {
     pub fn locked(&self) -> bool {
         self.state.borrow().keys.locked()
     }
+
+    /// Reports whether the CPU has the instructions with which ring computes AES and GHASH. A Raspberry Pi 4 doesn't.
+    #[napi(getter)]
+    pub fn has_fast_aes(&self) -> bool {
+        #[cfg(target_arch = "x86_64")]
+        return is_x86_feature_detected!("aes") && is_x86_feature_detected!("pclmulqdq");
+        // On this architecture, the feature includes PMULL.
+        #[cfg(target_arch = "aarch64")]
+        return std::arch::is_aarch64_feature_detected!("aes");
+        #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+        return false;
+    }
 }

@@ -22,7 +22,11 @@ export interface Aead extends Cipher {
   readonly by: "native" | "wasm" | "none";
   /** Why this cipher was chosen, for `weft info`: "self-test passed", and what was wrong with the others. */
   readonly reason: string;
+  /** Whether it uses the CPU's instructions for AES-GCM, which WebAssembly can't. */
+  readonly hasFastAes: boolean;
 }
+
+type Candidate = Tested & Pick<Aead, "hasFastAes">;
 
 export interface AeadOptions {
   readonly choice: CryptoChoice;
@@ -49,14 +53,15 @@ export function openAead(options: AeadOptions): Aead {
   return closed(failures.join("; "));
 }
 
-function nativeCipher({ views, native }: AeadOptions): Tested {
+function nativeCipher({ views, native }: AeadOptions): Candidate {
   const cipher = native();
   cipher.attach(views.bytes);
   return cipher;
 }
 
-function wasmCipher({ views, engine }: AeadOptions): Tested {
+function wasmCipher({ views, engine }: AeadOptions): Candidate {
   return {
+    hasFastAes: false,
     setKey: (slot, algorithm, material) => {
       views.argumentBytes.set(material);
       const refused = engine().aeadSetKey(slot, algorithm);
@@ -68,11 +73,12 @@ function wasmCipher({ views, engine }: AeadOptions): Tested {
   };
 }
 
-function opened(by: "native" | "wasm", cipher: Tested, reason: string): Aead {
+function opened(by: "native" | "wasm", cipher: Candidate, reason: string): Aead {
   const slots = new Set<number>();
   return {
     by,
     reason,
+    hasFastAes: cipher.hasFastAes,
     setKey(slot, algorithm, material) {
       try {
         checkKey(slot, algorithm, material);
@@ -104,6 +110,7 @@ function closed(reason: string): Aead {
   return {
     by: "none",
     reason,
+    hasFastAes: false,
     setKey(_slot, _algorithm, material) {
       material.fill(0);
       throw unavailable(

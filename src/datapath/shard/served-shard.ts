@@ -35,7 +35,7 @@ export class ServedShard {
       poller,
       cipher: (views, engine) => {
         const opened = openAead({ choice: start.crypto, views, engine, native: createAead });
-        cipher = { by: opened.by, reason: opened.reason };
+        cipher = { by: opened.by, reason: opened.reason, hasFastAes: opened.hasFastAes };
         return opened;
       },
       fdbSlots: start.fdbSlots,

@@ -41,6 +41,7 @@ const MOVE_MS = 500;
 export interface HandshakeHost extends PeerHost {
   /** Returns a number that no keys have had in this process. */
   nextSerial(): number;
+  hasFastAes(): boolean;
   readonly messageClock: MessageClock;
   readonly peerSessions: PeerSessions;
 }
@@ -149,6 +150,7 @@ export class HandshakePeer implements Peer {
       random: () => this.#host.random(),
       nextSerial: () => this.#host.nextSerial(),
       nextTimeMs: () => this.#host.messageClock.next(),
+      hasFastAes: () => this.#host.hasFastAes(),
       isSpiFree: (spi) => this.#host.peerSessions.isFreeFor(this.address, spi),
     });
     this.#isHeard = false;
@@ -198,11 +200,11 @@ export class HandshakePeer implements Peer {
   }
 
   #associations(): AssociationDeclaration[] {
-    const { accepted, current, secrets } = this.#session!;
+    const { accepted, current } = this.#session!;
     const { isUdp, home, remote } = this.#route;
     const terms = { peer: this.address, vxlanPort: this.#vxlanPort, udpPort: isUdp ? home.port : null, ...this.#host.limits };
     const build = (keys: SessionKeys, direction: "in" | "out"): AssociationDeclaration =>
-      this.#built.ensure(associationId(this.address, direction, keys), () => takeAssociation(keys, direction, secrets.algorithm, terms));
+      this.#built.ensure(associationId(this.address, direction, keys), () => takeAssociation(keys, direction, terms));
     const inbound = accepted.map((keys) => build(keys, "in"));
     if (current === null || isNowhere(remote)) return inbound;
     const outbound = build(current, "out");

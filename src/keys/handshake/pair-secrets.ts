@@ -16,6 +16,7 @@ const derive = (secret: Uint8Array, fields: readonly string[], lengthBytes: numb
   hkdf(secret, Buffer.from(LABEL), lengthPrefixed(fields), lengthBytes);
 
 export class PairSecrets {
+  /** The cipher that both hosts have. A handshake may choose another. */
   readonly algorithm: EspAlgorithm;
   /** Whether this host's handshake wins if both start one: its name comes first. */
   readonly leads: boolean;
@@ -44,9 +45,10 @@ export class PairSecrets {
     seed.fill(0);
   }
 
-  /** Returns ESP's key and salt for one of the keys from `Split()`, which it overwrites. */
-  espKey(noiseKey: Uint8Array): KeyMaterial {
-    const key = derive(noiseKey, ["esp"], keyBytes(this.algorithm) + SALT_BYTES);
+  /** Returns ESP's key and salt for one of the keys from `Split()`, which it overwrites. No two ciphers get the same key. */
+  espKey(noiseKey: Uint8Array, algorithm: EspAlgorithm): KeyMaterial {
+    const fields = algorithm === this.algorithm ? ["esp"] : ["esp", algorithm];
+    const key = derive(noiseKey, fields, keyBytes(algorithm) + SALT_BYTES);
     noiseKey.fill(0);
     return new KeyMaterial(key);
   }

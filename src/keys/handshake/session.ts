@@ -6,7 +6,8 @@
 //   an initiation ──> next ── ESP arrives ┘
 //
 // This host only sends with `current`, and receives with all three. An initiation may be a replay, so it only ever changes `next`.
-import type { HandshakeMessage } from "../../datapath/handshakes/envelope.ts";
+import type { EspAlgorithm } from "../../datapath/declarations.ts";
+import type { CipherWish, HandshakeMessage } from "../../datapath/handshakes/envelope.ts";
 import type { KeyMaterial } from "../../datapath/key-material.ts";
 import { Initiator, Responder } from "./noise.ts";
 import type { PairSecrets } from "./pair-secrets.ts";
@@ -32,14 +33,19 @@ export interface DirectionKey {
 export interface SessionKeys {
   /** Unique in this process. */
   readonly serial: number;
+  readonly algorithm: EspAlgorithm;
   readonly in: DirectionKey;
   readonly out: DirectionKey;
   readonly madeMs: number;
 }
 
+/** What stays the same when a message is repeated. */
+type MessageContent = Omit<HandshakeMessage, "timeMs">;
+
 interface Attempt {
   readonly initiator: Initiator;
   readonly outSpi: number;
+  readonly wish: CipherWish;
   readonly begunMs: number;
   /** When the peer's own initiation first arrived. */
   crossedMs: number | null;
@@ -48,7 +54,7 @@ interface Attempt {
 interface Answered {
   readonly keys: SessionKeys;
   readonly initiation: Uint8Array;
-  readonly response: Uint8Array;
+  readonly response: MessageContent;
   /** When the peer last sent that initiation, as far as this host can tell it from a replay. */
   askedMs: number;
 }
@@ -72,6 +78,8 @@ export interface SessionSources {
   nextTimeMs(): number;
   /** Reports whether the peer may send with this SPI. */
   isSpiFree(spi: number): boolean;
+  /** Reports whether this host's cipher uses the CPU's instructions for AES. Without them, ChaCha20-Poly1305 is faster. */
+  hasFastAes(): boolean;
 }
 
 export class Session {
@@ -124,12 +132,13 @@ export class Session {
     if (this.#attempt !== null) return;
     const outSpi = this.#freeSpi(this.#next?.keys.out.spi);
     const initiator = new Initiator(this.secrets.asInitiator, this.#sources.random(), spiPayload(outSpi));
-    this.#attempt = { initiator, outSpi, begunMs: nowMs, crossedMs: null };
+    const wish = this.#sources.hasFastAes() ? "either" : "chacha";
+    this.#attempt = { initiator, outSpi, wish, begunMs: nowMs, crossedMs: null };
   }
 
   /** Returns the attempt's message. Each copy has a new time, so that replays of earlier ones don't compete with it. */
   initiation(): HandshakeMessage | null {
-    return this.#attempt === null ? null : this.#message("initiation", this.#attempt.initiator.message, true);
+    return this.#attempt === null ? null : this.#message(initiationOf(this.#attempt), true);
   }
 
   /** Starts a handshake with other SPIs, because a relay or the peer may use these for something else. */
@@ -147,25 +156,26 @@ export class Session {
     return free.sort((a, b) => lastUse(a) - lastUse(b))[0]!;
   }
 
-  #message(type: HandshakeMessage["type"], body: Uint8Array, hasNewTime: boolean): HandshakeMessage {
+  #message(content: MessageContent, hasNewTime: boolean): HandshakeMessage {
     if (hasNewTime || this.#ownTimeMs === null) this.#ownTimeMs = this.#sources.nextTimeMs();
-    return { type, timeMs: this.#ownTimeMs, body };
+    return { ...content, timeMs: this.#ownTimeMs };
   }
 
   /** Takes a message whose envelope is authentic. */
-  receive({ type, timeMs, body }: HandshakeMessage, nowMs: number): Outcome {
+  receive(message: HandshakeMessage, nowMs: number): Outcome {
+    const { type, timeMs } = message;
     const isNewest = timeMs > this.#peerTimeMs;
     this.#peerTimeMs = Math.max(this.#peerTimeMs, timeMs);
-    return type === "initiation" ? this.#answer(body, isNewest, nowMs) : this.#complete(body, nowMs);
+    return type === "initiation" ? this.#answer(message, isNewest, nowMs) : this.#complete(message, nowMs);
   }
 
   /** What answers a possible replay gets no new time, so that it can't be used to overtake a real message. */
-  #answer(initiation: Uint8Array, isNewest: boolean, nowMs: number): Outcome {
+  #answer({ body: initiation, cipher: wish }: HandshakeMessage, isNewest: boolean, nowMs: number): Outcome {
     if (this.#next !== null && Buffer.compare(initiation, this.#next.initiation) === 0) {
       if (isNewest) this.#next.askedMs = nowMs;
-      return { kind: "repeated", reply: this.#message("response", this.#next.response, isNewest) };
+      return { kind: "repeated", reply: this.#message(this.#next.response, isNewest) };
     }
-    if (this.#insists(nowMs)) return { kind: "repeated", reply: this.#message("initiation", this.#attempt!.initiator.message, isNewest) };
+    if (this.#insists(nowMs)) return { kind: "repeated", reply: this.#message(initiationOf(this.#attempt!), isNewest) };
     const responder = Responder.read(this.secrets.asResponder, initiation);
     const inSpi = responder === null ? null : this.#spiOfPeer(responder.payload);
     if (responder === null || inSpi === null || !this.#mayBeNext(inSpi, isNewest, nowMs)) return IGNORED;
@@ -176,9 +186,15 @@ export class Session {
     this.dropNext();
     this.#dropRetired((keys) => keys.in.spi === inSpi);
     const { initiatorKey, responderKey } = response.result;
-    const keys = this.#keys({ spi: inSpi, key: initiatorKey }, { spi: outSpi, key: responderKey }, nowMs);
-    this.#next = { keys, initiation, response: response.message, askedMs: nowMs };
-    return { kind: "answered", reply: this.#message("response", response.message, isNewest) };
+    const cipher = this.#chooseCipher(wish);
+    const keys = this.#keys(cipher, { spi: inSpi, key: initiatorKey }, { spi: outSpi, key: responderKey }, nowMs);
+    this.#next = { keys, initiation, response: { type: "response", cipher, body: response.message }, askedMs: nowMs };
+    return { kind: "answered", reply: this.#message(this.#next.response, isNewest) };
+  }
+
+  #chooseCipher(wish: CipherWish): CipherWish {
+    if (wish !== "either") return wish;
+    return this.#sources.hasFastAes() ? "aes" : "chacha";
   }
 
   /** Null: the payload names no SPI that the peer may use. */
@@ -202,11 +218,12 @@ export class Session {
     return !isNextProtected && !this.#retired.some((keys) => keys.in.spi === inSpi);
   }
 
-  #complete(response: Uint8Array, nowMs: number): Outcome {
+  #complete({ body: response, cipher }: HandshakeMessage, nowMs: number): Outcome {
     const result = this.#attempt?.initiator.readResponse(response) ?? null;
     const inSpi = result === null ? null : this.#spiOfPeer(result.payload);
     if (result === null || inSpi === null) return IGNORED;
-    const keys = this.#keys({ spi: inSpi, key: result.responderKey }, { spi: this.#attempt!.outSpi, key: result.initiatorKey }, nowMs);
+    const outbound = { spi: this.#attempt!.outSpi, key: result.initiatorKey };
+    const keys = this.#keys(cipher, { spi: inSpi, key: result.responderKey }, outbound, nowMs);
     // If both handshakes complete, the hosts mustn't each change to the other's keys.
     this.#retireNext();
     this.#makeCurrent(keys);
@@ -214,11 +231,13 @@ export class Session {
     return { kind: "completed" };
   }
 
-  #keys(inbound: { spi: number; key: Buffer }, outbound: { spi: number; key: Buffer }, nowMs: number): SessionKeys {
+  #keys(cipher: CipherWish, inbound: { spi: number; key: Buffer }, outbound: { spi: number; key: Buffer }, nowMs: number): SessionKeys {
+    const algorithm = cipher === "chacha" ? "chacha20-poly1305" : this.secrets.algorithm;
     return {
       serial: this.#sources.nextSerial(),
-      in: { spi: inbound.spi, key: this.secrets.espKey(inbound.key) },
-      out: { spi: outbound.spi, key: this.secrets.espKey(outbound.key) },
+      algorithm,
+      in: { spi: inbound.spi, key: this.secrets.espKey(inbound.key, algorithm) },
+      out: { spi: outbound.spi, key: this.secrets.espKey(outbound.key, algorithm) },
       madeMs: nowMs,
     };
   }
@@ -286,6 +305,8 @@ export class Session {
     this.#dropRetired(() => true);
   }
 }
+
+const initiationOf = ({ initiator, wish }: Attempt): MessageContent => ({ type: "initiation", cipher: wish, body: initiator.message });
 
 function erase(keys: SessionKeys): void {
   keys.in.key.destroy();

@@ -17,6 +17,8 @@ interface Slot {
 
 export class NodeCiphers implements Aead {
   readonly locked = false;
+  /** Node doesn't say. Its cost for each packet hides the difference on a CPU that has it. */
+  readonly hasFastAes = false;
   readonly #slots = new Map<number, Slot>();
   #memory: Buffer = Buffer.alloc(0);
 

@@ -12,7 +12,12 @@ export const senderOf = (number: number): HandshakeSender => ({
 /** Somebody who knows the sender's id, but not its key. */
 export const forgerOf = ({ id }: HandshakeSender): HandshakeSender => ({ id, macKey: new Uint8Array(32) });
 
-export const messageAt = (timeMs: number): HandshakeMessage => ({ type: "initiation", timeMs, body: new Uint8Array(BODY_BYTES).fill(7) });
+export const messageAt = (timeMs: number): HandshakeMessage => ({
+  type: "initiation",
+  cipher: "either",
+  timeMs,
+  body: new Uint8Array(BODY_BYTES).fill(7),
+});
 
 /** The message with this time, in its envelope. */
 export const datagramAt = (sender: HandshakeSender, timeMs: number): Uint8Array => sealEnvelope(sender, SESSION_SPI, messageAt(timeMs));

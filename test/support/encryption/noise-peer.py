@@ -1,6 +1,6 @@
 """A static peer that follows docs/handshake.md, with dissononce as its Noise library. It shares no code with Weft.
 
-noise-peer.py initiator|responder KEY_FILE OWN_ADDRESS PEER_ADDRESS [OWN_NAME PEER_NAME]
+noise-peer.py initiator|responder aes|either|chacha KEY_FILE OWN_ADDRESS PEER_ADDRESS [OWN_NAME PEER_NAME]
 
 Prints `listening`, completes one handshake, and sends a ping in ESP. After the answer, it prints a line of JSON with both SPIs and the
 packets that it has opened, and exits. A message that contradicts the page ends it with an exception.
@@ -19,7 +19,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from dissononce.extras.meta.protocol.factory import NoiseProtocolFactory
@@ -31,7 +31,8 @@ LABEL = "weft handshake 1"
 INITIATION = 1
 RESPONSE = 2
 INDEX_BITS = 3 << 29
-HEADER = struct.Struct("!IIBBH8sQ")
+HEADER = struct.Struct("!IIBBBB8sQ")
+CIPHERS = ["aes", "either", "chacha"]
 DUMMY = 59
 PING = bytes.fromhex("5703000000000000")
 ANSWER_START = "5704"  # see src/keys/paths/notes.ts
@@ -57,35 +58,40 @@ def start_noise(initiator: str, responder: str) -> HandshakeState:
     return state
 
 
-def send_message(kind: int, noise: bytes) -> None:
+def send_message(kind: int, cipher: str, noise: bytes) -> None:
     sender_id = derive(seed, 8, "sender", own_name, peer_name)
-    body = HEADER.pack(own_spi | INDEX_BITS, 0, 1, kind, 0, sender_id, time.time_ns() // 1_000_000) + noise
+    body = HEADER.pack(own_spi | INDEX_BITS, 0, 1, kind, CIPHERS.index(cipher), 0, sender_id, time.time_ns() // 1_000_000) + noise
     sock.sendto(body + mac(body, own_name, peer_name), (peer_address, PORT))
 
 
-def receive_message(wanted: int) -> tuple[int, bytes]:
-    """Returns the session SPI and the Noise message of the next handshake message of that kind."""
+def receive_message(wanted: int) -> tuple[int, str, bytes]:
+    """Returns the session SPI, the cipher and the Noise message of the next handshake message of that kind."""
     while True:
         data = sock.recv(2048)
         assert len(data) == 96, data.hex()
-        spi, sequence, version, kind, reserved, sender_id, time_ms = HEADER.unpack_from(data)
+        spi, sequence, version, kind, cipher, reserved, sender_id, time_ms = HEADER.unpack_from(data)
         assert (spi >> 29, sequence, version, reserved) == (0b111, 0, 1, 0), data.hex()
         assert sender_id == derive(seed, 8, "sender", peer_name, own_name), data.hex()
         assert abs(time_ms / 1000 - time.time()) < 600, time_ms
         assert data[80:] == mac(data[:80], peer_name, own_name), data.hex()
         if kind == wanted:
-            return spi, data[28:80]
+            return spi, CIPHERS[cipher], data[28:80]
 
 
 def esp_key(half: CipherState) -> bytes:
-    return derive(half._key, 36, "esp")  # dissononce has no accessor for the key
+    fields = ["esp", "chacha20-poly1305"] if chosen == "chacha" else ["esp"]
+    return derive(half._key, 36, *fields)  # dissononce has no accessor for the key
+
+
+def aead(key: bytes) -> AESGCM | ChaCha20Poly1305:
+    return ChaCha20Poly1305(key[:32]) if chosen == "chacha" else AESGCM(key[:32])
 
 
 def send_ping(key: bytes) -> None:
     sequence = 1
     iv = struct.pack("!Q", sequence)
     trailer = bytes([1, 2, 2, DUMMY])  # padding, its length, next header
-    sealed = AESGCM(key[:32]).encrypt(key[32:] + iv, PING + trailer, struct.pack("!IQ", own_spi, sequence))
+    sealed = aead(key).encrypt(key[32:] + iv, PING + trailer, struct.pack("!IQ", own_spi, sequence))
     sock.sendto(struct.pack("!II", own_spi, sequence) + iv + sealed, (peer_address, PORT))
 
 
@@ -96,11 +102,11 @@ def receive_esp(key: bytes) -> dict[str, Any]:
         data = sock.recv(2048)
         spi, sequence, iv = struct.unpack_from("!IIQ", data)
     assert (spi, iv) == (peer_spi, sequence), data.hex()
-    plain = AESGCM(key[:32]).decrypt(key[32:] + data[8:16], data[16:], struct.pack("!IQ", spi, sequence))
+    plain = aead(key).decrypt(key[32:] + data[8:16], data[16:], struct.pack("!IQ", spi, sequence))
     return {"sequence": sequence, "nextHeader": plain[-1], "payload": plain[: -2 - plain[-2]].hex()}
 
 
-role, key_file, own_address, peer_address, *names = sys.argv[1:]
+role, own_wish, key_file, own_address, peer_address, *names = sys.argv[1:]
 own_name, peer_name = names or (own_address, peer_address)
 seed = base64.b64decode(Path(key_file).read_text().strip().removeprefix("weft2:"), validate=True)
 own_spi = 1 << 31 | secrets.randbits(29)
@@ -110,18 +116,19 @@ print("listening", flush=True)
 
 written = bytearray()
 payload = bytearray()
-session_spi, initiation = receive_message(INITIATION)  # for an initiator, this only shows that Weft is ready
+session_spi, peer_wish, initiation = receive_message(INITIATION)  # for an initiator, this only shows that Weft is ready
 if role == "initiator":
     noise = start_noise(own_name, peer_name)
     noise.write_message(struct.pack("!I", own_spi), written)
-    send_message(INITIATION, bytes(written))
-    session_spi, response = receive_message(RESPONSE)
+    send_message(INITIATION, own_wish, bytes(written))
+    session_spi, chosen, response = receive_message(RESPONSE)
     own_key, peer_key = map(esp_key, noise.read_message(response, payload))
 else:
+    chosen = "chacha" if own_wish != "aes" and "chacha" in (own_wish, peer_wish) else "aes"
     noise = start_noise(peer_name, own_name)
     noise.read_message(initiation, payload)
     peer_key, own_key = map(esp_key, noise.write_message(struct.pack("!I", own_spi), written))
-    send_message(RESPONSE, bytes(written))
+    send_message(RESPONSE, chosen, bytes(written))
 (peer_spi,) = struct.unpack("!I", payload)
 assert peer_spi | INDEX_BITS == session_spi and peer_spi != session_spi, (peer_spi, session_spi)
 
