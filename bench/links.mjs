@@ -1,10 +1,11 @@
 // What does one TCP stream get on links as users have them, and how long does a ping take meanwhile? The links are emulated (line.mjs),
-// and TCP uses cubic. WEFT_OTHER adds the encrypted overlays of other builds.
+// and the kernel's TCP uses cubic. Programs have their own, and no ping. WEFT_OTHER adds the encrypted overlays of other builds.
 import { inNamespace } from "../scripts/lab.mjs";
 import { run, StepError } from "../scripts/steps.mjs";
 import { checkoutOf, OTHERS } from "./builds.mjs";
 import { distantHosts, useLink } from "./line.mjs";
 import { soon } from "./mesh.mjs";
+import { netstackProgram, weftProgram, withServer } from "./program-pair.mjs";
 import { throughput } from "./tcp.mjs";
 import { tcpFallbackPair } from "./tcp-fallback.mjs";
 import { at, ip, lab, weftPair } from "./topology.mjs";
@@ -20,6 +21,7 @@ const ALL_LINKS = {
   lossy: { mbit: 300, rttMs: 0.5, queueKb: 400, loss: 0.005 },
   home: { mbit: 40, rttMs: 20, queueKb: 60 },
   wifi: { mbit: 100, rttMs: 20, queueKb: 250, loss: 0.001 },
+  continents: { mbit: 100, rttMs: 250, queueKb: 3000 },
 };
 const CHOSEN = process.env.WEFT_BENCH_LINKS?.split(",") ?? Object.keys(ALL_LINKS);
 const UNKNOWN = CHOSEN.filter((name) => !(name in ALL_LINKS));
@@ -29,7 +31,9 @@ export const unable =
 export const LINKS = unable === null ? CHOSEN : [];
 export const BARE = "no tunnel";
 export const TUNNELS = ["encrypted", "over TCP", "plain", "wireguard-go", ...OTHERS];
-export const subjects = LINKS.flatMap((link) => [BARE, ...TUNNELS].map((path) => `${link}: ${path}`));
+export const PROGRAMS = "programs";
+export const NETSTACK = "programs, with netstack";
+export const subjects = LINKS.flatMap((link) => [BARE, ...TUNNELS, PROGRAMS, NETSTACK].map((path) => `${link}: ${path}`));
 export const isShuffled = true;
 
 export const metrics = {
@@ -40,6 +44,7 @@ export const metrics = {
 /** Slow start takes this long, and isn't counted. */
 const OMITTED_S = 1;
 const NET = "10.238.0";
+const PROGRAM_HOSTS = { prefix: "lp", net: "10.238.1" };
 
 /** @returns {Promise<Record<string, Subject | undefined>>} */
 async function prepare() {
@@ -67,12 +72,26 @@ async function ping({ client, address }, seconds) {
 /** @type {ReturnType<typeof prepare> | undefined} */
 let prepared;
 
+/** @type {Promise<void> | undefined} */
+let programHosts;
+
+/** @param {string[]} program @param {import("./line.mjs").Link} link @param {number} seconds */
+async function measurePrograms(program, link, seconds) {
+  programHosts ??= distantHosts(PROGRAM_HOSTS.prefix, PROGRAM_HOSTS.net);
+  await programHosts;
+  await useLink(link);
+  return await withServer(program, PROGRAM_HOSTS, (client) => client("download", seconds));
+}
+
 /** @param {string} subject @param {{ seconds: number }} options */
 export async function measure(subject, { seconds }) {
+  const [linkName = "", name = ""] = subject.split(": ");
+  const link = /** @type {import("./line.mjs").Link} */ (ALL_LINKS[linkName]);
+  if (name === PROGRAMS) return await measurePrograms(weftProgram(), link, seconds);
+  if (name === NETSTACK) return await measurePrograms(await netstackProgram(), link, seconds);
   prepared ??= prepare();
-  const [link = "", name = ""] = subject.split(": ");
   const path = /** @type {Subject} */ ((await prepared)[name]);
-  await useLink(/** @type {import("./line.mjs").Link} */ (ALL_LINKS[link]));
+  await useLink(link);
   const stream = throughput(path, 1, seconds, ["--omit", String(OMITTED_S)]);
   const [{ gbps }, loadedMs] = await Promise.all([stream, ping(path, OMITTED_S + Math.ceil(seconds))]);
   return { mbps: gbps * 1000, loadedMs };

@@ -1,13 +1,20 @@
-// One end of bench/programs.mjs: a program on an embedded host. bench/netstack does the same with wireguard-go.
+// One end of program-pair.mjs: a program on an embedded host. bench/netstack does the same with wireguard-go. The first argument is
+// the checkout whose library it loads. Clients print their measurements as JSON.
 //
-//   server ADDRESS                  starts a cluster, and prints how to join it as JSON
-//   client JSON SECONDS             joins, and prints its measurements as JSON
+//   server ADDRESS                  starts a cluster, and prints an invitation to it
+//   client INVITATION SECONDS       joins, and measures everything
+//   download INVITATION SECONDS     joins, and only measures the throughput
+//   stored INVITATION FOLDER        has a state directory, and only measures its start
+//   both "" SECONDS                 is the server and the client
 import { once } from "node:events";
+import { readdirSync } from "node:fs";
 import { createRequire } from "node:module";
+import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 
+const [checkout = "", role, place = "", value = ""] = process.argv.slice(2);
 /** @type {typeof import("../src/portable/library.ts")} */
-const { startHost } = createRequire(import.meta.url)("../build/library.cjs");
+const { startHost } = createRequire(import.meta.url)(join(checkout, "build/library.cjs"));
 
 /** @typedef {import("../src/tcp/types.ts").TcpSocket} Socket */
 
@@ -27,16 +34,16 @@ function sendForever(socket) {
   fill();
 }
 
-/** @param {string} address */
-async function serve(address) {
-  const host = await startHost({ settings: { ...settings, underlayAddresses: [address] } });
+/** Returns the invitation. @param {string[]} underlayAddresses none: only for this machine */
+async function serve(underlayAddresses) {
+  const host = await startHost({ settings: { ...settings, underlayAddresses } });
   const { token, status } = await host.cluster.init();
   await host.network.create({ name: "lab", driver: "overlay", options: { encrypted: "" } });
   const server = await host.createProgram({ name: "server", network: "lab" });
   server.listen(ECHO_PORT, (socket) => socket.on("error", () => {}).pipe(socket));
   server.listen(SOURCE_PORT, sendForever);
   process.once("SIGTERM", () => process.exit());
-  console.log(JSON.stringify({ token, managers: status?.managerAddresses }));
+  return { token, managers: status?.managerAddresses ?? [] };
 }
 
 function residentMb() {
@@ -74,25 +81,42 @@ async function downloadMbps(socket, seconds) {
   return mbps;
 }
 
-/** @param {{ token: string, managers: string[] }} cluster @param {number} seconds */
-async function measure(cluster, seconds) {
+/** @typedef {{ token: string, managers: string[] }} Invitation */
+
+/** Starts a host, and waits for the server's first answer. @param {Invitation} invitation @param {string} [stateDir] */
+async function start(invitation, stateDir) {
+  const hasJoined = stateDir !== undefined && readdirSync(stateDir).length > 0;
   const startedMs = performance.now();
-  const host = await startHost({ settings });
-  await host.cluster.join(cluster);
+  const host = await startHost({ settings, ...(stateDir !== undefined && { stateDir, name: "stored" }) });
+  if (!hasJoined) await host.cluster.join(invitation);
   const client = await host.createProgram({ network: "lab" });
   const first = await exchange(client.connect(ECHO_PORT, "server"));
-  const firstMs = performance.now() - startedMs;
-
-  const beforeMb = residentMb();
-  const idle = [];
-  while (idle.length < IDLE_COUNT) idle.push(await exchange(client.connect(ECHO_PORT, "server")));
-  const idleMb = residentMb() - beforeMb;
-  for (const socket of idle) socket.destroy();
-
-  const results = { firstMs, idleMb, roundTripUs: await roundTripUs(first) };
-  console.log(JSON.stringify({ ...results, mbps: await downloadMbps(client.connect(SOURCE_PORT, "server"), seconds) }));
-  await host.close();
+  return { host, client, first, firstMs: performance.now() - startedMs };
 }
 
-const [role, place = "", seconds] = process.argv.slice(2);
-await (role === "server" ? serve(place) : measure(JSON.parse(place), Number(seconds)));
+/** @param {Awaited<ReturnType<typeof start>>} started */
+async function measure({ client, first, firstMs }) {
+  const download = () => downloadMbps(client.connect(SOURCE_PORT, "server"), Number(value));
+  if (role === "stored") return { againMs: firstMs };
+  if (role === "download") return { mbps: await download() };
+
+  const beforeMb = residentMb();
+  /** @type {Socket[]} */
+  const idle = [];
+  const growthMb = async () => {
+    for (let opened = 0; opened < IDLE_COUNT; opened++) idle.push(await exchange(client.connect(ECHO_PORT, "server")));
+    return residentMb() - beforeMb;
+  };
+  const idleMb = await growthMb();
+  const moreIdleMb = (await growthMb()) - idleMb;
+  for (const socket of idle) socket.destroy();
+  return { firstMs, idleMb, moreIdleMb, roundTripUs: await roundTripUs(first), mbps: await download() };
+}
+
+if (role === "server") console.log(JSON.stringify(await serve([place])));
+else {
+  const started = await start(role === "both" ? await serve([]) : JSON.parse(place), role === "stored" ? value : undefined);
+  console.log(JSON.stringify(await measure(started)));
+  await started.host.close();
+  if (role === "both") process.exit();
+}

@@ -1,34 +1,47 @@
-// TCP between two programs that have their own stacks and no privileges, over an encrypted tunnel: embedded hosts of Weft (program.mjs),
-// and wireguard-go's netstack (bench/netstack), on which Tailscale's tsnet is built. Each end is a process, and a veth connects them.
-import { spawn } from "node:child_process";
-import { once } from "node:events";
+// TCP between two programs over an encrypted tunnel (program-pair.mjs), on hosts that a veth with an MTU of 1500 connects. wireguard-go's
+// netstack isn't Tailscale's tsnet, which has its own, faster connection to the same TCP stack. WEFT_OTHER adds other builds.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { inNamespace } from "../scripts/lab.mjs";
 import { hasGo } from "../scripts/oracle/engines.mjs";
-import { ROOT, run, StepError } from "../scripts/steps.mjs";
-import { lab, twoHosts } from "./topology.mjs";
+import { checkoutOf, OTHERS } from "./builds.mjs";
+import { measurementsOf, netstackProgram, weftProgram, withServer } from "./program-pair.mjs";
+import { blockUdp } from "./tcp-fallback.mjs";
+import { twoHosts } from "./topology.mjs";
 
 export const EMBEDDED = "embedded host";
 export const NETSTACK = "wireguard-go netstack";
-export const subjects = hasGo() ? [EMBEDDED, NETSTACK] : [EMBEDDED];
+const OVER_TCP = "embedded host, over TCP";
+const ONE_PROCESS = "embedded hosts in one process";
+export const subjects = [EMBEDDED, OVER_TCP, ONE_PROCESS, ...OTHERS, ...(hasGo() ? [NETSTACK] : [])];
 export const isShuffled = true;
 
 export const metrics = {
   mbps: { title: "one TCP stream between programs", unit: "Mbit/s", digits: 0 },
   roundTripUs: { title: "round trip of one byte", unit: "µs", digits: 0 },
   firstMs: { title: "from the start to the first answer", unit: "ms", digits: 0 },
+  againMs: { title: "the same for a host that has joined before, with stateDir", unit: "ms", digits: 0 },
   idleMb: { title: "memory of 1,000 idle connections", unit: "MB", digits: 1 },
+  moreIdleMb: { title: "memory of a further 1,000", unit: "MB", digits: 1 },
 };
 
-const NET = "10.232.0";
-const SERVER = `${NET}.1`;
-const NETSTACK_PATH = join(ROOT, "build/bench-tools/netstack");
-const WITHOUT_CAPABILITIES = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"];
+const OPEN = { prefix: "pg", net: "10.232.0" };
+const WITHOUT_UDP = { prefix: "pt", net: "10.232.2" };
 
 async function prepare() {
-  await twoHosts("pg", NET);
-  if (hasGo()) await run(["go", "build", "-o", NETSTACK_PATH, "."], { cwd: join(ROOT, "bench/netstack") });
+  for (const { prefix, net } of [OPEN, WITHOUT_UDP]) await twoHosts(prefix, net);
+  await blockUdp(WITHOUT_UDP.prefix);
+}
+
+/** @param {string[]} program @param {number} seconds */
+function measureWeft(program, seconds) {
+  const stateDir = mkdtempSync(join(tmpdir(), "weft-bench-"));
+  return withServer(program, OPEN, async (client) => {
+    const figures = await client("client", seconds);
+    // The first run joins.
+    await client("stored", stateDir);
+    return { ...figures, ...(await client("stored", stateDir)) };
+  }).finally(() => rmSync(stateDir, { recursive: true }));
 }
 
 /** @type {Promise<void> | undefined} */
@@ -38,18 +51,8 @@ let prepared;
 export async function measure(subject, { seconds }) {
   prepared ??= prepare();
   await prepared;
-  const program = subject === EMBEDDED ? [process.execPath, "--expose-gc", join(ROOT, "bench/program.mjs")] : [NETSTACK_PATH];
-  const on = (/** @type {string} */ host, /** @type {string[]} */ ...argv) =>
-    inNamespace(lab.namespacePath(host), [...WITHOUT_CAPABILITIES, ...program, ...argv]);
-  const [command = "", ...argv] = on("pga", "server", SERVER);
-  const server = spawn(command, argv, { stdio: ["ignore", "pipe", "inherit"] });
-  const ended = once(server, "close");
-  try {
-    for await (const ready of createInterface(server.stdout))
-      return JSON.parse(await run(on("pgb", "client", subject === EMBEDDED ? ready : SERVER, String(seconds))));
-    throw new StepError(`the server of ${subject} has ended`);
-  } finally {
-    server.kill();
-    await ended;
-  }
+  if (subject === NETSTACK) return await withServer(await netstackProgram(), OPEN, (client) => client("client", seconds));
+  if (subject === OVER_TCP) return await withServer(weftProgram(), WITHOUT_UDP, (client) => client("client", seconds));
+  if (subject === ONE_PROCESS) return await measurementsOf(`${OPEN.prefix}a`, [...weftProgram(), "both", "", String(seconds)]);
+  return await measureWeft(weftProgram(subject === EMBEDDED ? undefined : await checkoutOf(subject)), seconds);
 }

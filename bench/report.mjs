@@ -264,9 +264,9 @@ export const TARGETS = [
     against: SSH,
     atMost: 1.5,
   },
-  { figure: "TCP between programs / netstack", question: "programs", metric: "mbps", subject: EMBEDDED, against: NETSTACK, atLeast: 1 },
-  { figure: "a program's first connection, ms", question: "programs", metric: "firstMs", subject: EMBEDDED, atMost: 2000 },
-  { figure: "1,000 idle connections of a program, MB", question: "programs", metric: "idleMb", subject: EMBEDDED, atMost: 100 },
+  { figure: "TCP between programs / netstack", question: "programs", metric: "mbps", subject: EMBEDDED, against: NETSTACK, atLeast: 1.5 },
+  { figure: "a program's first connection, ms", question: "programs", metric: "firstMs", subject: EMBEDDED, atMost: 400 },
+  { figure: "1,000 idle connections of a program, MB", question: "programs", metric: "idleMb", subject: EMBEDDED, atMost: 15 },
   ...[BROADCASTS, SCANS].map((subject) => {
     return { figure: `TCP while ${subject} / quiet`, question: "flood", metric: "gbps", subject, against: QUIET, atLeast: 0.5 };
   }),
@@ -342,6 +342,14 @@ export const RATIOS = [
       against: `${link}: ${links.BARE}`,
     })),
   ),
+  ...links.LINKS.map((link) => ({
+    figure: `${link}: programs / netstack`,
+    question: "links",
+    metric: "mbps",
+    subject: `${link}: ${links.PROGRAMS}`,
+    against: `${link}: ${links.NETSTACK}`,
+    atLeast: 1,
+  })),
   ...growthOf("hosts", hosts),
   ...growthOf("simulatedHosts", simulatedHosts),
 ];

@@ -119,8 +119,9 @@ const OWN_QUESTIONS = {
 /** All benchmarks, by their names for --only. */
 export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };
 
-const USAGE = `usage: npm run bench -- [--only ${Object.keys(QUESTIONS).join(",")}] [--rounds 3] [--seconds 3] [--kernel]
+const USAGE = `usage: npm run bench -- [--only ${Object.keys(QUESTIONS).join(",")}] [--subjects TEXT] [--rounds 3] [--seconds 3] [--kernel]
   --only     which benchmarks to run, separated by commas; default: all
+  --subjects only those whose names contain this text, in benchmarks with their own hosts
   --rounds   how often to measure each subject, in turn with the others; default: 3, 15 for fast-path, and 1 for large clusters
   --seconds  how long a measurement of throughput or round trips takes
   --kernel   measure only the kernel, without Weft`;
@@ -130,6 +131,7 @@ function parse() {
     return parseArgs({
       options: {
         only: { type: "string" },
+        subjects: { type: "string", default: "" },
         rounds: { type: "string" },
         seconds: { type: "string", default: "3" },
         kernel: { type: "boolean", default: false },
@@ -155,7 +157,7 @@ function options() {
   if (!Number.isInteger(rounds) || rounds < 1)
     throw new StepError(`invalid --rounds ${values.rounds}: give a whole number from 1\n${USAGE}`);
   if (!(seconds > 0)) throw new StepError(`invalid --seconds ${values.seconds}: give a number above 0\n${USAGE}`);
-  return { only, rounds, areRoundsGiven: values.rounds !== undefined, seconds, kernel: values.kernel };
+  return { only, subjects: values.subjects, rounds, areRoundsGiven: values.rounds !== undefined, seconds, kernel: values.kernel };
 }
 
 /** A benchmark whose round takes minutes has its own default. @param {string} key @param {ReturnType<typeof options>} chosen */
@@ -243,7 +245,8 @@ async function measureAll(chosen, titles, versions) {
       for (let round = 0; round < roundsOf(key, chosen); round += 1) {
         // Some benchmarks build on their earlier subjects, and use the order in which they name them.
         const order = "isShuffled" in question ? shuffled(question.subjects) : question.subjects;
-        for (const subject of order) await take(key, subject, round, () => question.measure(subject, chosen));
+        for (const subject of order.filter((one) => one.includes(chosen.subjects)))
+          await take(key, subject, round, () => question.measure(subject, chosen));
       }
     }
   }

@@ -6,6 +6,11 @@ import { lab, namespace, startDaemon, twoHosts, weft } from "./topology.mjs";
 const BLOCK_UDP =
   "add table inet block; add chain inet block in { type filter hook input priority 0; }; add rule inet block in meta l4proto udp drop";
 
+/** Makes both hosts drop all UDP. @param {string} prefix */
+export async function blockUdp(prefix) {
+  for (const side of ["a", "b"]) await run(inNamespace(lab.namespacePath(prefix + side), ["nft", BLOCK_UDP]));
+}
+
 /**
  * @param {string} prefix @param {string} net @param {typeof twoHosts} [createHosts]
  * @returns {Promise<import("./topology.mjs").Subject>}
@@ -14,7 +19,7 @@ export async function tcpFallbackPair(prefix, net, createHosts = twoHosts) {
   const manager = `${prefix}a`;
   const worker = `${prefix}b`;
   await createHosts(prefix, net);
-  for (const host of [manager, worker]) await run(inNamespace(lab.namespacePath(host), ["nft", BLOCK_UDP]));
+  await blockUdp(prefix);
   const daemons = [await startDaemon(manager, `${net}.1`), await startDaemon(worker, `${net}.2`)];
   const token = (await weft(manager, ["cluster", "init", "-q", "--advertise-address", `${net}.1`])).trim();
   await weft(manager, ["network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.213.2.0/24", "bench"]);

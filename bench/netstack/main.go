@@ -1,7 +1,8 @@
 // The counterpart of bench/program.mjs with wireguard-go and its netstack: a WireGuard peer and gVisor's TCP in one unprivileged process.
 //
-//	netstack server                   prints a line when it is ready
-//	netstack client ADDRESS SECONDS   prints its measurements as JSON
+//	netstack server ADDRESS             prints its address when it is ready
+//	netstack client ADDRESS SECONDS     prints its measurements as JSON
+//	netstack download ADDRESS SECONDS   only measures the throughput
 package main
 
 import (
@@ -69,7 +70,7 @@ func serve() {
 		client.Close()
 	})
 	source := must(stack.ListenTCP(&net.TCPAddr{Port: sourcePort}))
-	fmt.Println("{}")
+	fmt.Println(os.Args[2])
 	accept(source, func(client net.Conn) {
 		for chunk := make([]byte, 1<<16); ; {
 			if _, err := client.Write(chunk); err != nil {
@@ -99,14 +100,19 @@ func measure(server string, seconds float64) map[string]float64 {
 	stack := start(clientAddress, 2, 1, fmt.Sprintf("endpoint=%s:%d\n", server, udpPort))
 	dial := func(port int) net.Conn { return must(stack.Dial("tcp", fmt.Sprintf("%s:%d", serverAddress, port))) }
 	first := exchange(dial(echoPort))
+	if os.Args[1] == "download" {
+		return map[string]float64{"mbps": downloadMbps(dial(sourcePort), seconds)}
+	}
 	results["firstMs"] = time.Since(started).Seconds() * 1e3
 
-	before := residentMb()
 	var idle []net.Conn
-	for range idleCount {
-		idle = append(idle, exchange(dial(echoPort)))
+	for _, metric := range []string{"idleMb", "moreIdleMb"} {
+		before := residentMb()
+		for range idleCount {
+			idle = append(idle, exchange(dial(echoPort)))
+		}
+		results[metric] = residentMb() - before
 	}
-	results["idleMb"] = residentMb() - before
 	for _, connection := range idle {
 		connection.Close()
 	}
@@ -119,19 +125,23 @@ func measure(server string, seconds float64) map[string]float64 {
 	}
 	sort.Float64s(times)
 	results["roundTripUs"] = times[roundTrips/2]
+	results["mbps"] = downloadMbps(dial(sourcePort), seconds)
+	return results
+}
 
-	source := dial(sourcePort)
+// The first second doesn't count.
+func downloadMbps(source net.Conn, seconds float64) float64 {
 	chunk := make([]byte, 1<<16)
 	download := func(seconds float64) float64 {
 		total := 0
-		for started = time.Now(); time.Since(started).Seconds() < seconds; {
+		started := time.Now()
+		for time.Since(started).Seconds() < seconds {
 			total += must(source.Read(chunk))
 		}
 		return float64(total) * 8 / 1e6 / time.Since(started).Seconds()
 	}
 	download(1)
-	results["mbps"] = download(seconds)
-	return results
+	return download(seconds)
 }
 
 func main() {
