@@ -1,12 +1,13 @@
 // Builds smoltcp (native/tcp) into build/wasm/tcp.wasm, and writes the licences of its crates into build/LICENSES.tcp and their list into
 // build/tcp-crates.json. With the argument `clippy`, it runs the lint instead. This script uses only modules of Node.
 //
-// smoltcp lacks one accessor, so cargo compiles a copy of the crates to which this script adds it. Cargo.lock still names the published
+// cargo compiles a copy of the crates, to which this script applies native/tcp/smoltcp.patch. Cargo.lock still names the published
 // crates, and cargo checks their hashes when it copies them.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { appendFileSync, copyFileSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { applyPatch } from "./apply-patch.mjs";
 import { licenseTexts } from "./licenses.mjs";
 import { makeOnce } from "./make-once.mjs";
 import { ROOT, report, StepError } from "./steps.mjs";
@@ -27,16 +28,14 @@ function cargo(command, argv, env = {}) {
 
 /** Returns the folder with the copy of the crates. Its name changes with its content, because cargo takes that for constant. */
 function copyCrates() {
-  const addition = readFileSync(join(SOURCE, "smoltcp-addition.rs"));
+  const patch = readFileSync(join(SOURCE, "smoltcp.patch"), "utf8");
   const lock = readFileSync(join(SOURCE, "Cargo.lock"));
-  const key = createHash("sha256").update(lock).update(addition).digest("hex").slice(0, 16);
+  const key = createHash("sha256").update(lock).update(patch).digest("hex").slice(0, 16);
   return makeOnce(join(MADE, `crates-${key}`), async (made) => {
     cargo("vendor", ["--respect-source-config", made]);
-    const file = "src/socket/tcp.rs";
-    appendFileSync(join(made, "smoltcp", file), addition);
     const list = join(made, "smoltcp/.cargo-checksum.json");
     const checksums = JSON.parse(readFileSync(list, "utf8"));
-    delete checksums.files[file];
+    for (const file of applyPatch(patch, join(made, "smoltcp"))) delete checksums.files[file];
     writeFileSync(list, JSON.stringify(checksums));
   });
 }

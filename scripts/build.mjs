@@ -74,7 +74,7 @@ const TEST_ENGINES = {
 const TCP_MODULE = {
   key: "tcp",
   name: "TCP module (cargo)",
-  inputs: ["native/tcp/src", "native/tcp/Cargo.toml", "native/tcp/Cargo.lock", "native/tcp/smoltcp-addition.rs", "scripts/build-tcp.mjs"],
+  inputs: ["native/tcp/src", "native/tcp/Cargo.toml", "native/tcp/Cargo.lock", "native/tcp/smoltcp.patch", "scripts/build-tcp.mjs"],
   outputs: ["build/wasm/tcp.wasm", "build/LICENSES.tcp", "build/tcp-crates.json"],
   command: ["node", "scripts/build-tcp.mjs"],
 };

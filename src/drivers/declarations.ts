@@ -66,7 +66,7 @@ export function tapEndpoint(
 /** The port of a virtual machine's NIC, and its service interface. */
 function cardPorts(
   id: string,
-  { path, tap, ownerUid, mtuBytes }: MachineCard,
+  { mtuBytes, ...card }: MachineCard,
   place: Pick<TapPortDeclaration, "domain" | "interfaceName" | "mac" | "isolated"> & { readonly namespacePath: string },
 ): PortDeclaration[] {
   const { domain, namespacePath, interfaceName, mac, isolated } = place;
@@ -74,7 +74,7 @@ function cardPorts(
   const common = { domain, namespacePath, mtuBytes };
   return [
     { kind: "tap", id: service, ...common, interfaceName, mac: SERVICE_MAC, isolated: false, isService: true },
-    { kind: "machine", id, ...common, path, ...(tap === undefined ? {} : { tap }), ownerUid, service, mac, isolated },
+    { kind: "machine", id, ...common, ...card, service, mac, isolated },
   ];
 }
 

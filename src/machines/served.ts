@@ -9,6 +9,8 @@ export type { MachineLease } from "./lease.ts";
 export interface MachineHost {
   /** The folder for their NICs' sockets, with a subfolder for each machine. */
   readonly folder: string;
+  /** Whether it runs programs in its own process, as machines. */
+  readonly hasPrograms?: boolean;
   /** Returns the id that a user has in the daemon's namespace. */
   userOf(uid: number): number;
   /** Replaces what is served to the machine. */

@@ -93,7 +93,7 @@ export class PortableIo implements DatapathIo {
     if (port.kind === "tap") return { fd: this.#add(this.#namespaces.addInterface(port)), veth: 0 };
     if (port.kind === "packet" || port.tap !== undefined) throw forbidden(`port ${port.id} needs the Linux daemon`);
     const path = machineSockets(port.path).stream;
-    const channel = new MachineChannel(path);
+    const channel = new MachineChannel(path, port.hasOffloads ?? false);
     try {
       if (this.#hasFolder) await channel.listen();
     } catch (error) {

@@ -152,7 +152,13 @@ const endpoint = z.object({
     })
     .exactOptional(),
   card: z
-    .object({ path: absolutePath, tap: z.string().exactOptional(), ownerUid: z.int().min(0), mtuBytes: z.int().positive() })
+    .object({
+      path: absolutePath,
+      tap: z.string().exactOptional(),
+      hasOffloads: z.literal(true).exactOptional(),
+      ownerUid: z.int().min(0),
+      mtuBytes: z.int().positive(),
+    })
     .exactOptional(),
 }) satisfies z.ZodType<EndpointRecord>;
 

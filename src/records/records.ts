@@ -153,6 +153,8 @@ export interface MachineCard {
   readonly path: string;
   /** The host's TAP that the machine uses instead of the sockets. */
   readonly tap?: string;
+  /** It is that of a program on a portable host, whose frames have virtio-net headers. */
+  readonly hasOffloads?: true;
   readonly ownerUid: number;
   readonly mtuBytes: number;
 }

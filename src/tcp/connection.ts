@@ -2,6 +2,7 @@
 // the peer has all data. Apart from writes, all work happens in `step`, which runs at most once in a turn of the event loop.
 import type { Clock, Timers } from "../base/clock.ts";
 import type { Errno } from "./errors.ts";
+import type { Frame } from "./frame.ts";
 import type { Holds } from "./holds.ts";
 import type { Link } from "./link.ts";
 import { type Instance, STATUS, WISH } from "./module.ts";
@@ -49,7 +50,7 @@ export class Connection {
   readonly #instance: Instance;
   readonly #number: number;
   readonly #handshakeMs: number;
-  readonly #inbox: Buffer[] = [];
+  readonly #inbox: Frame[] = [];
   #handshakeEndMs: number;
   #status = 0;
   #wishes: number = WISH.noDelay;
@@ -69,7 +70,7 @@ export class Connection {
     this.flow = flow;
     this.#around = around;
     this.#instance = instance;
-    this.#number = instance.open(flow, syn !== undefined, around.link.mtuTo(flow.remote));
+    this.#number = instance.open(flow, syn !== undefined, around.link.mtuTo(flow.remote), around.link.hasTso);
     this.#silentSinceMs = around.clock.monotonicMs();
     this.#handshakeMs = handshakeMs;
     this.#handshakeEndMs = this.#silentSinceMs + handshakeMs;
@@ -192,18 +193,24 @@ export class Connection {
     const nowMs = this.#around.clock.monotonicMs();
     if (this.#timer !== undefined) this.#restartLimitsIfLate(this.#timer.atMs);
     let hasHeard = false;
+    const isOneMessage = this.#isOpen && this.#inbox.length === 1 && this.#inbox[0]!.segmentBytes === undefined;
     for (const segment of this.#inbox.splice(0)) hasHeard = this.#instance.receive(this.#number, nowMs, segment) || hasHeard;
     // An orphan's peer can't extend its time by sending.
     if (hasHeard && (this.owner !== undefined || this.#has(STATUS.dataQueued))) this.#silentSinceMs = nowMs;
     this.#status = this.#instance.status(this.#number);
     // All connections share the module's output, so it is emptied before a program's code runs.
     this.#sendFrames();
+    const hadData = this.#has(STATUS.readable);
     const hasMoreNews = !this.#isRemoved && this.#serveOwner();
     if (this.#isRemoved) return;
     if (hasMoreNews) this.#schedule();
     if (nowMs >= this.#limitMs()) {
       if (this.#isOpen) this.#transmit(nowMs, WISH.reset);
       this.fail("ETIMEDOUT");
+      return;
+    }
+    if (isOneMessage && hadData && !this.#has(STATUS.readable | STATUS.dataQueued | STATUS.peerFinished)) {
+      this.#awaitAnswer();
       return;
     }
     const probeMs = this.#silentSinceMs + this.#keepAliveMs;
@@ -214,6 +221,12 @@ export class Connection {
     if (this.#isRemoved || hasMoreNews) return;
     if (this.#has(STATUS.closed)) this.#closed();
     else this.#wakeAt(Math.min(nextMs, this.#limitMs(), isProbing || !this.#isOpen ? Infinity : probeMs), nowMs);
+  }
+
+  /** A program that awaits a message often answers before the next step. The answer then has the acknowledgement, which saves a packet. */
+  #awaitAnswer(): void {
+    this.#instance.releaseBuffers(this.#number);
+    this.#schedule();
   }
 
   #has(bits: number): boolean {

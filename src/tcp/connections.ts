@@ -5,6 +5,7 @@ import { type Address, sameAddress } from "../net/address.ts";
 import { hasValidChecksum, type Packet, replyHeader, TCP } from "../net/packets.ts";
 import { Connection, type Surroundings } from "./connection.ts";
 import type { Errno } from "./errors.ts";
+import type { Frame } from "./frame.ts";
 import type { Holds } from "./holds.ts";
 import type { Link } from "./link.ts";
 import { Instance, Trap } from "./module.ts";
@@ -159,7 +160,8 @@ export class Connections implements Surroundings {
     }
     const headerBytes = (payload[12]! >> 4) * 4;
     if (headerBytes < 20 || headerBytes > payload.length || payload.readUInt16BE(0) === 0 || payload.readUInt16BE(2) === 0) return;
-    if (!hasValidChecksum(packet) || !this.link.accepts(packet)) return;
+    const isIntact = (payload as Frame).segmentBytes !== undefined || hasValidChecksum(packet);
+    if (!isIntact || !this.link.accepts(packet)) return;
     connection?.remove();
     if (isSyn) this.#options.requested(packet);
     else if (flags & TCP_FLAG.rst) this.#options.withdrawn(packet);

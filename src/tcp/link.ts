@@ -25,6 +25,7 @@ import {
 import { answerNeighbour, answerPing, type Station } from "../net/responder.ts";
 import type { Errno } from "./errors.ts";
 import { framesOf, Reassembly } from "./fragments.ts";
+import type { Frame } from "./frame.ts";
 import { Neighbours } from "./neighbours.ts";
 import type { Routes } from "./routes.ts";
 import type { Flow } from "./segments.ts";
@@ -55,6 +56,7 @@ export interface Quote {
 export interface LinkOptions {
   readonly mac: Buffer;
   readonly isRouter: boolean;
+  readonly hasTso: boolean;
   readonly clock: Clock;
   readonly timers: Timers;
   send(frame: Buffer): void;
@@ -88,7 +90,11 @@ export class Link {
     this.#reassembly = new Reassembly(options.clock);
   }
 
-  receive(frame: Buffer): void {
+  get hasTso(): boolean {
+    return this.#options.hasTso;
+  }
+
+  receive(frame: Frame): void {
     if (frame.length < ETHERNET_BYTES) return;
     const { mac } = this.#options;
     const isMulticast = (frame[0]! & 1) === 1;
@@ -98,6 +104,7 @@ export class Link {
     if (part === undefined || !hasValidHeader(part)) return;
     const packet = isMulticast ? part : this.#reassembly.add(part);
     if (packet === undefined || packet.fragment !== undefined || packet.payload.length < 8) return;
+    if (frame.segmentBytes !== undefined && packet === part) (packet.payload as Frame).segmentBytes = frame.segmentBytes;
     if (packet.protocol === ICMP[packet.family]) this.#receiveIcmp(frame, packet);
     else if (isMulticast) return;
     else if (packet.protocol === TCP && packet.payload.length >= 20) this.#options.tcp(packet);

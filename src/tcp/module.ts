@@ -7,6 +7,7 @@ import { OutOfMemory } from "../base/address-space.ts";
 import { unavailable } from "../base/errors.ts";
 import { ROOT } from "../base/paths.ts";
 import { addressBytes } from "../net/address.ts";
+import type { Frame } from "./frame.ts";
 import { howToAddModule } from "./missing-module.ts";
 import type { Flow } from "./segments.ts";
 
@@ -17,12 +18,13 @@ export const STATUS = { established: 1, readable: 2, peerFinished: 4, dataQueued
 
 interface Functions {
   start(): number;
-  open(family: number, localPort: number, remotePort: number, isPassive: number, mtuBytes: number): number;
+  open(family: number, localPort: number, remotePort: number, isPassive: number, mtuBytes: number, hasTso: number): number;
   remove(connection: number): void;
-  receive(connection: number, nowMs: number, length: number): number;
+  receive(connection: number, nowMs: number, length: number, isLarge: number): number;
   read(connection: number, most: number): number;
   write(connection: number, most: number): number;
   transmit(connection: number, nowMs: number, wishes: number, mtuBytes: number): number;
+  release_buffers(connection: number): void;
   take_output(): number;
   address(): number;
   status(connection: number): number;
@@ -102,9 +104,9 @@ export class Instance {
   }
 
   /** Returns the number of the new connection. */
-  open({ local, localPort, remote, remotePort }: Flow, isPassive: boolean, mtuBytes: number): number {
+  open({ local, localPort, remote, remotePort }: Flow, isPassive: boolean, mtuBytes: number, hasTso: boolean): number {
     this.#bytes.set(Buffer.concat([randomBytes(8), addressBytes(local), addressBytes(remote)]), this.#input);
-    return this.#call((functions) => functions.open(local.family, localPort, remotePort, Number(isPassive), mtuBytes));
+    return this.#call((functions) => functions.open(local.family, localPort, remotePort, Number(isPassive), mtuBytes, Number(hasTso)));
   }
 
   remove(connection: number): void {
@@ -112,9 +114,11 @@ export class Instance {
   }
 
   /** Reports whether the segment is well-formed. */
-  receive(connection: number, nowMs: number, segment: Uint8Array): boolean {
+  receive(connection: number, nowMs: number, segment: Frame): boolean {
     this.#bytes.set(segment, this.#input);
-    return this.#call((functions) => functions.receive(connection, nowMs, segment.length)) !== 0;
+    return (
+      this.#call((functions) => functions.receive(connection, nowMs, segment.length, Number(segment.segmentBytes !== undefined))) !== 0
+    );
   }
 
   read(connection: number, most: number): Buffer | undefined {
@@ -134,15 +138,23 @@ export class Instance {
     return this.#call((functions) => functions.transmit(connection, nowMs, wishes, mtuBytes));
   }
 
+  /** Gives up the buffers that are empty, as `transmit` does. */
+  releaseBuffers(connection: number): void {
+    this.#call((functions) => functions.release_buffers(connection));
+  }
+
   /** Returns the frames that `receive` and `transmit` have produced. Their Ethernet headers are still to be filled in. */
-  takeFrames(): Buffer[] {
+  takeFrames(): Frame[] {
     const length = this.#call((functions) => functions.take_output());
     if (length === 0) return [];
     const output = this.#copyResult(length);
-    const frames: Buffer[] = [];
+    const frames: Frame[] = [];
     for (let start = 0; start < length; ) {
       const end = start + 14 + output.readUInt16BE(start);
-      frames.push(output.subarray(start, end));
+      const frame: Frame = output.subarray(start, end);
+      const segmentBytes = output.readUInt16BE(start + 2);
+      if (segmentBytes !== 0) frame.segmentBytes = segmentBytes;
+      frames.push(frame);
       start = end;
     }
     return frames;

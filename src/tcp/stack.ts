@@ -10,6 +10,7 @@ import { type Packet, TCP, UDP } from "../net/packets.ts";
 import { Connections } from "./connections.ts";
 import { Context } from "./context.ts";
 import { checkPort, type Errno, type Place } from "./errors.ts";
+import type { Frame } from "./frame.ts";
 import { Gateway, type GatewayOptions } from "./gateway.ts";
 import { Holds } from "./holds.ts";
 import { Link, type Quote, SMALLEST_MTU_BYTES } from "./link.ts";
@@ -37,7 +38,9 @@ export interface StackSettings {
 export interface StackOptions extends StackSettings {
   readonly mac: string;
   /** Gets each frame that the stack sends, and may keep it. */
-  send(frame: Buffer): void;
+  send(frame: Frame): void;
+  /** Whether `send` takes large TCP segments. */
+  readonly hasTso?: boolean | undefined;
   /** For sockets that have no `lookup` of their own. */
   readonly lookup?: TcpSocketOptions["lookup"];
   /** Makes the stack the router of its link, which ends TCP and UDP to any host. */
@@ -84,6 +87,7 @@ export class Stack {
     this.#link = new Link(routesOf(options), options.mtuBytes, {
       mac: Buffer.from(parseMac(options.mac).replaceAll(":", ""), "hex"),
       isRouter: gateway !== undefined,
+      hasTso: options.hasTso ?? false,
       clock,
       timers,
       send: (frame) => options.send(frame),
@@ -120,8 +124,8 @@ export class Stack {
     return this.#connections;
   }
 
-  /** Takes an Ethernet frame with complete checksums, and keeps it without a copy. */
-  receive(frame: Buffer): void {
+  /** Takes an Ethernet frame, and keeps it without a copy. */
+  receive(frame: Frame): void {
     if (this.#closed.signal.aborted || this.#queuedBytes >= MOST_QUEUED_BYTES) return;
     this.#queue.push(frame);
     this.#queuedBytes += frame.length + FRAME_OVERHEAD_BYTES;

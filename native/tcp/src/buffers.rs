@@ -2,7 +2,7 @@
 //!
 //! smoltcp gives a socket two buffers of a fixed size for life. Relying on untouched pages doesn't make large ones
 //! cheap: a ring visits all of its pages over time, and transparent huge pages commit them at once. So this file
-//! replaces the buffers, through the accessor that ../smoltcp-addition.rs adds. That works because a socket keeps no
+//! replaces the buffers, through the accessor that ../smoltcp.patch adds. That works because a socket keeps no
 //! position within them, and only derives its window's scale from the first receive buffer.
 
 use smoltcp::socket::tcp::{Socket, SocketBuffer};

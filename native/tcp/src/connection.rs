@@ -1,23 +1,29 @@
 //! One TCP connection: a socket of smoltcp on an interface of its own. smoltcp visits all sockets of an interface for
 //! each packet, and an interface has one MTU. This way idle connections cost no time, and each has its path's MTU.
 //!
-//! All of TCP is smoltcp's. This file adjusts some segments, where smoltcp 0.14 would otherwise stall, lose data or
+//! TCP is smoltcp's, except for recovery.rs. This file adjusts some segments, where smoltcp 0.14 would otherwise stall, lose data or
 //! panic. Each such place gives its reason.
 
 use crate::buffers::{self, Direction, LARGE_BYTES, SMALL_BYTES};
-use crate::device::{self, Device};
+use crate::device::{self, Device, Nic};
+use crate::recovery::Recovery;
 use smoltcp::iface::{Config, Interface, SocketHandle, SocketSet};
 use smoltcp::phy::ChecksumCapabilities;
 use smoltcp::socket::tcp::{CongestionControl, Socket, State};
 use smoltcp::time::{Duration, Instant};
 use smoltcp::wire::{
-    HardwareAddress, IpAddress, IpEndpoint, IpProtocol, IpRepr, TcpControl, TcpPacket, TcpRepr, TcpSeqNumber,
+    HardwareAddress, IpAddress, IpEndpoint, IpProtocol, IpRepr, TCP_HEADER_LEN, TcpControl, TcpPacket, TcpRepr,
+    TcpSeqNumber, checksum,
 };
 
 /// smoltcp's clock runs this much faster than time. That makes its shortest retransmission timeout 200 ms, as in Linux,
 /// instead of a second. Reno doesn't depend on the clock, but CUBIC would become unfair to other traffic.
 pub const CLOCK_RATE: f64 = 5.0;
 const PROBE_INTERVAL: Duration = Duration::from_secs(CLOCK_RATE as u64);
+/// The first timeout for data if the handshake has measured no round trip: one second.
+const UNMEASURED_TIMEOUT: Duration = Duration::from_secs(CLOCK_RATE as u64);
+/// The shortest wait for a loss probe. A peer's event loop often pauses for less than these 10 ms.
+const LOSS_PROBE_WAIT: Duration = Duration::from_millis(10 * CLOCK_RATE as u64);
 /// A long batch gets several acknowledgements, so that the loss of one does no harm.
 const SEGMENTS_PER_ACK: u32 = 16;
 /// With more data waiting, Nagle's algorithm is always on. smoltcp has no other protection against silly windows.
@@ -46,7 +52,8 @@ pub struct Connection {
     handle: SocketHandle,
     local: IpEndpoint,
     remote: IpEndpoint,
-    mtu_bytes: usize,
+    nic: Nic,
+    recovery: Recovery,
     pub was_established: bool,
     pub has_received_fin: bool,
     has_acknowledged_fin: bool,
@@ -62,10 +69,10 @@ pub struct Connection {
     peer_mss: usize,
 }
 
-fn interface(mtu_bytes: usize, seed: u64, now: Instant) -> Interface {
+fn interface(nic: Nic, seed: u64, now: Instant) -> Interface {
     let mut config = Config::new(HardwareAddress::Ip);
     config.random_seed = seed;
-    let mut interface = Interface::new(config, &mut Device { input: None, output: &mut Vec::new(), mtu_bytes }, now);
+    let mut interface = Interface::new(config, &mut Device { input: None, output: &mut Vec::new(), nic }, now);
     interface.set_any_ip(true);
     interface
 }
@@ -77,8 +84,8 @@ fn distance(earlier: TcpSeqNumber, later: TcpSeqNumber) -> isize {
 
 impl Connection {
     /// A passive connection expects the peer's SYN as its first segment.
-    pub fn new(local: IpEndpoint, remote: IpEndpoint, is_passive: bool, mtu_bytes: usize, seed: u64) -> Self {
-        let mut interface = interface(mtu_bytes, seed, Instant::ZERO);
+    pub fn new(local: IpEndpoint, remote: IpEndpoint, is_passive: bool, nic: Nic, seed: u64) -> Self {
+        let mut interface = interface(nic, seed, Instant::ZERO);
         // The window's scale follows from the size of this first buffer.
         let mut socket = Socket::new(buffers::large(Direction::Receive), buffers::with_capacity(0));
         socket.set_congestion_control(CongestionControl::Reno);
@@ -99,7 +106,8 @@ impl Connection {
             handle,
             local,
             remote,
-            mtu_bytes,
+            nic,
+            recovery: Recovery::default(),
             was_established: false,
             has_received_fin: false,
             has_acknowledged_fin: false,
@@ -135,7 +143,7 @@ impl Connection {
         }
     }
 
-    fn release_empty_buffers(&mut self) {
+    pub fn release_empty_buffers(&mut self) {
         let has_gaps = self.received_end > self.read_seq && !self.has_received_fin;
         if self.socket().recv_queue() == 0 && !has_gaps {
             buffers::release(self.socket(), Direction::Receive);
@@ -159,26 +167,45 @@ impl Connection {
         let mut tcp = TcpPacket::new_unchecked(&mut packet[ip.header_len()..]);
         segment.emit(&mut tcp, &self.remote.addr, &self.local.addr, &unchecked);
         let start = io.output.len();
-        let mut device = Device { input: Some(packet), output: &mut io.output, mtu_bytes: self.mtu_bytes };
+        let mut device = Device { input: Some(packet), output: &mut io.output, nic: self.nic };
         self.interface.poll_ingress_single(now, &mut device, &mut self.sockets);
         self.note_sent(&mut io.output[start..]);
         let state = self.socket().state();
         self.has_received_fin |= matches!(state, State::CloseWait | State::LastAck | State::Closing | State::TimeWait);
     }
 
+    fn ip_header_bytes(&self) -> usize {
+        if matches!(self.local.addr, IpAddress::Ipv4(_)) { 20 } else { 40 }
+    }
+
+    /// The most data in one packet to the peer.
+    fn mss(&self) -> usize {
+        self.peer_mss.min(self.nic.mtu_bytes - self.ip_header_bytes() - TCP_HEADER_LEN)
+    }
+
+    /// Finishes smoltcp's packets.
     fn note_sent(&mut self, output: &mut [u8]) {
-        let ip_header_bytes = if matches!(self.local.addr, IpAddress::Ipv4(_)) { 20 } else { 40 };
-        for packet in device::packets(output) {
+        let ip_header_bytes = self.ip_header_bytes();
+        for (packet, is_large) in device::packets(output) {
+            let tcp_bytes = (packet.len() - ip_header_bytes) as u32;
             let mut tcp = TcpPacket::new_unchecked(&mut packet[ip_header_bytes..]);
             if tcp.syn() {
                 self.write_seq = tcp.seq_number() + 1;
                 self.syns_sent += 1;
             } else if tcp.window_len() > 0 {
                 // smoltcp rounds a scaled window down, so its end moves back, and data that was allowed is cut off.
-                // Announcing one unit less leaves room for that. The checksum changes as in RFC 1624.
-                let (checksum, has_carry) = tcp.checksum().overflowing_add(1);
-                tcp.set_checksum(checksum + u16::from(has_carry));
+                // Announcing one unit less leaves room for that.
                 tcp.set_window_len(tcp.window_len() - 1);
+            }
+            if is_large {
+                tcp.set_checksum(checksum::pseudo_header(
+                    &self.local.addr,
+                    &self.remote.addr,
+                    IpProtocol::Tcp,
+                    tcp_bytes,
+                ));
+            } else {
+                tcp.fill_checksum(&self.local.addr, &self.remote.addr);
             }
             if tcp.ack() && !tcp.rst() {
                 self.last_ack_sent = tcp.ack_number();
@@ -189,7 +216,7 @@ impl Connection {
 
     fn poll_egress(&mut self, io: &mut Io, now: Instant) {
         let start = io.output.len();
-        let mut device = Device { input: None, output: &mut io.output, mtu_bytes: self.mtu_bytes };
+        let mut device = Device { input: None, output: &mut io.output, nic: self.nic };
         self.interface.poll(now, &mut device, &mut self.sockets);
         self.note_sent(&mut io.output[start..]);
     }
@@ -212,10 +239,11 @@ impl Connection {
         }
     }
 
-    /// Takes a TCP segment without its IP header. Reports whether it is well-formed.
-    pub fn receive(&mut self, io: &mut Io, now: Instant, bytes: &[u8]) -> bool {
+    /// Takes a TCP segment without its IP header. Reports whether it is well-formed. A large one has no checksum: the
+    /// engine has verified those of its parts.
+    pub fn receive(&mut self, io: &mut Io, now: Instant, bytes: &[u8], is_large: bool) -> bool {
         let Ok(packet) = TcpPacket::new_checked(bytes) else { return false };
-        let checksums = ChecksumCapabilities::default();
+        let checksums = if is_large { ChecksumCapabilities::ignored() } else { ChecksumCapabilities::default() };
         let Ok(segment) = TcpRepr::parse(&packet, &self.remote.addr, &self.local.addr, &checksums) else {
             return false;
         };
@@ -265,7 +293,7 @@ impl Connection {
                 self.was_established = true;
                 // smoltcp treats a repeated SYN as congestion, and would skip slow start.
                 if self.syns_sent > 1 {
-                    self.socket().set_congestion_control(CongestionControl::Reno);
+                    self.socket().forget_handshake_timeouts(UNMEASURED_TIMEOUT);
                 }
                 if let Some(ack) = segment.ack_number.filter(|_| has_data && !is_control) {
                     self.receive_ack(io, now, segment, ack);
@@ -303,14 +331,15 @@ impl Connection {
         }
         if (0..=queued as isize + 1).contains(&acknowledged) {
             self.peer_window = segment.window_len;
-            // smoltcp opens its congestion window by one segment for each acknowledgement, however much that covers.
-            // Peers acknowledge whole batches, so count bytes instead (RFC 3465).
-            let mss = self.peer_mss.min(self.mtu_bytes);
-            for bytes in (mss..(acknowledged as usize).min(queued)).step_by(mss) {
-                self.feed(io, now, &self.bare_ack(segment.seq_number, oldest + bytes, segment.window_len));
-            }
         }
         self.receive_data(io, now, segment);
+
+        let new_oldest = self.unacknowledged();
+        let offset = |seq: u32| distance(new_oldest, TcpSeqNumber(seq as i32)).max(0) as usize;
+        let blocks = segment.sack_ranges.into_iter().flatten().map(|(start, end)| offset(start)..offset(end));
+        let mss = self.mss();
+        let taken = distance(oldest, new_oldest).max(0) as usize;
+        self.recovery.acknowledged(self.sockets.get_mut(self.handle), now, mss, taken, blocks);
     }
 
     fn receive_data(&mut self, io: &mut Io, now: Instant, mut segment: TcpRepr) {
@@ -332,7 +361,7 @@ impl Connection {
             self.poll_egress(io, now);
         }
         self.received_end = self.received_end.max(segment.seq_number + segment.payload.len());
-        self.segments_since_ack += 1;
+        self.segments_since_ack += segment.payload.len().div_ceil(self.mss()) as u32;
         self.feed(io, now, &segment);
         // Separately, because smoltcp would accept the FIN even if it had cut off data at the end of its window.
         if has_fin {
@@ -377,10 +406,10 @@ impl Connection {
 
     /// Sends what is due. Returns when to call again.
     pub fn transmit(&mut self, io: &mut Io, now: Instant, wishes: &Wishes) -> Option<Instant> {
-        if wishes.mtu_bytes != self.mtu_bytes {
-            self.mtu_bytes = wishes.mtu_bytes;
+        if wishes.mtu_bytes != self.nic.mtu_bytes {
+            self.nic.mtu_bytes = wishes.mtu_bytes;
             // The seed only matters for the first sequence number, which has been chosen.
-            self.interface = interface(self.mtu_bytes, 0, now);
+            self.interface = interface(self.nic, 0, now);
         }
         let has_acknowledged_fin = self.has_acknowledged_fin;
         let socket = self.socket();
@@ -400,6 +429,7 @@ impl Connection {
         if wishes.acknowledge && self.socket().state() == State::Established {
             self.acknowledge(io, now);
         }
+        self.resend_lost(io, now);
         self.poll_egress(io, now);
         self.has_acknowledged_fin = self.has_received_fin;
         let mut next = self.interface.poll_at(now, &self.sockets);
@@ -407,13 +437,29 @@ impl Connection {
             self.restart_timer(io, now);
             next = self.interface.poll_at(now, &self.sockets);
         }
+        let mss = self.mss();
+        let socket: &mut Socket = self.sockets.get_mut(self.handle);
+        let may_probe = socket.is_active() && self.peer_window != 0;
+        let probe_at = self.recovery.probe_at(socket, now, mss, LOSS_PROBE_WAIT).filter(|_| may_probe);
         self.release_empty_buffers();
-        next
+        next.map(|at| probe_at.map_or(at, |probe_at| at.min(probe_at)))
+    }
+
+    fn resend_lost(&mut self, io: &mut Io, now: Instant) {
+        let mss = self.mss();
+        if !self.socket().is_active() || self.peer_window == 0 {
+            return self.recovery.abandon(self.sockets.get_mut(self.handle));
+        }
+        self.recovery.queue_probe(self.sockets.get_mut(self.handle), now, mss, LOSS_PROBE_WAIT);
+        while self.recovery.queue_retransmission(self.sockets.get_mut(self.handle), now, mss) {
+            self.poll_egress(io, now);
+        }
     }
 
     /// smoltcp forgets its retransmission timer if the peer's window closes on data in flight. A window update and
     /// three duplicate acknowledgements make it send again.
     fn restart_timer(&mut self, io: &mut Io, now: Instant) {
+        self.recovery.abandon(self.sockets.get_mut(self.handle));
         let oldest = self.unacknowledged();
         let window = self.peer_window;
         for window in [window ^ 1, window, window, window, window] {

@@ -4,8 +4,10 @@
 mod buffers;
 mod connection;
 mod device;
+mod recovery;
 
 use connection::{CLOCK_RATE, Connection, Io, Wishes};
+use device::Nic;
 use smoltcp::socket::tcp::State;
 use smoltcp::time::Instant;
 use smoltcp::wire::{IpAddress, IpEndpoint, TcpSeqNumber};
@@ -59,7 +61,14 @@ extern "C" fn start() -> *mut u8 {
 
 /// The input has 8 random bytes, the local address and the remote address. Returns the connection's number.
 #[unsafe(no_mangle)]
-extern "C" fn open(family: u32, local_port: u32, remote_port: u32, is_passive: u32, mtu_bytes: usize) -> usize {
+extern "C" fn open(
+    family: u32,
+    local_port: u32,
+    remote_port: u32,
+    is_passive: u32,
+    mtu_bytes: usize,
+    has_tso: u32,
+) -> usize {
     MODULE.with_borrow_mut(|module| {
         let (seed, addresses) = module.input.split_first_chunk().unwrap();
         let address = |index: usize| match family {
@@ -68,7 +77,8 @@ extern "C" fn open(family: u32, local_port: u32, remote_port: u32, is_passive: u
         };
         let local = IpEndpoint::new(address(0), local_port as u16);
         let remote = IpEndpoint::new(address(1), remote_port as u16);
-        let opened = Connection::new(local, remote, is_passive != 0, mtu_bytes, u64::from_le_bytes(*seed));
+        let nic = Nic { mtu_bytes, has_tso: has_tso != 0 };
+        let opened = Connection::new(local, remote, is_passive != 0, nic, u64::from_le_bytes(*seed));
         let number = module.free_numbers.pop().unwrap_or_else(|| {
             module.connections.push(None);
             module.connections.len() - 1
@@ -88,9 +98,14 @@ extern "C" fn remove(number: usize) {
 
 /// The input has a TCP segment. Reports whether it is well-formed.
 #[unsafe(no_mangle)]
-extern "C" fn receive(number: usize, now_ms: f64, length: usize) -> bool {
+extern "C" fn receive(number: usize, now_ms: f64, length: usize, is_large: u32) -> bool {
     MODULE.with_borrow_mut(|module| {
-        connection(&mut module.connections, number).receive(&mut module.io, instant(now_ms), &module.input[..length])
+        connection(&mut module.connections, number).receive(
+            &mut module.io,
+            instant(now_ms),
+            &module.input[..length],
+            is_large != 0,
+        )
     })
 }
 
@@ -129,6 +144,12 @@ extern "C" fn transmit(number: usize, now_ms: f64, bits: u32, mtu_bytes: usize) 
         connection(&mut module.connections, number).transmit(&mut module.io, instant(now_ms), &wishes)
     });
     next.map_or(f64::INFINITY, |at| at.total_micros() as f64 / 1000.0 / CLOCK_RATE)
+}
+
+/// Gives up the buffers that are empty, as `transmit` does.
+#[unsafe(no_mangle)]
+extern "C" fn release_buffers(number: usize) {
+    MODULE.with_borrow_mut(|module| connection(&mut module.connections, number).release_empty_buffers())
 }
 
 /// Empties the output, and returns how many bytes of it are at `address`.

@@ -191,7 +191,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly openNames: Pick<OpenNames, "find" | "of">;
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;
-  readonly machines?: Pick<MachineHost, "folder" | "userOf">;
+  readonly machines?: Pick<MachineHost, "folder" | "userOf" | "hasPrograms">;
   readonly members: Pick<MemberWatch, "state" | "since" | "failure" | "sleep" | "generation" | "canCheck">;
   readonly leases: Pick<AddressLeases, "asked">;
   readonly nameServers?: () => readonly string[];

@@ -69,6 +69,8 @@ export interface MachinePortDeclaration {
   readonly path: string;
   /** The host's TAP that the machine uses instead. Its frames have virtio-net headers. */
   readonly tap?: string;
+  /** Its frames have virtio-net headers without a TAP. Only a portable daemon has such NICs. */
+  readonly hasOffloads?: true;
   readonly ownerUid: number;
   /** The namespace of its service interface. */
   readonly namespacePath: string;
@@ -326,7 +328,7 @@ export const ports: Table<"ports", PortDeclaration, PortCalls> = {
     const domain = index(DOMAIN_INDEXES, port.domain);
     if (port.kind === "tap") return [[PORT_SET, number, port.isService ? abi.PORT_SERVICE : abi.PORT_TAP, domain, flags]];
     if (port.kind === "machine") {
-      const set: Row = [PORT_SET, number, port.tap === undefined ? abi.PORT_MACHINE : abi.PORT_TAP, domain, flags];
+      const set: Row = [PORT_SET, number, port.tap === undefined && !port.hasOffloads ? abi.PORT_MACHINE : abi.PORT_TAP, domain, flags];
       return [set, [MACHINE_SET, number, index(PORT_INDEXES, port.service), port.mtuBytes]];
     }
     return [

@@ -28,6 +28,7 @@ export class EventLoopShard implements ShardLoop {
   #isEnded = false;
   #next: NodeJS.Immediate | null = null;
   #timer: NodeJS.Timeout | undefined;
+  #timerAtMs = Infinity;
 
   constructor(start: WorkerStart, messages: MessagePort, channels: ReadonlyMap<number, Channel>) {
     this.ended = new Promise((resolve) => {
@@ -56,7 +57,6 @@ export class EventLoopShard implements ShardLoop {
 
   #round(): void {
     this.#next = null;
-    clearTimeout(this.#timer);
     try {
       this.#served.readMessages();
       if (this.#served.isRunning) this.#sleep(this.#served.replayLeftMs() || this.#forward());
@@ -67,9 +67,17 @@ export class EventLoopShard implements ShardLoop {
     }
   }
 
+  /** An earlier timer stays, because a needless round costs less than a new timer for each packet. */
   #sleep(ms: number): void {
+    const atMs = performance.now() + ms;
     if (ms <= 0) this.wake();
-    else this.#timer = setTimeout(() => this.wake(), Math.ceil(ms));
+    if (ms <= 0 || this.#timerAtMs <= atMs) return;
+    clearTimeout(this.#timer);
+    this.#timerAtMs = atMs;
+    this.#timer = setTimeout(() => {
+      this.#timerAtMs = Infinity;
+      this.wake();
+    }, Math.ceil(ms));
   }
 
   /** Returns how long there is nothing to do. */

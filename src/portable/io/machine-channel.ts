@@ -11,6 +11,7 @@ import { makeFolders } from "../../base/paths.ts";
 import type { ChannelListener } from "../../system/channels/channel.ts";
 import { channels } from "../../system/local-channel.ts";
 import { Channel, EAGAIN, ENOTCONN, SENT, segmentsOf } from "./channel.ts";
+import { largeFrames, plainFrames } from "./offloads.ts";
 
 const LENGTH_BYTES = 4;
 /** An Ethernet header. */
@@ -23,6 +24,8 @@ const EMPTY = Buffer.alloc(0);
 
 /** What is at the other end of the NIC. */
 export interface Guest {
+  /** Whether it takes large TCP segments. */
+  readonly takesLarge?: boolean;
   /** Reports false if it has no room for the frames. It must not throw. */
   take(frames: readonly Buffer[]): boolean;
   /** Called when the channel has room again. */
@@ -32,12 +35,15 @@ export interface Guest {
 }
 
 export class MachineChannel extends Channel {
+  readonly hasOffloads: boolean;
   readonly #path: string;
   #listener: ChannelListener | undefined;
   #guest: Guest | null = null;
 
-  constructor(path: string) {
+  /** `hasOffloads`: the engine treats it as a TAP, which takes and gives large TCP segments. */
+  constructor(path: string, hasOffloads = false) {
     super();
+    this.hasOffloads = hasOffloads;
     this.#path = path;
   }
 
@@ -93,7 +99,12 @@ export class MachineChannel extends Channel {
 
   send(bytes: Buffer, segment: number): number {
     if (this.#guest === null) return ENOTCONN;
-    return this.#guest.take(segmentsOf(bytes, segment)) ? SENT : EAGAIN;
+    return this.#guest.take(this.#framesFor(this.#guest, bytes, segment)) ? SENT : EAGAIN;
+  }
+
+  #framesFor(guest: Guest, bytes: Buffer, segment: number): Buffer[] {
+    if (!this.hasOffloads) return segmentsOf(bytes, segment);
+    return guest.takesLarge ? largeFrames(bytes) : plainFrames(bytes, true);
   }
 
   /** Also removes the socket, and its folder if that leaves it empty. */

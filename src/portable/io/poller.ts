@@ -6,6 +6,7 @@ import { threadsMs } from "../../base/clock.ts";
 import type { Poller, PollerLayout, PollerStats } from "../../ports/native.ts";
 import { type Arrival, type Channel, EDQUOT, ENXIO, SENT } from "./channel.ts";
 import { Delayed, type DelayedFrames } from "./delayed.ts";
+import { writeVnetHeader } from "./offloads.ts";
 
 const ALIGNMENT = 64;
 const ADDRESS_BYTES = 16;
@@ -136,7 +137,7 @@ export class ChannelPoller implements Poller {
   /** Returns the length for the descriptor. */
   #copyIn({ bytes, sender }: Arrival, local: Uint8Array | null, offset: number): number {
     if (sender === undefined) {
-      this.#memory.fill(0, offset, offset + abi.VNET_HEADER_LENGTH);
+      writeVnetHeader(this.#memory, offset, bytes);
       this.#memory.set(bytes, offset + abi.VNET_HEADER_LENGTH);
       return abi.VNET_HEADER_LENGTH + bytes.length;
     }

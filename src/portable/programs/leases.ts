@@ -4,6 +4,7 @@ import type { Id } from "../../records/records.ts";
 import { PortableMachines } from "../stations/machines.ts";
 
 export class FollowedMachines extends PortableMachines {
+  readonly hasPrograms = true;
   /** Absent: the sandbox has ended. */
   readonly leases = new Map<Id, MachineService["leases"]>();
   onChange = (_id: Id): void => {};

@@ -75,9 +75,11 @@ export class ProgramNics {
       ...settingsOf(lease),
       mac: lease.mac,
       send: (frame) => channel.receive(frame),
+      hasTso: channel.hasOffloads,
       trapped: this.#trapped,
     });
     const detach = channel.attach({
+      takesLarge: true,
       take(frames) {
         for (const frame of frames) stack.receive(frame);
         return true;

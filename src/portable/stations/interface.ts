@@ -11,7 +11,7 @@ import { answerNeighbour, answerPing, type Station } from "../../net/responder.t
 import { isIpv6 } from "../../net/text.ts";
 import type { InterfaceConfig, RouteConfig } from "../../ports/native.ts";
 import { Channel, SENT } from "../io/channel.ts";
-import { plainFrames } from "./offloads.ts";
+import { plainFrames } from "../io/offloads.ts";
 import { InterfaceSockets } from "./sockets.ts";
 
 const LINK_LOCAL = 0xfe80n << 112n;

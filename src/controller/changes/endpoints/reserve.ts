@@ -14,12 +14,11 @@ import {
   type EndpointRecord,
   type Id,
   isServedByEngine,
-  type Machine,
   type MachineCard,
   type NetworkRecord,
   type SandboxRecord,
 } from "../../../records/records.ts";
-import { isEgress } from "../../../records/roles.ts";
+import { isEgress, isProgram } from "../../../records/roles.ts";
 import { endpointKey } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { checkEndpoint, linkLocalInUse, refuseUsedLinkLocal, requestedInterfaceName } from "../../checks/endpoint-request.ts";
@@ -139,7 +138,7 @@ async function reserveEndpoint(
       service: null,
       ...(byDhcp && { dhcp: storedLease(byDhcp.leased) }),
       ...(request.cniNetwork === undefined ? {} : { cniNetwork: request.cniNetwork }),
-      ...(sandbox.machine === undefined || isEgress(network) ? {} : { card: cardOf(sandbox.machine, id, interfaceName!, mtuBytes) }),
+      ...(sandbox.machine === undefined || isEgress(network) ? {} : { card: cardOf(context, sandbox, id, interfaceName!, mtuBytes) }),
     };
   } catch (error) {
     await giveBack();
@@ -240,17 +239,22 @@ async function takeAddresses(
 }
 
 /** The NIC that attaches a virtual machine to a network with this MTU. */
-const cardOf = (
-  { folder, ownerUid, mtuBytes, hasTaps }: Machine,
+function cardOf(
+  context: Context,
+  sandbox: Pick<SandboxRecord, "machine" | "labels">,
   endpointId: Id,
   interfaceName: string,
   networkMtuBytes: number,
-): MachineCard => ({
-  path: join(folder, `${interfaceName}.datagram`),
-  ...(hasTaps ? { tap: `vm-${shortId(endpointId)}` } : {}),
-  ownerUid,
-  mtuBytes: Math.min(mtuBytes, networkMtuBytes),
-});
+): MachineCard {
+  const { folder, ownerUid, mtuBytes, hasTaps } = sandbox.machine!;
+  return {
+    path: join(folder, `${interfaceName}.datagram`),
+    ...(hasTaps ? { tap: `vm-${shortId(endpointId)}` } : {}),
+    ...(isProgram(sandbox) && context.machines?.hasPrograms ? { hasOffloads: true } : {}),
+    ownerUid,
+    mtuBytes: Math.min(mtuBytes, networkMtuBytes),
+  };
+}
 
 /** The leased address without its prefix length, if the user requested it. */
 const ifRequested = (requested: string | undefined, leased: string | null): string | null =>

@@ -1,19 +1,56 @@
-// Finishes what the engine leaves to the kernel when it writes to a TAP: checksums, and splitting merged datagrams. Merged TCP segments
-// stay one long segment, which a stack accepts as it is, unless they are to be forwarded.
+// The virtio-net header in front of a TAP's frames. This file finishes what the engine leaves to the kernel with it: checksums, and
+// splitting merged datagrams. Merged TCP segments stay one long segment, which a stack accepts as it is, unless they are to be forwarded.
 import * as abi from "../../../wasm/shared/abi.ts";
 import { datagramFrame } from "../../machines/frames.ts";
 import { complement, sum } from "../../net/internet-checksum.ts";
-import { addressAt, completeFrame, type End, type Header, type Packet, packetOf, TCP, UDP_BYTES } from "../../net/packets.ts";
+import {
+  addressAt,
+  completeFrame,
+  type End,
+  ETHERNET_BYTES,
+  type Header,
+  type Packet,
+  packetOf,
+  TCP,
+  UDP_BYTES,
+} from "../../net/packets.ts";
+import type { Frame } from "../../tcp/frame.ts";
 
 const TCP_BYTES = 20;
 /** FIN and PSH. */
 const FLAGS_OF_LAST = 0x09;
 
+const TCP_CHECKSUM_AT = 16;
+
+function isLargeTcp(header: Buffer): boolean {
+  const type = header[abi.VNET_GSO_TYPE]! & ~abi.VNET_GSO_ECN;
+  return type === abi.VNET_GSO_TCPV4 || type === abi.VNET_GSO_TCPV6;
+}
+
+/** Writes the header for a frame of a stack, whose IP headers have no options. */
+export function writeVnetHeader(memory: Buffer, at: number, frame: Uint8Array & Pick<Frame, "segmentBytes">): void {
+  for (let index = 0; index < abi.VNET_HEADER_LENGTH; index++) memory[at + index] = 0;
+  if (frame.segmentBytes === undefined) return;
+  const isIpv4 = frame[ETHERNET_BYTES]! >> 4 === 4;
+  memory[at + abi.VNET_FLAGS] = abi.VNET_FLAG_NEEDS_CHECKSUM;
+  memory[at + abi.VNET_GSO_TYPE] = isIpv4 ? abi.VNET_GSO_TCPV4 : abi.VNET_GSO_TCPV6;
+  memory.writeUInt16LE(frame.segmentBytes, at + abi.VNET_GSO_SIZE);
+  memory.writeUInt16LE(ETHERNET_BYTES + (isIpv4 ? 20 : 40), at + abi.VNET_CHECKSUM_START);
+  memory.writeUInt16LE(TCP_CHECKSUM_AT, at + abi.VNET_CHECKSUM_OFFSET);
+}
+
+/** Like `plainFrames`, but a large TCP segment is marked as such, and gets no checksum. */
+export function largeFrames(bytes: Buffer): Frame[] {
+  if (!isLargeTcp(bytes)) return plainFrames(bytes);
+  const frame: Frame = bytes.subarray(abi.VNET_HEADER_LENGTH);
+  frame.segmentBytes = bytes.readUInt16LE(abi.VNET_GSO_SIZE);
+  return [frame];
+}
+
 /** `bytes`: a virtio-net header and its frame, which is changed in place. */
 export function plainFrames(bytes: Buffer, splitsTcp = false): Buffer[] {
   const frame = bytes.subarray(abi.VNET_HEADER_LENGTH);
-  const isTcp = [abi.VNET_GSO_TCPV4, abi.VNET_GSO_TCPV6].includes(bytes[abi.VNET_GSO_TYPE]! & ~abi.VNET_GSO_ECN);
-  if (isTcp && splitsTcp) return segmentsOf(frame, bytes.readUInt16LE(abi.VNET_GSO_SIZE));
+  if (isLargeTcp(bytes) && splitsTcp) return segmentsOf(frame, bytes.readUInt16LE(abi.VNET_GSO_SIZE));
   if (bytes[abi.VNET_GSO_TYPE] === abi.VNET_GSO_UDP_L4) return datagramsOf(frame, bytes.readUInt16LE(abi.VNET_GSO_SIZE));
   if ((bytes[abi.VNET_FLAGS]! & abi.VNET_FLAG_NEEDS_CHECKSUM) === 0) return [frame];
   const start = bytes.readUInt16LE(abi.VNET_CHECKSUM_START);
