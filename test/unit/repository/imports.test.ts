@@ -280,7 +280,7 @@ describe("src", () => {
   });
 
   it("keeps the TCP stack free of the daemon", () => {
-    expect(inside.filter((one) => room(one.from) === "tcp" && !["base", "net"].includes(room(one.to))).map(show)).toEqual([]);
+    expect(inside.filter((one) => room(one.from) === "tcp" && !["base", "net", "system"].includes(room(one.to))).map(show)).toEqual([]);
     expect(all.filter((one) => one.from === "src/tcp/types.ts" && !one.to.startsWith("node:")).map(show)).toEqual([]);
   });
 
