@@ -78,6 +78,19 @@ it("fills a link with a short queue, and slows down for its losses", async () =>
 });
 
 describe.each(FAMILIES)("IPv%i", (family) => {
+  it("fills a link with few frames, and sends nothing twice", async () => {
+    const path = new SimulatedPath(LAN);
+    const { toFar } = path.stacks;
+    let frames = 0;
+    path.stacks.toFar = (frame) => {
+      frames++;
+      toFar(frame);
+    };
+    expect(await path.transferMs(await path.connect(FAR[family]), 3e6)).toBeLessThan(100);
+    expect(path.sentBytes).toBe(3e6);
+    expect(frames).toBeLessThan(3e6 / 1440 / 4);
+  });
+
   it.each([1, 2, 3, 4, 5, 6])("keeps data intact with large segments, loss and reordering: seed %i", async (seed) => {
     const dice = random(seed);
     const path = new SimulatedPath({ mbit: 100, rttMs: 5, queueKb: 100 });
