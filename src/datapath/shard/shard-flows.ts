@@ -133,8 +133,9 @@ export class ShardFlows {
     compacted.append(bytes, ARGUMENTS, this.#kind.dump(engine, this.#bucket));
     this.#bucket = this.#kind.cursor(engine) >>> 0;
     if (this.#bucket !== 0) return;
-    compacted.replace(this.#path!);
+    // Windows can't replace a file that is open.
     this.#file?.close();
+    compacted.replace(this.#path!);
     this.#file = compacted;
     this.#compacted = null;
     if (this.#outdated) this.#beginCompaction(this.#path!);

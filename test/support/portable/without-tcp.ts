@@ -8,7 +8,7 @@ import type { HostOptions } from "../../../src/portable/library/options.ts";
 import type { Host } from "../../../src/portable/library.ts";
 import { installPackage } from "./programs.ts";
 
-export const WHAT_TO_INSTALL = /run `node .+[\\/]scripts[\\/]add-tcp-module\.mjs`, and start again/;
+export const WHAT_TO_INSTALL = /run `node .+[\\/]scripts[\\/]add-tcp-module\.mjs"?`, and start again/;
 
 /** Installs it in an empty folder, and returns a function like `host` of hosts.ts. */
 export function installWithoutTcp(folder: string): (options?: HostOptions) => Promise<Host> {

@@ -17,7 +17,7 @@ it("quotes a path for the shell", () => {
   const script = join(root, "scripts/add-tcp-module.mjs");
   mkdirSync(join(root, "scripts"), { recursive: true });
   writeFileSync(script, "");
-  expect(howToAddModule(root)).toContain(`run \`node '${script}'\``);
+  expect(howToAddModule(root)).toContain(process.platform === "win32" ? `run \`node "${script}"\`` : `run \`node '${script}'\``);
 });
 
 it("sends the user of a traced copy to the project", () => {
