@@ -18,6 +18,7 @@ export const isShuffled = true;
 
 export const metrics = {
   mbps: { title: "one TCP stream between programs", unit: "Mbit/s", digits: 0 },
+  freshMbps: { title: "the same in new processes, which haven't had 2,000 connections", unit: "Mbit/s", digits: 0 },
   roundTripUs: { title: "round trip of one byte", unit: "µs", digits: 0 },
   firstMs: { title: "from the start to the first answer", unit: "ms", digits: 0 },
   againMs: { title: "the same for a host that has joined before, with stateDir", unit: "ms", digits: 0 },
@@ -51,8 +52,11 @@ let prepared;
 export async function measure(subject, { seconds }) {
   prepared ??= prepare();
   await prepared;
-  if (subject === NETSTACK) return await withServer(await netstackProgram(), OPEN, (client) => client("client", seconds));
   if (subject === OVER_TCP) return await withServer(weftProgram(), WITHOUT_UDP, (client) => client("client", seconds));
   if (subject === ONE_PROCESS) return await measurementsOf(`${OPEN.prefix}a`, [...weftProgram(), "both", "", String(seconds)]);
-  return await measureWeft(weftProgram(subject === EMBEDDED ? undefined : await checkoutOf(subject)), seconds);
+  const isWeft = subject !== NETSTACK;
+  const program = isWeft ? weftProgram(subject === EMBEDDED ? undefined : await checkoutOf(subject)) : await netstackProgram();
+  const figures = await (isWeft ? measureWeft(program, seconds) : withServer(program, OPEN, (client) => client("client", seconds)));
+  const { mbps = 0 } = await withServer(program, OPEN, (client) => client("download", seconds));
+  return { ...figures, freshMbps: mbps };
 }

@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { OutOfMemory } from "../base/address-space.ts";
 import { unavailable } from "../base/errors.ts";
+import { giveBack, takeBuffer } from "../base/large-buffers.ts";
 import { ROOT } from "../base/paths.ts";
 import { addressBytes } from "../net/address.ts";
 import type { Frame } from "./frame.ts";
@@ -113,9 +114,10 @@ export class Instance {
     this.#call((functions) => functions.remove(connection));
   }
 
-  /** Reports whether the segment is well-formed. */
+  /** Reports whether the segment is well-formed. A large one can't be used afterwards. */
   receive(connection: number, nowMs: number, segment: Frame): boolean {
     this.#bytes.set(segment, this.#input);
+    if (segment.segmentBytes !== undefined) giveBack(segment);
     return (
       this.#call((functions) => functions.receive(connection, nowMs, segment.length, Number(segment.segmentBytes !== undefined))) !== 0
     );
@@ -147,15 +149,15 @@ export class Instance {
   takeFrames(): Frame[] {
     const length = this.#call((functions) => functions.take_output());
     if (length === 0) return [];
-    const output = this.#copyResult(length);
+    const address = this.#functions.address() >>> 0;
+    const output = Buffer.from(this.#bytes.buffer, address, length);
     const frames: Frame[] = [];
     for (let start = 0; start < length; ) {
-      const end = start + 14 + output.readUInt16BE(start);
-      const frame: Frame = output.subarray(start, end);
+      const frame: Frame = takeBuffer(14 + output.readUInt16BE(start));
       const segmentBytes = output.readUInt16BE(start + 2);
       if (segmentBytes !== 0) frame.segmentBytes = segmentBytes;
+      start += output.copy(frame, 0, start, start + frame.length);
       frames.push(frame);
-      start = end;
     }
     return frames;
   }

@@ -3,6 +3,7 @@
 import * as abi from "../../../wasm/shared/abi.ts";
 import { FRAME_LENGTH_MAX } from "../../../wasm/shared/limits.ts";
 import { threadsMs } from "../../base/clock.ts";
+import { giveBack, takeBuffer } from "../../base/large-buffers.ts";
 import type { Poller, PollerLayout, PollerStats } from "../../ports/native.ts";
 import { type Arrival, type Channel, EDQUOT, ENXIO, SENT } from "./channel.ts";
 import { Delayed, type DelayedFrames } from "./delayed.ts";
@@ -139,6 +140,7 @@ export class ChannelPoller implements Poller {
     if (sender === undefined) {
       writeVnetHeader(this.#memory, offset, bytes);
       this.#memory.set(bytes, offset + abi.VNET_HEADER_LENGTH);
+      if ("segmentBytes" in bytes) giveBack(bytes);
       return abi.VNET_HEADER_LENGTH + bytes.length;
     }
     this.#memory.set(bytes, offset);
@@ -183,7 +185,7 @@ export class ChannelPoller implements Poller {
   /** The next batch overwrites the engine's memory, perhaps before a socket has taken the bytes. */
   #copyOut(descriptor: number): Buffer {
     const view = this.#view;
-    const bytes = Buffer.allocUnsafe(view.getUint32(descriptor + abi.TX_LENGTH, true));
+    const bytes = takeBuffer(view.getUint32(descriptor + abi.TX_LENGTH, true));
     let iovec = this.#layout.iovecs + view.getUint32(descriptor + abi.TX_IOVEC, true) * abi.IOVEC_LENGTH;
     let filled = 0;
     for (let left = view.getUint32(descriptor + abi.TX_IOVECS, true); left > 0; left--) {

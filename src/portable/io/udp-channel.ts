@@ -1,6 +1,7 @@
 // A UDP port of the underlay, for VXLAN or ESP. It converts between the engine's addresses and Node's.
 
 import { orNull } from "../../base/errors.ts";
+import { giveBack } from "../../base/large-buffers.ts";
 import { addressBytes, addressText, readAddress } from "../../datapath/address-codec.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
@@ -42,7 +43,11 @@ export class UdpChannel extends Channel {
   send(bytes: Buffer, segment: number, destination: UdpEnd | null): number {
     if (this.#port.isFull()) return EAGAIN;
     const address = this.#textOf(destination!.address);
-    for (const datagram of segmentsOf(bytes, segment)) this.#port.send(datagram, address, destination!.port);
+    const datagrams = segmentsOf(bytes, segment);
+    const last = datagrams.pop()!;
+    for (const datagram of datagrams) this.#port.send(datagram, address, destination!.port);
+    // A socket sends in order. A single datagram rarely has a large buffer, and isn't worth the callback.
+    this.#port.send(last, address, destination!.port, datagrams.length === 0 ? undefined : () => giveBack(bytes));
     return SENT;
   }
 

@@ -72,13 +72,13 @@ export class LoopbackLink {
   }
 
   /** The link leads nowhere else, so datagrams to other addresses are dropped. */
-  send(sourcePort: number, bytes: Uint8Array, address: string, port: number): void {
+  send(sourcePort: number, bytes: Uint8Array, address: string, port: number, sent?: () => void): void {
     const realPort = isOnLoopback(address) ? portOf(address) : 0;
     if (realPort === 0) return;
     const header = Buffer.allocUnsafe(HEADER_BYTES);
     header.writeUInt16BE(sourcePort, 0);
     header.writeUInt16BE(port, 2);
-    this.#socket?.send([header, bytes], realPort, LOCALHOST);
+    this.#socket?.send([header, bytes], realPort, LOCALHOST, sent);
   }
 
   close(): Promise<void> {

@@ -13,8 +13,8 @@ const UNSENT_BYTES = 1 << 20;
 type Receiver = (bytes: Buffer, from: SocketAddress) => void;
 
 export interface UdpPort {
-  /** What can't be sent is lost. */
-  send(bytes: Uint8Array, address: string, port: number): void;
+  /** What can't be sent is lost. `sent` may be called once the bytes aren't needed any more. */
+  send(bytes: Uint8Array, address: string, port: number, sent?: () => void): void;
   /** Reports whether so much waits to be sent that the caller should drop its datagrams. */
   isFull(): boolean;
   close(): Promise<void>;
@@ -82,9 +82,9 @@ export class UdpPorts {
       for (const receive of receivers) receive(bytes, from);
     });
     return {
-      send(bytes, address, to) {
+      send(bytes, address, to, sent) {
         // Node throws for port 0, which a forged datagram can name as its source.
-        if (to !== 0 && isIpv6(address) === hasIpv6) socket.send(bytes, to, address);
+        if (to !== 0 && isIpv6(address) === hasIpv6) socket.send(bytes, to, address, sent);
       },
       isFull: () => socket.getSendQueueSize() > UNSENT_BYTES,
       close: () => closeUdp(socket),
