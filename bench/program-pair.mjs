@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { inNamespace } from "../scripts/lab.mjs";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
+import { soon } from "./mesh.mjs";
 import { lab } from "./topology.mjs";
 
 const NETSTACK_PATH = join(ROOT, "build/bench-tools/netstack");
@@ -38,6 +39,8 @@ export const measurementsOf = async (host, argv) => JSON.parse(await run(on(host
  * @param {(client: (role: string, value: string | number) => Promise<Record<string, number>>) => Promise<T>} work
  */
 export async function withServer(program, { prefix, net }, work) {
+  // Node only lists a NIC once the kernel has noticed its carrier.
+  for (const side of ["a", "b"]) await soon(() => run(on(prefix + side, ["sh", "-c", "ip link show underlay | grep -q 'state UP'"])));
   const [command = "", ...argv] = on(`${prefix}a`, [...program, "server", `${net}.1`]);
   const server = spawn(command, argv, { stdio: ["ignore", "pipe", "inherit"] });
   const ended = once(server, "close");
