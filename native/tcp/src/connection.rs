@@ -20,8 +20,8 @@ use smoltcp::wire::{
 /// instead of a second. Reno doesn't depend on the clock, but CUBIC would become unfair to other traffic.
 pub const CLOCK_RATE: f64 = 5.0;
 const PROBE_INTERVAL: Duration = Duration::from_secs(CLOCK_RATE as u64);
-/// The first timeout for data if the handshake has measured no round trip: one second.
-const UNMEASURED_TIMEOUT: Duration = Duration::from_secs(CLOCK_RATE as u64);
+/// The first timeout for data if the handshake has measured no round trip: three seconds (RFC 6298 section 5.7).
+const UNMEASURED_TIMEOUT: Duration = Duration::from_secs(3 * CLOCK_RATE as u64);
 /// The shortest wait for a loss probe. A peer's event loop often pauses for less than these 10 ms.
 const LOSS_PROBE_WAIT: Duration = Duration::from_millis(10 * CLOCK_RATE as u64);
 /// A long batch gets several acknowledgements, so that the loss of one does no harm.

@@ -279,6 +279,11 @@ describe("src", () => {
     expect(wrong.map(show)).toEqual([]);
   });
 
+  it("lets the portable daemon not ask which system it is on", () => {
+    const asks = (file: string): boolean => /process\.platform|system\/name\.ts/.test(readFileSync(join(ROOT, file), "utf8"));
+    expect([...sources("src/portable"), ...sources("src/tcp")].filter(asks)).toEqual([]);
+  });
+
   it("keeps the TCP stack free of the daemon", () => {
     expect(inside.filter((one) => room(one.from) === "tcp" && !["base", "net", "system"].includes(room(one.to))).map(show)).toEqual([]);
     expect(all.filter((one) => one.from === "src/tcp/types.ts" && !one.to.startsWith("node:")).map(show)).toEqual([]);

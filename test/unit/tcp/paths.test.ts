@@ -10,7 +10,7 @@ const TIMEOUT_MS = 200;
 const LAN: PathShape = { mbit: 300, rttMs: 1, queueKb: 4000 };
 
 describe("a long path without loss", () => {
-  it.each([250, 450, 700])("has nothing sent twice at a round trip of %i ms", async (rttMs) => {
+  it.each([250, 450, 700, 1400, 2800])("has nothing sent twice at a round trip of %i ms", async (rttMs) => {
     const path = new SimulatedPath({ mbit: 100, rttMs, queueKb: 4000 });
     expect(await path.transferMs(await path.connect(), 2e6)).toBeLessThan(9 * rttMs);
     expect(path.sentBytes).toBe(2e6);
