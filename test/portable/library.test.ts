@@ -25,7 +25,9 @@ const isHandle = (type) => /^(Timeout|(TCP|UDP|PIPE|PIPESERVER|TCPSERVER|FSEVENT
 const isOthers = () => /utcDate|setWeakAbortSignalTimeout|Subchannel.startBackoff|PickFirstLoadBalancer.startConnecting/.test(new Error().stack);
 const init = (id, type) => isHandle(type) && !isOthers() && open.set(id, type + new Error().stack);
 createHook({ init, destroy: (id) => open.delete(id) }).enable();
-process.once("beforeExit", () => setImmediate(() => console.log([...open.values()])));
+// A connection that both hosts have closed takes a few turns to read the other's FIN, and doesn't hold the process for that.
+const report = (turns) => (turns === 0 ? console.log([...open.values()]) : setImmediate(report, turns - 1));
+process.once("beforeExit", () => report(10));
 `;
 
 it("runs the manual's program, which ends by itself and leaves no socket, timer or file", async () => {
