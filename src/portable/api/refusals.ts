@@ -49,7 +49,7 @@ const refusePrograms = (): never =>
     "they need Linux's network namespaces",
     channels.areUnixSockets
       ? `connect a virtual machine with \`weft vm create\` or the API's field \`machine: {}\`, or a Node program with startHost(), or ${ON_LINUX}`
-      : `connect a Node program with startHost(), or ${ON_LINUX}`,
+      : `connect a Node program with startHost(), or frames with the API's field \`machine: {}\` and openFrames(), or ${ON_LINUX}`,
   );
 
 /** Options that configure the kernel's interfaces, NAT or sockets. */
