@@ -170,7 +170,8 @@ describe("a served port", () => {
     await expect.poll(() => answerOf(app.connect(80, "web")), soon).toMatch(/200 OK/);
     server.close();
     await expect.poll(() => endOf(app.connect(80, "web")), soon).toBe("ECONNREFUSED");
-    expect(await members()).toContain(down);
+    // The first check that fails may have met the server while it closed, and has another reason.
+    await expect.poll(members, soon).toContain(down);
   });
 });
 
