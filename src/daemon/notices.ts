@@ -53,8 +53,9 @@ export function troublesOf({ monitor, accepted, cluster }: Pick<Sources, "monito
 export async function startNotices({ config, teardown }: Common, sources: Sources): Promise<() => Diagnostic[]> {
   const { notify, file } = config;
   if (notify.url === null) return () => [];
-  const [{ Notifier, post }, { ErrorNotices }] = await Promise.all([
+  const [{ Notifier }, { post }, { ErrorNotices }] = await Promise.all([
     import("../history/notifier.ts"),
+    import("../history/post.ts"),
     import("../history/error-notices.ts"),
   ]);
   const [url, over] = [new URL(notify.url), new AbortController()];
@@ -86,7 +87,8 @@ const FAILING_MS = 60_000;
 const failingPath = (handoverPath: string): string => `${handoverPath}.failing`;
 
 async function postOne({ notify, nodeName }: Config, hasEnded: boolean, text: string): Promise<void> {
-  const { errorMessage, post } = await import("../history/notifier.ts");
+  const { errorMessage } = await import("../history/notifier.ts");
+  const { post } = await import("../history/post.ts");
   if (notify.url !== null)
     await post(new URL(notify.url), errorMessage(nodeName, { errors: 1, warnings: 0, hasEnded, text }), new AbortController().signal);
 }

@@ -4,14 +4,11 @@
 // The whole URL is a secret, because ntfy's topic works as a password. Messages only name its host.
 
 import { createHash } from "node:crypto";
-import { once } from "node:events";
-import { request as httpRequest, type IncomingMessage } from "node:http";
-import { request as httpsRequest } from "node:https";
-import { DISTANT_SERVER } from "../base/distant-servers.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { type ErrorNotice, type ErrorNotices, TEXT_MAX_BYTES } from "./error-notices.ts";
 import type { History } from "./history.ts";
 import { worded } from "./names.ts";
+import type { Message } from "./post.ts";
 import type { Row } from "./types.ts";
 import { noticeText } from "./words.ts";
 
@@ -25,33 +22,9 @@ const HOUR_MS = 3_600_000;
 /** So that one service doesn't push the others out of a message. */
 const SERVICE_LINES_MAX = 5;
 const COMMANDS_MAX = 3;
-const ANSWER_MS = 15_000;
 const [RETRY_MIN_MS, RETRY_MAX_MS] = [10_000, 600_000];
 
 type Kind = "problems" | "connections";
-
-export interface Message {
-  readonly title: string;
-  /** ntfy shows it as an emoji. */
-  readonly tag: string;
-  readonly text: string;
-}
-
-/** Throws an error without the URL. A user and password in the URL are sent as basic authentication. Redirects aren't followed. */
-export async function post(url: URL, { title, tag, text }: Message, signal: AbortSignal): Promise<void> {
-  const headers = { "Content-Type": "text/plain; charset=utf-8", "User-Agent": "weft", Title: title, Tags: tag };
-  const options = { ...DISTANT_SERVER, method: "POST", headers, agent: false, signal };
-  const request = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, options);
-  const timer = setTimeout(() => request.destroy(new Error(`no answer within ${ANSWER_MS / 1000} s`)), ANSWER_MS);
-  try {
-    request.on("error", () => {}).end(text);
-    const [{ statusCode = 0 }] = (await once(request, "response")) as [IncomingMessage];
-    if (statusCode < 200 || statusCode > 299) throw new Error(`it answers with HTTP status ${statusCode}`);
-  } finally {
-    clearTimeout(timer);
-    request.destroy();
-  }
-}
 
 const titleOf = (nodeName: string): string => `Weft on ${nodeName.replace(/[^\w.-]/g, "_")}`;
 
