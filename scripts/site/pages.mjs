@@ -1,4 +1,4 @@
-// Finds the pages of the site: README.md, the index, and all that they link to, directly or not. The navigation is the index's links,
+// Finds the pages of the site: README.md, those in docs/, and all that they link to, directly or not. The navigation is the index's links,
 // grouped by its headings, so a new page needs only its line in docs/README.md.
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, extname, join } from "node:path/posix";
@@ -73,6 +73,8 @@ export function findPages(markdown, links, url) {
   const pages = [];
   // The index can't link to CONTRIBUTING.md, because packages have the one and not the other.
   links.sources.add("README.md").add(INDEX).add("CONTRIBUTING.md");
+  // Nothing links to the stubs of moved pages.
+  for (const name of readdirSync(join(links.root, "docs"))) if (name.endsWith(".md")) links.sources.add(`docs/${name}`);
   for (const source of links.sources) {
     let text = markdownOf(links, source);
     if (url !== undefined && source === "docs/install.md") {

@@ -1,4 +1,4 @@
-// What is stored about the data of projects on the cluster's networks. docs/projects.md has the rules.
+// What is stored about the data of projects on the cluster's networks. docs/data-owners.md has the rules.
 //
 //   owner/NAME     a row of the cluster: the project's id, and the host that owns each service with data. Only managers write it
 //   sharing/NAME   a host's own record: what it has to remember about the project through `docker compose down`

@@ -1,4 +1,4 @@
-// README.md, docs/sandboxes.md and docs/recipes.md show what their commands print. Each page is run here on hosts of its own
+// README.md and docs/sandboxes.md show what their commands print. Each page is run here on hosts of its own
 // (test/support/manual/pages.ts). After a change, `npm test -- test/e2e/pages.test.ts -u` writes new output into the pages.
 // test/nightly/pages.test.ts runs the others.
 import { mkdtempSync, rmSync } from "node:fs";
@@ -25,7 +25,7 @@ const pageHost = (daemon: Daemon): PageHost => ({
   },
 });
 
-it.each(["README.md", "docs/sandboxes.md", "docs/recipes.md"])(
+it.each(["README.md", "docs/sandboxes.md"])(
   "%s shows what its commands print",
   async (path) => {
     const hosts = [await lab.host(`a${path.length}`), await lab.host(`b${path.length}`)] as const;

@@ -3,11 +3,12 @@
 // that are prepared for them.
 // @needs image:traefik image:pihole/pihole
 // @reads docs/
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
+import { MANUAL_PAGES } from "../support/manual/documents.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
 import { type Block, exampleOf, expectShown, isComposeFile, type PageHost, run, type Step } from "../support/manual/pages.ts";
 import { SETUPS } from "../support/manual/setups/all.ts";
@@ -18,9 +19,9 @@ import { StockMachine } from "../support/stock/stock-machine.ts";
 
 vi.setConfig({ testTimeout: 400_000 });
 
-const PAGES = readdirSync(join(ROOT, "docs")).filter((name) => {
+const PAGES = MANUAL_PAGES.filter((name) => {
   const { hasNoExample, cannotRun } = OMISSIONS[`docs/${name}`] ?? {};
-  return name.endsWith(".md") && !hasNoExample && cannotRun === undefined;
+  return !hasNoExample && cannotRun === undefined;
 });
 const EXAMPLES: Readonly<Record<string, Example>> = Object.fromEntries(
   Object.entries(SETUPS).flatMap(([path, { firstExample }]) => (firstExample === undefined ? [] : [[basename(path), firstExample]])),

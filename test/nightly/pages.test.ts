@@ -3,12 +3,10 @@
 // `npm test -- test/nightly/pages.test.ts -u` writes new output into the pages, and `-t dns.md` runs one.
 // @needs etcd
 // @reads docs/
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { PROGRAM as ETCD, etcdServer } from "../../scripts/etcd-server.mjs";
-import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
+import { MANUAL_PAGES } from "../support/manual/documents.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
 import { blocksOf, expectShown, type PageHost, run, type Step, typed } from "../support/manual/pages.ts";
 import { SETUPS } from "../support/manual/setups/all.ts";
@@ -17,9 +15,9 @@ import { StockMachine } from "../support/stock/stock-machine.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 100_000 });
 
-const PAGES = readdirSync(join(ROOT, "docs"))
-  .filter((name) => name.endsWith(".md") && !["nat.md", "recipes.md", "sandboxes.md", "theft.md", "tutorial.md"].includes(name))
-  .map((name) => `docs/${name}`);
+const PAGES = MANUAL_PAGES.filter((name) => !["nat.md", "sandboxes.md", "theft.md", "tutorial.md"].includes(name)).map(
+  (name) => `docs/${name}`,
+);
 
 const WITHOUT_COMMANDS = PAGES.filter((path) => OMISSIONS[path]?.hasNoCommands);
 

@@ -35,7 +35,7 @@ async function whyUnchanged(prepared: Prepared, request: Request): Promise<strin
 
 export async function unchangedText(prepared: Prepared, request: Request): Promise<string> {
   const external = (prepared.scope?.external ?? []).map(
-    (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/own-proxy.md has the steps for it.`,
+    (name) => `The network ${name} keeps its driver, because this project hasn't created it. docs/behind-a-proxy.md has the steps for it.`,
   );
   const lines = [
     `Project ${request.project.name} ${await whyUnchanged(prepared, request)}`,

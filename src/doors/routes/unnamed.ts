@@ -6,7 +6,7 @@
 //   a container that publishes none          its own
 //   any other address                        its own if the TLS handshake has negotiated ALPN, as browsers and curl do
 //
-// The last is a guess: a proxy in TCP mode, or one that speaks HTTP/2 to the door, passes. SECURITY.md says so.
+// The last is a guess: a proxy in TCP mode, or one that speaks HTTP/2 to the door, passes. docs/behind-a-proxy.md says so.
 import type { PortCaller } from "../../controller/plan/site-callers.ts";
 import type { Json } from "../../store/store.ts";
 import { type Route, subroute } from "../caddy-json.ts";

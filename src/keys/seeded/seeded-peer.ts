@@ -11,7 +11,7 @@
 //
 // Whatever the datapath refuses remains pending, and the next ticks retry it. A state that can't be stored is used all the same, so traffic
 // needs no disk. That never repeats a nonce: each key depends on the epoch, which is stored before its first use. But if the daemon ends
-// before the disk works again, the next one starts at an index that was in use, as after a restored backup (SECURITY.md).
+// before the disk works again, the next one starts at an index that was in use, as after a restored backup (docs/security-model.md).
 import type { AssociationDeclaration } from "../../datapath/declarations.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { isStreamAddress } from "../../net/stream-address.ts";

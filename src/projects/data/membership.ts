@@ -1,4 +1,4 @@
-// Decides whether this host's copy of a project with an id is a part of the cluster's project. docs/projects.md has the rules.
+// Decides whether this host's copy of a project with an id is a part of the cluster's project. docs/data-owners.md has the rules.
 import type { DomainsByService, Ownership, Sharing } from "../data-records.ts";
 import { type ClusterDomains, type OtherDomains, otherDomains } from "./domains.ts";
 import type { Host } from "./hosts.ts";

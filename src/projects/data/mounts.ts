@@ -1,5 +1,5 @@
 // Decides which mounts of a container are data. It only looks at paths, and never at what a program writes.
-// docs/projects.md lists the exceptions for users.
+// docs/data-owners.md lists the exceptions for users.
 import { createHash } from "node:crypto";
 
 export interface Mount {

@@ -11,7 +11,7 @@ const SHARE = "[Share or separate](projects.md#projects-with-the-same-name) the 
 const RECREATE = "Recreate the network with the [`weft project apply`](converting.md#changing-a-network) that it names.";
 const ONE_COPY = "Back up all copies, and [choose one](projects-without-id.md#moving-data).";
 const DEPLOY = "[Let the host deploy](clusters.md#who-may-deploy), if you trust it.";
-const KEYS = "Let it [run a front door](domains.md#front-doors), if you trust it.";
+const KEYS = "Let it [run a front door](front-doors.md), if you trust it.";
 const OTHER_PORT = "Stop that program, or publish another port.";
 const SPACE = "Free some space, or mount the disk writable.";
 const ALLOW_DOOR = "Allow [the client `door`](policies.md#limit-who-can-connect).";
@@ -64,7 +64,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "domain-auth-missing": "Start [that service](access.md#forward-auth) again.",
   "domain-bypassed": "Replace `ports:` with `expose:`, or publish on 127.0.0.1.",
   "domain-certificate": "[Check DNS and the ports](troubleshooting.md#a-site-doesnt-open-or-has-no-certificate).",
-  "domain-conflict": "See [a worker's own front door](domains.md#a-workers-own-front-door).",
+  "domain-conflict": "See [a worker's own front door](front-doors.md#a-workers-own-front-door).",
   "domain-not-private": "Add a [password](access.md#passwords).",
   "domain-past-allowlist": "Give the domain [`from=`](access.md#client-addresses), or `public`.",
   "domain-http-ignored": "Add the option [`plain`](domains.md#plain-http), or remove `http://`.",
@@ -75,7 +75,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "domain-unencrypted": ENCRYPT,
   "door-blocked-by-member": ALLOW_DOOR,
   "door-blocked-by-network": ALLOW_DOOR,
-  "door-client-hidden": "[Trust the proxy](behind-a-proxy.md), and make it send X-Forwarded-For.",
+  "door-client-hidden": "[Trust the proxy](behind-a-proxy.md#behind-a-proxy-or-tunnel), and make it send X-Forwarded-For.",
   "door-failed": "Remove the cause that it names. Weft keeps trying.",
   "door-ignores-allowlists": UPGRADE,
   "door-lacks-keys": KEYS,
@@ -153,7 +153,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "notify-failed": "Check that server and the setting.",
   "notify-url-readable": "Give the file mode 600.",
   "overlay-refused": "Remove the cause that it names, and run [`weft project apply --network NAME`](converting.md#changing-a-network).",
-  "owner-down": "Start that host, or [move the data](projects.md#moving-data) from a backup.",
+  "owner-down": "Start that host, or [move the data](data-owners.md#moving-data) from a backup.",
   "parent-down": "Bring the interface up, or check its cable.",
   "parent-empty": "Recreate it with the LAN's interface as `parent`.",
   "policy-orphaned": "Write the policy again for the service's new name, or remove it.",
@@ -183,7 +183,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "record-damaged": "[Restore a backup](operations.md#damaged-state), or remove the object.",
   "restart-failed": "[Remove the cause](upgrade.md#if-the-new-daemon-cant-start), and restart Weft.",
   "return-route-failed": "Remove the cause that it names, and restart the container.",
-  "route-blocked": "Allow [VXLAN for it](routed.md#paths-between-hosts), or remove the other route.",
+  "route-blocked": "Allow [VXLAN for it](networks.md#paths-between-hosts), or remove the other route.",
   "rules-bypassed": "Give [all of its networks](policies.md#containers-on-several-networks) the driver `weft`.",
   "rules-full": "Use fewer selectors, ports and addresses.",
   "sandbox-left-out": "Connect it again.",
@@ -200,7 +200,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "sidecar-disconnected": "Restart them, or recreate them if that container was replaced.",
   "sleep-failed": "Remove the cause that it names. See [sleep](sleep.md).",
   "sleep-host-port": "Publish it without that mode.",
-  "sleep-other-network": "If they call it, remove `weft.sleep`, or [convert that network](own-proxy.md).",
+  "sleep-other-network": "If they call it, remove `weft.sleep`, or [convert that network](behind-a-proxy.md#keeping-your-own-proxy).",
   "sleep-outlasts-stop": "Before a [backup](sleep.md#backups-pruning-and-updates), also stop the project in Weft.",
   "sleep-port-taken": "Stop that program.",
   "sleep-prevented": "Follow its advice, or [let it stay awake](sleep.md#limits).",
@@ -210,7 +210,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "traffic-relayed": "For a direct path, give one host a [public address](nat.md#public-addresses).",
   "unit-broken": "Correct the override, and reload systemd.",
   "vm-wrong-mac": "Give its NIC the endpoint's MAC.",
-  "vxlan-fallback": "See [what may drop them](routed.md#paths-between-hosts).",
+  "vxlan-fallback": "See [what may drop them](networks.md#paths-between-hosts).",
   "wake-failed": "Read its log, and start it.",
   "wake-slow": "Read its log, or raise [the timeout](sleep.md).",
   "wake-unanswered": "Start that host, or open [the cluster's ports](clusters.md#ports).",

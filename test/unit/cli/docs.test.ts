@@ -23,7 +23,7 @@ const PAGES: Readonly<Record<string, readonly string[]>> = {
   "troubleshooting.md": ["status", "doctor"],
   "map.md": ["observe", "map", "connections"],
   "policies.md": ["policy"],
-  "datapath.md": ["drops", "stats", "trace", "capture", "fdb", "neigh", "vtep", "audit"],
+  "engine.md": ["drops", "stats", "trace", "capture", "fdb", "neigh", "vtep", "audit"],
   "domains.md": ["domain"],
   "services.md": ["service"],
   "projects.md": ["project"],

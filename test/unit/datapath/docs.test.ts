@@ -1,4 +1,4 @@
-// The drop reasons in docs/datapath.md, and the graph and counters in docs/engine.md, are generated here from wasm/shared/names.ts. After
+// The drop reasons, the graph and the counters in docs/engine.md are generated here from wasm/shared/names.ts. After
 // a change there, update them with `npm test -- test/unit/datapath/docs.test.ts -u`.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { code, expectSections, table } from "../../support/manual/made-sections.
 
 const SOURCE = "wasm/shared/names.ts";
 const TEST = "test/unit/datapath/docs.test.ts";
-const INTERNALS = "docs/engine.md";
+const PAGE = "docs/engine.md";
 
 type Node = (typeof NODE_ROWS)[number];
 
@@ -44,15 +44,15 @@ function picture(): string {
 it("lists the drop reasons for users", () => {
   // This reason only keeps its number, because the numbering is append-only. Nothing is dropped for it.
   const rows = DROP_ROWS.toSpliced(DROP_BAD_CHECKSUM, 1).map(({ name, text }) => [code(name), text]);
-  return expectSections("docs/datapath.md", SOURCE, TEST, { drops: table(["reason", "dropped packet"], rows) });
+  return expectSections(PAGE, SOURCE, TEST, { drops: table(["reason", "dropped packet"], rows) });
 });
 
 it("has the graph and counters of the engine", () => {
   const rows = [...COUNTER_ROWS, KERNEL_COUNTER, BRIDGED_COUNTER].map(({ name, text }) => [code(name), text]);
-  return expectSections(INTERNALS, SOURCE, TEST, { graph: picture(), counters: table(["counter", "counts"], rows) });
+  return expectSections(PAGE, SOURCE, TEST, { graph: picture(), counters: table(["counter", "counts"], rows) });
 });
 
 it("says what each node does", () => {
-  const listed = [...readFileSync(join(ROOT, INTERNALS), "utf8").matchAll(/^\| `([^`]+)` \|/gm)].map((match) => match[1]);
+  const listed = [...readFileSync(join(ROOT, PAGE), "utf8").matchAll(/^\| `([^`]+)` \|/gm)].map((match) => match[1]);
   expect(NODE_NAMES.filter((name) => !listed.includes(name))).toEqual([]);
 });

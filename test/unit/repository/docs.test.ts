@@ -1,9 +1,10 @@
 // Documents that list what the code lists must list all of it, and what they name must exist.
-// test/unit/datapath/docs.test.ts checks docs/datapath.md.
+// test/unit/datapath/docs.test.ts checks docs/engine.md.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
+import { anchorsOf, MANUAL_PAGES, MOVED_PAGES } from "../../support/manual/documents.ts";
 import { OMISSIONS } from "../../support/manual/not-run/all.ts";
 import { blocksOf } from "../../support/manual/pages.ts";
 
@@ -42,17 +43,6 @@ describe("commands in documents", () => {
   });
 });
 
-/** The part of a link behind "#", as GitHub makes it from a heading. */
-const anchor = (heading: string): string =>
-  heading
-    .replace(/\[([^\]]*)\]\([^)]*\)/g, "$1")
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N}\s_-]/gu, "")
-    .replace(/\s/g, "-");
-
-const anchorsOf = (document: string): string[] =>
-  [...read(document).matchAll(/^```[\s\S]*?^```|^#+ (.*)$/gm)].flatMap(([, heading]) => (heading === undefined ? [] : [anchor(heading)]));
-
 /** The links of a document that lead to files or headings here. `path`: from the top folder. */
 const linksOf = (document: string): { link: string; path: string; heading: string | undefined }[] =>
   [...read(document).matchAll(/\]\(((?!https?:)([^)#]*)(?:#([^)]+))?)\)/g)].map(([, link = "", path, heading]) => ({
@@ -70,7 +60,7 @@ const documents = ["", "docs", "bench"].flatMap((folder) =>
 describe("docs/README.md", () => {
   it("links to each page of docs/ once", () => {
     const linked = linksOf("docs/README.md").flatMap(({ path }) => (path.startsWith("docs/") ? [path] : []));
-    expect(linked.sort()).toEqual(documents.filter((path) => path.startsWith("docs/") && path !== "docs/README.md").sort());
+    expect(linked.sort()).toEqual(MANUAL_PAGES.flatMap((name) => (name === "README.md" ? [] : [`docs/${name}`])).sort());
   });
 });
 
@@ -105,9 +95,10 @@ describe("tables in documents", () => {
 });
 
 describe("links in documents", () => {
-  it.each(documents)("of %s lead to files and to headings in them", (document) => {
+  it.each(documents)("of %s lead to files and to headings in them, and not to what has moved", (document) => {
+    const isPresent = (path: string): boolean => existsSync(join(ROOT, path)) && !MOVED_PAGES.some((name) => path === `docs/${name}`);
     const leads = ({ path, heading }: { path: string; heading: string | undefined }): boolean =>
-      existsSync(join(ROOT, path)) && (heading === undefined || anchorsOf(path).includes(heading));
+      isPresent(path) && (heading === undefined || anchorsOf(path).includes(heading));
     expect(linksOf(document).flatMap((one) => (leads(one) ? [] : [one.link]))).toEqual([]);
   });
 });

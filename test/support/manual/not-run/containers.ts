@@ -6,7 +6,7 @@ export const CONTAINERS: Omissions = {
   "docs/projects-without-id.md": { hasNoExample: true, hasNoCommands: true },
   "docs/docker-bridge.md": { hasNoExample: true, hasNoCommands: true },
   "docs/differences-from-docker.md": { hasNoExample: true, hasNoCommands: true },
-  "docs/networks.md": { hasNoCommands: true },
+  "docs/data-owners.md": { hasNoExample: true, hasNoCommands: true },
   "docs/labels.md": { hasNoCommands: true },
   "docs/pi-hole.md": { hasNoCommands: true },
   "docs/ipv6.md": { hasNoCommands: true },

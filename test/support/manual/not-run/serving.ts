@@ -3,10 +3,7 @@ import type { Omissions } from "./omission.ts";
 
 export const SERVING: Omissions = {
   "docs/sleep.md": { hasNoCommands: true },
-  "docs/behind-a-proxy.md": {
-    cannotRun: "it needs an account at Cloudflare: test/nightly/docker-domains-side-ways.test.ts runs it with nginx as the tunnel",
-    hasNoCommands: true,
-  },
+  "docs/front-doors.md": { hasNoExample: true, hasNoCommands: true },
   "docs/logins.md": {
     cannotRun: "it needs a client at an identity provider: test/nightly/domains-logins.test.ts runs it with one",
     hasNoCommands: true,

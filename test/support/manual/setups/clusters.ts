@@ -52,7 +52,7 @@ $ until weft cluster store status | grep -q 'served here  no'; do :; done
 b$ until weft cluster store backup b.json; do :; done
 $ systemctl stop weft.socket weft
 `,
-      Backup: WORKERS,
+      "Replacing the cluster's key": WORKERS,
     },
   },
   "docs/encryption.md": {
@@ -77,10 +77,6 @@ $ systemctl stop weft.socket weft
       "Behind a NAT": ADDRESSES + KEYS,
       VXLAN: `${ADDRESSES}c$ systemctl stop weft.socket weft\n`,
     },
-  },
-  "docs/routed.md": {
-    firstExample: { before: { "each host of a [cluster](clusters.md)": cluster } },
-    assumed: { "Routed networks": CLUSTER },
   },
   "docs/routes.md": {
     firstExample: {

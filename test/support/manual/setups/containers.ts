@@ -47,7 +47,8 @@ export const CONTAINERS: Setups = {
     assumed: { Docker: composeUp("docker.md"), "Several hosts": CLUSTER, "Swarm services": SWARM },
     hasDocker: true,
   },
-  "docs/own-proxy.md": {
+  // test/nightly/docker-domains-side-ways.test.ts runs the example of a tunnel.
+  "docs/behind-a-proxy.md": {
     firstExample: {
       asUser: true,
       before: {
@@ -96,6 +97,7 @@ export const CONTAINERS: Setups = {
         expect(await ping("exec shop-db-1", INTERNET)).toMatchObject({ code: 1 });
       },
     },
+    assumed: { "Routed networks": CLUSTER },
   },
   "docs/labels.md": {
     firstExample: {

@@ -34,7 +34,7 @@ $ weft run -d --name web-1 --service web -- ./server
 $ weft stop web-1
 b$ systemctl stop weft.socket weft
 `,
-      Backup: "$ weft cluster init\n",
+      "The cluster": "$ weft cluster init\n",
     },
   },
   "docs/metrics.md": {

@@ -81,7 +81,7 @@ export const runs = (sight: Sight | undefined, service: string): boolean => sigh
 export const domainsOf = (sight: Sight | undefined): string[] =>
   [...(sight?.containers.values() ?? [])].flatMap(({ labels }) => labels["weft.domain"]?.split(",")[0] ?? []);
 
-/** Reports whether the labels of its `db` ask for copies, as docs/projects.md says. */
+/** Reports whether the labels of its `db` ask for copies, as docs/data-owners.md says. */
 export function asksForCopies(labels: Container["labels"] | undefined): boolean {
   if (labels?.["weft.copies"] !== undefined) return labels["weft.copies"] === "true";
   return labels?.["weft.domain"] !== undefined || labels?.["weft.service"] !== undefined;

@@ -1,4 +1,4 @@
-// Which mounts are data, as docs/projects.md lists them.
+// Which mounts are data, as docs/data-owners.md lists them.
 import { expect, it } from "vitest";
 import { isData } from "../../../../src/projects/data/mounts.ts";
 

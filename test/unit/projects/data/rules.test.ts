@@ -1,4 +1,4 @@
-// The rules of docs/projects.md, "Several hosts", as a table. Host a owns `db` of the project with the id "production", and has run `web`
+// The rules of docs/data-owners.md, as a table. Host a owns `db` of the project with the id "production", and has run `web`
 // with a domain. Each row says what happens on host b.
 import { describe, expect, it } from "vitest";
 import type { ListedContainer } from "../../../../src/projects/claim.ts";
