@@ -6,8 +6,8 @@ import { StepError } from "../steps.mjs";
 import { textOf } from "./markdown.mjs";
 
 const INDEX = "docs/README.md";
-/** GitHub hides this line. It stands for a command that only works once the site is published. */
-const INSTALL_MARKER = /^<!-- install command -->$/m;
+/** A published site replaces the text between these marks, because it has packages, and the repository has none. */
+const INSTALL_MARKER = /^<!-- install command -->$.*?^<!-- end of install command -->$/ms;
 
 /** @typedef {import("./links.mjs").Links} Links */
 /** @typedef {import("./markdown.mjs").Token} Token */
@@ -78,7 +78,10 @@ export function findPages(markdown, links, url) {
   for (const source of links.sources) {
     let text = markdownOf(links, source);
     if (url !== undefined && source === "docs/install.md") {
-      if (!INSTALL_MARKER.test(text)) throw new StepError(`${source} has no place for --url's command: add "<!-- install command -->"`);
+      if (!INSTALL_MARKER.test(text))
+        throw new StepError(
+          `${source} has no place for --url's command: put it between "<!-- install command -->" and "<!-- end of install command -->"`,
+        );
       text = text.replace(INSTALL_MARKER, `\`\`\`sh\ncurl -fsSL ${url}/install.sh | sudo sh\n\`\`\``);
     }
     const tokens = markdown.parse(text, { source });

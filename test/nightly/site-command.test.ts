@@ -20,6 +20,8 @@ const FILES = {
   "docs/install.md": `# Installation
 
 <!-- install command -->
+Build the packages.
+<!-- end of install command -->
 
 Use {{.Name}}, {% raw %}, <name>, <source> or \`<id> {{.ID}}\` at shop.example.com.
 
@@ -94,6 +96,7 @@ describe("without addresses", () => {
 
   it("names no address, and no install command", () => {
     expect(read(out, "docs/install.html")).not.toMatch(/https?:|install\.sh|install command/);
+    expect(read(out, "docs/install.html")).toContain("<p>Build the packages.</p>");
   });
 });
 
@@ -105,6 +108,7 @@ it("uses --url and --repository, and writes the same bytes from any checkout", a
   }
   const page = read(out, "docs/install.html");
   expect(/<pre.*?<\/pre>/s.exec(page)?.[0].replaceAll(/<.*?>/g, "")).toBe("curl -fsSL https://owner.example/weft/install.sh | sudo sh\n");
+  expect(page).not.toContain("Build the packages.");
   expect(page).toContain('<link rel="canonical" href="https://owner.example/weft/docs/install.html">');
   expect(page).toContain('<a href="https://git.example/owner/weft/blob/HEAD/examples/run.sh">a script</a>');
   expect(page).toContain('<a href="https://git.example/owner/weft/tree/HEAD/examples">its folder</a>');
@@ -117,7 +121,7 @@ it.each([
   ["# Installation\n\n![A badge](https://badges.example/a.svg)\n", "the site loads nothing from other servers"],
   ["# Installation\n", "docs/install.md has no place for --url's command"],
 ])("refuses the page %j, and writes nothing", async (text, message) => {
-  const marker = message.includes("--url") ? "" : "\n<!-- install command -->\n";
+  const marker = message.includes("--url") ? "" : "\n<!-- install command -->\n<!-- end of install command -->\n";
   const root = await checkout({ "docs/install.md": text + marker });
   expect(runSite(root, "--url", "https://owner.example")).toMatchObject({ status: 1, stderr: expect.stringContaining(message) });
   expect(existsSync(join(root, "build/site"))).toBe(false);

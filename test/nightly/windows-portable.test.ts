@@ -1,6 +1,6 @@
 // The library and `weft daemon --portable` with Windows' Node under Wine, in a closed world. The daemon's tests continue where the last
 // one ended. test/unit/system/keyed-pipes.test.ts has the guards of the channels, because Wine proves nothing about access control.
-// @reads README.md docs/api.md docs/portable.md docs/programs.md
+// @reads README.md docs/api.md docs/portable.md docs/programs.md test/fixtures/released-programs.md
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -43,11 +43,12 @@ afterAll(() => lab.dispose());
 describe("the library", () => {
   test.each([
     ["README.md", "Embed it", ""],
-    ["docs/portable.md", "Embed it in a program", "[ 'a', 'b' ]\n"],
+    ["docs/portable.md", "Embed it in a program", "[ 'db' ]\n"],
+    ["test/fixtures/released-programs.md", "Frames", "[ 'a', 'b' ]\n"],
     ["docs/api.md", codeOf("docs/api.md")[0]!.section, "hello\n"],
     ["docs/programs.md", "Serve HTTP", "hello\n"],
     ["docs/programs.md", "Ports at localhost", "fetch failed\nhello\n"],
-    ["docs/programs.md", "Test a partition", "AbortError\nup\n"],
+    ["test/fixtures/released-programs.md", "Partition", "AbortError\nup\n"],
   ])("runs the example of %s under %j, which leaves nothing", async (page, heading, stdout) => {
     const { text } = codeOf(page).find(({ section, language }) => section === heading && language === "js")!;
     expect(await windows.execute(saved(text))).toEqual({ code: 0, stdout, stderr: "" });

@@ -30,14 +30,17 @@ const report = (turns) => (turns === 0 ? console.log([...open.values()]) : setIm
 process.once("beforeExit", () => report(10));
 `;
 
-it("runs the manual's program, which ends by itself and leaves no socket, timer or file", async () => {
-  const [, example] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, "docs/portable.md"), "utf8"))!;
+it.each([
+  ["docs/portable.md", "[ 'db' ]"],
+  ["test/fixtures/released-programs.md", "[ 'a', 'b' ]"],
+])("runs the first program of %s, which ends by itself and leaves no socket, timer or file", async (page, printed) => {
+  const [, example] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, page), "utf8"))!;
   const library = importOf("build/library.cjs");
   const program = join(temporaryFolder(), "example.mjs");
   writeFileSync(program, COUNT_HANDLES + example!.replace('"weft"', library));
   const folder = temporaryFolder();
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [program], { env: { [TMPDIR]: folder, HOME: folder } });
-  expect({ stdout, stderr }).toEqual({ stdout: "[ 'a', 'b' ]\n[]\n", stderr: "" });
+  expect({ stdout, stderr }).toEqual({ stdout: `${printed}\n[]\n`, stderr: "" });
   expect(readdirSync(folder)).toEqual([]);
 });
 

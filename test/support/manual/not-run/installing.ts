@@ -7,6 +7,7 @@ export const INSTALLING: Omissions = {
       {
         reason: "test/nightly/installed.test.ts installs the packages",
         commands: [
+          "apt install ./weft*.deb",
           "npm run package",
           "apt install ./build/packages/weft*.deb",
           "npm install --global ./weft-[0-9]*.tgz",
@@ -53,7 +54,7 @@ export const INSTALLING: Omissions = {
     notRun: [
       {
         reason: "test/nightly/installed.test.ts installs the package over another",
-        commands: ["apt install ./weft*_0.6.0_amd64.deb"],
+        commands: ["apt install ./weft*.deb"],
       },
       {
         reason: "test/nightly/encrypted-versions.test.ts runs these steps, and starts the program of 0.6.0 in place of apt",

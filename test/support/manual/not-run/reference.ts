@@ -3,6 +3,8 @@ import type { Omissions } from "./omission.ts";
 
 export const REFERENCE: Omissions = {
   "docs/bundlers.md": { hasNoExample: true, hasNoCommands: true },
+  "docs/failures.md": { hasNoExample: true, hasNoCommands: true },
+  "docs/mtu.md": { hasNoExample: true, hasNoCommands: true },
   "docs/host.md": { hasNoExample: true, hasNoCommands: true },
   "docs/fast-path.md": { hasNoExample: true, hasNoCommands: true },
   "docs/security-model.md": { hasNoExample: true, hasNoCommands: true },

@@ -28,8 +28,7 @@ export const SERVING: Omissions = {
         commands: [
           "old=$(docker compose ps -q web)",
           "docker compose up -d --no-recreate --scale web=2 web",
-          'until [ "$(weft service ps -q -f node=self -f state=serving shop/web | wc -l)" = 2 ]; do sleep 1; done',
-          "docker stop $old && docker rm $old",
+          "timeout 300 sh -c 'until [ \"$(weft service ps -q -f node=self -f state=serving shop/web | wc -l)\" = 2 ]; do sleep 1; done' \\\n  && docker stop $old && docker rm $old",
         ],
       },
     ],

@@ -9,6 +9,7 @@ import type { Setups } from "./setup.ts";
 export const INSTALLING: Setups = {
   "docs/install.md": {
     firstExample: {
+      section: { heading: "From a clone", reason: "it builds the packages that the first section installs" },
       withoutWeft: true,
       // The build needs compilers and registries. debian-package.ts runs its code.
       instead: { "npm run package": ([a]) => a.copyPackages("/share/build/packages") },
