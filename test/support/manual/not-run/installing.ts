@@ -54,7 +54,7 @@ export const INSTALLING: Omissions = {
     notRun: [
       {
         reason: "test/nightly/installed.test.ts installs the package over another",
-        commands: ["apt install ./weft*.deb"],
+        commands: ["apt install ./weft*_0.7.0_amd64.deb"],
       },
       {
         reason: "test/nightly/encrypted-versions.test.ts runs these steps, and starts the program of 0.6.0 in place of apt",
