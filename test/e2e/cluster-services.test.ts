@@ -1,6 +1,8 @@
 // Services whose members are on several hosts of a cluster.
+
 import { describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { diagnosticsOn } from "../support/status.ts";
 import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
 import { ask, echo } from "../support/topologies/routed-host.ts";
 import { answering } from "../support/traffic/members.ts";
@@ -159,6 +161,6 @@ describe("a service of the cluster", () => {
     await c!.start();
     await eventually("host c knows", async () => (await c!.must("status")).includes("was removed from the cluster"));
     await eventually("the services are gone", async () => (await c!.must("service", "ls", "-q")) === "");
-    expect(await c!.must("status")).not.toMatch(/warning +service/);
+    expect((await diagnosticsOn(c!)).filter(({ Subject }) => Subject.Kind === "service")).toEqual([]);
   });
 });

@@ -1,4 +1,5 @@
 // Hosts that two commands join share networks, addresses, names and keys, and go on with them when others are away.
+
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
@@ -6,6 +7,7 @@ import { Lab } from "../support/hosts.ts";
 import { apartFrom, copyState, countEsp, warning } from "../support/topologies/clones.ts";
 import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join, placeOf } from "../support/topologies/cluster-hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
+import { wording } from "../support/wording.ts";
 
 let lab: Lab;
 let cluster: ClusterHosts;
@@ -167,7 +169,7 @@ describe("hosts that come and go", () => {
     const { socket } = await Daemon.start(lab, host);
     const printed = await host.must([WEFT, "--socket", socket, "cluster", "init", "--advertise-address", "fd80::2"]);
     expect(printed).toContain("Only hosts that reach fd80::2 can join, because the cluster doesn't listen at 2001:db8:7::7.");
-    expect(printed).not.toContain("PUBLIC-ADDRESS");
+    expect(printed).not.toContain(wording("src/cli/cluster-address.ts", "PUBLIC-ADDRESS"));
   });
 
   it("lets a host leave and join again", async () => {

@@ -1,4 +1,5 @@
 // Completion as people use it: a shell on a terminal, the tab key, and names that the daemon knows.
+
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http2";
 import { dirname, join } from "node:path";
@@ -6,6 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { execute, Lab } from "../support/hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const lab = new Lab();
 let daemon: Daemon;
@@ -47,7 +49,7 @@ test.each(SHELLS)("$shell completes names", async ({ argv, load }) => {
   const outcome = await execute(["python3", join(ROOT, "test/support/on-terminal.py"), "env", ...settings, ...argv], {
     input: ["size 30 200", `type ${load}; echo rea''dy\\n`, "until ready", ...steps, "type exit\\n"].join("\n"),
   });
-  expect(outcome.stdout).not.toContain("never shown");
+  expect(outcome.stdout).not.toContain(wording("test/support/on-terminal.py", "never shown"));
   expect(outcome.stdout).toContain("exit 0");
 });
 

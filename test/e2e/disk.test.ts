@@ -1,5 +1,6 @@
 // A state directory that is full or can't be written: changes use the reserves, and are then refused with the reason and without partial
 // effects. Traffic continues, and when there is space again, everything works without a restart.
+
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { Daemon } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { DiskDouble } from "../support/failures/disk-double.ts";
 import { type Host, Lab, must, namespaceMounts } from "../support/hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const lab = new Lab();
 let daemon: Daemon;
@@ -152,7 +154,7 @@ test("a folder that turned read-only under a daemon", async () => {
     // The store is open and still works. What needs new files is refused with the reason.
     const { code, stderr } = await daemon.cli(["sandbox", "create", "--network", "net", "three"]);
     expect([code, stderr]).toEqual([1, expect.stringMatching(/EROFS|[Rr]ead-only file system/)]);
-    expect(stderr).not.toContain("internal error");
+    expect(stderr).not.toContain(wording("src/api/status.ts", "internal error"));
     expect([await daemon.state(), await host()]).toEqual(before);
   } finally {
     await must(["umount", "-R", stateDir]);

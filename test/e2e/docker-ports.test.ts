@@ -1,5 +1,6 @@
 // Weft as the gateway of Docker's containers, with a Docker that asks the plugin after it has added the stub, and one that doesn't.
 // @needs partner:docker:newest
+
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { createServer, request, type Server } from "node:http";
@@ -9,6 +10,7 @@ import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs"
 import { BUSYBOX } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { warningsOn } from "../support/status.ts";
 
 const NEWEST = await unpackPartner("docker", "newest");
 const SOON = { timeout: 30_000, interval: 200 };
@@ -96,7 +98,7 @@ describe.each([
     expect(await onBridge()).toBe("");
     // Compose files often ask for subnets of Docker's pools.
     expect(await host.command("network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "docker_gwbridge")).toMatch(/^10\./);
-    expect(await host.weft("status")).not.toMatch(/warning/);
+    expect(await warningsOn(host)).toEqual([]);
   });
 
   it("keeps the route and the ports beside a Docker bridge, and gives the route back", async () => {

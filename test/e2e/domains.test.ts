@@ -127,11 +127,12 @@ it("lets only those pass who have a password, or whom another service knows", as
 });
 
 it("says which restriction a domain loses when it is added again", async () => {
+  const lost = "no longer has";
   const add = async (options: string): Promise<string> =>
     (await a.cli(["service", "update", "--domain-add", `shop.example.org/staff,port=5000,${options}`, "web"])).stderr;
-  expect(await add("from=lan")).not.toContain("no longer");
-  expect(await add("from=192.0.2.0/24")).not.toContain("no longer");
-  expect(await add("public")).toContain("shop.example.org/staff no longer has from=");
+  expect(await add("from=lan")).not.toContain(lost);
+  expect(await add("from=192.0.2.0/24")).not.toContain(lost);
+  expect(await add("public")).toContain(`shop.example.org/staff ${lost} from=`);
   await a.must("service", "update", "--domain-rm", "shop.example.org/staff", "web");
 });
 

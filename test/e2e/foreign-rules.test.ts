@@ -18,7 +18,8 @@ it("names a firewall that stops networks, and how to open it", async () => {
     expect(await ask(a, OUTSIDE4, 7000)).not.toBe("");
 
     // The rules end with the network, unless it names its interface.
-    const [, key] = /recreated.* needs new rules, unless .* option (\S+)$/.exec(remedy)!;
+    const caveat = /recreated.* needs new rules, unless .* option (\S+)$/;
+    const [, key] = caveat.exec(remedy)!;
     const recreate = async () => {
       await daemon.must("network", "disconnect", "web", "a");
       await daemon.must("network", "rm", "web");
@@ -26,7 +27,7 @@ it("names a firewall that stops networks, and how to open it", async () => {
       await daemon.must("network", "connect", "web", "a");
     };
     await recreate();
-    expect((await allow()).remedy).not.toContain("recreated");
+    expect((await allow()).remedy).not.toMatch(caveat);
     await recreate();
     expect(await ask(a, OUTSIDE4, 7000)).not.toBe("");
   } finally {

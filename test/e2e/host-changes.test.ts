@@ -1,9 +1,11 @@
 // Other programs change Weft's interfaces, addresses and rules on the host. The audit restores and reports them, and sandboxes get their
 // egress back without a restart.
+
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { TABLE_RESTORED } from "../../src/nat/host-nat.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const lab = new Lab();
 let daemon: Daemon;
@@ -71,5 +73,5 @@ test("blames nobody for a new network without IPv6 beside one with it", async ()
   await daemon.host.must(["nft", "flush", "chain", "inet", "weft", "weft_forward"]);
   await eventually("an audit has run", () => daemon.log.includes(TABLE_RESTORED, from));
   await daemon.must("network", "rm", "four");
-  expect(daemon.log.slice(from)).not.toContain("switched forwarding off");
+  expect(daemon.log.slice(from)).not.toContain(wording("src/nat/host-nat.ts", "switched forwarding off"));
 });

@@ -1,13 +1,16 @@
 // A new user's way from the installation to the purge, on stock Debian 13 with its own Docker (test/support/stock/stock-machine.ts). The user has
 // sudo, and is in the group docker. Only the ACME directory and the images are replaced. Each test continues where the last one ended.
+
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import type { pastDocument } from "../../src/cli/connections/past.ts";
 import { Host, Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";
 import { openMap } from "../support/map/map-browser.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 import { INTERNET, ROUTER, StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
 import { StockMap } from "../support/stock/stock-map.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 import { expectSite } from "../support/stock/stock-shop.ts";
 import { browserOn, expectOrder, forgeAnswer, PAYMENTS, removeStore, STRANGER, startStore } from "../support/stock/stock-store.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
@@ -183,7 +186,7 @@ describe("README.md's Compose file", () => {
     } finally {
       await map.close();
     }
-    expect(await host.must("weft status")).not.toMatch(/^warning/m);
+    expect(await warningsOf(host)).toEqual([]);
     // Let's Encrypt issues only five certificates a week for the same name.
     expect(lan.orders).toBe(1);
   }
@@ -319,7 +322,7 @@ describe.each([
     expect(await ping("site", INTERNET)).toMatchObject({ code: 0 });
     await expect.poll(answer).toBe("hello 200");
     await host.must(`sudo iptables -A FORWARD -s ${ROUTER} -j DROP`);
-    expect(await host.must("weft status")).not.toContain("firewall");
+    expect(await diagnosed(host, ...BLOCKED)).toEqual([]);
     await expect.poll(forward).toMatch(/-j DROP\n-A FORWARD -j WEFT-FORWARD$/);
     expect(await answer()).toContain("timed out");
     await host.must(`sudo iptables -D FORWARD -s ${ROUTER} -j DROP && docker rm -f site && docker network rm own`);

@@ -1,5 +1,6 @@
 // Nodes of Kubernetes without a kubelet: two hosts with Weft, a double of the API server, and pods that the test starts as a container runtime does.
 // test/nightly/kubernetes-cluster.test.ts has a real cluster.
+
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createConnection, createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -12,6 +13,7 @@ import { eventually } from "../support/daemon.ts";
 import { exposureOf, ONE_TAP, ONE_VETH } from "../support/fast-path/net-admin.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { KubernetesApi } from "../support/kubernetes/kubernetes-api.ts";
+import { diagnosed } from "../support/status.ts";
 import { addressOf, type ClusterHosts, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 import { hasBpf } from "../support/worlds/choice.ts";
 
@@ -105,7 +107,7 @@ it("says what a node waits for, and lets kubelet start pods when the node has a 
   await eventually("the daemon says why", async () => /Kubernetes has no node named a/.test(await cluster.daemons[0]!.must("status")));
   for (const node of NAMES) register(node);
   for (const node of NAMES) await eventually("the list is there", () => existsSync(listOf(node)));
-  expect(await cluster.daemons[0]!.must("status")).not.toMatch(/Kubernetes/);
+  expect(await diagnosed(cluster.daemons[0]!, "kubernetes-not-ready", "kubernetes-unreachable")).toEqual([]);
   schedule("a", "late");
   for (const node of NAMES) {
     const conditions = () => (api.get("nodes", node)!.status as { conditions?: object[] }).conditions;
@@ -279,7 +281,8 @@ it("keeps pods and rules while no API server answers, also over a crash, and sta
   await eventually("the daemon says why", async () => /API server/.test(await a!.must("status")));
   api.forbid("pods", false);
   await api.listen(PORT);
-  for (const daemon of cluster.daemons) await eventually("it is content", async () => !/API server/.test(await daemon.must("status")));
+  for (const daemon of cluster.daemons)
+    await eventually("it is content", async () => (await diagnosed(daemon, "kubernetes-unreachable")).length === 0);
 });
 
 it("has both ranges of a node that was made again with another one, until the old pods are gone", async () => {
@@ -327,7 +330,7 @@ it("sends nothing to a node that says its pods have addresses of others", async 
   expect(await accepts(two, one)).toEqual([true, true]);
   const routes = await cluster.daemons[1]!.must("route", "ls");
   for (const text of [...one.addresses, "198.51.100.1", "10.79.0.0"]) expect(routes).not.toContain(text);
-  expect(await status()).not.toMatch(/nftables/);
+  expect(await diagnosed(cluster.daemons[1]!, "nftables-failed")).toEqual([]);
   // One that has this node's address doesn't keep it from the routes to others.
   for (const [name, address, range] of [
     ["e", addressOf(1), "10.244.70.0/24"],

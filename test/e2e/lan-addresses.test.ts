@@ -1,9 +1,11 @@
 // Sandboxes on macvlan and ipvlan networks leave the addresses of the host and its neighbours alone.
 //
 //   host: eth0 .2, ::2 ── veth ── lan: .3, .5, ::3, ::4, and the router .254
+
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 
 const SOON = { timeout: 20_000, interval: 200 };
 const lab = new Lab();
@@ -79,7 +81,7 @@ test("a sandbox keeps an address that others have too, with a warning whose comm
   expect(commands).toEqual(["network disconnect lan nas", "network connect lan nas"]);
   for (const command of commands) await daemon.must(...command.split(" "));
   await host.ip("address delete 10.70.0.71/24 dev eth0");
-  await expect.poll(() => daemon.must("status"), SOON).not.toContain("on network lan");
+  await expect.poll(() => diagnosed(daemon, "lan-address-conflict"), SOON).toEqual([]);
   expect(await addressesIn("nas")).toEqual(["10.70.0.64"]);
   await daemon.must("rm", "nas", "web");
   await daemon.must("network", "rm", "lan");
@@ -106,5 +108,5 @@ test("a network that leads nowhere gets a warning", async () => {
   expect(await (await daemon.enter("lonely")).must(["ip", "route"])).not.toContain("default");
   expect(await daemon.must("status")).toContain("network bare can't reach anything");
   await daemon.must("network", "rm", "bare");
-  await expect.poll(() => daemon.must("status"), SOON).not.toContain("network bare");
+  await expect.poll(() => daemon.must("status"), SOON).not.toContain("bare");
 });

@@ -1,10 +1,12 @@
 // Published ports of the cluster's services: open on every host, with the client's address kept.
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { addressOf, type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
 import { ask, echo, type Kind, PYTHON } from "../support/topologies/routed-host.ts";
 import { answering } from "../support/traffic/members.ts";
+import { wording } from "../support/wording.ts";
 
 const NAME = 5000;
 const CLIENT = 5001;
@@ -45,7 +47,10 @@ async function service(name: string, ...flags: readonly string[]): Promise<void>
   await a!.must("service", "create", "--network", "front", ...flags, name);
   await eventually(`service ${name} is known`, async () => (await b!.cli(["service", "inspect", name])).code === 0);
   const created = await b!.cli(["sandbox", "create", "--service", name, `${name}-b`]);
-  expect(created).toMatchObject({ code: 0, stderr: expect.not.stringContaining("published ports") });
+  expect(created).toMatchObject({
+    code: 0,
+    stderr: expect.not.stringContaining(wording("src/controller/plan/service-ports.ts", "published ports")),
+  });
   const inside = await b!.enter(`${name}-b`);
   for (const kind of KINDS) {
     await echo(lab, inside, NAME, kind, `${name}-b`);
@@ -233,7 +238,10 @@ print(n, sizes)`;
     await a!.must("network", "rm", "ingress");
     await a!.must("service", "create", "--network", "front", "-p", "8401:80", "open");
     const late = await a!.cli(["service", "create", "--network", "vault", "-p", "8400:80", "sealed"]);
-    expect(late).toMatchObject({ code: 0, stderr: expect.not.stringContaining("unencrypted") });
+    expect(late).toMatchObject({
+      code: 0,
+      stderr: expect.not.stringContaining(wording("src/controller/views/plain-networks.ts", "between hosts unencrypted")),
+    });
     expect((await a!.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted");
   });
 

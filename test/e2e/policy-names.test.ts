@@ -1,4 +1,5 @@
 // No program is refused an address to which an allowed name has led it. test/nightly/policy-names.test.ts does the same for longer.
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
@@ -6,6 +7,7 @@ import { openNamesPath } from "../../src/config/defaults.ts";
 import { eventually, WEFT } from "../support/daemon.ts";
 import { ask, GREETER, type NameWorld, nameWorld, OPEN_PORT, visit, visitBy } from "../support/dns/name-world.ts";
 import { Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 
 const lab = new Lab();
 let world: NameWorld;
@@ -131,5 +133,5 @@ test("a name server with ever new addresses takes no room from other sandboxes, 
   expect([times.length, others]).toEqual([questions, "made 200"]);
   holder.child.stdin!.write("\n");
   expect((await holder.until(/holds\n(.*\n.*)\ndone/))[1]).toBe("hello\nOSError");
-  expect(await daemon.must("status")).not.toMatch(/no answers/);
+  expect(await diagnosed(daemon, "rules-full")).toEqual([]);
 });

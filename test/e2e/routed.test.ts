@@ -1,6 +1,8 @@
 // Routed networks: each host of a cluster has a range to itself, and sandboxes of all hosts reach each other by the kernels' routes.
+
 import { beforeAll, describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
+import { warningsOn } from "../support/status.ts";
 import { addressOf, clusterForFile } from "../support/topologies/cluster-hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
@@ -133,7 +135,7 @@ describe("ranges", () => {
     expect(await rangesOn(c!, "c")).toContain(own);
     for (const daemon of cluster.daemons) {
       await daemon.law();
-      expect(await daemon.must("status")).not.toContain("warning");
+      expect(await warningsOn(daemon)).toEqual([]);
     }
   });
 });

@@ -1,4 +1,5 @@
 // Programs in sandboxes: on a terminal, in the background with a log, and what the daemon shows of them, whichever process was killed.
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
@@ -6,6 +7,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { processOf } from "../../src/netns/process.ts";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { execute, type Host, Lab } from "../support/hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const lab = new Lab();
 let host: Host;
@@ -27,7 +29,7 @@ async function onTerminal(argv: readonly string[], ...steps: readonly string[]):
   const outcome = await execute(["python3", join(ROOT, "test/support/on-terminal.py"), WEFT, "--socket", daemon.socket, ...argv], {
     input: `${steps.join("\n")}\n`,
   });
-  expect(outcome.stdout + outcome.stderr).not.toContain("never shown");
+  expect(outcome.stdout + outcome.stderr).not.toContain(wording("test/support/on-terminal.py", "never shown"));
   return outcome.stdout;
 }
 

@@ -83,6 +83,6 @@ test("a roaming host is told that the manager's port for ESP is closed, and need
   };
   expect(await joinWithout(4500)).toContain("UDP to the manager is blocked, so Weft uses TCP");
   await worker.api.cluster.leave();
-  expect(await joinWithout(4789)).not.toMatch(/closed|blocked/);
+  expect((await joinWithout(4789)).trimEnd().split("\n")).toEqual([expect.stringContaining("other hosts can't connect to this one")]);
   expect((await worker.api.cluster.status()).state).toBe("following");
 }, 120_000);

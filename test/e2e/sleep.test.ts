@@ -46,7 +46,7 @@ it("is woken at its published port by the host, and by outside clients only with
   expect(await call(host, "127.0.0.1", "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
   await daemon.must("service", "update", "--wake-by", "192.0.2.0/24", "wiki");
   await wiki.asleep("pause");
-  expect(await daemon.must("service", "ps", "wiki")).not.toContain("refused");
+  expect(await daemon.must("service", "ps", "wiki")).not.toContain(OUTSIDE4);
   expect(await call(outside, HOST4, "tcp", 1, 8080)).toEqual([expect.stringMatching(/ 0$/)]);
   await expect.poll(() => daemon.log).toContain(`"by":"${OUTSIDE4}"`);
 });

@@ -1,4 +1,5 @@
 // A real ufw treats a published port as it treats the port of a program on the host, which is the oracle.
+
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
@@ -6,6 +7,7 @@ import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { adviceFor, answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls/firewalls.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 
 const SOON = { timeout: 20_000, interval: 100 };
 const [PUBLISHED, OF_HOST] = [8090, 8091];
@@ -99,7 +101,7 @@ it("lets a container's own port and its outbound traffic pass, as Docker's bridg
   await host.command("network", "create", "-d", "weft", "shop");
   await host.command("run", "-d", "--name", "app", "--network", "shop", "-p", "8080:80", "server");
   await expect.poll(() => Promise.all([answers(host, 8080), fetches(host, "app", OUTSIDE_ADDRESS)]), SOON).toEqual([true, true]);
-  expect(await host.weft("status")).not.toContain("blocks");
+  expect(await diagnosed(host, ...BLOCKED)).toEqual([]);
 });
 
 it("keeps a container from a program on the host, until the rule of docs/troubleshooting.md allows its subnet", async () => {

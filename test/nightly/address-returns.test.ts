@@ -1,9 +1,11 @@
 // Hosts with two cards: by the first one they reach each other, and the second one has the default route, which leads to nobody. Their addresses go for
 // longer than a daemon waits, and come back.
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { addressOf, type ClusterHosts, clusterHosts, join, onLink } from "../support/topologies/cluster-hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const SECOND = { 4: ["198.18.0.2/24", "198.18.0.1"], 6: ["2001:db8:9::2/64", "2001:db8:9::1"] } as const;
 const lab = new Lab();
@@ -60,6 +62,6 @@ describe("a host that loses its address and gets it back", () => {
     await getBack(0);
     await reaches(a!, "s0", "s1");
     expect(await known()).toBe(before);
-    expect(a!.log).not.toContain("overlays use this host's current address");
+    expect(a!.log).not.toContain(wording("src/daemon/underlay.ts", "overlays use this host's current address"));
   });
 });

@@ -1,6 +1,8 @@
 // A firewall between two workers, as of a cloud, that lets each of them talk to the manager alone. It is made after they have joined.
+
 import { expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
+import { diagnosed } from "../support/status.ts";
 import { clusterForFile } from "../support/topologies/cluster-hosts.ts";
 
 const cluster = clusterForFile(3, async ({ daemons: [a, b, c] }) => {
@@ -34,9 +36,9 @@ it.each([4789, 4500])("between two workers, UDP port %i is named by doctor and s
       expect(stdout).toMatch(new RegExp(`UDP port ${port} of host ${other} \\(.*\\) is closed to this host`));
       expect(await daemon.must("status")).toContain(`UDP port ${port} of host ${other}`);
     }
-    expect(await cluster.daemons[0]!.must("status")).not.toContain("is closed to");
+    expect(await diagnosed(cluster.daemons[0]!, "cluster-port-closed")).toEqual([]);
   } finally {
     await open();
   }
-  await eventually("nobody is warned any longer", async () => !(await b!.must("status")).includes("is closed to"), 40_000);
+  await eventually("nobody is warned any longer", async () => (await diagnosed(b!, "cluster-port-closed")).length === 0, 40_000);
 });

@@ -1,7 +1,9 @@
 // Machines that boot from a copy of another host's disk, and hosts that only look like that: restored ones, and those with a new NIC.
+
 import { writeFileSync } from "node:fs";
 import { join as joinPath } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import type { Code } from "../../src/diagnostics/diagnostic.ts";
 import { eventually } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { Lab } from "../support/hosts.ts";
@@ -144,7 +146,7 @@ it("brings a host with a new NIC or a new address back while the manager is down
     await gcp.host.ip(change);
     await gcp.daemon.start();
     await eventually("the workers reach each other", () => answers("shop", gcp, third), 120_000);
-    expect((await diagnosticsOf(gcp.daemon)).map(({ code }) => code)).not.toContain("machine-changed");
+    expect((await diagnosticsOf(gcp.daemon)).map(({ code }) => code)).not.toContain("machine-changed" satisfies Code);
   }
 });
 

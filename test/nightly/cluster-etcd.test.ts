@@ -1,6 +1,8 @@
 // The cluster's rows are in etcd, and two managers serve them at the same time. Each may die, and etcd may be away for a while.
+
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import type { RingRow } from "../../src/cluster/rows.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { hostsWithEtcd } from "../support/etcd/cluster-etcd.ts";
 import type { EtcdServer } from "../support/etcd/etcd.ts";
@@ -47,7 +49,7 @@ it("is made with the overlays that the host has, and refuses what can't work", a
   const logs = etcd.files().filter((path) => path.endsWith(".wal"));
   const written = logs.map((path) => readFileSync(path, "latin1")).join("");
   expect(written).toContain("rows/ring/gossip");
-  expect(written).not.toContain('"turnedAt"'); // which stands beside the gossip keys
+  expect(written).not.toContain(JSON.stringify("turnedAt" satisfies keyof RingRow)); // which stands beside the gossip keys
 });
 
 it("is served by both managers at the same time", async () => {

@@ -49,11 +49,10 @@ describe("the state of hosts", () => {
     const program = cluster.lab.background(cluster.hosts[1]!, ["python3", "-c", serve]);
     await program.until(/serves/);
     await b!.start();
-    await eventually("the status names the port", async () =>
-      /10\.79\.0\.2:7946 is in use by another program/.test(await b!.must("status")),
-    );
+    const taken = /10\.79\.0\.2:7946 is in use by another program/;
+    await eventually("the status names the port", async () => taken.test(await b!.must("status")));
     await b!.must("sandbox", "exec", "near", "--", "ping", "-c", "1", "-w", "5", "far");
     await program.end("SIGKILL");
-    await eventually("the port is open", async () => !/in use/.test(await b!.must("status")), 15_000);
+    await eventually("the port is open", async () => !taken.test(await b!.must("status")), 15_000);
   });
 });

@@ -1,4 +1,5 @@
 // What may happen to an etcd that the managers run: it is full, its leader dies while changes run, most managers are lost, and managers leave or move.
+
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,6 +7,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { askEtcd, cutPower, endEtcd, etcdOf, voters, withSmallEtcd } from "../support/etcd/managed-etcd.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 const FULL_BYTES = 16 * 1024 * 1024;
@@ -63,7 +65,7 @@ it("makes room by itself when it is full", async () => {
   if (code !== 0) expect(stderr).toMatch(/it is full: the managers free some space within seconds, so try again/);
   await eventually("changes are taken again", async () => (await b!.cli(["network", "create", "-d", "overlay", "roomy"])).code === 0);
   for (const { DbSize } of (await storeOf(a!)).Members) expect(Number(DbSize)).toBeLessThan(FULL_BYTES / 4);
-  await eventually("no host calls it full", async () => !/full/.test((await statusOf(a!)).Warnings.join()));
+  await eventually("no host calls it full", async () => (await diagnosed(a!, "etcd-full")).length === 0);
 });
 
 it("loses no change when the leader dies", async () => {

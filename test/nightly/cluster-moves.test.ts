@@ -1,7 +1,9 @@
 // Hosts of a cluster that get another address or another name: the others follow, and their sandboxes stay connected.
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
@@ -86,6 +88,6 @@ describe("a host with another name", () => {
     await b!.killWeft();
     await b!.start(["--node-name", "b"]);
     await eventually("host c has got its name", async () => (await namesOn(a!)).join() === "a,b,db");
-    expect(await status()).not.toContain("another host is named");
+    expect(await diagnosed(c!, "host-duplicate")).toEqual([]);
   });
 });

@@ -1,6 +1,8 @@
 // Two hosts with a real ufw form a cluster by following the messages.
+
 import { resolve } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
+import type { Level } from "../../src/cli/doctor/check.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { type DockerHost, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { installUfw, shell } from "../support/firewalls/firewalls.ts";
@@ -38,6 +40,7 @@ it("names all closed ports at once, and accepts rules for single hosts", async (
   const { stdout } = await attempt(a, "doctor");
   expect(stdout).toMatch(/^note +daemon\n.*ports \(UDP 7946, UDP 4500\)/m);
   // These machines have no name server.
-  expect(stdout).not.toMatch(/^problem {2}(?!DNS servers)/m);
+  const rows: { Check: string; Level: Level }[] = JSON.parse((await attempt(a, "doctor", "--format", "json")).stdout);
+  expect(rows.filter(({ Check, Level }) => Level === "problem" && Check !== "DNS servers")).toEqual([]);
   await expectRemedy("firewall-blocks-cluster", status, () => shell(a, `ufw allow from ${b.address} to any port 4500,7946 proto udp`));
 }, 300_000);

@@ -1,5 +1,6 @@
 // Slow, failing and read-only disks under a daemon: clients that wait for a change to be stored wait or get the reason, and all others are
 // served. When the disk works again, the daemon uses it without a restart.
+
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,6 +9,8 @@ import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { DiskDouble } from "../support/failures/disk-double.ts";
 import { type Host, Lab, must, namespaceMounts } from "../support/hosts.ts";
+import { diagnosedIn } from "../support/status.ts";
+import { wording } from "../support/wording.ts";
 
 const lab = new Lab();
 const folder = mkdtempSync(join(tmpdir(), `${lab.prefix}-disk-`));
@@ -84,7 +87,8 @@ test("a daemon starts on a directory that is read-only, serves what is stored, a
       expect(await weft("network", "create", "late")).toMatchObject({ code: 1, stderr: expect.stringMatching(/read-only/) });
       await must(["mount", "-o", "remount,bind,rw", stateDir]);
       expect(await weft("network", "create", "late")).toMatchObject({ code: 0 });
-      await eventually("the warning is gone", async () => !(await weft("status")).stdout.includes("none can start or change"));
+      const unwritable = async (): Promise<string[]> => diagnosedIn((await weft("status", "--format", "json")).stdout, "store-unwritable");
+      await eventually("the warning is gone", async () => (await unwritable()).length === 0);
     } finally {
       await late.end();
     }
@@ -111,13 +115,14 @@ test("after a reboot with a read-only directory, the host's rules come as soon a
   try {
     await must([other.argv()[0]!, "--socket", socket, "status", "--wait", "60s"]);
     expect(late.stderr).toMatch(/cannot write .*\/lock: EROFS: read-only file system.*mount it writable/);
-    expect(late.stderr).not.toMatch(/EBADF|free some space/);
+    expect(late.stderr).not.toContain("EBADF");
+    expect(late.stderr).not.toContain(wording("src/base/errors.ts", "free some space"));
     expect(await weft("status")).toMatch(/no ports are published: cannot write .*forwarding\.json.*read-only.*mount it writable/);
     const rules = (): Promise<string> => after.must(["nft", "list", "ruleset"]);
     expect(await rules()).not.toContain("masquerade");
     await must(["mount", "-o", "remount,rw", other.stateDir]);
     await eventually("networks reach out", async () => (await rules()).includes("masquerade")); // audits are a minute apart
-    expect(await weft("status")).not.toContain("no ports are published");
+    expect(diagnosedIn(await weft("status", "--format", "json"), "nftables-failed")).toEqual([]);
   } finally {
     await late.end();
   }

@@ -1,5 +1,6 @@
 // The embedded DNS server with hostile and broken clients and servers: clients by UDP and TCP, and servers outside.
 // @reads bench/dns-client.mjs
+
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { getPriority, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { findHelpers } from "../../src/dns/helper/processes.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Background, type Host, Lab } from "../support/hosts.ts";
 import { PYTHON } from "../support/topologies/routed-host.ts";
+import { wording } from "../support/wording.ts";
 
 const lab = new Lab();
 let host: Host;
@@ -253,7 +255,7 @@ s = call(); s.sendall(os.urandom(70000)); s.close()`);
 
 test("thousands of questions of any bytes, and the next gets its answer", async () => {
   await askAnyBytes();
-  expect(daemon.log).not.toContain("DNS helper");
+  expect(daemon.log).not.toContain(wording("src/dns/helper/helper.ts", "DNS helper"));
 });
 
 test("the DNS helper has a raised priority, except during a flood", async () => {

@@ -1,7 +1,9 @@
 // What a newcomer types: networks of Docker alone, what Docker's user reads if that fails, and containers as members of services.
+
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { formCluster } from "../support/weft-host.ts";
 
 let world: DockerHosts;
@@ -43,7 +45,7 @@ it("advises what Docker's command can do", async () => {
   // Without weft.driver, the network starts anyway.
   expect(await create("--subnet", subnet)).toMatchObject({ code: 0 });
   await a!.docker("start", "first", "--network", "app");
-  expect(await a!.weft("status")).not.toContain("is a bridge on this host");
+  expect(await diagnosed(a!, "overlay-refused")).toEqual([]);
   await a!.docker("remove", "first");
   await a!.docker("network", "rm", "app");
   await a!.weft("network", "create", "-d", "overlay", "--subnet", "10.79.0.0/24", "taken");

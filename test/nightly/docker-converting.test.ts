@@ -1,11 +1,13 @@
 // Follows docs/converting.md in both directions on a stock machine, with a project that ran on Docker's bridge before Weft was installed.
 // Each test continues where the last one ended.
 // @reads docs/converting.md
+
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { exampleOf, isComposeFile, run } from "../support/manual/pages.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 import { compose, DOMAIN, expectSite, protect, WAITING } from "../support/stock/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 300_000 });
@@ -67,7 +69,7 @@ it("converts the project, which keeps its data, names and ports", async () => {
   await expectWorking("weft");
   expect(await interfaces()).toEqual(["eth0", "eth1", "lo"]);
   await expect.poll(() => host.must("weft project ls"), WAITING).toMatch(/^shop +running +a +db, web$/m);
-  expect(await host.must("weft status")).not.toMatch(/^warning/m);
+  expect(await warningsOf(host)).toEqual([]);
 });
 
 it("goes back with its data, but without its domain and allowlist", async () => {

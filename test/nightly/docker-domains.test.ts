@@ -1,6 +1,7 @@
 // Domains by labels, with a real Docker, Compose and Caddy. Names end in .internal, so Weft's own authority certifies them. Host a has
 // Docker and the door. Host b joins it as a worker at the end.
 // @needs partner:door:newest
+
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -175,8 +176,7 @@ it("warns of a container with a domain that still listens nowhere after two minu
     "900",
   );
   await expect.poll(() => a.weft("service", "ls"), RETRIED).toContain("mute");
-  expect(await a.weft("status")).not.toContain("no program in sandbox mute");
-  await expect
-    .poll(() => a.weft("status"), { timeout: 150_000, interval: 5000 })
-    .toContain("no program in sandbox mute listens on port 80");
+  const warning = "no program in sandbox mute listens on port 80";
+  expect(await a.weft("status")).not.toContain(warning);
+  await expect.poll(() => a.weft("status"), { timeout: 150_000, interval: 5000 }).toContain(warning);
 }, 200_000);

@@ -1,14 +1,17 @@
 // Runs the Compose files of examples/ exactly as written, with the commands in their heads, and visits each port and name that they declare.
 // @needs partner:door:newest
 // @reads README.md
+
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
+import { CONTAINERS } from "../../src/diagnostics/codes/containers.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { diagnosticsOn } from "../support/status.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 40_000, interval: 300 };
@@ -83,7 +86,7 @@ it.each(FILES)(
         await expect.poll(visit, SOON).toMatch(HOST_NAME);
       }
     }
-    expect(await host.weft("status")).not.toMatch(/label|container/);
+    expect((await diagnosticsOn(host)).filter(({ Code, Severity }) => Code in CONTAINERS && Severity !== "note")).toEqual([]);
     await project.run("down");
     // The next example may have the same domain.
     const states = (): Promise<string> => host.weft("project", "ls", "--format", "{{.State}}");

@@ -107,10 +107,11 @@ networks:
     await expectWorking();
     await expect.poll(() => must("weft policy suggest media"), SOON).toContain("pay.test:80");
     const lacking = "echo 'services: { vpn: { labels: { weft.egress: internet } } }' | weft policy check media -f -";
-    expect((await projects.try(lacking)).stderr).toContain("media/vpn can bypass its lists, because it has NET_ADMIN");
+    const bypass = "can bypass its lists";
+    expect((await projects.try(lacking)).stderr).toContain(`media/vpn ${bypass}, because it has NET_ADMIN`);
     const applying = /^To apply it, run `(.*)`$/m.exec(await must("weft policy suggest media --write"))![1]!;
     const checked = await projects.try("docker-compose config | weft policy check media -f -", "media");
-    expect(checked).toMatchObject({ code: 0, stderr: expect.not.stringContaining("bypass") });
+    expect(checked).toMatchObject({ code: 0, stderr: expect.not.stringContaining(bypass) });
     await must(`${applying} --yes`);
     await expectWorking();
     expect(await projects.reached("media/2048", ["evil.test"])).toEqual([]);

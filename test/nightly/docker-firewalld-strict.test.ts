@@ -1,5 +1,6 @@
 // firewalld with `StrictForwardPorts=yes`: `ports:` behave as on Docker's bridge beside them, and views admit that Weft's ports are closed.
 // @needs partner:door:newest
+
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -9,6 +10,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import { startStrictFirewalld } from "../support/firewalls/firewalld.ts";
 import { adviceFor, answers, fetches, serveOutside, shell } from "../support/firewalls/firewalls.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 30_000, interval: 300 };
@@ -57,7 +59,7 @@ afterAll(() => world?.end());
 it("serves `ports:` only at the host's loopback, without a warning", async () => {
   expect(await reachBoth()).toEqual([LOCAL, LOCAL]);
   expect(await answersHost(await addressOf("weft"), 80)).toBe(true);
-  expect(await host.weft("status")).not.toContain("firewall");
+  expect(await diagnosed(host, ...BLOCKED)).toEqual([]);
 });
 
 it("opens `ports:` with a forward port, until firewalld reloads", async () => {
@@ -76,5 +78,5 @@ it("says that a domain and a port of weft.publish are closed, and how to open th
   expect([await hasDomain(), await answers(host, 8090)]).toEqual([false, false]);
   await shell(host, `${(await advice()).join("; ")}; firewall-cmd --reload`);
   await expect.poll(() => Promise.all([hasDomain(), answers(host, 8090)]), SOON).toEqual([true, true]);
-  await expect.poll(() => host.weft("status"), SOON).not.toContain("blocks");
+  await expect.poll(() => diagnosed(host, ...BLOCKED), SOON).toEqual([]);
 });

@@ -1,4 +1,5 @@
 // With a real firewalld, containers have what they would have on Docker's bridge, which runs beside them.
+
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
@@ -7,6 +8,7 @@ import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { startFirewalld } from "../support/firewalls/firewalld.ts";
 import { answers, fetches, serveOutside, shell } from "../support/firewalls/firewalls.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 
 const SOON = { timeout: 30_000, interval: 300 };
 const PORTS = { bridge: 8080, weft: 8081 } as const;
@@ -48,7 +50,7 @@ afterAll(() => world?.end());
 it("has outbound traffic, ports and access to the host, which is closed to others", async () => {
   expect(await reachBoth()).toEqual([OPEN, OPEN]);
   expect(await answers(host, 9000)).toBe(false);
-  expect(await host.weft("status")).not.toContain("firewall");
+  expect(await diagnosed(host, ...BLOCKED)).toEqual([]);
 });
 
 it("has them again after a reload", async () => {

@@ -1,5 +1,6 @@
 // Compose projects with labels on one host, through what happens to a home server: reboots, prunes, backups and other programs.
 // @needs partner:door:newest
+
 import { existsSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
@@ -11,6 +12,8 @@ import { BUSYBOX, ComposeProject, serverImage } from "../support/docker/compose-
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { selfSigned } from "../support/domains/door-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { diagnosed } from "../support/status.ts";
+import { wording } from "../support/wording.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 40_000, interval: 300 };
@@ -108,7 +111,7 @@ it("publishes a service's ports beside Docker's, for TCP and UDP in both familie
   await host.killWeft();
   await host.startWeft();
   await expect.poll(() => byPort(8081), SOON).toBe("wiki");
-  expect(host.log).not.toContain("leaked addresses");
+  expect(host.log).not.toContain(wording("src/controller/upkeep/pools.ts", "leaked addresses"));
 }, 180_000);
 
 it("follows changed labels, keeps what was set by hand, and reports mistakes", async () => {
@@ -123,7 +126,7 @@ it("follows changed labels, keeps what was set by hand, and reports mistakes", a
   await host.weft("service", "update", "--no-sleep", "home-app");
   const [, advice = ""] = /differs from the labels of container app \(weft\.sleep\): run `weft (.*?)`/.exec(await status())!;
   await host.weft(...advice.split(" "));
-  expect(await status()).not.toContain("differs");
+  expect(await diagnosed(host, "labels-differ")).toEqual([]);
 }, 180_000);
 
 it("warns of a site that has crashed or was lost in Docker's restart, but not of one that was stopped", async () => {
@@ -142,7 +145,7 @@ it("warns of a site that has crashed or was lost in Docker's restart, but not of
   await host.startDocker();
   await startAsPrinted();
   await project.run("stop", "-t", "0");
-  await expect.poll(() => host.weft("domain", "ls"), SOON).not.toMatch(/ open$/m);
+  await expect.poll(() => host.weft("domain", "ls", "--format", "{{.Open}}"), SOON).not.toContain("true");
   expect(await diagnostics()).toEqual([]);
 }, 180_000);
 
@@ -187,7 +190,7 @@ it("says that labels have no effect on other networks, and keeps a container awa
   await expect.poll(() => inspected(".Warnings"), SOON).toContain("member app stays awake: container guest uses its network");
   await project.run("stop", "stray", "guest");
   await becomes("exited");
-  expect(await status()).not.toContain("no effect");
+  expect(await diagnosed(host, "labels-without-network", "label-idle")).toEqual([]);
 }, 120_000);
 
 it("names the sidecars that a restart has left in the old namespace", async () => {
@@ -196,7 +199,7 @@ it("names the sidecars that a restart has left in the old namespace", async () =
   project = new ComposeProject(host, "home", file(keys).replace("networks:", `${side}\nnetworks:`));
   await project.run("up", "-d");
   await expect.poll(byPort, SOON).toBe("wiki");
-  expect(await status()).not.toContain("sidecar-disconnected");
+  expect(await diagnosed(host, "sidecar-disconnected")).toEqual([]);
   await host.command("restart", "app");
   await expectRemedy("sidecar-disconnected", diagnostics, async ({ steps }) => {
     expect(await byPort()).not.toBe("wiki");
@@ -265,7 +268,7 @@ it("says that a prune has removed a sleeper, until it runs again", async () => {
   await expect.poll(status, SOON).toContain("container app was removed while it slept");
   await expect.poll(() => host.weft("network", "ls", "--format", "{{.Name}}"), SOON).not.toContain("docker-");
   await project!.run("up", "-d");
-  await expect.poll(status, SOON).not.toContain("was removed");
+  await expect.poll(() => diagnosed(host, "container-not-wakeable"), SOON).toEqual([]);
 }, 120_000);
 
 it("gives the first connection its egress address, and warns if another network has the default route", async () => {

@@ -1,11 +1,13 @@
 // Compose's names with a real Docker: in commands, in DNS on a network that two projects and two hosts share, and after Compose has lost
 // the aliases.
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { WEFT } from "../support/daemon.ts";
 import { BUSYBOX, ComposeProject } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { diagnosed } from "../support/status.ts";
 
 const SOON = { timeout: 30_000, interval: 200 };
 const SHARED = "{ external: true, name: shared }";
@@ -92,5 +94,5 @@ it("leads to the project's own db on another host, and doesn't warn of replicas"
   await expect.poll(() => visit("site-web-1", "db"), SOON).toBe("site-db");
   for (let time = 0; time < 5; time++) expect(await visit("site-web-1", "db")).toBe("site-db");
   expect(await visit("other-db-1", "db")).toBe("other-db");
-  expect(await a.weft("status")).not.toContain("also has a sandbox");
+  expect(await diagnosed(a, "name-shared")).toEqual([]);
 }, 240_000);

@@ -1,5 +1,6 @@
 // What users do with a real Docker and Compose while Weft is down or hung. Afterwards the containers run that Docker would have kept
 // running, and no endpoint, address, name or port is stuck. Docker needs 15 s to give up on each request, so the cases run side by side.
+
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, type ExpectStatic, it, vi } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
@@ -8,6 +9,7 @@ import { eventually } from "../support/daemon.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { crash, failedStarts, followAdvice, running, SOON } from "../support/docker/docker-outage.ts";
+import { warningsOn } from "../support/status.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 300_000 });
 
@@ -72,7 +74,7 @@ async function recovers(expect: ExpectStatic, host: DockerHost, projects: Projec
     await projects[name].run("up", "-d");
     for (const port of [8000, 9000]) await expect.poll(() => visit(host, port + at), SOON).toBe(name);
   }
-  expect(await host.weft("status")).not.toMatch(/warning/i);
+  expect(await warningsOn(host)).toEqual([]);
   for (const name of NAMES) await projects[name].run("down");
   await expect.poll(() => host.weft("network", "ls", "--format", "{{.Name}}"), SOON).not.toContain("docker-");
   expect([await host.weft("ps", "-aq"), await host.weft("service", "ls", "-q")]).toEqual(["", ""]);

@@ -195,10 +195,11 @@ it("says so if another driver's network has a default route", async () => {
     paths.start("whole", ["both 10.85.0.2", "dual 10.84.0.3"]),
   ]);
   await paths.named("inner", "half", "whole");
-  expect(await allow(cell, "inner", `${FAR}:80`)).toContain("network proxy carries the outbound traffic and the ports of container inner");
+  const carries = "carries the";
+  expect(await allow(cell, "inner", `${FAR}:80`)).toContain(`network proxy ${carries} outbound traffic and the ports of container inner`);
   await allow(cell, FAR, "inner:80");
   expect(await allow(shop, "half", `${FAR}:80`)).toMatch(/network dual carries the IPv6 traffic of container half.*enable_ipv6: true/);
-  expect(await allow(both, "whole", `${FAR}:80`)).not.toContain("carries");
+  expect(await allow(both, "whole", `${FAR}:80`)).not.toContain(carries);
   await agree(
     ["allowed", `inner ${OUTSIDE_ADDRESS}:80`, "inner", OUTSIDE_ADDRESS],
     ["allowed", `${OUTSIDE_ADDRESS} inner:80`, OUTSIDE, HOST_ADDRESS, 8080],
@@ -213,7 +214,7 @@ it("says so if another driver's network has a default route", async () => {
   await paths.named("inner");
   await allow(shop, "inner", `${FAR}:80`);
   await allow(shop, FAR, "inner:80");
-  expect((await bypasses()).join()).not.toContain("network proxy carries");
+  expect((await bypasses()).join()).not.toContain(`network proxy ${carries}`);
   await agree(["refused", `${OUTSIDE_ADDRESS} inner:80`, OUTSIDE, HOST_ADDRESS, 8080]);
   for (const text of await bypasses()) await host.command(.../`docker (network disconnect [^`]+)`/.exec(text)![1]!.split(" "));
   await eventually("the warnings are gone", async () => (await bypasses()).length === 0);

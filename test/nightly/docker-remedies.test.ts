@@ -1,6 +1,7 @@
 // The remedies of the diagnostics about containers, as users apply them: pasted into a Compose file, or into `docker run` and `docker
 // network create`.
 // @needs partner:docker:newest
+
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
@@ -11,6 +12,7 @@ import { expectRemedy, fromStatus, pasted, type Shown } from "../support/diagnos
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { diagnosed } from "../support/status.ts";
 import { succeeded } from "../support/weft-host.ts";
 
 /** Debian 12's has no default-network-opts, and its Compose no driver_opts for a service's network. */
@@ -246,7 +248,7 @@ describe("with commands", { timeout: 120_000 }, () => {
   it("takes sleep from a container that a proxy calls on Docker's bridge", async () => {
     await up("docker", { container: [label("weft.sleep", "1h")] });
     await shell("docker network create proxy && docker network connect proxy app");
-    expect(await host.weft("status")).not.toContain("sleep-other-network");
+    expect(await diagnosed(host, "sleep-other-network")).toEqual([]);
     await shell("docker run -d --name traefik --network proxy plain");
     await expectRemedy("sleep-other-network", status, async () => {
       await up("docker", {});

@@ -1,9 +1,11 @@
 // The options that warnings about services advise, pasted into a Compose file or into `docker network create`. Host a has Docker and the
 // front door, and host b only makes it a cluster of two.
 // @needs partner:door:newest
+
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { HOST_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
+import type { Code } from "../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, fromStatus, pasted, type Shown } from "../support/diagnostics.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
@@ -79,7 +81,7 @@ describe.each(["Compose", "Docker"] as const)("a user of %s", { timeout: 240_000
   it("encrypts the requests from the front door", async () => {
     await expectRemedy("domain-unencrypted", status, await start("plain", DOMAIN, { "weft.driver": "overlay", encrypted: "false" }), WAIT);
     await opens();
-    expect((await status()).map(({ code }) => code)).not.toContain("domain-unencrypted");
+    expect((await status()).map(({ code }) => code)).not.toContain("domain-unencrypted" satisfies Code);
   });
 
   it("gets the IPv6 clients of a port that all hosts publish", async () => {

@@ -1,10 +1,12 @@
 // A real dockerd that has settings of its own, and a docker_gwbridge that its user has created.
 // @needs partner:docker:newest
+
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { diagnosed } from "../support/status.ts";
 
 /** Debian 12's has no default-network-opts. */
 const DOCKER = await unpackPartner("docker", "newest");
@@ -75,7 +77,7 @@ it("warns if docker_gwbridge publishes on all addresses, with a remedy", async (
   expect(await status()).toMatch(/container vault sends its traffic through Docker's bridge docker_gwbridge, .* egress=false/);
   await followAdvice("vault");
   expect(await isPublic("vault", "bank")).toBe(false);
-  await expect.poll(status, PATIENT).not.toContain("on all addresses");
+  await expect.poll(() => diagnosed(host, "gwbridge-open"), PATIENT).toEqual([]);
   await host.docker("remove", "vault");
 });
 
@@ -108,7 +110,7 @@ it("warns if docker_gwbridge hides part of a route, with a remedy", async () => 
   expect(await way()).not.toContain(OUTSIDE_ADDRESS);
   await expectRemedy("gwbridge-subnet", diagnostics, () => followAdvice());
   expect(await way()).toContain(OUTSIDE_ADDRESS);
-  await expect.poll(status, PATIENT).not.toContain("for docker_gwbridge");
+  await expect.poll(() => diagnosed(host, "gwbridge-subnet"), PATIENT).toEqual([]);
 });
 
 it("takes a container off docker_gwbridge at its restart, once Weft can be its gateway", async () => {

@@ -1,10 +1,12 @@
 // Containers that sleep, with a real Docker and Compose.
+
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { composeProgram } from "../support/docker/compose.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { diagnosed, SLEEP_TROUBLE } from "../support/status.ts";
 
 const WHILE_HELD = "while [ -e /wiki/held ]; do /bin/busybox sleep 1; done";
 const IF_BROKEN = "[ ! -e /wiki/broken ] || exit";
@@ -79,7 +81,7 @@ it("stops a member of a user's service, and starts it for a client, also after a
     expect(await visit()).toMatch(HOST_NAME);
     await expect.poll(members, SOON).toBe("app serving");
   }
-  expect(await host.weft("status")).not.toContain("member app");
+  expect(await diagnosed(host, ...SLEEP_TROUBLE)).toEqual([]);
 });
 
 it("pauses it, and lets it continue for a client", async () => {
@@ -100,7 +102,7 @@ it("says where to look if it doesn't listen in time", async () => {
   await host.weft("service", "update", "--wake-timeout", "30s", "wiki");
   rmSync(held);
   await expect.poll(visit, SOON).toMatch(HOST_NAME);
-  await expect.poll(() => host.weft("status"), SOON).not.toContain("member app");
+  await expect.poll(() => diagnosed(host, ...SLEEP_TROUBLE), SOON).toEqual([]);
 });
 
 it.each([
@@ -116,7 +118,7 @@ it.each([
   await expect.poll(members, SOON).toBe("app-asleep asleep");
   renameSync(to, from);
   expect(await visit()).toMatch(HOST_NAME);
-  expect(await host.weft("status")).not.toContain("member app");
+  expect(await diagnosed(host, ...SLEEP_TROUBLE)).toEqual([]);
 });
 
 /** As an updater does with a container that is stopped. */

@@ -3,6 +3,7 @@
 //
 // WEFT_SOAK_S is the time for the random events. Each kind of event happens at least once, however short it is.
 // @needs partner:door:newest
+
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
@@ -12,6 +13,7 @@ import { CALM, CHURN, type Event, OUTAGES, SoakHost } from "../support/docker/so
 import { growth, type Heap, heapsOf, probeEnvironment } from "../support/failures/heaps.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { random } from "../support/random.ts";
+import { wording } from "../support/wording.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOAK_MS = Number(process.env.WEFT_SOAK_S ?? 60) * 1000;
@@ -96,7 +98,8 @@ it("keeps the heaps, descriptors and kernel objects of a daemon that runs for lo
   await expectNoMoreThan(objects);
   // The daemon forgets what Docker knew about an ended container only at its next look, within a minute.
   await expect.poll(() => grownSince(before), { timeout: 120_000, interval: 15_000 }).toEqual([]);
-  expect(host.docker.log).not.toMatch(/ (ERROR|FATAL) |memory leak|another program/);
+  expect(host.docker.log).not.toMatch(/ (ERROR|FATAL) |memory leak/);
+  expect(host.docker.log).not.toContain(wording("src/controller/upkeep/repair.ts", "another program"));
 });
 
 it("leaves nothing behind when the daemon is killed, hangs or restarts", async () => {
@@ -107,5 +110,6 @@ it("leaves nothing behind when the daemon is killed, hangs or restarts", async (
   await soak(["kill", "stop", "hang"], { ...CHURN, ...OUTAGES }, SOAK_MS / 6, SEED + 2);
   await soak(["replace"], OUTAGES, 0, SEED);
   await expectNoMoreThan(objects);
-  expect(host.docker.log).not.toMatch(/ FATAL |memory leak|another program/);
+  expect(host.docker.log).not.toMatch(/ FATAL |memory leak/);
+  expect(host.docker.log).not.toContain(wording("src/controller/upkeep/repair.ts", "another program"));
 });

@@ -1,5 +1,6 @@
 // A project with its app on host a and its database on host b, and the slips of its user. Each test continues where the last one ended.
 // @needs partner:docker26:newest partner:door:newest
+
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
@@ -7,6 +8,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import { SOON } from "../support/docker/docker-outage.ts";
 import { projectOn, statusOf, visit } from "../support/docker/docker-user.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { wording } from "../support/wording.ts";
 
 const DOCKER = await unpackPartner("docker26", "newest");
 const CADDY = await unpackPartner("door", "newest");
@@ -81,7 +83,7 @@ it("knows the other host's services when it suggests and checks lists", async ()
   await a.weft("observe", "on");
   const [suggested, checked] = [await a.cli(["policy", "suggest", "news"]), await a.cli(["policy", "check", "news"])];
   expect(suggested.stderr).toContain(`db gets no list, because it is on host ${b.machine.short}`);
-  expect(checked.stderr).not.toContain("has this name");
+  expect(checked.stderr).not.toContain(wording("src/cli/allowlists/check.ts", "has this name"));
   await a.weft("observe", "off");
 });
 

@@ -2,6 +2,7 @@
 // Each test continues where the last one ended.
 // @needs partner:docker:newest image:traefik
 // @reads docs/policies.md
+
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { stringify } from "yaml";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
@@ -11,6 +12,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import { ListedProjects } from "../support/docker/listed-projects.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { NEW_ADDRESS, startInternet, VOLUMES } from "../support/policies/internet.ts";
+import { diagnosedIn } from "../support/status.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 600_000 });
 
@@ -267,5 +269,5 @@ it("leads from a shared bridge to lists between its neighbours, and Traefik keep
   await inEach("weft policy suggest PROJECT --write && docker compose up -d");
   await sitesOpen();
   expect([await reaches("blog-web-1", "wiki-web-1/hosts"), await reaches("wiki-web-1", "blog-web-1/hosts")]).toEqual([false, false]);
-  expect(await projects.must("weft status --format json")).not.toContain("rules-bypassed");
+  expect(diagnosedIn(await projects.must("weft status --format json"), "rules-bypassed")).toEqual([]);
 });

@@ -1,5 +1,6 @@
 // A Compose project on a VPS with ufw: `ufw allow` opens its domain and its port for good. e2e/ufw.test.ts has the kinds of rules.
 // @needs partner:door:newest
+
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -9,6 +10,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import { adviceFor, answers, fetches, installUfw, shell } from "../support/firewalls/firewalls.ts";
 import { UFW_DOCKER, ufwDockerBlock } from "../support/firewalls/ufw-docker.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 40_000, interval: 300 };
@@ -59,7 +61,7 @@ it("closes Weft's ports when ufw starts, and opens them with the commands of `we
   await expect.poll(() => Promise.all([hasDomain(), isListedOpen()]), SOON).toEqual([true, "true"]);
   await shell(host, `${commands.join("; ")}; ufw allow 443/udp`);
   await expectOpen(true);
-  expect(await host.weft("status")).not.toContain("blocks");
+  expect(await diagnosed(host, ...BLOCKED)).toEqual([]);
 });
 
 it("applies ufw to `ports:` with weft.gateway, although Docker binds them on a shared bridge", { timeout: 90_000 }, async () => {
@@ -122,7 +124,7 @@ it.each(["flags", "state"] as const)("gets past ufw-docker's rules by %s, and op
   expect([...commands.keys()].sort()).toEqual(["443/tcp", "443/udp", "80/tcp", "8090/tcp"]);
   await shell(host, [...commands.values()].join("\n"));
   await expectOpen(true);
-  await expect.poll(() => host.weft("status"), SOON).not.toContain("blocks");
+  await expect.poll(() => diagnosed(host, ...BLOCKED), SOON).toEqual([]);
   expect(await host.weft("domain", "ls", "--format", "{{.Open}}")).toBe("true");
   const others = [answers(host, 8040), answers(host, 8090, 4, "--interface", STRANGER), hasDomain("wiki.internal", STRANGER)];
   expect(await Promise.all(others)).toEqual([false, false, false]);

@@ -2,6 +2,7 @@
 // example.org and example.net, the hosts get an internal view that never has the challenges. For example.info, it has them before the CA's.
 // Host a starts alone, and b joins as a worker.
 // @needs weft-acme release:16d71a77 partner:names:debian12
+
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -14,6 +15,7 @@ import { type Background, Lab, must, type Outcome } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { unpackPartner, withPartner } from "../support/packages/partners.ts";
 import { addressOf, hostOnLink, init, onLink } from "../support/topologies/cluster-hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const [acme, bind, released] = [await acmeProgram(), await withPartner("names", "debian12"), earlierWeft("16d71a77")];
 const API = fileURLToPath(new URL("../support/domains/dns-api.mjs", import.meta.url));
@@ -154,7 +156,8 @@ it("waits for a provider whose record reaches the CA later than this host, and l
   await set(a, `KEY=${SECRET}\nLAG=4`, "--hook", hook, "--wait", "1h", "example.info");
   await a.must("service", "update", "--domain-add", "quick.example.info", "web");
   await isOpen("quick.example.info");
-  expect(a.log).not.toMatch(/quick\.example\.info.*cannot get a certificate|cannot get a certificate.*quick\.example\.info/);
+  const failed = wording("src/doors/certificates/issuer.ts", "cannot get a certificate");
+  expect(a.log.split("\n").filter((line) => line.includes(failed) && line.includes("quick.example.info"))).toEqual([]);
 
   await set(a, `KEY=${SECRET}\nLAG=20`, "--hook", hook, "--wait", "25s", "example.info");
   await a.must("service", "update", "--domain-add", "slow.example.info", "web");

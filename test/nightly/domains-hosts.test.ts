@@ -1,6 +1,7 @@
 // The front door through the life of a host: alone at first, then as the founder of a cluster, with a worker that runs a door. The visitors
 // are curl, Chromium and gRPC's client.
 // @needs partner:door:debian12 partner:visitors:debian12 partner:visitors:newest
+
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -11,6 +12,7 @@ import { type Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, domainRow, pidOf, SITE, selfSigned, serving, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab, must } from "../support/hosts.ts";
 import { unpackPartner, withPartner } from "../support/packages/partners.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 import { addressOf, placeOf } from "../support/topologies/cluster-hosts.ts";
 
 const GRPC = fileURLToPath(new URL("../support/domains/grpc-site.mjs", import.meta.url));
@@ -224,7 +226,7 @@ describe("in a cluster", () => {
     const closed = { Open: false, Problem: expect.stringMatching(/^host a: .*firewall/) };
     await expect.poll(() => domainRow(b, NAME), { timeout: 30_000 }).toMatchObject(closed);
     await a.host.must(["nft", "delete table ip other; delete table ip6 other"]);
-    await expect.poll(() => a.must("status"), { timeout: 30_000 }).not.toContain("firewall");
+    await expect.poll(() => diagnosed(a, ...BLOCKED), { timeout: 30_000 }).toEqual([]);
     await expect.poll(() => domainRow(b, NAME), { timeout: 30_000 }).toMatchObject({ Open: true });
   });
 

@@ -1,11 +1,13 @@
 // Front doors when servers join a cluster: a is the manager, b brings sites of its own, and c is a worker without any.
 // @needs partner:door:newest
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, domainRow, pidOf, type Seen, SITE, startMember } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { diagnosed, warningsOn } from "../support/status.ts";
 import { addressOf, init } from "../support/topologies/cluster-hosts.ts";
 
 const A = addressOf(0);
@@ -149,7 +151,7 @@ describe("a server that has brought its sites", () => {
     await isServed();
     await doors.opened(A, `https://${BLOG}`);
     await doors.opened(A, `https://${NOTES}`, "--cacert", clustersRoot);
-    expect(await a.must("status")).not.toMatch(/^(error|warning)/m);
+    expect(await warningsOn(a)).toEqual([]);
   });
 
   it("sends no visitor to a replica that refuses its door", async () => {
@@ -231,6 +233,6 @@ describe("a host-only domain on a worker", () => {
     expect(await c.must("status")).toMatch(/tv\.internal, or one from another CA.*`weft node update --door on c`/);
     await a.must("node", "update", "--door", "on", "c");
     await doors.opened(C, "https://tv.internal", "--cacert", clustersRoot);
-    expect(await c.must("status")).not.toContain("another CA");
+    expect(await diagnosed(c, "door-lacks-keys")).toEqual([]);
   });
 });

@@ -1,6 +1,7 @@
 // The files of docs/logins.md, with Traefik's forwardauth as the oracle. One real oauth2-proxy and the same apps stand behind both proxies,
 // and Chromium makes the same journey through each. Whatever differs has to be in docs/traefik.md.
 // @reads docs/logins.md docs/traefik.md docs/access.md
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -17,6 +18,7 @@ import {
   type StepName,
   showing,
 } from "../support/logins/login-journey.ts";
+import { warningsOn } from "../support/status.ts";
 
 const page = (name: string): string => readFileSync(join(ROOT, "docs", name), "utf8");
 const PROXIES: readonly ProxyName[] = ["weft", "traefik"];
@@ -226,7 +228,7 @@ it("differs from Traefik exactly as docs/traefik.md says", () => {
 });
 
 it("gives no warning for the manual's projects", async () => {
-  expect(await hosts.a.weft("status")).not.toMatch(/^warning/im);
+  expect(await warningsOn(hosts.a)).toEqual([]);
 });
 
 it("still serves the recipe of 0.5.0, whose login is at a path of the site", async () => {

@@ -1,10 +1,12 @@
 // Domains in a cluster that also has hosts of the released versions, which know nothing of them.
 // @needs release:9ff34374 release:3af883dc
+
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
+import { warningsOn } from "../support/status.ts";
 import { addressOf, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
 const RELEASED = (["9ff34374", "3af883dc"] as const).map((commit) => [commit, earlierWeft(commit)] as const);
@@ -45,7 +47,7 @@ it.each(RELEASED)("a host of %s passes visitors and challenges on, and has membe
   expect((await a.cli(["node", "update", "--door", "on", "old"])).stderr).toContain(
     "host old can't run a front door with its version of Weft",
   );
-  expect(await old.must("status")).not.toContain("warning");
+  expect(await warningsOn(old)).toEqual([]);
 });
 
 it.each(RELEASED)("a leader of %s can't store domains, and users are told so", async (_, weft) => {

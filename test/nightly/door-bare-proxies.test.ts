@@ -1,9 +1,11 @@
 // A real nginx and HAProxy in front of the door, which are trusted but add no header. Strangers mustn't get the LAN's sites through them,
 // and the requests of trusted machines themselves still pass.
 // @needs partner:door:newest partner:proxies:newest
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import type { Code } from "../../src/diagnostics/diagnostic.ts";
 import { eventually } from "../support/daemon.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { startMember } from "../support/domains/door-hosts.ts";
@@ -87,7 +89,7 @@ it("admits any client in a container that publishes no port beyond loopback", as
   expect(await own(container, "--http1.1", "--no-alpn")).toEqual([200, 200]);
   await door.daemon.must("sandbox", "update", "--publish-add", "127.0.0.1:9000:9000", "proxy");
   expect(await own(container, "--http1.1", "--no-alpn")).toEqual([200, 200]);
-  expect(JSON.stringify(await warnings())).not.toContain("door-client-hidden");
+  expect(JSON.stringify(await warnings())).not.toContain("door-client-hidden" satisfies Code);
 });
 
 it("refuses a container from the moment that it publishes a port, until it names a client", async () => {

@@ -1,6 +1,7 @@
 // Forward secrecy beside 0.6.0, which has none: as a relay, as a peer, after its upgrade, and after the downgrade of docs/upgrade.md.
 // @needs release:a0cfabe8
 // @reads docs/upgrade.md
+
 import { copyFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -11,6 +12,7 @@ import { secrecyDiagnostics, secrecyOf } from "../support/encryption/pair-state.
 import { type Host, Lab } from "../support/hosts.ts";
 import { exampleOf } from "../support/manual/pages.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
+import { diagnosed } from "../support/status.ts";
 import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 import { Laptop } from "../support/topologies/laptops.ts";
 import { answeredAfter, inhabit, type Member, NETWORK, pathTo } from "../support/topologies/roaming-pairs.ts";
@@ -197,7 +199,7 @@ describe("in a cluster", () => {
       await allTalk();
     }
     for (const { daemon } of [manager, server, one, two]) {
-      expect(await daemon.must("status")).not.toContain("keys");
+      expect(await diagnosed(daemon, "keys-missing")).toEqual([]);
       await daemon.law();
     }
   });

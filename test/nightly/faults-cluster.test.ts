@@ -55,9 +55,10 @@ test.each([
   await meets(api, db);
   await meets(web, db);
   const command = await fault("partition", "api", "db");
-  expect(await daemons[0]!.must("trace", "api", "db")).toContain("and host b drops it (fault ");
+  const byFault = "(fault ";
+  expect(await daemons[0]!.must("trace", "api", "db")).toContain(`and host b drops it ${byFault}`);
   expect(await daemons[1]!.must("trace", "db", "api")).toContain("and host a drops it (fault a/");
-  expect(await daemons[0]!.must("trace", "web", "db")).not.toContain("fault");
+  expect(await daemons[0]!.must("trace", "web", "db")).not.toContain(byFault);
   expect([await reaches(api, db), await reaches(db, api), await reaches(web, db)]).toEqual([
     [false, false],
     [false, false],

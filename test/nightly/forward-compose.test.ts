@@ -1,5 +1,6 @@
 // `weft forward --serve` for Compose services without labels, with a real sshd, Docker, nginx and Caddy.
 // @needs partner:door:newest partner:nginx:debian12
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
@@ -10,6 +11,7 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import { DockerLaptop, type Running } from "../support/docker/docker-laptop.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { APP } from "../support/remote/forwarding.ts";
+import { wording } from "../support/wording.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const NGINX = await unpackPartner("nginx", "debian12");
@@ -133,7 +135,8 @@ it("redirects the clients of nginx, of published ports and of all addresses, and
   writeFileSync(go, "");
   await printed(early, "container");
   expect(command.output()).toContain("new connections to api:3000 come to localhost:3000");
-  expect(command.output()).not.toMatch(/first connection|warning/i);
+  expect(command.output()).not.toContain(wording("src/forward/laptop/serving.ts", "the first connection to"));
+  expect(command.output()).not.toContain(wording("src/cli/session.ts", "warning:"));
   expect(await answers()).toEqual(Array(8).fill("laptop"));
   expect(command.output().match(/the first connection to api:3000 has arrived at localhost:3000\n/g)).toHaveLength(1);
   const large = await host.machine.outside([...CURL, "-o", "/dev/null", "-w", "%{size_download}", `${HOST_ADDRESS}:8080/bytes/20000000`]);

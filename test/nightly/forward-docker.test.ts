@@ -1,4 +1,5 @@
 // `weft forward` to a Compose project, with a real Docker. The command runs on the host itself, since ssh changes nothing here.
+
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -6,6 +7,7 @@ import { eventually, WEFT } from "../support/daemon.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { APP } from "../support/remote/forwarding.ts";
+import { wording } from "../support/wording.ts";
 
 const FILE = `
 services:
@@ -100,5 +102,5 @@ networks:
   const places = ["localhost:15432", "5432.store.wiki.localhost:9491", "5432.store.localhost:9492"];
   const answers = await Promise.all(places.map((place) => curl(`http://${place}/hostname`)));
   expect(answers).toEqual(["hidden", "hidden", expect.stringContaining("has no running sandbox or service called store")]);
-  expect(output("whole")).not.toContain("warning");
+  expect(output("whole")).not.toContain(wording("src/cli/session.ts", "warning:"));
 }, 180_000);

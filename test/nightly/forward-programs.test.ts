@@ -1,5 +1,6 @@
 // `weft forward` with the programs that developers use, as an ordinary user with only weft-cli, and what happens when processes die.
 // @needs partner:databases partner:databases:debian12
+
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,6 +12,7 @@ import { installClient } from "../support/packages/client-package.ts";
 import { EDITION, unpackPartner, withPartner } from "../support/packages/partners.ts";
 import { APP, curl, ends, forward, runApp, runEcho, sessions, startApp } from "../support/remote/forwarding.ts";
 import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"];
 const ANNA = { env: { SUDO_USER: "anna" } };
@@ -155,7 +157,7 @@ test("a connection that waits behind an upload blames the link", async () => {
   await expect.poll(queued, { timeout: 60_000 }).toBeGreaterThan(0);
   const client = lab.background(laptop.host, ["sh", "-c", "while :; do curl -sm 8 http://localhost:5000; done"]);
   await command.until(/web:5000 waits, because the link to db-1 is slow: an upload or download may be filling it/, 60_000);
-  expect(command.stderr).not.toContain("policy");
+  expect(command.stderr).not.toContain(wording("src/forward/laptop/failures.ts", "weft policy explain"));
   await laptop.host.must(["tc", "qdisc", "del", "dev", link, "root"]);
   await Promise.all([upload.end(), client.end()]);
 });

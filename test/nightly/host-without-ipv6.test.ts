@@ -1,7 +1,9 @@
 // A host whose administrator has disabled IPv6 by sysctl, in a cluster with one that has it.
+
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { warningsOn } from "../support/status.ts";
 import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 
 const SETTINGS = ["all", "default", "lo"].map((name) => `net.ipv6.conf.${name}.disable_ipv6`);
@@ -35,6 +37,6 @@ it.each(["manager", "worker"])("opens the ports of services as a %s, has network
   }
   await four.must("network", "create", "--ipv6", "--subnet", "fd90::/64", "--gateway", "fd90::1", "six");
   await four.must("run", "--rm", "--network", "six", "--", "ping", "-c", "1", "fd90::1");
-  expect(await four.must("status")).not.toContain("warning");
+  expect(await warningsOn(four)).toEqual([]);
   expect(await host.must(["sysctl", "-n", ...SETTINGS])).toBe("1\n1\n1\n");
 });

@@ -1,10 +1,13 @@
 // One stock server with README.md's project becomes two. Each test continues where the last one ended.
 // @reads README.md
+
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
+import { wording } from "../support/wording.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 
@@ -50,7 +53,7 @@ it("keeps its site when it founds a cluster", async () => {
   await siteOpens("shop");
   await b.must(/weft cluster join .*/.exec(await a.must("weft cluster init"))![0]);
   await siteOpens("shop");
-  await expect.poll(() => a.must("weft status"), SOON).not.toMatch(/^warning/m);
+  await expect.poll(() => warningsOf(a), SOON).toEqual([]);
 });
 
 it("starts a worker's project with the same subnet, and serves its domain", async () => {
@@ -65,7 +68,7 @@ it("keeps the manager's site on its bridge, with its certificate", async () => {
   await redeploy(a, "shop");
   await siteOpens("shop");
   expect([await kindOf(a, "shop"), lan.orders]).toEqual(["bridge", 2]);
-  expect(await a.must("weft status")).not.toMatch(/^warning/m);
+  expect(await warningsOf(a)).toEqual([]);
 });
 
 it("makes it an encrypted overlay when the file asks for that", async () => {
@@ -73,7 +76,7 @@ it("makes it an encrypted overlay when the file asks for that", async () => {
   await redeploy(a, "shop");
   await siteOpens("shop");
   expect([await kindOf(a, "shop"), lan.orders]).toEqual(["encrypted overlay", 2]);
-  await expect.poll(() => a.must("weft status"), SOON).not.toMatch(/^warning/m);
+  await expect.poll(() => warningsOf(a), SOON).toEqual([]);
 });
 
 it("keeps the worker's own site beside the cluster's door, which gets its ports whenever it has no site", async () => {
@@ -81,7 +84,7 @@ it("keeps the worker's own site beside the cluster's door, which gets its ports 
   const warnings = async (host: StockMachine): Promise<string[]> => JSON.parse(await host.must("weft status --format json")).Warnings;
   await siteOpens("blog");
   await expect.poll(() => b.must("weft domain ls"), SOON).toMatch(/point\s+DNS\s+to\s+other\s+hosts\s+only/);
-  expect(await b.must("weft domain ls")).not.toContain("point it to");
+  expect(await b.must("weft domain ls")).not.toContain(wording("src/doors/certificates/reach.ts", "point it to"));
   await b.must("cd blog && docker compose down");
   await expect.poll(() => b.must("weft network ls"), SOON).toMatch(/doors +overlay/);
   await expect.poll(shopAtWorker, SOON).toMatch(/30[18]$/);

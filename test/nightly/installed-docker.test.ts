@@ -1,9 +1,12 @@
 // The package and Docker on stock Debian, for an ordinary user: access, conversion of a project, the journal, a dockerd like that of
 // Ubuntu's snap, and the removal. Each test continues where the last one ended.
+
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 
@@ -165,7 +168,7 @@ ExecStart=/usr/bin/unshare --mount --propagation slave /usr/sbin/dockerd -H fd:/
     expect(await host.must("docker exec shop-web-1 ip -o link")).toMatch(/eth0@/);
     await host.must("sudo systemctl restart weft");
     await siteOpens();
-    expect(await host.must("weft status")).not.toContain("warning");
+    expect(await warningsOf(host)).toEqual([]);
     expect(await host.must("sudo weft doctor")).toContain("a container of Docker");
   });
 
@@ -179,7 +182,7 @@ ExecStart=/usr/bin/unshare --mount --propagation slave /usr/sbin/dockerd -H fd:/
     await host.must(`sudo sh -ec 'sed -i s,sbin/engine,sbin/dockerd, /etc/systemd/system/docker.service.d/snap.conf
       systemctl daemon-reload; systemctl reset-failed docker; systemctl restart docker'`);
     await siteOpens();
-    expect(await host.must("sudo weft status")).not.toContain("can't see it");
+    expect(await diagnosed(host, "container-hidden")).toEqual([]);
   });
 });
 

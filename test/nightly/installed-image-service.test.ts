@@ -1,6 +1,7 @@
 // Weft's container in the place of a service: its command on the host, and Docker's stops and starts in a cluster. Each test continues
 // where the last one ended.
 // @reads docs/install.md
+
 import { afterAll, beforeAll, describe, expect, it, onTestFailed, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { WAITING } from "../support/stock/installation-journey.ts";
@@ -8,6 +9,7 @@ import { BY_COMPOSE } from "../support/stock/installations.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
 import { CLUSTER } from "../support/stock/stock-shop.ts";
+import { wording } from "../support/wording.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 420_000 });
 const lab = new Lab();
@@ -27,7 +29,7 @@ describe("the command on the host", () => {
     expect(await a.must("sudo weft status")).toMatch(SERVING);
     expect(await a.must("env -i PATH=/usr/bin:/bin sh -c 'weft status' </dev/null")).toMatch(SERVING);
     expect(await a.must("DOCKER_CONTEXT=elsewhere weft status | cat -v")).not.toContain("^M");
-    expect(await a.must("echo y | weft network prune")).not.toContain("cancelled");
+    expect(await a.must("echo y | weft network prune")).not.toContain(wording("src/cli/network.ts", "has been cancelled"));
     expect(await a.type("weft inspect nothing 2>/dev/null >/dev/null")).toEqual({ code: 1, output: "" });
   });
 

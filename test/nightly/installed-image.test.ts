@@ -1,7 +1,9 @@
 // The image with packaging/compose.yaml, on a host that only has Docker.
+
 import { expect, it } from "vitest";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { OLD_CPU, wrapNode } from "../support/failures/old-cpu.ts";
+import { diagnosedIn } from "../support/status.ts";
 import { installationJourney, WAITING } from "../support/stock/installation-journey.ts";
 import { BY_COMPOSE } from "../support/stock/installations.ts";
 
@@ -27,7 +29,7 @@ installationJourney(BY_COMPOSE, (machine, expectShop) => {
     await a.must("sudo sed -i s/acme/amce/ /etc/weft/weft.json && docker restart weft");
     await expect.poll(status, WAITING).toMatch(/last settings that worked.*amce.*docker restart weft/);
     await a.must("sudo sed -i s/amce/acme/ /etc/weft/weft.json && docker restart weft && weft status --wait 90s");
-    expect(await status()).not.toContain("last settings");
+    expect(diagnosedIn(await a.must("weft status --format json"), "settings-refused")).toEqual([]);
   });
 
   it("names a CPU without SSE4.1, and stays up to say so", async () => {

@@ -1,8 +1,10 @@
 // The Debian package on a CPU without SSE4.1. installed-image.test.ts and installed-tarball.test.ts have the other installations.
 // @needs debian-package
+
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { OLD_CPU, wrapNode } from "../support/failures/old-cpu.ts";
 import { debianPackage } from "../support/packages/debian-package.ts";
+import { diagnosed } from "../support/status.ts";
 import { SystemdHost } from "../support/stock/systemd-host.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
@@ -42,5 +44,5 @@ it("doesn't blame new settings if the CPU has changed too", async () => {
   await expect.poll(service, { timeout: 60_000 }).toEqual(GAVE_UP);
   expect((await host.run("systemctl", "status", "--full", "weft.service")).output).toMatch(OLD_CPU);
   await host.must("sh", "-ec", `ln -sf ${NODE}.real ${NODE}; systemctl start weft`);
-  expect(await host.must("weft", "status")).not.toContain("last settings");
+  expect(await diagnosed(host, "settings-refused")).toEqual([]);
 });

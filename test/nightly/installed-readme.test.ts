@@ -2,10 +2,12 @@
 // with a new row from `web`, which must see all earlier ones. Each test continues where the last one ended.
 // @needs image:postgres:17
 // @reads README.md
+
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { pull } from "../support/apps/images.ts";
 import { Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";
+import type { Listed } from "../support/status.ts";
 import { INTERNET, StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
 
@@ -125,7 +127,8 @@ it("runs a second web on the other host, with the first one's database", async (
   await expectLimitedSite();
   const [{ Driver, Options }] = JSON.parse(await b.must("weft network inspect shop_default"));
   expect([Driver, "encrypted" in Options]).toEqual(["overlay", true]);
-  expect(await a.must("weft status --cluster")).not.toMatch(/^(warning|error)/m);
+  const everywhere: Listed[] = JSON.parse(await a.must("weft status --cluster --format json")).Diagnostics;
+  expect(everywhere.filter(({ Severity }) => Severity !== "note")).toEqual([]);
 });
 
 it("advises no second database there when the lists change", async () => {
@@ -168,6 +171,7 @@ it("says which host loses the database if one goes back to Docker's bridge", asy
 it("warns the database's host before it leaves the cluster", async () => {
   const refused = await a.type("weft cluster leave");
   expect(refused.code).not.toBe(0);
-  expect(refused.output).toContain("shop/db has its data on this host, so its project loses it on b when this host leaves");
-  expect((await b.type("weft cluster leave")).output).not.toContain("has its data");
+  const owns = "has its data";
+  expect(refused.output).toContain(`shop/db ${owns} on this host, so its project loses it on b when this host leaves`);
+  expect((await b.type("weft cluster leave")).output).not.toContain(owns);
 });

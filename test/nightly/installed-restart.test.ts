@@ -1,8 +1,10 @@
 // Restarts, upgrades and stops under systemd, while containers have traffic of every kind (outage-scene.ts). `npm run bench -- --only
 // outage` times the same. Each test continues where the last one ended.
+
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { type Noticed, OutageScene } from "../support/stock/outage-scene.ts";
+import { wording } from "../support/wording.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
 
@@ -58,7 +60,8 @@ it.each([
   );
   await expectOneDaemon();
   expect([await show("Result"), await show("NRestarts"), await door()]).toEqual(["success", "0", caddy]);
-  expect(await log()).not.toMatch(/ERROR|unhealthy/);
+  expect(await log()).not.toContain("ERROR");
+  expect(await log()).not.toContain(wording("src/controller/state/member-events.ts", "unhealthy"));
 });
 
 it("refuses to be replaced by hand after a handover", async () => {
@@ -69,7 +72,7 @@ it("has no daemon left when a stop returns", async () => {
   const log = await logFromNow();
   await sh("systemctl stop weft.service weft.socket weft-docker.socket");
   expect([await daemons(), await show("ActiveState")]).toEqual(["", "inactive"]);
-  expect(await log()).not.toContain("forwarding until");
+  expect(await log()).not.toContain(wording("src/daemon/handover.ts", "forwarding until"));
   await sh("systemctl start weft");
 });
 

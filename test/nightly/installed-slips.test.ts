@@ -1,11 +1,13 @@
 // Ordinary slips on each host of the tutorial's project (news-site.ts), each followed by a restart or a reboot. The site returns without
 // help, no acknowledged row is lost, and the status names the cause and nothing else. `npm run bench -- --only siteGaps` times the gaps.
+
 import { closeSync, openSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import type { Code } from "../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type Background, Lab, must } from "../support/hosts.ts";
+import { diagnosedIn } from "../support/status.ts";
 import { NewsSite } from "../support/stock/news-site.ts";
 import { ROUTER } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
@@ -208,7 +210,7 @@ it("returns by itself when a disk that was read-only at boot is writable again",
   await sh(a, "sed -i 's/ext4 defaults/ext4 ro/' /etc/fstab");
   await a.system.cutPower();
   await expect.poll(() => errorsOf(a), SOON).toContainEqual(expect.stringMatching(/^store-unwritable: .*read-only/));
-  expect((await errorsOf(a)).join()).not.toContain("cut off");
+  expect(diagnosedIn(await status(a), "container-cut-off")).toEqual([]);
   await sh(a, "sed -i 's/ext4 ro/ext4 defaults/' /etc/fstab; mount -o remount,rw /var/lib/weft");
   await site.works();
   await expect.poll(() => errorsOf(a), SOON).toEqual([]);

@@ -2,9 +2,11 @@
 // the second, a login from another project, allowlists and a history.
 // @needs release:f0f60344
 // @reads docs/upgrade.md
+
 import { expect, it } from "vitest";
 import { exampleOf } from "../support/manual/pages.ts";
 import { VERSION } from "../support/packages/release.ts";
+import { warningsOn } from "../support/status.ts";
 import { INTERNET } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
 import { SOON, upgradeJourney } from "../support/stock/upgrade-journey.ts";
@@ -106,12 +108,12 @@ it(`goes back to ${EARLIER} by the manual's steps`, async () => {
   await journey.expectVersions(EARLIER, EARLIER);
   await journey.expectProjects();
   expect(await a.lan.visit(`http://${b.address}:8090/`)).toBe("hello 200");
-  for (const host of [a, b]) await expect.poll(() => host.must("weft status"), SOON).not.toMatch(/^(warning|error)/m);
+  for (const host of [a, b]) await expect.poll(() => warningsOn(host), SOON).toEqual([]);
 });
 
 it("keeps everything through a second upgrade", async () => {
   for (const host of [b, a]) await host.must("sudo apt upgrade --yes");
   await journey.expectVersions(VERSION, VERSION);
   await journey.expectProjects();
-  for (const host of [a, b]) await expect.poll(() => host.must("weft status"), SOON).not.toMatch(/^(warning|error)/m);
+  for (const host of [a, b]) await expect.poll(() => warningsOn(host), SOON).toEqual([]);
 });

@@ -1,6 +1,7 @@
 // The packages on a machine with systemd and without a network.
 // @needs debian-package
 // @reads docs/sandboxes.md
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -9,6 +10,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { debianPackage, npmPackage } from "../support/packages/debian-package.ts";
+import { diagnosed } from "../support/status.ts";
 import { type Outcome, SystemdHost } from "../support/stock/systemd-host.ts";
 
 // A test installs packages several times, each of which takes ten seconds on a busy machine.
@@ -175,7 +177,7 @@ describe("the Debian package", () => {
   });
 
   it("warns if the service has a mount namespace of its own", async () => {
-    expect(await host.must("weft", "status")).not.toContain("mount namespace");
+    expect(await diagnosed(host, "sandboxes-hidden")).toEqual([]);
     await host.must("mkdir", "-p", "/run/systemd/system/weft.service.d");
     await host.must(
       "sh",

@@ -4,6 +4,7 @@
 // The option -u writes new output into the page.
 // @needs image:postgres:17
 // @reads docs/tutorial.md
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
@@ -16,6 +17,7 @@ import { blocksOf, codeOf, expectShown, isComposeFile, type PageHost, run, type 
 import { DOMAIN, FEED_TITLE, type Scene, startScene } from "../support/manual/tutorial-scene.ts";
 import { openMap } from "../support/map/map-browser.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 import { browserOn } from "../support/stock/stock-store.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 
@@ -120,7 +122,7 @@ it("moves the database to the second host, with its data and the allowlist", asy
   expect([await containers(scene.a), await containers(scene.b)]).toEqual(["news-app-1", "news-db-1"]);
   await expectRefresh();
   await expectRefusal();
-  for (const machine of [scene.a, scene.b]) await expect.poll(() => machine.must("weft status"), WAITING).not.toMatch(/^warning/m);
+  for (const machine of [scene.a, scene.b]) await expect.poll(() => warningsOf(machine), WAITING).toEqual([]);
   expect(scene.lan.orders).toBe(1);
 });
 

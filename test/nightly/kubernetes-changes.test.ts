@@ -1,10 +1,12 @@
 // What holds in a Kubernetes cluster with Weft's network while policies, nodes and programs come and go.
+
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { IMAGE } from "../support/containers/containerd-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { type KubernetesCluster, type KubernetesNode, STATIC_PODS } from "../support/kubernetes/kubernetes-cluster.ts";
 import { podRanges, runningCluster, startWeft } from "../support/kubernetes/kubernetes-network.ts";
 import { askFrom, deployment, readyPods, type WebPod } from "../support/kubernetes/kubernetes-pods.ts";
+import { wording } from "../support/wording.ts";
 
 const CHANGE_MS = 60_000;
 
@@ -161,5 +163,8 @@ it("follows a node that gets another name", async () => {
   await startWeft(cluster, node);
   await node.startProxy(api, "nftables");
   await returnsElsewhere(at, before);
-  for (const one of nodes) expect(one.log("weft")).not.toMatch(/withdrawing network|could not be restored/);
+  for (const one of nodes) {
+    expect(one.log("weft")).not.toContain(wording("src/controller/changes/networks/idle-bridge.ts", "withdrawing network"));
+    expect(one.log("weft")).not.toContain(wording("src/controller/upkeep/restore.ts", "could not be restored"));
+  }
 }, 300_000);

@@ -1,10 +1,12 @@
 // Containers of Docker and podman on the LAN. The machine's uplink leads to 192.0.2.2.
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/containers/podman-hosts.ts";
 import { list, WEFT } from "../support/containers/podman-steps.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Host, Lab } from "../support/hosts.ts";
 import { EDITION } from "../support/packages/partners.ts";
+import { diagnosticsOn } from "../support/status.ts";
 import { DhcpServer } from "../support/topologies/lan.ts";
 
 const SOON = { timeout: 30_000, interval: 200 };
@@ -89,7 +91,7 @@ describe("Docker", () => {
     );
     await host.docker("start", "job", "--network", "name=shop,driver-opt=weft.egress-address=192.0.2.7");
     await expect.poll(() => host.weft("ps"), SOON).toContain("job");
-    expect(await host.weft("status")).not.toContain("container job");
+    expect((await diagnosticsOn(host)).filter(({ Subject }) => Subject.Name === "job")).toEqual([]);
     await host.docker("network", "create", "-d", "weft", "--internal", "cell");
     await host.docker("start", "other", "--network", "cell", "--label", "weft.egress-address=192.0.2.7");
     await host.command("network", "connect", "bridge", "other");

@@ -114,7 +114,7 @@ test("--ingress leaves only SSDP's searches, if it allows the LAN, and the user 
   expect((await daemon.cli(["sandbox", "update", "--ingress", "player", "closed"])).stderr).toContain(warning);
   expect(await search(closed, "10.80.0.7")).toBe("http://10.80.0.5/player.xml");
 
-  expect((await daemon.cli(["sandbox", "update", "--no-ingress", "closed"])).stderr).not.toContain("mDNS");
+  expect((await daemon.cli(["sandbox", "update", "--no-ingress", "closed"])).stderr).not.toContain(warning);
   await expect.poll(() => namesFoundBy("closed"), SOON).toContain("printer-631");
   expect(await daemon.must("status")).not.toContain(warning);
   expect((await daemon.cli(["sandbox", "update", "--egress", "10.70.0.0/24", "closed"])).stderr).toContain("its outgoing multicast");

@@ -1,8 +1,10 @@
 // Sandboxes on the LAN beside what else a host has there: the kernel's macvlan interfaces, a bridge as the parent, and programs that add
 // MACs and addresses.
+
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { hostOnLan, LAN, LAN6 } from "../support/topologies/lan.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
@@ -108,7 +110,7 @@ describe("macvlan", () => {
     await daemon.must("rm", "-f", "quiet");
     await daemon.must("network", "rm", "q");
     await soon(sibling, "10.70.0.5");
-    await status().not.toContain("mode private");
+    await expect.poll(() => diagnosed(daemon, "macvlan-mode-conflict"), SOON).toEqual([]);
     await host.ip("link del shim");
   });
 
@@ -134,7 +136,7 @@ s.send(bytes.fromhex("01005e000012" "00005e000133" "88b5") + bytes(46))`;
     await status().toContain("the LAN can't reach 00:00:5e:00:01:33 of one on network lan, because two has it");
     await two.ip("address del 10.70.0.50/32 dev vrrp");
     await expect.poll(holder, SOON).toBe("one");
-    await status().not.toContain("the LAN can't reach");
+    await expect.poll(() => diagnosed(daemon, "lan-address-refused"), SOON).toEqual([]);
     await one.ip("link del vrrp");
     await expect.poll(holder, SOON).toBeUndefined();
   });

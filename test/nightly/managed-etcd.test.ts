@@ -1,10 +1,12 @@
 // Managers that run etcd, and one of them has lost or damaged its data, or is gone. Nobody else has to help, or a message names the command that does.
+
 import { closeSync, cpSync, fstatSync, openSync, readdirSync, readSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { cutPower, endEtcd, voters, withEtcd } from "../support/etcd/managed-etcd.ts";
 import { Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { addressOf, clusterHosts } from "../support/topologies/cluster-hosts.ts";
 
 let lab: Lab;
@@ -48,7 +50,7 @@ it("gives new data to a manager that was put back to a snapshot", async () => {
   rmSync(`${folder}.old`, { recursive: true });
   await b!.start();
   await hasVote(b!);
-  await eventually("its etcd runs", async () => !/has ended|its data/.test(await warningsOf(b!)));
+  await eventually("its etcd runs", async () => (await diagnosed(b!, "etcd-stopped")).length === 0);
 });
 
 it("gives new data to a manager whose log is damaged", async () => {
@@ -65,7 +67,7 @@ it("names a dead manager that has a vote on all others, with the command that re
   }
   await a!.must("node", "rm", "--force", "c");
   await eventually("one member is left", async () => Math.max(await voters(a!), await voters(b!)) === 1);
-  for (const daemon of [a!, b!]) await eventually("it doesn't warn", async () => !/is down/.test(await warningsOf(daemon)));
+  for (const daemon of [a!, b!]) await eventually("it doesn't warn", async () => (await diagnosed(daemon, "etcd-degraded")).length === 0);
 });
 
 it("says what helps if the only member has damaged data", async () => {
@@ -79,5 +81,5 @@ it("says what helps if the only member has damaged data", async () => {
   await eventually("the command works", async () => (await holder.cli(["cluster", "recover"])).code === 0);
   await holder.must("network", "create", "-d", "overlay", "recovered");
   await eventually("the other manager follows", async () => (await other.cli(["network", "inspect", "recovered"])).code === 0);
-  await eventually("it doesn't warn", async () => !/its data/.test(await warningsOf(holder)));
+  await eventually("it doesn't warn", async () => (await diagnosed(holder, "etcd-stopped", "etcd-degraded")).length === 0);
 });

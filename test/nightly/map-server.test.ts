@@ -1,6 +1,7 @@
 // The map's data and `weft connections --by-project` on a server with 8 Compose projects. WEFT_RECORD=1 saves what the page gets, as
 // the fixture of test/support/map/recorded-server.ts.
 // @needs partner:docker:newest
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -11,6 +12,7 @@ import { Background } from "../support/hosts.ts";
 import { makeCalls, startHomeServer } from "../support/map/home-server.ts";
 import { RECORDING } from "../support/map/recorded-server.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { wording } from "../support/wording.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
 
@@ -60,5 +62,5 @@ test("the entry that the summary advises ends the refusal", async () => {
   await new ListedProjects(host).must(`sed -i 's/weft.egress: /&${entry}, /' compose.yaml && docker compose up -d`, "git");
   await makeCalls(host, ["git"]);
   await expect.poll(() => summary("git/runner"), POLL).toMatch(/calls .*pypi\.org \[443\]/);
-  expect(await summary("git/runner")).not.toContain("refused");
+  expect(await summary("git/runner")).not.toContain(wording("src/cli/connections/projects.ts", "refused"));
 });

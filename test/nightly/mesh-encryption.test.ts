@@ -1,10 +1,12 @@
 // The network `ingress` becomes encrypted while clients use it, when a host behind a NAT joins: with current hosts, and with released ones.
 // @needs release:9ff34374 release:3af883dc release:f6c00dad
+
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { DoorHosts, startMember } from "../support/domains/door-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
+import { diagnosticsOn } from "../support/status.ts";
 import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join, onLink } from "../support/topologies/cluster-hosts.ts";
 import { LAPTOP_ADDRESS, Laptop } from "../support/topologies/laptops.ts";
 import { askBriefly, echo, PYTHON } from "../support/topologies/routed-host.ts";
@@ -155,5 +157,5 @@ it("keeps front doors open, and lets a host behind a NAT pass on visitors", asyn
   await eventually("the laptop's port leads to the door", async () =>
     (await laptop.host.execute([...curl, "https://shop.example.com"])).stdout.includes("web-1"),
   );
-  expect(await a.must("status")).not.toMatch(/network (doors|ingress)/);
+  expect((await diagnosticsOn(a)).filter(({ Subject }) => ["doors", "ingress"].includes(Subject.Name))).toEqual([]);
 });

@@ -1,4 +1,5 @@
 // The history of sandboxes and virtual machines, on a host without Docker.
+
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { askForAddresses, bootMachine } from "../support/machines/machines.ts";
+import { wording } from "../support/wording.ts";
 
 const CALLS = ["python3", "-I", "-S", join(ROOT, "test/support/map/observed-calls.py")];
 const WITH_CGROUP_V2 = ["unshare", "--mount", "sh", "-ec", 'mount -t cgroup2 none /sys/fs/cgroup; exec "$@"', "sh"];
@@ -56,7 +58,9 @@ test("the host's only sandbox is recorded, although it ends at once", LONG, asyn
   await daemon.must("observe", "on");
   await run("--rm", "--name", "agent", "--network", "lab", "--", ...CALLS, "tcp,evil.example,443");
   await expect.poll(() => rows("evil.example"), POLL).toBe("agent evil.example 443 ok");
-  expect((await daemon.cli(["connections", "--since", "1h", "agent"])).stderr).not.toMatch(/can't record|have been observed/);
+  const { stderr } = await daemon.cli(["connections", "--since", "1h", "agent"]);
+  expect(stderr).not.toContain(wording("src/observe/observer.ts", "can't record"));
+  expect(stderr).not.toContain(wording("src/cli/connections/past.ts", "have been observed"));
 });
 
 test("so is the next one, which gets the same answer and perhaps the same address", LONG, async () => {

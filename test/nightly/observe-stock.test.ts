@@ -1,9 +1,11 @@
 // Observation as users get it: stock Debian with cgroup v2, Docker's systemd driver, and the package with its own settings.
+
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Row } from "../../src/cli/connections/listing.ts";
 import { Lab } from "../support/hosts.ts";
 import { ROUTER, StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 
 const SETUP_MS = 900_000;
 const POLL = { timeout: 120_000 };
@@ -41,7 +43,7 @@ test("a project that already runs is shown, and the host's services beside it in
   await expect.poll(connections, POLL).toEqual(OF_SHOP);
   await machine.must(`sudo systemd-run --wait --quiet bash -c 'exec 3<>/dev/tcp/${ROUTER}/14000'`);
   expect(await connections()).toEqual(OF_SHOP);
-  expect(await machine.must("weft status")).not.toMatch(/warning/i);
+  expect(await warningsOf(machine)).toEqual([]);
 });
 
 test("after a reboot, a container is seen from its first connection", { timeout: SETUP_MS }, async () => {

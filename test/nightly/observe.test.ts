@@ -1,5 +1,6 @@
 // Observation with the real Docker and its cgroupfs driver: every kind of network, short jobs, restarts, and the cases in which Weft can't
 // see. test/kernel/observe compares the counts with tcpdump's, and observe-stock.test.ts has systemd's driver.
+
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
@@ -9,6 +10,8 @@ import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Background } from "../support/hosts.ts";
 import { openMap, startBrowser } from "../support/map/map-browser.ts";
+import { warningsOn } from "../support/status.ts";
+import { wording } from "../support/wording.ts";
 
 const CALLS = ["python3", join(ROOT, "test/support/map/observed-calls.py")];
 const IMAGE = "weft-oracle:busybox";
@@ -132,7 +135,8 @@ test("what the engine carries is listed once and recorded, and its refusals aren
   await expect.poll(() => host.weft("connections", "--since", "1h"), POLL).toMatch(/203\.0\.113\.2 .*no answer/);
   const recorded = await host.weft("connections", "--since", "1h", "agent");
   expect(recorded).toMatch(new RegExp(`agent +${API} +443/tcp +1 `));
-  expect(recorded).not.toMatch(/no answer|port closed/);
+  expect(recorded).not.toContain(wording("src/history/words.ts", "no answer"));
+  expect(recorded).not.toContain(wording("src/history/words.ts", "port closed"));
   await host.docker("remove", "agent");
 });
 
@@ -168,7 +172,7 @@ test("switched off or under cgroup v1, the views say why they can't see, and the
   await host.startWeft("--replace");
   expect(await notices()).toMatch(/can't see the traffic of shop-app-1 .*this host uses cgroup v1/);
   await expect(host.weft("observe", "on")).rejects.toThrow("cannot observe containers, because this host uses cgroup v1");
-  expect(await host.weft("status")).not.toMatch(/cgroup|observ/);
+  expect(await warningsOn(host)).toEqual([]);
   await onMap(async (text) => {
     await expect.poll(text, POLL).toContain("this host uses cgroup v1");
     expect(await text()).toContain("shop-app-1");

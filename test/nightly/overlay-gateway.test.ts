@@ -1,7 +1,9 @@
 // Hosts on overlays: their own programs reach all sandboxes, new sandboxes leave by them, and sandboxes of other hosts open no connection to them.
+
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";
 import { ask, askBriefly, echo, PYTHON } from "../support/topologies/routed-host.ts";
 
@@ -279,7 +281,7 @@ s = socket.socket(socket.AF_INET6 if ":" in to else socket.AF_INET, socket.SOCK_
     await b!.must("sandbox", "create", "--network", "plain", "next");
     expect(await routes(await b!.enter("next"))).toEqual(await ownAddresses(b!, "plain"));
     await b!.must("sandbox", "rm", "shut", "out", "next");
-    expect(await b!.must("status")).not.toContain("no address on network");
+    expect(await diagnosed(b!, "host-without-address")).toEqual([]);
   });
 
   it("is asked first whether it uses the subnet of a new network, and only it is named that does", async () => {

@@ -1,4 +1,5 @@
 // Containers that sleep, with a real podman: Debian 12's by CNI, or the newest by netavark (partners.ts).
+
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
@@ -6,6 +7,7 @@ import { ROOT } from "../../src/base/paths.ts";
 import { type PodmanHost, type PodmanHosts, podmanHosts, ROOTFS } from "../support/containers/podman-hosts.ts";
 import { list, WEFT } from "../support/containers/podman-steps.ts";
 import { EDITION } from "../support/packages/partners.ts";
+import { diagnosed, SLEEP_TROUBLE } from "../support/status.ts";
 
 const edition = EDITION ?? "debian12";
 /** It listens only after some seconds, as real servers do, and not while /held exists. */
@@ -59,7 +61,7 @@ it("says that it needs podman's API", async () => {
   expect(await host.shell(`cat /usr/lib/systemd/system/${unit}`)).toContain("ListenStream=%t/podman/podman.sock");
   await host.shell("mkdir -p /run/podman");
   host.machine.serve(["podman", "system", "service", "--time", "0"], "podman-api");
-  await expect.poll(warnings, SOON).not.toContain("stays awake");
+  await expect.poll(() => diagnosed(host, "sleep-prevented", "sleep-failed"), SOON).toEqual([]);
 });
 
 it("stops a container, and starts it for a client, also after a crash of the daemon", async () => {
@@ -73,7 +75,7 @@ it("stops a container, and starts it for a client, also after a crash of the dae
     expect(await visit()).toBe("app");
     await expect.poll(members, SOON).toBe("app serving");
   }
-  expect(await host.weft("status")).not.toContain("member app");
+  expect(await diagnosed(host, ...SLEEP_TROUBLE)).toEqual([]);
 });
 
 it("pauses it, and lets it continue for a client", async () => {

@@ -1,4 +1,5 @@
 // Names under load: thousands of lookups, each followed by connections, while the daemon is replaced and killed; and more names than there is room for.
+
 import { readFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { openNamesPath } from "../../src/config/defaults.ts";
@@ -6,6 +7,7 @@ import { RULE_MAX } from "../../wasm/shared/limits.ts";
 import { eventually } from "../support/daemon.ts";
 import { ask, type NameWorld, nameWorld, visit, visitBy } from "../support/dns/name-world.ts";
 import { Lab } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 
 const NAMES = Number(process.env.WEFT_NAMES ?? 1000);
 
@@ -46,5 +48,5 @@ test("a sandbox that wants all rules takes none from others", async () => {
   await daemon.killWeft();
   await daemon.start();
   expect(await reach("n1.example.com")).toBe("hello\n");
-  expect(await daemon.must("status")).not.toMatch(/no answers/);
+  expect(await diagnosed(daemon, "rules-full")).toEqual([]);
 }, 900_000);

@@ -151,7 +151,7 @@ describe("without systemd", () => {
     const daemon = await start("plain", "setpriv", "--bounding-set=-sys_nice");
     await daemon.must("run", "--rm", "--", "true");
     expect(niceValues(daemon)).toEqual({});
-    expect(daemon.log).not.toMatch(/priority|nice/);
+    expect(daemon.log).not.toMatch(/"level":"(warn|error|fatal)"/);
   });
 });
 

@@ -2,6 +2,7 @@
 // on another machine, as a user who has only Node.
 // @needs image:postgres:17
 // @reads docs/bundlers.md
+
 import { cpSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
@@ -12,6 +13,7 @@ import { Lab } from "../support/hosts.ts";
 import { codeFor, WebProject } from "../support/packages/web-project.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
@@ -92,5 +94,5 @@ it("answers with the database's rows, also after the database is recreated", asy
   await sql("update orders set item = 'milk'");
   expect(await orders()).toBe('[{"item":"milk"}]');
   expect((await server.must("weft node ls --format '{{.Hostname}}'")).split("\n")).toHaveLength(2);
-  expect(await server.must("weft status")).not.toMatch(/^warning/m);
+  expect(await warningsOf(server)).toEqual([]);
 });

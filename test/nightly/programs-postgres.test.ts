@@ -2,6 +2,7 @@
 // tarball, and no privileges. Each test continues where the last one ended.
 // @needs tcp image:postgres:17
 // @reads docs/programs.md
+
 import { cpSync, mkdirSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
@@ -14,6 +15,7 @@ import { Lab } from "../support/hosts.ts";
 import { codeOf } from "../support/manual/pages.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
@@ -77,7 +79,7 @@ afterAll(() => lab.dispose());
 it("runs the manual's example, which leaves no trace in the cluster", async () => {
   expect(await runner.must(await saved(EXAMPLE))).toBe(ORDERS);
   expect(await server.must("weft node ls --format '{{.Hostname}}'")).toBe("server");
-  expect(await server.must("weft status")).not.toMatch(/^warning/m);
+  expect(await warningsOf(server)).toEqual([]);
 });
 
 it("moves large values both ways over a pool of connections", async () => {
@@ -125,7 +127,7 @@ it("releases the locks of a job that is killed", async () => {
   expect(await server.must(`docker exec shop-db-1 psql -U shop -Atc "${locks}"`)).toBe("1");
   // Its query waits for the lock.
   expect(await runner.must(await saved(EXAMPLE))).toBe(ORDERS);
-  expect(await server.must("weft status")).not.toMatch(/^warning/m);
+  expect(await warningsOf(server)).toEqual([]);
 });
 
 it("finds the database again after down and up, and after a reboot", async () => {
@@ -135,5 +137,5 @@ it("finds the database again after down and up, and after a reboot", async () =>
   await server.system.reboot();
   await isReady();
   expect(await runner.must(await saved(EXAMPLE))).toBe(ORDERS);
-  expect(await server.must("weft status")).not.toMatch(/^warning/m);
+  expect(await warningsOf(server)).toEqual([]);
 });

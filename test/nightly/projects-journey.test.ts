@@ -1,9 +1,11 @@
 // e2e/journey.test.ts goes on to a second stock host: one site first, a cluster later, then the database moves, and both hosts lose power.
 // After each step, the project goes down and up, and still has its password and its policy. Each test continues where the last one ended.
+
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 import {
   CLUSTER,
   compose,
@@ -31,7 +33,7 @@ async function expectShop(): Promise<void> {
   await expectSite(lan);
   await expect.poll(() => reachesDb(a, "web"), WAITING).toBe(true);
   expect(await reachesDb(a, "guest")).toBe(false);
-  for (const [machine] of placed) await expect.poll(() => machine.must("weft status"), WAITING).not.toMatch(/^warning/m);
+  for (const [machine] of placed) await expect.poll(() => warningsOf(machine), WAITING).toEqual([]);
 }
 
 async function expectShopAcrossDownAndUp(): Promise<void> {

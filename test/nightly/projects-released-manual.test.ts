@@ -1,10 +1,12 @@
 // The examples for several hosts in the manual of version 0.5.0, with its files and commands, on stock systems that have today's Weft.
 // Each test continues where the last one ended. journey-tutorial.test.ts runs the tutorial, whose fifth step hasn't changed.
+
 import { execFileSync } from "node:child_process";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { requireCommit } from "../../scripts/tests/releases.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
+import { warningsOn } from "../support/status.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
 import { DOMAIN, joinCluster, shopMachine, WAITING } from "../support/stock/stock-shop.ts";
@@ -70,7 +72,7 @@ it("clusters.md: a Compose project on two hosts", async () => {
   await asOn(section, a, "docker compose up -d");
   await asOn(section, b, "docker compose up -d web");
   await expectShop([a, b], "a");
-  expect(await b.must("weft status")).not.toMatch(/^(warning|error)/m);
+  expect(await warningsOn(b)).toEqual([]);
 });
 
 it("projects.md: `up -d` on each host", async () => {
@@ -106,5 +108,5 @@ it("projects.md: several copies, with the label weft.service", async () => {
   }
   await expect.poll(async () => [await databaseOf(a), await databaseOf(b)], WAITING).toEqual(["a", "b"]);
   await expect.poll(async () => (await a.must("weft service ps cache")).match(/\bserving\b/g)?.length, WAITING).toBe(2);
-  expect(await b.must("weft status")).not.toMatch(/^(warning|error)/m);
+  expect(await warningsOn(b)).toEqual([]);
 });

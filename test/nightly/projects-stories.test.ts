@@ -1,10 +1,12 @@
 // Seeded sequences of what operators do to a Compose project, with real Docker on three stock hosts. test/sim/projects.test.ts runs many
 // more of them on fakes. After each step, the site has its password, the database its policy, and a staging copy is refused.
+
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Lab } from "../support/hosts.ts";
 import { random } from "../support/random.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
+import { warningsOf } from "../support/stock/stock-projects.ts";
 import {
   CLUSTER,
   compose,
@@ -95,6 +97,6 @@ it.each(story)(`seed ${SEED}: $name on $worker`, async ({ name, worker }) => {
   await expectSite(lan);
   await expect.poll(() => reachesDb(b!, "web"), WAITING).toBe(true);
   expect(await reachesDb(b!, "guest")).toBe(false);
-  for (const machine of [a!, b!, c!]) await expect.poll(() => machine.must("weft status"), WAITING).not.toMatch(/^warning/m);
+  for (const machine of [a!, b!, c!]) await expect.poll(() => warningsOf(machine), WAITING).toEqual([]);
   expect(await a!.must("weft project ls")).toMatch(/^shop +running +b, c +db, guest, web +1 password, 1 policy$/m);
 });

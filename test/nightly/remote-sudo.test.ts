@@ -1,10 +1,12 @@
 // Servers whose sudo wants a password, or allows only Weft. test/nightly/installed.test.ts has a session under systemd's restrictions.
+
 import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Daemon } from "../support/daemon.ts";
 import { Lab, must } from "../support/hosts.ts";
 import { curl, forward, runApp, sessions } from "../support/remote/forwarding.ts";
 import { PASSWORD, runAdvice, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
+import { wording } from "../support/wording.ts";
 
 const lab = new Lab();
 let daemon: Daemon;
@@ -49,7 +51,7 @@ describe("weft grant", () => {
     await runAdvice(laptop, "pi", refused.stderr);
     await must(server.argv(["visudo", "--check", "--owner", "--perms", "--file=/etc/sudoers.d/weft-pi"]));
     const granted = await laptop.weft(["-H", "pi@db-1", ...words()]);
-    expect(granted).toMatchObject({ code: 0, stderr: expect.not.stringContaining("warning") });
+    expect(granted).toMatchObject({ code: 0, stderr: expect.not.stringContaining(wording("src/cli/session.ts", "warning:")) });
     server.authorize(granted.stdout, "pi");
     const command = await forward(laptop, ["shop", "db:5432"], anna);
     expect(await curl(laptop, "http://localhost:5432")).toBe("db");

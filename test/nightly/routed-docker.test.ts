@@ -1,8 +1,10 @@
 // A routed network on hosts where Docker starts, before the network on one and after it on the other. Docker's firewall then forwards for its own bridges
 // alone. `weft status` names the commands that open it.
+
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 import { formCluster } from "../support/weft-host.ts";
 
 let world: DockerHosts;
@@ -36,5 +38,5 @@ it("goes on when Docker was there before", reachEachOther);
 it("goes on when Docker comes afterwards", async () => {
   await a!.startDocker();
   await reachEachOther();
-  for (const host of [a!, b!]) expect(await host.weft("status")).not.toContain("another firewall");
+  for (const host of [a!, b!]) expect(await diagnosed(host, ...BLOCKED)).toEqual([]);
 });

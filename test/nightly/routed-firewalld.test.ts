@@ -1,6 +1,7 @@
 // A routed network on hosts where firewalld starts, before the network on one and after it on the other. It forwards nothing that no zone allows, and `weft
 // status` names the commands that do.
 // @needs partner:firewalld:debian12
+
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { type Daemon, eventually } from "../support/daemon.ts";
 import { BUS } from "../support/firewalls/firewalld.ts";
 import { type Background, type Host, Lab, must } from "../support/hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { BLOCKED, diagnosed } from "../support/status.ts";
 import { joined } from "../support/topologies/cluster-hosts.ts";
 
 // $1: its programs, $2: a folder for what it writes.
@@ -83,7 +85,7 @@ async function open(daemon: Daemon, firewalld: Firewalld): Promise<void> {
   );
   expect(command).toContain("firewall-cmd --permanent --zone=trusted --add-source=10.244.0.0/16");
   await firewalld.run(command!);
-  await eventually("nothing is blocked", async () => !(await daemon.must("status")).includes("another firewall"));
+  await eventually("nothing is blocked", async () => (await diagnosed(daemon, ...BLOCKED)).length === 0);
 }
 
 async function reachEachOther(): Promise<void> {

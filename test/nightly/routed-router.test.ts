@@ -1,7 +1,9 @@
 // Routed networks on four hosts: three on one link, and one behind a router.
+
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { warningsOn } from "../support/status.ts";
 import { type ClusterHosts, clusterHosts, join } from "../support/topologies/cluster-hosts.ts";
 import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/topologies/routed-boxes.ts";
 import { servers, transfer } from "../support/traffic/traffic.ts";
@@ -41,7 +43,7 @@ it("all sandboxes reach each other, directly on the link, and otherwise by VXLAN
   const routes = (): Promise<string[]> => Promise.all(PAIRS.map(([from, to]) => pods.routes(from, to)));
   await eventually("the routes are as expected", async () => (await routes()).join() === expected.join());
   await Promise.all(PAIRS.map(([from, to]) => pods.reaches(from, to)));
-  for (const daemon of pods.daemons) expect(await daemon.must("status")).not.toContain("warning");
+  for (const daemon of pods.daemons) expect(await warningsOn(daemon)).toEqual([]);
 });
 
 it("carry much in both directions, with whole packets on the link, and shorter ones by VXLAN", async () => {

@@ -1,12 +1,14 @@
 // A daemon starts on a host that another state directory has left its interfaces on: after a backup was restored without a reboot, or the
 // directory was moved to another disk. And what `weft status` says of networks that a daemon can't restore.
 // @reads docs/operations.md
+
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
+import { diagnosed } from "../support/status.ts";
 import { byKernel } from "../support/traffic/arrivals.ts";
 import { servers, transfer } from "../support/traffic/traffic.ts";
 
@@ -33,7 +35,7 @@ test("the new daemon takes over the gateways' veths and the trunk, and the kerne
   await transfer(host, "10.84.0.11", 20);
   expect(await byKernel(daemon)).toBeGreaterThan(100);
   expect(await daemon.json("info")).toMatchObject({ KnownFlows: "kernel", KnownFlowsReason: "", KnownFlowsExceptions: [] });
-  expect(await daemon.must("status")).not.toContain("doesn't work");
+  expect(await diagnosed(daemon, "network-broken", "interface-broken")).toEqual([]);
 });
 
 test("the veth beside a gateway names it, and both together count its traffic", async () => {
@@ -83,7 +85,7 @@ test("`weft status` warns of a network that can't be restored, until it works", 
   await host.ip("link delete lab0");
   await daemon.sigterm();
   await daemon.start();
-  expect(await daemon.must("status")).not.toContain("doesn't work");
+  expect(await diagnosed(daemon, "network-broken", "interface-broken")).toEqual([]);
   expect(await host.reaches("10.84.0.11")).toBe(true);
 });
 
@@ -97,5 +99,5 @@ test("and of a sandbox's interface that can't be restored, until the sandbox is 
   await daemon.must("audit");
   expect(await daemon.must("status")).toMatch(/the interface of box on network lab doesn't work on this host: cannot open interface eth0/);
   await daemon.must("rm", "-f", "box");
-  expect(await daemon.must("status")).not.toContain("doesn't work");
+  expect(await diagnosed(daemon, "network-broken", "interface-broken")).toEqual([]);
 });

@@ -82,5 +82,5 @@ test("a daemon joins, and is a member again after a kill", async () => {
   await start().until(/ready/, START_MS);
   await expect.poll(statuses, { timeout: START_MS }).toBe("Ready\nReady\n");
   expect(await windows.must([...WEFT, "network", "ls"])).toContain("shop_default");
-  expect(await windows.must([...WEFT, "status"])).not.toMatch(/^warning/m);
+  expect(JSON.parse(await windows.must([...WEFT, "status", "--format", "json"])).Warnings).toEqual([]);
 });

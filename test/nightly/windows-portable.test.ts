@@ -115,7 +115,7 @@ describe("the daemon", () => {
     await start();
     await mustWeft("network", "create", "lab");
     await mustWeft("service", "create", "--network", "lab", "-p", "8081:80", "web");
-    expect(await mustWeft("status")).not.toMatch(/^warning/m);
+    expect(JSON.parse(await mustWeft("status", "--format", "json")).Warnings).toEqual([]);
     expect(await mustWeft("doctor")).not.toMatch(/systemctl|sudo|\/etc\//);
     expect(daemon.stderr).not.toMatch(/"level":"(warn|error)"/);
   });

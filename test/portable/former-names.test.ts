@@ -11,8 +11,9 @@ const APP = { name: "app", network: "lab", egress: ["db:5432", "nas:5432"] };
 
 async function expectExplained(app: Program): Promise<void> {
   const [db, nas] = await Promise.all(["db", "nas"].map((name) => errorOf(app.connect(5432, name))));
-  expect(db).toMatchObject({ code: "ENOTFOUND", message: expect.stringContaining("A container or program has had it") });
-  expect(nas).toMatchObject({ code: "ENOTFOUND", message: expect.not.stringContaining("has had it") });
+  const explanation = "A container or program has had it";
+  expect(db).toMatchObject({ code: "ENOTFOUND", message: expect.stringContaining(explanation) });
+  expect(nas).toMatchObject({ code: "ENOTFOUND", message: expect.not.stringContaining(explanation) });
 }
 
 it("says why the name doesn't resolve, also after a restart", async () => {

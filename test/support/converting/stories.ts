@@ -1,7 +1,11 @@
 // What users meet with `weft project convert`, on a stock machine. Docker's own answers are the oracle.
+
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { diagnosed } from "../status.ts";
 import type { StockMachine } from "../stock/stock-machine.ts";
+import { warningsOf } from "../stock/stock-projects.ts";
 import type { Suite } from "../stock/stock-systems.ts";
+import { wording } from "../wording.ts";
 import { expectRefused, type StockProject, useProjects } from "./projects.ts";
 
 const CONVERT = "weft project convert --yes";
@@ -115,7 +119,7 @@ export function convertingStories(suite: Suite): void {
     const converted = await shop.fingerprint();
     await shop.must("docker compose up -d web db");
     expect([await shop.fingerprint(), (await shop.kept()).subnets]).toEqual([converted, subnets]);
-    expect(await host.must("weft status")).not.toMatch(/^warning/m);
+    expect(await warningsOf(host)).toEqual([]);
 
     const { Ending } = JSON.parse(await shop.must("weft project convert --undo --dry-run --format json"));
     expect(Ending).toEqual(["web: its allowlist for outbound traffic"]);
@@ -273,7 +277,7 @@ export function convertingStories(suite: Suite): void {
     it.each(STEPS)("at %j, running it again finishes the job", async (step) => {
       const shop = await small("killed");
       const kept = await shop.kept();
-      expect(await interrupt(shop, step, KILL)).not.toContain("works as before");
+      expect(await interrupt(shop, step, KILL)).not.toContain(wording("src/cli/converting/results.ts", "works as before"));
       expect(await shop.must(CONVERT)).toContain("An earlier run was interrupted");
       expect(await shop.kept()).toEqual(kept);
       await expectSmallWorks(shop, "weft");
@@ -380,7 +384,7 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
     await expect.poll(async () => (await shop.type("weft policy suggest exact")).code, SOON).toBe(0);
     const said = await shop.must("sudo weft policy suggest exact --write");
     expect(said).toMatch(/would change more than the lists:\n {2}web: it publishes port 80 only on 127.0.0.1/);
-    expect(said).not.toContain("To apply it, run");
+    expect(said).not.toContain(wording("src/cli/allowlists/summary.ts", "To apply it"));
     expect(await shop.must("stat -c %U compose.override.yaml")).toBe("me");
     const [, line] = /^To apply it, run `(.*)`$/m.exec(await shop.must("BIND=127.0.0.1 weft policy suggest exact --write"))!;
     expect((await shop.type(line!)).output).toContain("BIND: export it");
@@ -414,7 +418,7 @@ networks: { front: { driver: weft }, back: { driver: weft } }`,
     expect(await shop.kept()).toEqual(kept);
     expect(await shop.must("docker inspect tunnel")).toContain("weft.egress");
     await expect.poll(visits, SOON).toEqual(["hello 200", "hello 200"]);
-    expect(await shop.must("weft policy suggest sided --write")).not.toContain("To apply it");
+    expect(await shop.must("weft policy suggest sided --write")).not.toContain(wording("src/cli/allowlists/summary.ts", "To apply it"));
   });
 
   describe("changes nothing", () => {
@@ -495,7 +499,7 @@ configs: { login: { content: "password=\${LOGIN} costs $$5" } }`;
       expect(said).toContain("secret: the secret token needs the variable TOKEN, which isn't set now");
       expect(said).toContain("config: the config login needs the variable LOGIN, which isn't set now");
       expect(said).toContain("variables that aren't set now: DATA.");
-      expect(said).not.toMatch(/docker compose|se.ame/);
+      expect(said).not.toMatch(/docker compose|sesame|se\$ame/);
       expect(await expectRefused(shop, `${variables} TOKEN='se$amo' ${CONVERT}`)).toContain("differs from what the variable TOKEN has now");
       await shop.write(".env", "TOKEN='se$ame'\n");
       await shop.must(`DATA=./data PASSWORD=sesame LOGIN=sesame ${CONVERT}`);
@@ -613,7 +617,9 @@ networks:
     // The guest may sleep again by now.
     expect(await guestStart()).not.toBe(firstStart);
     await expectSmallWorks(nap, "bridge");
-    expect(said + (await host.must("weft status"))).not.toMatch(/slept|takes precedence/);
+    expect(said).not.toContain(wording("src/docker/sleep/engine-sleeper.ts", "while it slept"));
+    expect(said).not.toContain(wording("src/controller/plan/host-conflicts.ts", "takes precedence"));
+    expect(await diagnosed(host, "container-not-wakeable", "subnet-conflict")).toEqual([]);
   });
 
   it("names the other projects' sites that lose their login when it goes back", async () => {

@@ -1,4 +1,5 @@
 // The host of the soak test: two Compose projects, what can happen to them and to the daemon, and what must hold after each event.
+
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
@@ -6,6 +7,7 @@ import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../../scripts/oracle/machine.m
 import { WAKE_TIMEOUT_MS } from "../../../src/records/service-texts.ts";
 import { eventually } from "../daemon.ts";
 import type { Random } from "../random.ts";
+import { warningsOn } from "../status.ts";
 import { ComposeProject } from "./compose-project.ts";
 import type { DockerHost } from "./docker-hosts.ts";
 import { crash } from "./docker-outage.ts";
@@ -171,7 +173,7 @@ export class SoakHost {
     ];
     await Promise.all(visits.map(([message, visit, wanted]) => expect.poll(visit, { ...CALM, message }).toBeOneOf([...wanted])));
     expect(await this.docker.weft("audit")).toContain(" 0 repaired");
-    await expect.poll(() => this.docker.weft("status"), CALM).not.toMatch(/warning/i);
+    await expect.poll(() => warningsOn(this.docker), CALM).toEqual([]);
   }
 
   /** Returns to the same state each time: one replica of each service, and all asleep that may be. */

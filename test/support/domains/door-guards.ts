@@ -1,5 +1,6 @@
 // What a door keeps from its members, tried with a real Caddy on one host. Caddy's versions differ in just these things, so the tests run
 // with the newest and with the oldest that Weft accepts.
+
 import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { isIpv6 } from "../../../src/net/text.ts";
 import { Daemon, eventually } from "../daemon.ts";
 import { execute, type Host, Lab } from "../hosts.ts";
+import { diagnosed } from "../status.ts";
 import { pidOf, type Seen, selfSigned, serving, startMember } from "./door-hosts.ts";
 
 const [DOOR, DOOR_6] = ["10.79.0.1", "2001:db8:1::1"];
@@ -279,6 +281,6 @@ export function testGuards(caddy: () => Promise<string>): void {
     await daemon.must("rm", "-f", "door-a");
     await serving(daemon, "door", "door-a");
     expect((await execute(["sh", "-c", `grep -ls ${Id} /proc/[0-9]*/environ`])).stdout).toBe("");
-    expect(await daemon.must("status")).not.toContain("front door");
+    expect(await diagnosed(daemon, "door-failed")).toEqual([]);
   });
 }

@@ -1,4 +1,5 @@
 // Who counts as the client behind proxies, with a real Caddy on one host. curl plays each proxy, with its address and headers.
+
 import { chmodSync, copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { bracketed, isIpv6 } from "../../../src/net/text.ts";
 import { Daemon, eventually } from "../daemon.ts";
 import { expectRemedy, fromStatus, type Shown } from "../diagnostics.ts";
 import { type Host, Lab } from "../hosts.ts";
+import { wording } from "../wording.ts";
 import { type Seen, selfSigned, startMember } from "./door-hosts.ts";
 
 const [DOOR, DOOR_6] = ["10.79.0.1", "2001:db8:1::1"];
@@ -292,7 +294,7 @@ export function testProxies(caddy: () => Promise<string>): void {
     await expect.poll(() => statuses(inLan), { timeout: 30_000 }).toEqual(OPEN);
     expect([(await ask(server, "open.example.org")).status, JSON.stringify(await warnings())]).toEqual([
       200,
-      expect.not.stringContaining("admitted"),
+      expect.not.stringContaining(wording("src/doors/routes/hidden-clients.ts", "has admitted a request")),
     ]);
     expect((await ask(server, "lan.example.org")).status).toBe(200);
     await expectRemedy("door-client-hidden", warnings, ({ remedy }) => restart([/add "(.*?)"/.exec(remedy)![1]!], ["local"], 8443));

@@ -1,10 +1,12 @@
 // One site's change doesn't disturb another's visitors, and no request is lost on a connection that a member closes.
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { debianPackages } from "../../../scripts/setup.mjs";
 import { Lab } from "../hosts.ts";
+import { diagnosed } from "../status.ts";
 import { selfSigned, startMember, type Visits } from "./door-hosts.ts";
 import { DOOR, type OneDoor, oneDoor } from "./one-door.ts";
 
@@ -79,7 +81,7 @@ export function testReloads(caddy: () => Promise<string>): void {
       await expect.poll(() => door.daemon.must(...sockets), { timeout: 20_000 }).toBe("");
     });
     expect(failures.map(({ kind }) => kind)).toContain("SOCKET");
-    expect(await door.daemon.must("status")).not.toMatch(/refused/);
+    expect(await diagnosed(door.daemon, "door-failed", "door-client-hidden")).toEqual([]);
   });
 
   it.each([

@@ -1,11 +1,13 @@
 // What each kind of installation must do: README.md's three steps, an upgrade, a restart of Docker, a reboot and the removal. Each test
 // continues where the last one ended.
 // @reads README.md
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFailed, vi } from "vitest";
 import { Lab } from "../hosts.ts";
 import { codeOf, isComposeFile } from "../manual/pages.ts";
+import { wording } from "../wording.ts";
 import type { Installation } from "./installations.ts";
 import { INTERNET, ROUTER, StockLan } from "./stock-lan.ts";
 import { StockMachine } from "./stock-machine.ts";
@@ -66,7 +68,8 @@ export function installationJourney(
     const history = (): Promise<string> => a.must("weft connections --since 7d");
     await expect.poll(history, WAITING).toMatch(/shop\/web +other.example.com +9.*closed/);
     expect(await history()).toMatch(/shop\/web +api.github.com +443/);
-    expect(await history()).not.toMatch(/weft\/weft|can't record/);
+    expect(await history()).not.toContain("weft/weft");
+    expect(await history()).not.toContain(wording("src/observe/observer.ts", "can't record"));
     expect(await a.must("weft policy suggest shop")).toContain(`${LISTED}:443`);
   });
 

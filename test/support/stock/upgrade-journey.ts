@@ -3,6 +3,7 @@
 //
 //   router (visitors, the internet, the apt repository) ── a: manager, the project shop with its domains
 //                                                       ╰─ b: worker, the project blog
+
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { eventually } from "../daemon.ts";
@@ -10,6 +11,7 @@ import { type Background, Host, Lab } from "../hosts.ts";
 import { VERSION } from "../packages/release.ts";
 import { ACME_DIRECTORY, INTERNET, StockLan } from "./stock-lan.ts";
 import { StockMachine } from "./stock-machine.ts";
+import { warningsOf } from "./stock-projects.ts";
 import { type Earlier, INSTALL, StockRepository } from "./stock-repository.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 900_000 });
@@ -184,7 +186,7 @@ export function upgradeJourney(earlier: Earlier, more?: More): Journey {
     await holderIn(a, "shop-web-1");
     await expectProjects();
     expect(lan.orders).toBe(orders);
-    for (const machine of [a, b]) await expect.poll(() => machine.must("weft status"), SOON).not.toMatch(/^warning/m);
+    for (const machine of [a, b]) await expect.poll(() => warningsOf(machine), SOON).toEqual([]);
   });
   return { expectVersions, expectProjects };
 }

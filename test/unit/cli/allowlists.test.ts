@@ -1,4 +1,5 @@
 // weft policy suggest and check, over a real socket and history. test/nightly/docker-suggestions.test.ts has real Dockers and Composes.
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -10,6 +11,7 @@ import { type CliResult, cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 import { call, failed, visit } from "../../support/map/sightings.ts";
 import { network, service } from "../../support/policies/layouts.ts";
+import { wording } from "../../support/wording.ts";
 
 let api: ServedApi;
 let services: LayoutService[];
@@ -244,7 +246,7 @@ describe("in audit mode", () => {
     services.push(service("shop/side", { sharesWith: "shop/app" }));
     record(call("shop/app", "two.example", 443, AUDIT), call("shop/side", "two.example", 443));
     expect(await listed()).toBe("one.example:443, two.example:443");
-    expect((await weft("suggest shop")).stdout).not.toContain("left out");
+    expect((await weft("suggest shop")).stdout).not.toContain(wording("src/cli/allowlists/entries.ts", "left out"));
   });
 
   it("leaves out what the service only called before the audit", async () => {
@@ -444,7 +446,7 @@ describe("suggest --write", () => {
       const { text, stdout } = await write(WITH_OPTIONS);
       expect(parse(text).networks.default).toEqual({ driver: "weft", driver_opts: { ...OPTIONS, ...GATEWAY } });
       expect(stdout).toMatch(/gets weft.gateway.*docker ps.*firewall.*`weft project convert shop`/s);
-      expect((await weft("check shop -f -", text)).stderr).not.toContain("NET_ADMIN");
+      expect((await weft("check shop -f -", text)).stderr).not.toContain(wording("src/cli/allowlists/bypasses.ts", "it has NET_ADMIN"));
       expect(await write(text)).toMatchObject({ text });
     });
 
@@ -452,9 +454,11 @@ describe("suggest --write", () => {
       networks[0] = network("shop_default", "default", { driver: "weft" });
       const { text, stdout } = await write("networks: { default: { driver: weft } }", "name: shop\nservices: { app: {}, db: {} }");
       expect(parse(text).networks.default).toEqual({ driver: "weft", driver_opts: GATEWAY });
-      expect(stdout).toContain("To apply it, run `weft project apply shop`");
+      const advice = ["To apply it, run `weft project apply shop`", "gets weft.gateway"];
+      for (const words of advice) expect(stdout).toContain(words);
       networks[0] = network("shop_default", "default", { driver: "weft", options: GATEWAY });
-      expect((await write(text)).stdout).not.toMatch(/project apply|gets weft.gateway/);
+      const again = await write(text);
+      for (const words of advice) expect(again.stdout).not.toContain(words);
       expect(parse((await weft("suggest shop")).stdout).networks.default.driver_opts).toEqual(GATEWAY);
     });
 

@@ -60,7 +60,9 @@ describe("what users know from Docker's swarm", () => {
     const { code, stderr } = await weft(line);
     expect(code).toBe(line.startsWith("run") ? 125 : 2);
     expect(stderr).toMatch(message);
-    expect(stderr).not.toContain("Did you mean");
+    const guess = "Did you mean";
+    expect((await weft("netwrok")).stderr).toContain(guess);
+    expect(stderr).not.toContain(guess);
     expect(api.controller.requests).toEqual([]);
     // The commands that it names exist.
     for (const [, words] of stderr.matchAll(/`weft ([a-z]+(?: [a-z]+)*)/g)) {

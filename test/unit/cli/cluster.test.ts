@@ -276,14 +276,15 @@ describe("weft cluster", () => {
 
   it("has a line in `weft status` for what the host passes on, and a note for what others do", async () => {
     await weft("cluster init");
-    expect((await weft("status")).stdout).not.toMatch(/^relay /m);
+    const relayLine = /^relay .*/m;
+    expect((await weft("status")).stdout).not.toMatch(relayLine);
     api.cluster.relayMbit = 50;
     api.cluster.shown = {
       ...api.cluster.shown,
       notes: [diagnostic("fault-injected")`encrypted traffic with laptop-c is relayed by db-1 (its NAT changes ports)`],
     };
     const text = (await weft("status")).stdout;
-    expect(text).toMatch(/\nrelay +up to 50 Mbit\/s for hosts that can't reach each other: none at the moment\n/);
+    expect(relayLine.exec(text)?.[0]).toMatch(/^relay +up to 50 Mbit\/s for hosts that can't reach each other: none at the moment$/);
     expect(text).toMatch(/\nnote +encrypted traffic with laptop-c is relayed by db-1 \(its NAT changes ports\) \[/);
     expect((await weft("cluster status")).stdout).toMatch(/\nnote +encrypted traffic with laptop-c/);
     const [a, b, c] = ["240.0.0.2", "240.0.0.3", "240.0.0.4"] as const;

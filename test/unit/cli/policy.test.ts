@@ -250,7 +250,7 @@ it("says that a policy doesn't restrict a teammate, whether they are connected o
   expect(await stderr("weft.laptop=anna")).toContain(`warning: ${warning}`);
   await api.controller.sandboxes.create({ name: "anna-3f2a", networks: [{ network: "shop", aliases: ["anna"] }] });
   expect(await stderr("anna")).toBe(`weft: warning: ${warning}`);
-  expect(await stderr("door")).not.toContain("restrict");
+  expect(await stderr("door")).toBe("weft: warning: policy door-to-db-5432 refers to sandboxes that don't exist yet\n");
 });
 
 // Each of these also has a mistake, which the parser would report first.

@@ -1,6 +1,8 @@
 // When the interfaces of sandboxes are announced to their neighbours. The test advances the clock.
+
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { startController } from "../../support/fakes/controller.ts";
+import { wording } from "../../support/wording.ts";
 
 const TIMES = "com.docker.network.advertise_addr_nmsgs";
 const INTERVAL_MS = "com.docker.network.advertise_addr_ms";
@@ -35,7 +37,7 @@ it("ends with the endpoint, and begins again when the sandbox is connected again
   expect(namespaces.announced).toEqual(["eth0 10.1.0.2/24"]);
   await controller.sandboxes.connect("box", { network: "net", ipv4: "10.1.0.9" });
   expect(namespaces.announced.slice(1)).toEqual(["eth0 10.1.0.9/24"]);
-  expect(logged.filter((line) => line.includes("announced"))).toEqual([]);
+  expect(logged.join("\n")).not.toContain(wording("src/controller/apply/sandboxes.ts", "cannot announce"));
 });
 
 it("a start of the daemon announces no interface that exists, and once each one that it creates again", async () => {

@@ -150,12 +150,13 @@ it("gives a container its service's name when Compose has lost the alias, withou
 it("warns of a shared name only if the other sandbox isn't a replica", async () => {
   const warnings = (): string => sentences(a.controller.sandboxes.warnings(a.controller.sandboxes.inspect(web.id).sandbox)).join();
   const replica = await start(b, "shop/web", "shared");
-  expect(warnings()).not.toContain("also has a sandbox");
+  const shared = "also has a sandbox";
+  expect(warnings()).not.toContain(shared);
   await cluster.finish(b.controller.containers.end(replica.id));
   await cluster.finish(b.controller.sandboxes.create({ name: "shop-web-1", networks: [{ network: "shared" }] }));
   // A simulated disk may stall for longer than `settle` waits.
   await cluster.compare();
-  expect(warnings()).toContain("also has a sandbox shop-web-1");
+  expect(warnings()).toContain(`${shared} shop-web-1`);
 });
 
 const cut = (from: string, to: string): FaultRequest => ({

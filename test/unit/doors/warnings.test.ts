@@ -1,5 +1,6 @@
 // Follows the remedy of each warning about domains, with the real controller. No door runs, because the hosts have no Caddy.
 // @needs linux
+
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -10,7 +11,7 @@ import { createLogger } from "../../../src/base/log.ts";
 import { KNOWN_CLIENTS } from "../../../src/cluster/features.ts";
 import { CERTIFICATE_PREFIX } from "../../../src/cluster/rows.ts";
 import { type Config, loadConfig } from "../../../src/config/load.ts";
-import { type Diagnostic, diagnostic } from "../../../src/diagnostics/diagnostic.ts";
+import { type Code, type Diagnostic, diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { storeOwn } from "../../../src/doors/certificates/requests.ts";
 import { Certificates } from "../../../src/doors/certificates/rows.ts";
 import { clusterHosts, outdatedDoors } from "../../../src/doors/cluster/hosts.ts";
@@ -248,7 +249,7 @@ describe("the front door", () => {
     await site(manager, "web", "apps", "shop.example.com");
     const doors = await doorsOf(worker);
     mkdirSync(join(folder, "caddy.service"));
-    expect(doors.warnings().map(({ code }) => code)).not.toContain("caddy-package-running");
+    expect(doors.warnings().map(({ code }) => code)).not.toContain("caddy-package-running" satisfies Code);
     worker.nat.programs.add("tcp 80");
     await done(manager.controller.doors.openService(true));
     const stop = (): void => rmSync(join(folder, "caddy.service"), { recursive: true });

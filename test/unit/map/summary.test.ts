@@ -139,7 +139,8 @@ it("reports the daemon's urgent problems with `weft connections --by-project`, u
   onTestFinished(() => api.close());
   const weft = (line: string): ReturnType<typeof cli> => cli(line.split(" "), { socketPath: api.socketPath });
   await weft("network create -d macvlan -o parent= lan");
-  expect((await weft("connections --by-project --since 1d")).stderr).toMatch(/problem: .*network lan/);
+  const problem = /problem: .*network lan/;
+  expect((await weft("connections --by-project --since 1d")).stderr).toMatch(problem);
   await weft("warning accept parent-empty lan");
-  expect((await weft("connections --by-project --since 1d")).stderr).not.toContain("problem");
+  expect((await weft("connections --by-project --since 1d")).stderr).not.toMatch(problem);
 });

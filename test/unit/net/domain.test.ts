@@ -1,4 +1,5 @@
 // What users may write in --domain, --password and --auth, and what the command line and the API make of it.
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { compareSync } from "bcryptjs";
@@ -6,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { parseDomains } from "../../../src/net/domain.ts";
 import { cli } from "../../support/cli.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
+import { wording } from "../../support/wording.ts";
 
 describe("the value of --domain", () => {
   const PLAIN = { path: "", port: null, protocol: "http", redirect: null };
@@ -169,7 +171,9 @@ describe("services with domains", () => {
     await weft("service", "update", "--domain-add", "*.example.org", ...protect, "web");
     const { stderr } = await weft("service", "create", "--network", "shop", "--domain", domain, ...flags, "api");
     for (const said of [stderr, (await inspected("web")).Warnings.join(), (await weft("status")).stdout])
-      expect(said).toEqual(warning === null ? expect.not.stringContaining("without the") : expect.stringContaining(warning));
+      expect(said).toEqual(
+        warning === null ? expect.not.stringContaining(wording("src/records/domains.ts", "without the")) : expect.stringContaining(warning),
+      );
   });
 
   it("don't take a user's sandbox for a door that may be removed", async () => {

@@ -1,5 +1,6 @@
 // Which stages scripts/build.mjs runs, in a checkout whose compilers only note that they were called.
 // @needs linux
+
 import { spawnSync } from "node:child_process";
 import { chmodSync, copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -7,6 +8,7 @@ import { describe, expect, it } from "vitest";
 import { ALL_STAGES } from "../../../scripts/build.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { temporaryFolder } from "../../support/folders.ts";
+import { wording } from "../../support/wording.ts";
 
 const SCRIPTS = ["add-tcp-module", "build", "prepare", "setup", "steps", "namespaces", "tcp-toolchain", "make-once"];
 const PORTABLE = ["bundle", "map", "proto"];
@@ -125,7 +127,7 @@ describe("the TCP module", () => {
       expect(calls.filter((call) => /tcp|rustup/.test(call))).toEqual([]);
 
       checkout.write("target", "");
-      expect(checkout.call(expression)).toEqual({ output: expect.not.stringContaining("Left out the TCP"), calls: ["tcp"] });
+      expect(checkout.call(expression)).toEqual({ output: expect.not.stringMatching(LEFT_OUT), calls: ["tcp"] });
       expect(checkout.hasTcpModule).toBe(true);
     },
   );
@@ -203,7 +205,7 @@ describe("the TCP module", () => {
     const checkout = withTarget();
     checkout.call("buildPortable()");
     rmSync(join(checkout.root, "target"));
-    expect(checkout.call(expression).output).not.toContain("Left out");
+    expect(checkout.call(expression).output).not.toContain(wording("scripts/build.mjs", "Left out"));
     expect(checkout.hasTcpModule).toBe(true);
     checkout.write("native/tcp/src/lib.rs", "changed");
     checkout.call(expression);

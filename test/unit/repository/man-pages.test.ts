@@ -1,6 +1,7 @@
 // The man pages that scripts/build-docs.mjs makes: that they have everything, and that they are proper roff.
 // groff reads them too.
 // @needs groff-base
+
 import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
 import { beforeAll, expect, it } from "vitest";
@@ -9,6 +10,7 @@ import { shortcutsText } from "../../../src/cli/arguments.ts";
 import { examplesOf } from "../../../src/cli/command.ts";
 import { type CliRun, programFor } from "../../../src/cli/index.ts";
 import { SETTINGS } from "../../../src/config/schema.ts";
+import { wording } from "../../support/wording.ts";
 
 const definitions = (line: readonly string[]): Promise<Command> => programFor(line, {} as CliRun);
 let pages: Readonly<Record<string, string>>;
@@ -55,7 +57,7 @@ it("groups options as --help does", () => {
   expect(pages["weft-run.1"]).toContain(".SH OPTIONS\n.SS Common options\n");
   expect(readable("weft-run.1")).toContain("Names and DNS --network-alias <name>");
   expect(readable("weft-service.1")).toContain("Common options: --publish-add <spec>");
-  expect(readable("weft-service.1")).not.toContain("Global options");
+  expect(readable("weft-service.1")).not.toContain(wording("src/cli/option-groups.ts", "Global options"));
 });
 
 it("is proper roff", () => {

@@ -109,7 +109,7 @@ describe("a preview", () => {
     answerWith({ name: "app", role: "stateless" }, { name: "db", role: "stateless" });
     const { stdout, stderr } = await bench.run();
     expect(stdout).toMatch(/^db +\(unknown\) +- +answers, unless it has data$/m);
-    expect(stdout).not.toContain("no data");
+    expect(stdout).toMatch(/^app +\(unknown\) +- +answers, unless it has data$/m);
     expect(stderr).toMatch(/the image postgres isn't on this host, so its volumes are unknown.* `docker compose pull db`/);
     expect(stderr).toMatch(/the image shop-app isn't on this host.* `docker compose build app`/);
   });

@@ -1,7 +1,8 @@
 // What the daemon remembers of conversions, and its warning when a converted network is on Docker's bridge again.
+
 import { expect, it } from "vitest";
 import type { Conversion, Conversions } from "../../../../src/controller/state/engines.ts";
-import { type Diagnostic, isUrgent } from "../../../../src/diagnostics/diagnostic.ts";
+import { type Code, type Diagnostic, isUrgent } from "../../../../src/diagnostics/diagnostic.ts";
 import { CONVERSION_LIMITS } from "../../../../src/docker/projects/conversions.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
 import { bench, known, plugin, replaceController, start, useDocker } from "../../../support/docker/docker-double.ts";
@@ -111,14 +112,14 @@ it.each<[string, readonly object[], string[]]>([
   await conversions().set("wiki", { ...CONVERSION, networks });
   addContainer("app", NETWORK.Name);
   await listNetworks(...listed);
-  expect(codes()).not.toContain("conversion-lost");
+  expect(codes()).not.toContain("conversion-lost" satisfies Code);
 });
 
 it("is silent while the project is down, even if others keep its network", async () => {
   await conversions().set("wiki", CONVERSION);
   addContainer("guest", NETWORK.Name, { "com.docker.compose.project": "shop" });
   await listNetworks(NETWORK);
-  expect(codes()).not.toContain("conversion-lost");
+  expect(codes()).not.toContain("conversion-lost" satisfies Code);
 });
 
 it("replaces the reports of idle labels and options on that network, but not on others", async () => {

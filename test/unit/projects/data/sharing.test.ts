@@ -1,5 +1,7 @@
 // Projects with one name that may be different deployments: new ones, those from before the join, and a laptop's.
+
 import { describe, expect, it } from "vitest";
+import type { Code } from "../../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
 import { DataStory } from "../../../support/sim/data-stories.ts";
 import { SPANNING } from "../../../support/sim/sim-compose.ts";
@@ -162,7 +164,10 @@ describe("a project from before the join", () => {
   it.each(["a down", "l join, l up app:site, a down"])("gets its domain at once, although its namesake had it until %s", async (steps) => {
     const story = await told(`a up db app:site, b up db app:site, b down, b join, b waits, ${steps}, b up db app:site`, "a");
     const own = story.at("b").on.controller.doors.servicesWithDomains();
-    expect([own.filter(({ cluster }) => !cluster).length, story.codes()]).toEqual([1, expect.not.arrayContaining(["b labels-refused"])]);
+    expect([own.filter(({ cluster }) => !cluster).length, story.codes()]).toEqual([
+      1,
+      expect.not.arrayContaining([`b ${"labels-refused" satisfies Code}`]),
+    ]);
   });
 
   it("merges if only one side has data", async () => {

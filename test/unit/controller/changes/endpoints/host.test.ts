@@ -1,7 +1,9 @@
 // When a host joins and leaves an overlay.
+
 import { setImmediate } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
 import { PORTABLE_FEATURE } from "../../../../../src/cluster/portable-hosts.ts";
+import type { Code } from "../../../../../src/diagnostics/diagnostic.ts";
 import { NETWORK_PREFIX } from "../../../../../src/store/keys.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
 import { ControlledCluster, type ControlledHost } from "../../../../support/sim/cluster-controllers.ts";
@@ -50,7 +52,10 @@ it("keeps no address on a network whose subnet becomes free while its last sandb
     const removal = controller.sandboxes.remove("web", false);
     for (let step = 0; step < headStart; step++) await Promise.resolve();
     await cluster.finish(Promise.all([removal, controller.auditHost()]));
-    expect(sentences(controller.warnings()).join(), `head start ${headStart}`).not.toContain("no address on network shop");
+    expect(
+      controller.warnings().map(({ code }) => code),
+      `head start ${headStart}`,
+    ).not.toContain("host-without-address" satisfies Code);
     expect(controller.networks.inspect("shop").network.host, `head start ${headStart}`).toBeUndefined();
   }
 });
@@ -105,5 +110,5 @@ it("doesn't warn on a portable host, whose programs need no address of the host"
   namespaces.routing.attached = ["10.1.0.0/16"];
   await cluster.finish(controller.sandboxes.create({ name: "web", networks: [{ network: "shop" }] }));
   expect(controller.networks.inspect("shop").network.host).toBeUndefined();
-  expect(sentences(controller.warnings()).join()).not.toContain("no address on network shop");
+  expect(controller.warnings().map(({ code }) => code)).not.toContain("host-without-address" satisfies Code);
 });
