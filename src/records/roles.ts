@@ -68,6 +68,9 @@ export const ENCRYPTED_OPTION = "encrypted";
 export const DOCKER_NETWORK_LABEL = "com.docker.network.id";
 /** Reports whether the network was created for one of Docker's, such as a Compose project's. Only that host's Docker knows it. */
 export const isMadeForDocker = ({ labels }: Pick<NetworkRecord, "labels">): boolean => DOCKER_NETWORK_LABEL in labels;
+/** The id of that Docker network. Undefined: there is none, or a user has given the label another value. */
+export const dockerIdOf = ({ labels }: Pick<NetworkRecord, "labels">): string | undefined =>
+  /^[0-9a-f]{64}$/.exec(labels[DOCKER_NETWORK_LABEL] ?? "")?.[0];
 /** Of `weft network create --docker`. */
 export const DOCKER_LABEL = "weft.docker";
 

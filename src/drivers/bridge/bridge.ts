@@ -13,7 +13,7 @@ import type { GatewaySkips } from "../../ipam/ipam.ts";
 import { subnetPairs } from "../../ipam/pairs.ts";
 import { randomMac } from "../../net/mac.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import { DEFAULT_BRIDGE } from "../../records/roles.ts";
+import { DEFAULT_BRIDGE, dockerIdOf } from "../../records/roles.ts";
 import { freeMac } from "../declarations.ts";
 import type { Driver, DriverHost, DriverState, EndpointDraft, HostInterface, Join, NetworkDraft, Translation } from "../driver.ts";
 import { checkMtu, joinOptions } from "../options.ts";
@@ -77,7 +77,7 @@ export class BridgeDriver implements Driver {
     const missing = options.discover?.find((name) => name !== "lan" && !host.hasLink(name));
     if (missing !== undefined)
       throw invalidArgument(`invalid weft.discover: this host has no interface ${missing}: use lan, or another name`);
-    const interfaceName = options.bridgeName ?? `br-${shortId(draft.id)}`;
+    const interfaceName = options.bridgeName ?? `br-${shortId(dockerIdOf(draft) ?? draft.id)}`;
     const user = host.networks.find((network) => network.driver === this.name && network.driverState.interfaceName === interfaceName);
     if (user !== undefined) {
       throw addressInUse(

@@ -163,6 +163,14 @@ describe("options of a network", () => {
     await expect(create("a", { [key]: "shop" }, OWN)).rejects.toThrow(`unknown option "${key}"; did you mean "weft.${key}"?`);
   });
 
+  it("names the host's interface after Docker's network id, and other networks' after their own", async () => {
+    await create("a", { "weft.driver": "bridge" }, OWN);
+    const labelled = await bench.controller.networks.create({ name: "other", labels: { "com.docker.network.id": "no id" } });
+    const names = bench.controller.networks.list().map(({ driverState }) => driverState.interfaceName);
+    expect(names).toContain("br-aaaaaaaaaaaa");
+    expect(names).toContain(`br-${labelled.id.slice(0, 12)}`);
+  });
+
   it("names the containers' interfaces as the network says", async () => {
     await create("a", { "weft.driver": "bridge", "com.docker.network.container_iface_prefix": "lan" }, [{ Pool: "10.2.0.0/24" }]);
     expect(await join("ab", "/c", { Address: "10.2.0.2/24" })).toMatch(/^wf\w+ lan$/);
