@@ -89,6 +89,12 @@ export class Gateways {
     return readContainer(this.#options.docker.files, namespacePath);
   }
 
+  /** The interfaces in a container's namespace. Empty if Docker hasn't created that yet. */
+  async linksIn(path: string): ReturnType<ContainerKernel["links"]> {
+    const { kernel } = this.#options;
+    return kernel.namespaceInode(path) === null ? [] : await kernel.links(path);
+  }
+
   /** Docker may need many minutes for that, as for thousands of ports. */
   isStarting(path: string): boolean {
     return orNull(() => this.read(path).isStarting) === true;
@@ -398,10 +404,9 @@ export class Gateways {
   /** Up to Docker 27, both ends are on the host at first. */
   async #unplug(path: string, { mac, hostName }: StoredEndpoint): Promise<void> {
     const { kernel } = this.#options;
-    const inside = async () => (kernel.namespaceInode(path) === null ? [] : await kernel.links(path));
     const isStub = (one: { mac: string; name: string }): boolean => one.mac === mac || one.name === hostName;
     // Docker may move it at any moment, but only in this direction.
-    const link = (await kernel.links(null)).find(({ name }) => name === hostName) ?? (await inside()).find(isStub);
+    const link = (await kernel.links(null)).find(({ name }) => name === hostName) ?? (await this.linksIn(path)).find(isStub);
     if (link?.peer === undefined) throw new Error("its interface on docker_gwbridge wasn't found");
     await kernel.unplugVeth(link.peer, link.index);
   }

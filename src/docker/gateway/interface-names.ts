@@ -17,7 +17,7 @@ export interface Naming {
   readonly options: Readonly<Record<string, string>>;
   /** Null: Docker's files can't be read. */
   readonly container: StoredContainer | null;
-  /** The names that Weft gives the container's other interfaces. */
+  /** The names that the container's other interfaces have, or will get from Weft. */
   readonly taken: readonly string[];
   /** Reports whether the Docker network with this id has Weft's driver. */
   isOwn(network: string): boolean;
@@ -34,15 +34,17 @@ export function hasNumberedName(container: StoredContainer, chosen: string): boo
 export function nameInterface({ chosen, options, container, taken, isOwn }: Naming): { prefix: string } | { renamed: string } {
   const prefix = (chosen === "" ? options[PREFIX_OPTION] || ETH : /^(.*\D)0$/.exec(chosen)?.[1]) ?? null;
   const isNumbered = container !== null && hasNumberedName(container, chosen);
-  if (prefix !== null && !(prefix === ETH && isNumbered)) return { prefix };
   const refuse = (why: string): never => {
-    throw invalidArgument(`the interface can't have the name ${chosen}, because ${why}: choose another name, such as lan0`);
+    throw invalidArgument(
+      `the interface can't have the name ${chosen}, because ${why}: choose another name, such as ${chosen === "lan0" ? "net0" : "lan0"}`,
+    );
   };
+  if (taken.includes(chosen)) return refuse("another interface of the container has it");
+  if (prefix !== null && !(prefix === ETH && isNumbered)) return { prefix };
   if (container === null) return refuse("Weft can't read Docker's files");
   const foreign = container.planned.filter(({ network, interfaceName }) => interfaceName === "" && !isOwn(network?.id ?? ""));
   const byDocker = foreign.map((_, n) => `${ETH}${n}`);
   if (byDocker.includes(chosen)) return refuse("Docker gives it to an interface on a network with another driver");
-  if (taken.includes(chosen)) return refuse("another interface of the container has it");
   if (chosen !== "") return { renamed: chosen };
   const used = [...byDocker, ...taken, ...container.planned.map(({ interfaceName }) => interfaceName)];
   for (let n = 0; ; n++) if (!used.includes(`${ETH}${n}`)) return { renamed: `${ETH}${n}` };

@@ -19,7 +19,7 @@ interface Plugin {
   readonly host: Pick<DockerHost, "engines" | "networks">;
   readonly records: DockerRecords;
   readonly networks: Pick<DockerNetworks, "defaultBinding">;
-  readonly gateways: Pick<Gateways, "read" | "hasNetAdmin">;
+  readonly gateways: Pick<Gateways, "read" | "hasNetAdmin" | "linksIn">;
   readonly gatewayBridge?: GatewayBridge;
 }
 
@@ -48,13 +48,13 @@ export const mayBeGateway = ({ driver, internal }: NetworkRecord, id: string, re
 /** Throws if the interface can't have its chosen name, or if the container's allowlists couldn't restrict it. */
 export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPlan> {
   const { records } = plugin;
-  const { id, endpoint, network, namespacePath } = request;
+  const { endpoint, network, namespacePath } = request;
   const container = read(plugin, namespacePath);
   const known = container instanceof Error ? null : container;
   const isOwn = (one: string): boolean => records.network(one) !== undefined;
   const name = nameInterface({
     ...{ chosen: endpoint.interfaceName, options: network.options, container: known },
-    taken: records.endpointsIn(namespacePath).flatMap(([other, { renamed }]) => (other === id ? [] : (renamed ?? []))),
+    taken: await takenNames(plugin, request, known),
     isOwn,
   });
   const path = await pathOf(plugin, request, container);
@@ -65,6 +65,20 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
   const isAlone = known?.isStarting === true && ways!.length <= 1;
   const mustClose = known !== null && ("renamed" in name || path.path === "stub" || (path.path === "gateway" && !isAlone));
   return { ...path, ...name, mustClose, ...(mustClose && plugin.gateways.hasNetAdmin(namespacePath) && { hasNetAdmin: true }) };
+}
+
+/** The stub's name doesn't count: a container with a name like it has a gateway, so Docker removes the stub. */
+async function takenNames(
+  { records, gateways }: Plugin,
+  { id, endpoint, namespacePath }: Request,
+  container: StoredContainer | null,
+): Promise<string[]> {
+  const planned = records.endpointsIn(namespacePath).flatMap(([other, { renamed }]) => (other === id ? [] : (renamed ?? [])));
+  const isNamedByDocker = endpoint.interfaceName === "" && (container === null || !hasNumberedName(container, ""));
+  if (isNamedByDocker) return planned;
+  const stub = container?.endpoints.find(({ isOnGatewayBridge }) => isOnGatewayBridge);
+  const links = await gateways.linksIn(namespacePath);
+  return [...planned, ...links.flatMap(({ name, mac }) => (mac === stub?.mac ? [] : name))];
 }
 
 function read({ gateways }: Plugin, namespacePath: string): StoredContainer | Error {

@@ -56,5 +56,6 @@ it("leaves eth0 to Docker if there is one network, and refuses names that can't 
   expect(named(["eth0"], [OWN])).toEqual({ prefix: "eth" });
   expect(named(["eth1"], [OWN, PROXY])).toEqual({ renamed: "eth1" });
   expect(() => named(["eth0"], [OWN, PROXY])).toThrow(/can't have the name eth0, because Docker gives it to .*: choose another name/);
+  expect(() => named(["lan0"], [OWN, OTHER], ["lan0"])).toThrow(/another interface of the container has it: .* such as net0/);
   expect(() => named(["uplink"], [OWN, OTHER], ["uplink"])).toThrow(/another interface of the container has it/);
 });
