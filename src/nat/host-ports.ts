@@ -4,8 +4,8 @@
 // aren't held either, because podman does that itself, after the network is created.
 //
 // Held sockets receive no traffic, because the rules redirect it earlier, even for loopback addresses. The exception is IPv6 ports of a
-// sandbox that only has IPv4, which rules can't translate. Their sockets relay the traffic, and every port of a range has one. The addon
-// owns all of these sockets (native/src/relay), and relays in a separate thread.
+// sandbox that only has IPv4, which rules can't translate. Their sockets relay the traffic, and every port of a range has one. Link-local
+// clients are relayed too (link-local.ts). The addon owns all of these sockets (native/src/relay), and relays in a separate thread.
 import { readdirSync, readlinkSync } from "node:fs";
 import { addressInUse, exhausted, unavailable, WeftError } from "../base/errors.ts";
 import { readText } from "../base/read-text.ts";
@@ -18,6 +18,7 @@ import { ANYWHERE, bracketed, isIpv6 } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import { descriptorLimit } from "../system/limits.ts";
 import { difference } from "./change-set.ts";
+import { LINK_LOCAL } from "./link-local.ts";
 import { byProgram, sockets } from "./listeners.ts";
 import { translates } from "./rules.ts";
 import type { HostPort, Publication, RelayedPorts, SandboxAddress } from "./types.ts";
@@ -42,6 +43,8 @@ interface Wanted {
   /** The sandbox's addresses that it is relayed to. */
   readonly addresses: readonly SandboxAddress[];
   readonly admitted?: readonly string[] | undefined;
+  /** Whether rules take the port's clients, even if another program has bound it. */
+  readonly isTranslated?: true;
 }
 
 const SCTP_TRACKING = "/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established";
@@ -169,7 +172,7 @@ export class HostPorts {
     for (const key of [...this.#taken]) if (this.#wanted.has(key)) this.#settle(key, this.#wanted.get(key)!);
   }
 
-  #settle(key: string, { port, place, addresses, admitted }: Wanted): Lost[] {
+  #settle(key: string, { port, place, addresses, admitted, isTranslated }: Wanted): Lost[] {
     const isKnown = this.#lost.has(key);
     // At the limit, each change would otherwise fail again for thousands of ports.
     if (isKnown && this.#held.size >= this.#mostHeld) return [];
@@ -185,7 +188,7 @@ export class HostPorts {
       // A host without IPv6 has no such port, so no program can use it.
       if (port.hostAddress === "::" && code === "EAFNOSUPPORT") return [];
       this.#lost.add(key);
-      if (code === "EADDRINUSE" && place === null) this.#taken.add(key);
+      if (code === "EADDRINUSE" && isTranslated) this.#taken.add(key);
       return isKnown ? [] : [{ ...port, reason: message }];
     }
   }
@@ -257,8 +260,12 @@ export class HostPorts {
 }
 
 /** Ranges aren't held. If nothing is translated, the host's port remains free for its programs. */
-const single = (port: Publication): Wanted[] =>
-  port.count === 1 && !port.isShared && port.protocol !== "sctp" && translates(port) ? [{ port, place: null, addresses: [] }] : [];
+function single(port: Publication): Wanted[] {
+  if (port.count > 1 || port.isShared || port.protocol === "sctp" || !translates(port)) return [];
+  if (!port.relaysLinkLocal) return [{ port, place: null, addresses: [], isTranslated: true }];
+  const place = { address: port.target, port: port.targetPort };
+  return [{ port, place, addresses: port.addresses ?? [], admitted: [LINK_LOCAL], isTranslated: true }];
+}
 
 const singly = ({ protocol, hostAddress, hostPort, count, target, targetPort, addresses = [], admitted }: RelayedPorts): Wanted[] =>
   Array.from({ length: count }, (_, n) => ({

@@ -10,6 +10,7 @@
 //   isolated     forward: keeps containers out of Docker's bridges; see other-networks.ts
 //   prerouting   rewrites the destination of packets to published ports of the host's addresses
 //   output       the same for the host's own programs
+//   unrelayed    input: link-local clients of published ports; see link-local.ts
 //   late         drops segments to published ports that connection tracking considers invalid and therefore doesn't translate
 //   forward      decides what may pass between networks; see `forwardChains`
 //   leaving      masquerades packets that leave a network, unless another chain has given them a source
@@ -33,6 +34,7 @@ import { proxyChains, proxySets } from "./docker-proxy.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
 import { guestChains, guestSets } from "./guests.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
+import { LINK_LOCAL_CHAIN, linkLocalSet, SKIP_OTHER_CLIENTS, SKIP_OWN_CLIENTS } from "./link-local.ts";
 import { besideRules, isolationChains, masqueradeRules, otherNetworkSets } from "./other-networks.ts";
 import { parentRules, stationChains, stationSets } from "./parents.ts";
 import { secondPortChains, secondPortSets } from "./second-port.ts";
@@ -71,11 +73,13 @@ export function rulesOf(plan: NatPlan, opened: Opened, linux = LINUX): Rules | n
       ...guestSets(plan, opened.uplinks),
       ...sharedSets(networks, plan.own),
       ...exposedSets(networks),
+      ...subnetSets(networks),
       ...backSets(networks),
       ...transits(networks),
       ...(spansRanges(plan) ? nearSets(plan.near ?? []) : []),
       ...guarded(opened),
       ...maps(plan.publications),
+      linkLocalSet(plan.publications.filter(translates)),
       ...callerSets(plan),
       ...stationSets(plan),
       ...departureMaps(plan),
@@ -170,6 +174,21 @@ function exposedSets(networks: readonly NatNetwork[]): Collection[] {
       exposed.filter((prefix) => isIpv6(prefix) === (digit === 6)).map((prefix) => [prefix, quoted(interfaceName)] as const),
     );
     return prefixSet(`exposed${digit}`, `ipv${digit}_addr . ifname`, elements);
+  });
+}
+
+/** Reports whether its user has opened the network to clients with a route. Pod networks have such a mode without being asked. */
+const isOpenByMode = ({ ipv4, ipv6, keepsCallers }: NatNetwork): boolean =>
+  !keepsCallers && [ipv4, ipv6].some((family) => family?.mode === "routed" || family?.mode === "nat-unprotected");
+
+/** The subnet behind each gateway, for the chain `across`. */
+function subnetSets(networks: readonly NatNetwork[]): Collection[] {
+  if (!networks.some(isOpenByMode)) return [];
+  return PROTOCOLS.map(([, family, digit]) => {
+    const subnets = networks.flatMap((network) =>
+      network[family] === null ? [] : [[network[family].subnet, quoted(network.interfaceName)] as const],
+    );
+    return prefixSet(`subnets${digit}`, `${family}_addr . ifname`, subnets);
   });
 }
 
@@ -340,15 +359,20 @@ function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
     // and must not take the clients of a container that is still waking.
     ...chain(
       "prerouting",
-      ["ip daddr 127.0.0.0/8 return", "fib daddr type local jump published", ...detourRules(plan)],
+      ["ip daddr 127.0.0.0/8 return", SKIP_OTHER_CLIENTS, "fib daddr type local jump published", ...detourRules(plan)],
       "type nat hook prerouting priority -101",
     ),
     // A strict firewalld would reject the host's own clients, which docker-proxy can serve instead.
     ...chain(
       "output",
-      [...(plan.isStrict ? ["ip daddr 127.0.0.0/8 return", "ip6 daddr ::1 return"] : []), "fib daddr type local jump published"],
+      [
+        ...(plan.isStrict ? ["ip daddr 127.0.0.0/8 return", "ip6 daddr ::1 return"] : []),
+        SKIP_OWN_CLIENTS,
+        "fib daddr type local jump published",
+      ],
       "type nat hook output priority -101",
     ),
+    ...LINK_LOCAL_CHAIN,
     // The host would answer these segments with a reset, which ends the connection.
     ...(linux < MAPS_AS_SETS ? [] : chain("late", ["ct state != invalid accept", ...late], "type filter hook input priority 0")),
     // Otherwise, other hosts would believe that their packets arrive, because a firewall that drops forwarded packets may accept pings to
@@ -368,17 +392,38 @@ function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
   ];
 }
 
+/** What the gateway modes admit besides published ports. */
+const BY_MODE = [
+  `oifname @routed4 meta l4proto ${ICMP} accept`,
+  `oifname @routed6 meta l4proto ${ICMPV6} accept`,
+  "meta nfproto ipv4 oifname @unprotected4 accept",
+  "meta nfproto ipv6 oifname @unprotected6 accept",
+];
+
+/** For packets from the host's own networks. Their source must be from their network, because allowlists know clients by address. */
+const acrossChain = (networks: readonly NatNetwork[]): string[] =>
+  chain("across", [
+    ...(networks.some(({ keepsCallers }) => keepsCallers) ? ["oifname @keeping drop"] : []),
+    ...PROTOCOLS.flatMap(([ip, , digit]) => [
+      `${ip} saddr . iifname != @subnets${digit} drop`,
+      `${ip} daddr . iifname @subnets${digit} drop`,
+    ]),
+    ...BY_MODE,
+    "drop",
+  ]);
+
 /**
- * Networks are closed to each other and to the outside, except for published ports and answers. `ct status dnat` matches packets that came
- * to a published port. All other packets to a network are dropped, even from the same network: if a network's sandboxes may not reach each
- * other, they must not do so through the gateway. The exception is a subnet to which the host has a route through a sandbox. Packets from
- * there reach the network directly, so connection tracking only sees one direction.
+ * Networks are closed to each other and to the outside, except for published ports, answers, and what their gateway modes admit.
+ * `ct status dnat` matches packets that came to a published port. No mode admits packets from the same network: if a network's sandboxes
+ * may not reach each other, they must not do so through the gateway. The exception is a subnet to which the host has a route through a
+ * sandbox. Packets from there reach the network directly, so connection tracking only sees one direction.
  *
  * Other programs' traffic passes, except what the host only forwards because of us: new connections that arrive on an interface opened for
  * our networks, and go elsewhere.
  */
 function forwardChains(closesIpv6: boolean, plan: Pick<NatPlan, "networks" | "near">): string[] {
   const exposes = plan.networks.some(isExposed);
+  const hasOpenMode = plan.networks.some(isOpenByMode);
   return [
     ...(spansRanges(plan)
       ? [
@@ -387,15 +432,13 @@ function forwardChains(closesIpv6: boolean, plan: Pick<NatPlan, "networks" | "ne
           ...chain("outside", [...PROTOCOLS.map(([ip, , digit]) => `${ip} saddr . iifname @hairpin${digit} goto inside`), "drop"]),
         ]
       : []),
+    ...(hasOpenMode ? acrossChain(plan.networks) : []),
     ...chain("inward", [
       ...PROTOCOLS.map(([ip, , digit]) => `${ip} daddr . ${IN_HEADER[ip]} . th dport @open${digit} accept`),
       `ip6 daddr . ${TRACKED} . th dport @open6 accept`,
-      "iifname @bridges drop",
+      hasOpenMode ? "iifname @bridges goto across" : "iifname @bridges drop",
       ...(exposes ? ["ip saddr . oifname @exposed4 accept", "ip6 saddr . oifname @exposed6 accept"] : []),
-      `oifname @routed4 meta l4proto ${ICMP} accept`,
-      `oifname @routed6 meta l4proto ${ICMPV6} accept`,
-      "meta nfproto ipv4 oifname @unprotected4 accept",
-      "meta nfproto ipv6 oifname @unprotected6 accept",
+      ...BY_MODE,
       "drop",
     ]),
     ...chain("elsewhere", [

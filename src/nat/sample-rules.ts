@@ -23,6 +23,7 @@ export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
     { ...network(2), transitName: "rt-2", keepsCallers: true },
     { ...network(3), spansHosts: true, isShared: true },
     { ...network(4, host), parent: "eth0" },
+    { ...network(5), ipv6: { subnet: "fd00:5::/64", mode: "routed", masquerade: false, source: null } },
   ],
   publications: [{ ...port, family: 4, interfaceName, mode: "nat", target: address, targetPort: 80 }],
   relays: [],

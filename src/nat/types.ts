@@ -107,6 +107,8 @@ export interface Publication extends HostPort {
   readonly isLent?: true;
   /** Set for Compose's `ports:`, which Docker's bridge would open past the host's firewall. */
   readonly isOfDocker?: true;
+  /** Set if IPv6 clients with a link-local address may be relayed, which gives them the host's address (link-local.ts). */
+  readonly relaysLinkLocal?: true;
 }
 
 /** IPv6 ports of the host that lead to a sandbox without IPv6. Sockets relay them, because rules can't translate between families. */

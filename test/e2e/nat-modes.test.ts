@@ -61,6 +61,23 @@ it("routed: addresses are kept, published ports are open at the sandbox, and the
   expect(await ask(outside, "10.80.1.9", 91)).toBe(OUTSIDE4);
 });
 
+it("routed: ports are open without the default route too, unless they are published at one address", async () => {
+  const { lab, outside, daemon } = routed;
+  await daemon.must("network", "create", ...dual(1), ...mode("routed"), "web");
+  await daemon.must("network", "create", ...dual(2), "plain");
+  const networks = ["--network", `plain,${at(2)},gw-priority=1`, "--network", `web,${at(1)}`];
+  await daemon.must("sandbox", "create", ...networks, "-p", "8080:80", "-p", "8080:80/udp", "-p", "127.0.0.1:8081:81", "a");
+  const a = await daemon.enter("a");
+  await toSandboxes();
+  await Promise.all([echo(lab, a, [80, 81]), echo(lab, a, 80, "udp")]);
+  expect(await ask(outside, "10.80.1.9", 80)).toBe(OUTSIDE4);
+  expect(await ask(outside, "fd00:80:1::9", 80)).toBe(OUTSIDE6);
+  expect(await ask(outside, HOST4, 8080)).toBe(OUTSIDE4);
+  expect(await ask(outside, HOST4, 8080, "udp")).toBe(OUTSIDE4);
+  expect(await daemon.must("port", "a", "80/tcp")).toBe("0.0.0.0:8080\n10.80.1.9:80\n[::]:8080\n[fd00:80:1::9]:80");
+  expect(await Promise.all([askBriefly(outside, "10.80.1.9", 81), askBriefly(outside, "10.80.2.9", 80)])).toEqual(["", ""]);
+});
+
 it("nat-unprotected: whoever has a route reaches all ports; isolated: the host has no address", async () => {
   const { lab, outside, daemon } = routed;
   await daemon.must("network", "create", ...dual(1), ...mode("nat-unprotected"), "open");

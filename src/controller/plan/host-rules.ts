@@ -21,7 +21,7 @@ import type {
 import { secondPortNumber, secondPortOf } from "../../net/second-port.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
-import { DOOR_LABEL } from "../../records/doors.ts";
+import { DOOR_LABEL, isDoor } from "../../records/doors.ts";
 import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { isMadeForDocker } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -319,12 +319,17 @@ export interface Published extends Omit<PortRules, "port"> {
   readonly isRelayed: boolean;
   /** As in `RelayedPorts`. */
   readonly admitted?: readonly string[] | undefined;
+  /** See `Publication`. */
+  readonly relaysLinkLocal: boolean;
 }
 
-type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted"> & Pick<Publication, "isLent">;
+type Publisher = Pick<Published, "ports" | "targets" | "isRelayed" | "admitted" | "relaysLinkLocal"> & Pick<Publication, "isLent">;
 
-const portsOfSandbox = (context: PartContext, sandbox: SandboxRecord, ports = sandbox.ports): Publisher[] =>
-  ports.length === 0 ? [] : [{ ports, targets: publishTargets(context, sandbox), isRelayed: mayBeRelayed(context, sandbox) }];
+function portsOfSandbox(context: PartContext, sandbox: SandboxRecord, ports = sandbox.ports): Publisher[] {
+  if (ports.length === 0) return [];
+  const isRelayed = mayBeRelayed(context, sandbox);
+  return [{ ports, targets: publishTargets(context, sandbox), isRelayed, relaysLinkLocal: isRelayed && !isDoor(sandbox) }];
+}
 
 /** These VIPs only have members on this host, whose replies return through it, so their clients need no masquerading. */
 const ownVips = ({ state }: PartContext, vips: readonly EndpointRecord[]): OwnAddress[] =>
@@ -342,7 +347,8 @@ const ownEntrance = (context: PartContext, service: ServiceRecord | undefined): 
 
 function portsOfPlaceholder(context: PartContext, sandbox: SandboxRecord): Publisher[] {
   const ports = lentPorts(sandbox);
-  return ports.length === 0 ? [] : [{ ports, targets: vipTargets(context, lentVip(context, sandbox)), isRelayed: false, isLent: true }];
+  if (ports.length === 0) return [];
+  return [{ ports, targets: vipTargets(context, lentVip(context, sandbox)), isRelayed: false, relaysLinkLocal: false, isLent: true }];
 }
 
 const judgingEntrances = (context: PartContext, service: ServiceRecord | undefined): string[] =>
@@ -354,18 +360,26 @@ function portsOfService(context: PartContext, service: ServiceRecord): Publisher
   const own = hostModePorts(context, service);
   const [ports, targets] = [openPortsOf(context, service), entranceTargets(context, service)];
   const admitted = service.sleep && relaysOf(ports, targets).length > 0 ? relayedWakers(context, service) : undefined;
+  const isRelayed = ports.length === 0 || !judgesClients(context, service);
+  // Front doors, members on other hosts and `weft.wake-by` may tell clients apart by address, too.
+  const relaysLinkLocal = isRelayed && !isDoor(service) && !service.cluster && service.sleep === undefined;
   const publishers = [
-    { ports, targets, isRelayed: ports.length === 0 || !judgesClients(context, service), admitted },
+    { ports, targets, isRelayed, admitted, relaysLinkLocal },
     ...(own === null ? [] : portsOfSandbox(context, own.sandbox, own.ports)),
   ];
   return publishers.some(({ ports }) => ports.length > 0) ? publishers : [];
 }
 
 /** If one port changes, the others keep their objects. */
-function publishedPorts({ ports, targets, isRelayed, admitted, isLent }: Publisher, last?: Published): Published {
-  const known = last?.targets === targets && last.isRelayed === isRelayed ? last : undefined;
+function publishedPorts({ ports, targets, isRelayed, admitted, relaysLinkLocal, isLent }: Publisher, last?: Published): Published {
+  const known = last?.targets === targets && last.isRelayed === isRelayed && last.relaysLinkLocal === relaysLinkLocal ? last : undefined;
   if (known?.ports === ports && known.admitted?.join() === admitted?.join()) return known;
-  const of = (port: PublishedPort): Publication[] => publicationsOf([port], targets).map((one) => (isLent ? { ...one, isLent } : one));
+  const of = (port: PublishedPort): Publication[] =>
+    publicationsOf([port], targets).map((one) => ({
+      ...one,
+      ...(isLent && { isLent }),
+      ...(relaysLinkLocal && one.family === 6 && { relaysLinkLocal }),
+    }));
   // Ports keep their order, and a change adds or removes only a few.
   let next = 0;
   const rules = ports.map((port): PortRules => {
@@ -377,7 +391,12 @@ function publishedPorts({ ports, targets, isRelayed, admitted, isLent }: Publish
   const publications = concat(rules.map((one) => one.publications));
   const relays = isRelayed ? concat(rules.map((one) => one.relays)) : [];
   return {
-    ...{ ports, targets, rules, isRelayed, admitted },
+    ports,
+    targets,
+    rules,
+    isRelayed,
+    admitted,
+    relaysLinkLocal,
     publications: targets.flatMap((target) => publications.filter(({ family }) => family === target.family)),
     relays: admitted === undefined ? relays : relays.map((one) => ({ ...one, admitted })),
   };

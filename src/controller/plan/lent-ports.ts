@@ -1,6 +1,7 @@
 // The published ports of containers that are stopped while they sleep. The placeholder borrows them: the host translates them to the
 // service's VIP, where clients wait. It holds no socket, because the engine has to bind them again.
 
+import { translates } from "../../nat/rules.ts";
 import type { Publication } from "../../nat/types.ts";
 import { portsOverlap } from "../../records/published-ports.ts";
 import type { EndpointRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
@@ -38,6 +39,8 @@ export function lentPorts({ asleep }: SandboxRecord): readonly PublishedPort[] {
 export function withoutReturned(publications: readonly Publication[]): readonly Publication[] {
   if (!publications.some(({ isLent }) => isLent)) return publications;
   const isFirst = (one: Publication, at: number): boolean =>
-    !publications.some((other, n) => (!other.isLent || n < at) && other.family === one.family && portsOverlap(one, other));
+    !publications.some(
+      (other, n) => (!other.isLent || n < at) && translates(other) && other.family === one.family && portsOverlap(one, other),
+    );
   return publications.filter((one, at) => !one.isLent || isFirst(one, at));
 }

@@ -1,9 +1,9 @@
 // Computes how clients reach a sandbox's published ports, from stored records.
 //
 // In each family, they connect through the endpoint with the sandbox's default route, because answers leave there, if the host routes that
-// endpoint's network. IPv6 clients connect through a relay if none of the networks that the user chose for the sandbox has IPv6. The host's
-// rules (apply/host-rules.ts), the addresses that users are shown and the warnings about unreachable ports are all computed here, so they
-// agree.
+// endpoint's network. As on Docker's bridge, the ports are also open at its addresses on networks in routed mode. IPv6 clients connect
+// through a relay if none of the networks that the user chose for the sandbox has IPv6. The host's rules (apply/host-rules.ts), the
+// addresses that users are shown and the warnings about unreachable ports are all computed here, so they agree.
 
 import type { Step } from "../../base/phrase.ts";
 import { type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
@@ -40,6 +40,8 @@ export interface PublishTarget {
   readonly address: string;
   /** All the sandbox's addresses of this family on networks that the host routes. */
   readonly addresses: readonly SandboxAddress[];
+  /** Those of its other addresses that are on networks in routed mode. Absent: there are none. */
+  readonly alsoRouted?: readonly SandboxAddress[];
   /** Set if its network has the option `weft.ports.masquerade` (masqueraded.ts). */
   readonly masqueradesClients?: true;
   /**
@@ -102,13 +104,32 @@ function findTargets(context: Pick<PlanContext, "drivers">, endpoints: readonly 
       return address === null || interfaceName === undefined ? [] : [{ interfaceName, address: bareAddress(address) }];
     });
     const { interfaceName, masqueradesClients } = translation;
-    const found = { family, anyAddress, interfaceName, mode, address: bareAddress(target), addresses };
+    const alsoRouted = addresses.filter(
+      (other) =>
+        other.interfaceName !== interfaceName &&
+        endpoints.some(({ network }) => routedInterface(context, network, key) === other.interfaceName),
+    );
+    const found = {
+      family,
+      anyAddress,
+      interfaceName,
+      mode,
+      address: bareAddress(target),
+      addresses,
+      ...(alsoRouted.length > 0 && { alsoRouted }),
+    };
     return [masqueradesClients ? { ...found, masqueradesClients } : found];
   });
   const [ipv4, ipv6] = unrelayed;
   const hasChosenIpv6 = endpoints.some(({ network, endpoint }) => endpoint.ipv6 !== null && !isEgress(network));
   if (ipv4 === undefined || ipv6 === undefined || !relays(ipv4.mode) || hasChosenIpv6) return { targets: unrelayed, unrelayed };
   return { targets: [ipv4, { ...ipv6, isOnlyExit: true }], unrelayed };
+}
+
+/** The network's interface on the host, if clients reach published ports at its own addresses of this family. */
+function routedInterface(context: Pick<PlanContext, "drivers">, network: NetworkRecord, key: "ipv4" | "ipv6"): string | undefined {
+  const translation = translationOf(context, network);
+  return translation?.[key]?.mode === "routed" && !translation.internal ? translation.interfaceName : undefined;
 }
 
 /**
@@ -134,16 +155,38 @@ export function translationOf({ drivers }: Pick<PlanContext, "drivers">, network
 export function publicationsOf(ports: readonly PublishedPort[], targets: readonly PublishTarget[]): Publication[] {
   return targets.flatMap((target) => {
     const { family, anyAddress, interfaceName, mode, address, addresses } = target;
-    return ports
+    const ofFamily = ports
       .filter((port) => !port.isProxied && !isRelayedInstead(port, target))
-      .filter(({ hostAddress }) => hostAddress === null || isIpv6(hostAddress) === (family === 6))
+      .filter(({ hostAddress }) => hostAddress === null || isIpv6(hostAddress) === (family === 6));
+    const byDefaultRoute = ofFamily
       .filter(({ hostPort }) => hostPort !== NO_PORT || mode === "routed")
       .map(({ protocol, hostAddress, hostPort, port, count, isShared, isOfDocker }) => ({
         ...{ protocol, family, hostAddress: hostAddress ?? anyAddress, hostPort, count },
         ...{ ...(isShared && { isShared }), ...(isOfDocker && { isOfDocker }) },
         ...{ interfaceName, mode, target: address, targetPort: port, addresses },
       }));
+    return [...byDefaultRoute, ...routedPublications(ofFamily, target)];
   });
+}
+
+/** A port that is published at one address of the host, such as 127.0.0.1, isn't meant for everyone with a route. */
+function routedPublications(ports: readonly PublishedPort[], { family, anyAddress, alsoRouted = [] }: PublishTarget): Publication[] {
+  return alsoRouted.flatMap(({ interfaceName, address }) =>
+    ports
+      .filter(({ hostAddress }) => hostAddress === null || hostAddress === anyAddress)
+      .map(({ protocol, port, count, isOfDocker }) => ({
+        protocol,
+        family,
+        hostAddress: anyAddress,
+        hostPort: port,
+        count,
+        interfaceName,
+        mode: "routed",
+        target: address,
+        targetPort: port,
+        ...(isOfDocker && { isOfDocker }),
+      })),
+  );
 }
 
 /** See `NatPlan.beside`. Containers whose rules need their clients' addresses have a return route instead (return-routes.ts). */

@@ -48,7 +48,9 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
   if (!isRoutedByWeft(sandbox) || (service === undefined && sandbox.ports.length === 0)) return [];
   const isOfDocker = leavesByDocker(context, sandbox);
   if (isOfDocker ? !getsHostClients(context, sandbox) : context.state.endpointsOfSandbox(sandbox.id).length < 2) return [];
-  const defaults = publishTargets(context, sandbox).map(({ address }) => address);
+  const targets = publishTargets(context, sandbox);
+  const defaults = targets.map(({ address }) => address);
+  const routed = sandbox.ports.length === 0 ? [] : targets.flatMap(({ alsoRouted = [] }) => alsoRouted.map(({ address }) => address));
   const entrance = service && context.state.endpointsOfService(service.id).find((one) => one.service?.entrance);
   // Clients on networks that the host routes get the host's address, so their answers return anyway. Rules need the client's own.
   const isBypassed =
@@ -69,7 +71,8 @@ export function returnRoutesOf(context: Records, sandbox: SandboxRecord): Return
     return families.flatMap(({ address, gateway }) => {
       if (address === null || gateway === null) return [];
       const isDefault = !isOfDocker && defaults.includes(bareAddress(address));
-      const isNeeded = isOfDocker || (isDefault ? isBypassed : network.id === entrance?.networkId || lendsPorts);
+      const isNeeded =
+        isOfDocker || routed.includes(bareAddress(address)) || (isDefault ? isBypassed : network.id === entrance?.networkId || lendsPorts);
       return isNeeded ? { interfaceName, address, gateway, hidesUdpClients: hasUdp && !isDefault } : [];
     });
   });

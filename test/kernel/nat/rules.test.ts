@@ -56,6 +56,25 @@ describe("the ruleset", () => {
     checkedByNft(text);
   });
 
+  it("lets the host's other networks into one whose user has chosen an open mode, but not into a pod network", () => {
+    const ipv4 = { subnet: "10.2.0.0/24", mode: "nat-unprotected", masquerade: true, source: null } as const;
+    const pods = network("br-pods", { ipv4, ipv6: null, keepsCallers: true });
+    const open = network("br-open", { ipv4: { ...ipv4, subnet: "10.3.0.0/24" }, ipv6: null });
+    expect(ruleset(plan([network("br-a"), pods]), NONE)).toContain("iifname @weft_bridges drop");
+    const text = ruleset(plan([network("br-a"), pods, open]), NONE);
+    expect(text).toMatch(/chain weft_across \{\s+oifname @weft_keeping drop\s+ip saddr \. iifname != @weft_subnets4 drop/);
+    expect(elements(text, "subnets4")).toEqual(['10.1.0.0/24 . "br-a"', '10.3.0.0/24 . "br-open"', '10.2.0.0/24 . "br-pods"']);
+    checkedByNft(text);
+  });
+
+  it("drops link-local clients at an engine's ports, unless they may be relayed", () => {
+    const shared = { family: 6, hostAddress: "::", target: "fd00:1::2", isShared: true } as const;
+    const ports = [publication({ ...shared, count: 2 }), publication({ ...shared, hostPort: 99, relaysLinkLocal: true })];
+    const text = ruleset(plan([network("br-a")], ports), NONE);
+    expect(elements(text, "unrelayed6")).toEqual(["6 . ::/0 . 8080-8081"]);
+    checkedByNft(text);
+  });
+
   it("puts networks into the sets that their modes mean", () => {
     const family = (subnet: string, mode: "nat" | "routed" | "nat-unprotected", masquerade = true, source: string | null = null) => ({
       ...{ subnet, mode, masquerade, source },

@@ -113,11 +113,11 @@ describe("a published port", () => {
     expect(controller.sandboxes.list()[0]!.portPlaces).toEqual([[], []]);
   });
 
-  it("without a port of the host is unreachable on a network that translates", async () => {
+  it("without a port of the host stays at its routed addresses when a network that translates gets the default route", async () => {
     const bench = await world();
     await create(bench, ["routed"], "8080:80");
     await bench.controller.sandboxes.connect("a", { network: "dual", gwPriority: 1 });
-    expect(places(bench)).toEqual([""]);
+    expect(places(bench)).toEqual(["10.7.0.2 80, fd00:7::2 80"]);
   });
 
   it("of an existing sandbox has its addresses in the answer to the update", async () => {
