@@ -1,5 +1,5 @@
-// What each row of the table in docs/docker-bridge.md covers. A row excuses a difference only while the manual has it, and names a case that
-// must still show it.
+// What each row of the first table in docs/docker-bridge.md covers. A row excuses a difference only while the manual has it, and names a case
+// that must still show it.
 // @reads docs/docker-bridge.md
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,10 +26,10 @@ interface Row {
   covers(difference: Difference): boolean;
 }
 
-/** The first column of the manual's table. */
-export const SUBJECTS: readonly string[] = [...readFileSync(join(ROOT, "docs/docker-bridge.md"), "utf8").matchAll(/^\| (.+?) \|/gm)]
-  .slice(1)
-  .map(([, subject]) => subject!);
+const [FIRST_SECTION = ""] = readFileSync(join(ROOT, "docs/docker-bridge.md"), "utf8").split("\n## ");
+
+/** The first column of the page's first table. */
+export const SUBJECTS: readonly string[] = [...FIRST_SECTION.matchAll(/^\| (.+?) \|/gm)].slice(1).map(([, subject]) => subject!);
 
 const IPV6_MTU_MIN = 1280;
 
@@ -140,7 +140,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
     covers: ({ kind, role, bridge, weft }) =>
       role === "manager" && kind === "mtu" && Number(weft) >= IPV6_MTU_MIN && Number(weft) < Number(bridge),
   },
-  "`enable_ipv6` in `default-network-opts`": {
+  "`default-network-opts`": {
     example: { name: "default IPv6" },
     covers: (one) => hasFlag(one.case, "enable_ipv6") && /\/6|IPv6/.test(`${one.what} ${one.bridge}`),
   },

@@ -5,7 +5,6 @@ export const CONTAINERS: Omissions = {
   "docs/projects.md": { hasNoCommands: true },
   "docs/projects-without-id.md": { hasNoExample: true, hasNoCommands: true },
   "docs/docker-bridge.md": { hasNoExample: true, hasNoCommands: true },
-  "docs/differences-from-docker.md": { hasNoExample: true, hasNoCommands: true },
   "docs/data-owners.md": { hasNoExample: true, hasNoCommands: true },
   "docs/labels.md": { hasNoCommands: true },
   "docs/pi-hole.md": { hasNoCommands: true },
