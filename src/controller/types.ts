@@ -1,7 +1,7 @@
 // The controller's requests and the views that it returns. Stored objects are in records/.
 
 import type { Said } from "../base/phrase.ts";
-import type { Diagnostic } from "../diagnostics/diagnostic.ts";
+import type { Diagnostic, Phrase } from "../diagnostics/diagnostic.ts";
 import type { KeyedPeer } from "../keys/key-service.ts";
 import type { Diagnosis } from "../net/diagnosis.ts";
 import type { Domain } from "../net/domain.ts";
@@ -332,7 +332,7 @@ export interface DoorHost {
   /** Resolves when this host's door has all changes. */
   follow?(): Promise<void>;
   /** Says that the member speaks HTTPS at this port although its domain doesn't, or the reverse. Null: it isn't known to. */
-  mismatch?(service: ServiceRecord, member: Id, port: number): Diagnostic | null;
+  mismatch?(service: ServiceRecord, member: Id, port: number, toOtherPort: () => Phrase): Diagnostic | null;
   /** What other hosts are told about a member on this one. */
   domainPorts?(member: Id): DomainPorts | undefined;
   /** One entry for each of this host's doors that may connect to this address of a member without the VIP. */

@@ -18,7 +18,7 @@ import { formerDoorWarning } from "../cluster/former-keys.ts";
 import type { NodeRow } from "../cluster/rows.ts";
 import type { Dialled, DomainPorts, DoorHost } from "../controller/types.ts";
 import type { DoorAddresses } from "../controller/views/door-addresses.ts";
-import { command, type Diagnostic, diagnostic, remedy, say } from "../diagnostics/diagnostic.ts";
+import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
 import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domain.ts";
 import { isNamesake } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
@@ -112,8 +112,8 @@ export class Doors implements DoorHost {
     return this.reconciler.follow();
   }
 
-  mismatch(service: ServiceRecord, member: Id, port: number): Diagnostic | null {
-    return this.reconciler.tlsMembers.mismatch(service, member, port);
+  mismatch(service: ServiceRecord, member: Id, port: number, toOtherPort: () => Phrase): Diagnostic | null {
+    return this.reconciler.memberProtocols.mismatch(service, member, port, toOtherPort);
   }
 
   domainPorts(member: Id): DomainPorts | undefined {

@@ -50,9 +50,9 @@ import { Guesses } from "./routes/guesses.ts";
 import { HiddenClients } from "./routes/hidden-clients.ts";
 import { trustsLoopback } from "./routes/visitors.ts";
 import { Visits } from "./routes/visits.ts";
+import { type Asked, MemberProtocols } from "./status/member-protocols.ts";
 import { Reports } from "./status/reports.ts";
 import { Targets } from "./status/targets.ts";
-import { type Asked, TlsMembers } from "./status/tls-members.ts";
 import { wantedDoor } from "./wanted.ts";
 
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
@@ -130,7 +130,7 @@ export class Reconciler {
   ownDoorAwaits: "dns" | "certificates" | null = null;
   readonly user: User;
   readonly brought: Brought;
-  readonly tlsMembers: TlsMembers;
+  readonly memberProtocols: MemberProtocols;
   readonly reports: Reports;
   readonly hostReports: HostReports;
   readonly targets: Targets;
@@ -162,7 +162,7 @@ export class Reconciler {
     this.#options = options;
     this.user = userWith(config.door.uid);
     this.#finder = new CaddyFinder(config.door.caddy, own, options.packagedCaddy);
-    this.tlsMembers = new TlsMembers(options.native);
+    this.memberProtocols = new MemberProtocols(options.native);
     this.targets = new Targets(options.native);
     this.#guesses = new Guesses(log);
     this.reports = new Reports(options.controller);
@@ -586,7 +586,7 @@ export class Reconciler {
           ...{ id, name, namespacePath: sandboxes.inspect(id).sandbox.namespacePath, isServing: state === "serving" },
           address: state === "asleep" || state === "ended" ? "" : first,
         }));
-    this.tlsMembers.follow(doors.servicesWithDomains().map((service) => [service, membersOf(service)]));
+    this.memberProtocols.follow(doors.servicesWithDomains().map((service) => [service, membersOf(service)]));
   }
 
   async #keepService({ isShared }: Side): Promise<void> {

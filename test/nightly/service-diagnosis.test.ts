@@ -372,3 +372,40 @@ test("a paused member isn't reported, because it wakes for its own address, too"
   const argv = ["python3", "-c", CLIENT, await addressIn("dozy-1", "lab", false), "80", "tcp"];
   expect((await (await daemon.enter("waker")).must(argv)).trim()).toBe("works");
 });
+
+/** Greets at port 22 as an SSH server does. */
+const SSH_SERVER = `
+import socket, threading
+ssh = socket.create_server(("0.0.0.0", 22))
+def greet():
+    while True:
+        with ssh.accept()[0] as one:
+            try:
+                one.sendall(b"SSH-2.0-OpenSSH_10.0\\r\\n")
+                one.recv(4096)
+            except OSError: pass
+threading.Thread(target=greet, daemon=True).start()
+`;
+
+test("with SSH beside the web server, the advice has both ports, and the site is only open at the right one", async () => {
+  await weft("service create --network lab --domain git.internal git");
+  await daemon.must("run", "-qd", "--name", "gitea", "--service", "git", "--", "python3", "-c", SSH_SERVER + SERVER, "0.0.0.0", "3000");
+  const warnings = async (): Promise<string[]> => {
+    const all: { Code: string; Subject: { Name: string }; Remedy: string }[] = JSON.parse(await weft("status --format json")).Diagnostics;
+    return all.filter(({ Subject }) => Subject.Name === "gitea").map(({ Code, Remedy }) => `${Code}: ${Remedy}`);
+  };
+  const isOpen = async (): Promise<boolean> =>
+    JSON.parse(await weft("domain ls --format json")).find(({ Domain }: { Domain: string }) => Domain === "git.internal").Open;
+  const visit = (): Promise<string> => doors.status(addressOf(0), "https://git.internal/", "-k");
+  const soon = { timeout: 60_000 };
+
+  const ofBoth = "port-not-listening: give git.internal of service git the option port=22 or port=3000, whichever serves HTTP";
+  await expect.poll(warnings, soon).toEqual([ofBoth]);
+  await weft("service update --domain-add git.internal,port=22 git");
+  await expect.poll(warnings, soon).toEqual(["domain-protocol: run `weft service update --domain-add git.internal,port=3000 git`"]);
+  expect(await isOpen()).toBe(false);
+  await weft("service update --domain-add git.internal,port=3000 git");
+  await expect.poll(visit, soon).toBe("200");
+  await expect.poll(warnings, soon).toEqual([]);
+  expect(await isOpen()).toBe(true);
+});

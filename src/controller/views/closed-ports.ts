@@ -6,7 +6,7 @@ import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { type Listening, listeningAt } from "../../nat/listeners.ts";
 import type { Cause, Diagnosis } from "../../net/diagnosis.ts";
-import { type Domain, leadsToMembers, routeSpec, shownSpec } from "../../net/domain.ts";
+import { type Domain, domainText, leadsToMembers, routeSpec, shownSpec } from "../../net/domain.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { DOMAIN_LABEL, labelledDomains } from "../../projects/labels.ts";
 import { portOf } from "../../records/domains.ts";
@@ -72,6 +72,21 @@ function isElsewhere(pid: number, inode: number | null): boolean {
 const accepts = (socket: Listening, address: string | undefined): boolean =>
   address === undefined ? !isLoopback(socket) : [address, "::", ...(isIpv6(address) ? [] : ["0.0.0.0"])].includes(socket.address);
 
+/** Those that clients outside the sandbox can reach, the lowest first. */
+const openPorts = (sockets: readonly Listening[]): number[] =>
+  [...new Set(sockets.filter((one) => !isLoopback(one)).map((one) => one.port))].sort((a, b) => a - b);
+
+/** An FTP or media server may have hundreds. */
+const PORTS_NAMED_MAX = 12;
+
+/** "22, 25 and 3000" */
+function listed(words: readonly (string | number)[], conjunction: "and" | "or"): string {
+  const named = words.length > PORTS_NAMED_MAX ? [...words.slice(0, PORTS_NAMED_MAX), "others"] : words;
+  return named.length === 1 ? `${named[0]}` : `${named.slice(0, -1).join(", ")} ${conjunction} ${named.at(-1)}`;
+}
+
+const portsText = (ports: readonly number[]): string => `${ports.length === 1 ? "port" : "ports"} ${listed(ports, "and")}`;
+
 const STARTING_MS = 120_000;
 
 const serviceOf = ({ state }: ViewContext, { service }: SandboxRecord): ServiceRecord | undefined => state.services.get(service?.id ?? "");
@@ -101,7 +116,7 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
   }
   const there = sockets.filter((one) => one.port === port);
   if (there.some((one) => accepts(one, address))) return null;
-  const open = [...new Set(sockets.filter((one) => !isLoopback(one)).map((one) => one.port))].sort((a, b) => a - b);
+  const open = openPorts(sockets);
   const wanted = protocol === "tcp" ? `${port}` : `${port}/${protocol}`;
   // The port may be that of a sidecar, which has its own warning.
   const lacksSidecar = (): boolean =>
@@ -119,7 +134,7 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
       domainsOf(service).some((one) => portOf(service, one) === port));
   const cause = isOfService ? "member listens elsewhere" : "port closed";
   if (there.length === 0)
-    return missed(cause, say`${name} listens on port ${open[0]!}, not on ${wanted}: ${remedyOf(sandbox, service, port, open[0]!)}`);
+    return missed(cause, say`${name} listens on ${portsText(open)}, not on ${wanted}: ${remedyOf(sandbox, service, port, open)}`);
   const where = there.every(isLoopback)
     ? "on its loopback interface"
     : there.some((one) => one.address === "0.0.0.0")
@@ -128,13 +143,33 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
   return missed(cause, say`${name} listens on port ${wanted}, but only ${where}: ${remedy`make it listen on all addresses`}`);
 }
 
-function remedyOf({ labels }: SandboxRecord, service: ServiceRecord | undefined, port: number, open: number): Phrase {
+/** Reports whether the image or the user has named a port on which nothing listens yet. Gitea's SSH server starts before its web server. */
+const awaitsOtherPort = ({ exposed }: SandboxRecord, known: readonly number[]): boolean =>
+  exposed.some(({ protocol, ports }) => protocol === "tcp" && !known.some((port) => ports.first <= port && port <= ports.last));
+
+/** `open`: the ports that could replace `port`. Weft doesn't send requests to them, so it only picks one if there is no other. */
+function remedyOf(sandbox: SandboxRecord, service: ServiceRecord | undefined, port: number, open: readonly number[]): Phrase {
   const domain = domainsOf(service).find((one) => portOf(service!, one) === port);
-  if (service === undefined || domain === undefined) return remedy`make the two ports match`;
-  const fixed = (one: Domain): Domain => (leadsToMembers(one) && portOf(service, one) === port ? { ...one, port: open } : one);
-  return labels[DOMAIN_LABEL] && labelledDomains(service).includes(domain)
-    ? remedy`use ${label(DOMAIN_LABEL, labelledDomains(service).map(fixed).map(shownSpec).join(","))}`
-    : remedy`run ${command(`weft service update --domain-add ${routeSpec(fixed(domain))} ${service.name}`)}`;
+  if (service === undefined || domain === undefined)
+    return open.length === 1 ? remedy`make the two ports match` : remedy`use one of those, or make it listen on ${port}`;
+  const isByLabel = Boolean(sandbox.labels[DOMAIN_LABEL]) && labelledDomains(service).includes(domain);
+  if (open.length === 1 && !awaitsOtherPort(sandbox, [port, ...open])) {
+    const fixed = (one: Domain): Domain => (leadsToMembers(one) && portOf(service, one) === port ? { ...one, port: open[0]! } : one);
+    return isByLabel
+      ? remedy`use ${label(DOMAIN_LABEL, labelledDomains(service).map(fixed).map(shownSpec).join(","))}`
+      : remedy`run ${command(`weft service update --domain-add ${routeSpec(fixed(domain))} ${service.name}`)}`;
+  }
+  const where = isByLabel ? `in the label ${DOMAIN_LABEL}` : `of service ${service.name}`;
+  if (open.length <= 1) return remedy`give ${domainText(domain)} ${where} the port of its web server, once that listens`;
+  const options = open.map((one) => `port=${one}`);
+  return remedy`give ${domainText(domain)} ${where} the option ${listed(options, "or")}, whichever serves HTTP`;
+}
+
+/** The remedy for a member that speaks another protocol than HTTP at its domain's port. */
+export function toWebPort(context: ViewContext, sandbox: SandboxRecord, port: number): Phrase {
+  const others = openPorts(socketsOf(context, sandbox, { protocol: "tcp" }) ?? []).filter((one) => one !== port);
+  if (others.length === 0) return remedy`give its domain the port of a web server, or the option h2c if it speaks gRPC`;
+  return remedyOf(sandbox, serviceOf(context, sandbox), port, others);
 }
 
 /**

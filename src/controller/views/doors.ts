@@ -20,7 +20,7 @@ import type { Context, ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import { awaitedHere, keptServices, otherClaims, projectsOf, type RefusedDomain } from "../state/projects.ts";
 import type { ServiceAddress } from "../types.ts";
-import { addressOn, closedPort } from "./closed-ports.ts";
+import { addressOn, closedPort, toWebPort } from "./closed-ports.ts";
 import { diagnoseService } from "./diagnosis.ts";
 import { bypassWarnings } from "./door-bypass.ts";
 import { loopbackAtDoor } from "./door-loopback.ts";
@@ -156,9 +156,12 @@ function failureAt(context: WithDoor, service: ServiceRecord, member: SandboxRec
       ? closedPort(context, member, { protocol: "tcp", port, isByService: true, ...(address && { address }) })?.text
       : closedBeforeSleep(member, port);
   if (closed) return closed;
-  const fault = closedMember(context, member, port) ?? context.door?.host?.mismatch?.(service, member.id, port);
+  const fault = closedMember(context, member, port) ?? wrongProtocol(context, service, member, port);
   return fault ? render(fault.phrase, syntaxOf(context, fault.subject)) : null;
 }
+
+const wrongProtocol = (context: WithDoor, service: ServiceRecord, member: SandboxRecord, port: number): Diagnostic | null =>
+  context.door?.host?.mismatch?.(service, member.id, port, () => toWebPort(context, member, port)) ?? null;
 
 /** The ports of virtual machines aren't known, and a long list is cut off. */
 function closedBeforeSleep({ name, asleep }: SandboxRecord, port: number): string | null {
@@ -176,7 +179,7 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
     ...networks.flatMap((network) => plainNetwork(context, service, network) ?? []),
     ...networks.flatMap((network) => closedNetwork(network, ports[0]!) ?? []),
     ...members.flatMap((member) =>
-      ports.flatMap((port) => closedMember(context, member, port) ?? context.door?.host?.mismatch?.(service, member.id, port) ?? []),
+      ports.flatMap((port) => closedMember(context, member, port) ?? wrongProtocol(context, service, member, port) ?? []),
     ),
     ...missingJudge(context, service),
     ...gapsOf(context, service),

@@ -1,12 +1,12 @@
-// Finds members on this host that speak HTTPS although their domain lacks the option `https`, or the reverse. Their port is open, so
-// nothing else explains what visitors get.
+// Finds members on this host that speak another protocol than their domain says: HTTPS instead of HTTP, the reverse, or neither, such as
+// SSH. Their port is open, so nothing else explains what visitors get.
 //
 // Each member is asked once, from its own namespace, and first as its domain says. So one that fits gets no bytes that it can't read. One
 // that doesn't fit is asked again, because a server may listen before it is ready for TLS, as Traefik does.
 import { request } from "node:http";
 import { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
-import { command, type Diagnostic, diagnostic, label, remedy } from "../../diagnostics/diagnostic.ts";
+import { command, type Diagnostic, diagnostic, label, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
 import { type Domain, leadsToMembers, routeSpec, shownSpec } from "../../net/domain.ts";
 import type { Connector } from "../../netns/health-probe.ts";
 import { DOMAIN_LABEL, labelledDomains } from "../../projects/labels.ts";
@@ -26,50 +26,68 @@ export interface Asked {
   readonly isServing: boolean;
 }
 
+/** `swapped`: it speaks HTTPS instead of HTTP, or the reverse. `foreign`: it speaks neither. */
+type Verdict = "fits" | "swapped" | "foreign";
+
+/** `foreign`: the server has sent something that is no HTTP. `silent`: no answer in time. */
+type Outcome = "works" | "fails" | "foreign" | "silent";
+
 interface Finding {
   readonly member: string;
   readonly port: number;
   isAsking: boolean;
   /** Null: it hasn't answered yet. */
-  fits: boolean | null;
+  verdict: Verdict | null;
   askedAtMs: number;
 }
 
 type Connect = () => Promise<Socket>;
 
-/** Null: no answer in time. The socket is closed afterwards. */
-function outcomeOn(socket: Socket, ask: (resolve: (isGood: boolean) => void) => void): Promise<boolean | null> {
-  return new Promise<boolean | null>((resolve) => {
-    setTimeout(() => resolve(null), ANSWER_MS).unref();
-    socket.on("error", () => resolve(false));
+/** The socket is closed afterwards. */
+function outcomeOn(socket: Socket, ask: (resolve: (outcome: Outcome) => void) => void): Promise<Outcome> {
+  return new Promise<Outcome>((resolve) => {
+    setTimeout(() => resolve("silent"), ANSWER_MS).unref();
+    socket.on("error", () => resolve("fails"));
     ask(resolve);
   }).finally(() => socket.destroy());
 }
 
+/** Node's code for an answer that doesn't begin with "HTTP/". Caddy accepts some of the answers that get its other codes. */
+const NOT_HTTP = "HPE_INVALID_CONSTANT";
+
 /** At a port for HTTPS, Go and nginx answer a plain request with 400, and Proxmox with a redirect to the same page. */
-function speaksPlain(socket: Socket, host: string): Promise<boolean | null> {
+function tryPlain(socket: Socket, host: string): Promise<Outcome> {
   const headers = { host, "x-forwarded-proto": "https", "user-agent": "weft-health-check", connection: "close" };
   return outcomeOn(socket, (resolve) => {
     const call = request({ createConnection: () => socket, method: "HEAD", headers }, ({ statusCode, headers: { location = "" } }) =>
-      resolve(statusCode !== 400 && !/^https:\/\/[^/]+\/?$/.test(location)),
+      resolve(statusCode === 400 || /^https:\/\/[^/]+\/?$/.test(location) ? "fails" : "works"),
     );
-    call.on("error", () => resolve(false)).end();
+    call.on("error", ({ code }: NodeJS.ErrnoException) => resolve(code === NOT_HTTP ? "foreign" : "fails")).end();
   });
 }
 
-function speaksTls(socket: Socket, servername: string): Promise<boolean | null> {
+function tryTls(socket: Socket, servername: string): Promise<Outcome> {
   return outcomeOn(socket, (resolve) => {
     const secure = process.getBuiltinModule("node:tls").connect({ socket, servername, rejectUnauthorized: false });
-    secure.on("secureConnect", () => resolve(true)).on("error", () => resolve(false));
+    secure.on("secureConnect", () => resolve("works")).on("error", () => resolve("fails"));
   });
 }
 
-/** A member only doesn't fit if it fails in its domain's way and succeeds in the other. After that, only success in its way counts. */
-async function fits(connect: Connect, { name, protocol }: Domain, before: boolean | null): Promise<boolean> {
+/**
+ * A member that fails in its domain's way needs further evidence against it, because a web server may close the connection of a request
+ * that it dislikes. After that, only success in its domain's way counts.
+ */
+async function verdictOf(connect: Connect, { name, protocol }: Domain, before: Verdict | null): Promise<Verdict> {
   const host = name.replace("*", "www");
-  const [own, other] = protocol === "https" ? [speaksTls, speaksPlain] : [speaksPlain, speaksTls];
-  if (before === false) return (await own(await connect(), host)) === true;
-  return (await own(await connect(), host)) !== false || (await other(await connect(), host)) !== true;
+  const tryOwn = protocol === "https" ? tryTls : tryPlain;
+  const tryOther = protocol === "https" ? tryPlain : tryTls;
+  const own = await tryOwn(await connect(), host);
+  if (own === "works") return "fits";
+  if (before !== null && before !== "fits") return before;
+  if (own === "silent") return "fits";
+  const other = await tryOther(await connect(), host);
+  if (other === "works") return "swapped";
+  return own === "foreign" || other === "foreign" ? "foreign" : "fits";
 }
 
 /** The first domain for each port of the members. */
@@ -81,7 +99,7 @@ const byPort = (service: ServiceRecord): Map<string, Domain> =>
       .map((domain) => [`${portOf(service, domain)} ${domain.protocol}`, domain]),
   );
 
-export class TlsMembers {
+export class MemberProtocols {
   readonly #native: Connector;
   readonly #nowMs: () => number;
   #findings = new Map<string, Finding>();
@@ -101,9 +119,9 @@ export class TlsMembers {
         for (const member of members.filter(({ isServing }) => !(isChecked && isServing))) {
           const key = `${member.id} ${target}`;
           const known = this.#findings.get(key);
-          const finding = known ?? { member: member.name, port, isAsking: false, fits: null, askedAtMs: 0 };
+          const finding = known ?? { member: member.name, port, isAsking: false, verdict: null, askedAtMs: 0 };
           findings.set(key, finding);
-          const isDue = finding.fits === null || (!finding.fits && this.#nowMs() - finding.askedAtMs >= AGAIN_MS);
+          const isDue = finding.verdict === null || (finding.verdict !== "fits" && this.#nowMs() - finding.askedAtMs >= AGAIN_MS);
           if (isDue && !finding.isAsking && member.address !== "") void this.#ask(finding, member, domain, known ? 1 : FIRST_TRIES);
         }
       }
@@ -115,21 +133,23 @@ export class TlsMembers {
     const connect: Connect = async () => new Socket({ fd: await this.#native.connectTcp(namespacePath, address, finding.port, ANSWER_MS) });
     finding.isAsking = true;
     finding.askedAtMs = this.#nowMs();
-    let found = finding.fits;
+    let found = finding.verdict;
     for (let left = tries; left > 0; left--) {
       if (left < tries) await pause(TRY_MS, undefined, { ref: false });
-      found = await fits(connect, domain, found).catch(() => found);
-      if (found === true || (found === false && domain.protocol !== "https")) break;
+      found = await verdictOf(connect, domain, found).catch(() => found);
+      if (found === "fits" || (found !== null && domain.protocol !== "https")) break;
     }
-    finding.fits = found;
+    finding.verdict = found;
     finding.isAsking = false;
   }
 
   /** What is wrong with the member at this port, with the remedy. Null: nothing is known to be. */
-  mismatch(service: ServiceRecord, member: Id, port: number): Diagnostic | null {
+  mismatch(service: ServiceRecord, member: Id, port: number, toOtherPort: () => Phrase): Diagnostic | null {
     for (const [target, domain] of byPort(service)) {
       const finding = this.#findings.get(`${member} ${target}`);
-      if (finding?.port !== port || finding.fits !== false) continue;
+      if (finding?.port !== port || finding.verdict === null || finding.verdict === "fits") continue;
+      const warn = diagnostic("domain-protocol", finding.member);
+      if (finding.verdict === "foreign") return warn`sandbox ${finding.member} doesn't speak HTTP/1.1 at port ${port}: ${toOtherPort()}`;
       const isPlain = domain.protocol === "https";
       const changed: Domain = { ...domain, port, protocol: isPlain ? "http" : "https" };
       const advice = labelledDomains(service).includes(domain)
@@ -140,7 +160,6 @@ export class TlsMembers {
               .join(","),
           )}`
         : remedy`run ${command(`weft service update --domain-add ${routeSpec(changed)} ${service.name}`)}`;
-      const warn = diagnostic("domain-protocol", finding.member);
       return warn`sandbox ${finding.member} speaks ${isPlain ? "plain HTTP" : "HTTPS"} at port ${port}: ${advice}`;
     }
     return null;

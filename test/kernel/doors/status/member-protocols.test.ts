@@ -1,30 +1,35 @@
 // Members whose protocol differs from their domain's, with real connections on the loopback.
 import { once } from "node:events";
 import { createServer as createPlain } from "node:http";
-import { type AddressInfo, createServer } from "node:net";
+import { type AddressInfo, createServer, type Socket } from "node:net";
 import { createServer as createSecure } from "node:tls";
 import { expect, it, onTestFinished } from "vitest";
-import { type Asked, TlsMembers } from "../../../../src/doors/status/tls-members.ts";
+import { type Asked, MemberProtocols } from "../../../../src/doors/status/member-protocols.ts";
 import { parseDomains } from "../../../../src/net/domain.ts";
 import { native } from "../../../../src/ports/native.ts";
 import type { ServiceRecord } from "../../../../src/records/records.ts";
 import { createPlaceholder } from "../../../../src/trust/site-authority.ts";
 
 /** A member that speaks plain HTTP until it is ready, and a function that reports whether Weft warns of it. */
-async function lateMember(isReady: () => boolean, nowMs: () => number): Promise<() => boolean> {
+function lateMember(isReady: () => boolean, nowMs: () => number): Promise<() => boolean> {
   const { certificate, key } = createPlaceholder();
-  const [plain, secure] = [createPlain((_, answer) => answer.writeHead(404).end()), createSecure({ cert: certificate, key })];
-  const server = createServer((socket) => (isReady() ? secure : plain).emit("connection", socket)).listen(0, "127.0.0.1");
+  const plain = createPlain((_, answer) => answer.writeHead(404).end());
+  const secure = createSecure({ cert: certificate, key });
+  return memberWith((socket) => (isReady() ? secure : plain).emit("connection", socket), "git.example.com,https", nowMs);
+}
+
+async function memberWith(serve: (socket: Socket) => void, domain: string, nowMs: () => number): Promise<() => boolean> {
+  const server = createServer((socket) => serve(socket.on("error", () => {}))).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
-  const domains = parseDomains(`git.example.com,https,port=${port}`);
+  const domains = parseDomains(`${domain},port=${port}`);
   const service = { name: "proxy", labels: {}, ports: [], domains } as unknown as ServiceRecord;
   const member: Asked = { id: "1", name: "proxy-1", namespacePath: "/proc/self/ns/net", address: "127.0.0.1", isServing: true };
-  const members = new TlsMembers(native(), nowMs);
+  const members = new MemberProtocols(native(), nowMs);
   return () => {
     members.follow([[service, [member]]]);
-    return members.mismatch(service, member.id, port) !== null;
+    return members.mismatch(service, member.id, port, () => []) !== null;
   };
 }
 
@@ -49,4 +54,22 @@ it("withdraws the warning about a member that took longer", async () => {
   isReady = true;
   nowMs += 10_000;
   await expect.poll(isWarned, { timeout: 30_000 }).toBe(false);
+});
+
+it.each(["git.example.com", "git.example.com,https"])("warns of an SSH server behind %s", async (domain) => {
+  const greet = (socket: Socket): void => void socket.resume().write("SSH-2.0-OpenSSH_10.0\r\n");
+  await expect.poll(await memberWith(greet, domain, () => 0), { timeout: 30_000 }).toBe(true);
+});
+
+it.each([
+  ["closes the connection, as nginx can", ""],
+  ["has a header that only Node rejects", "HTTP/1.1 200 OK\r\nBad Header: 1\r\n\r\n"],
+])("doesn't warn of a web server that %s", async (_, answer) => {
+  let closed = 0;
+  const serve = (socket: Socket): void => void socket.on("close", () => closed++).once("data", () => socket.end(answer));
+  const isWarned = await memberWith(serve, "git.example.com", () => 0);
+  isWarned();
+  // It is asked in both ways, and the second socket closes after the verdict.
+  await expect.poll(() => closed, { timeout: 30_000 }).toBe(2);
+  expect(isWarned()).toBe(false);
 });
