@@ -6,6 +6,7 @@
 
 import { groupBy } from "../base/group-by.ts";
 import { compareText } from "../base/text.ts";
+import { domainText } from "../net/domain.ts";
 import type { ComposeNames } from "../records/projects.ts";
 import type { Id } from "../records/records.ts";
 import { whyClosedAmong } from "./access.ts";
@@ -72,6 +73,14 @@ export function claimsOf(containers: Containers, before: ReadonlyMap<string, Cla
   return claims;
 }
 
+/** Restarts and updates don't change since when a service asks for a domain. Nor does a typo that makes its label unreadable. */
+function withAskedAt(next: ServiceClaim, last: ServiceClaim): ServiceClaim {
+  const known = { ...Object.fromEntries((last.domains ?? []).map((one) => [domainText(one), last.startedAt])), ...last.askedAt };
+  const isAsked = (text: string): boolean => next.domains?.some((one) => domainText(one) === text) ?? true;
+  const earlier = Object.entries(known).filter(([text, at]) => isAsked(text) && at !== next.startedAt);
+  return earlier.length === 0 ? next : { ...next, askedAt: Object.fromEntries(earlier) };
+}
+
 function claimOf({ running, listed, exists, isAsleep }: Containers, before: Claim | undefined): Claim {
   const services = new Map<string, ServiceClaim>();
   for (const { asks } of running)
@@ -81,6 +90,8 @@ function claimOf({ running, listed, exists, isAsleep }: Containers, before: Clai
     if (closed !== null) services.set(key, { ...newest, closed });
   }
   for (const last of before?.services ?? []) {
+    const next = services.get(keyOf(last));
+    if (next !== undefined) services.set(keyOf(last), withAskedAt(next, last));
     // A running container without the labels has replaced it.
     if (running.some((one) => keyOf(one) === keyOf(last)) && !isAsleep(last)) continue;
     if (services.has(keyOf(last))) continue;

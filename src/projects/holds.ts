@@ -1,6 +1,7 @@
 // Which domains a service holds although no container asks for them, so that no other service gets its visitors by accident.
 //
 //   a user has added the domain, or a password or login protects it     until `weft project rm`
+//   against a project that asked for it while the service had it        until `weft project rm`: that may be a forgotten copy
 //   otherwise, for a service of a Compose file                          five minutes after its last container, but not against its project
 //
 // A restricted domain may move to another service. Until then, or `weft project rm`, no shorter path or wildcard gets its visitors.
@@ -12,6 +13,7 @@ import { hasPasswords, isGuarded, restrictionsOf } from "../records/domains.ts";
 import { shownServiceName } from "../records/projects.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { labelledDomains } from "./labels.ts";
+import { type Ask, giverOf } from "./matching.ts";
 import type { KeptService } from "./records.ts";
 
 /** How long a service and its domains wait for the next container. One that restarts or is created again is gone in between. */
@@ -63,5 +65,34 @@ export function briefHold(holder: ServiceRecord, unusedMs: number, domain: Domai
   if (holder.composeName === undefined || holder.project === project || unusedMs >= GRACE_MS || !has(holder, domain)) return undefined;
   return alreadyExists(
     `${domainText(domain)} is kept for service ${shownServiceName(holder)} for five minutes after its last container: wait, or run \`weft project rm ${shellWord(shownServiceName(holder))}\``,
+  );
+}
+
+/** Docker reports the end of a container with a delay, and the clocks of hosts differ. */
+const OVERLAP_MIN_MS = 2000;
+
+/** Reports whether another project's claim already asked for the domain while the service had it. `untilMs`: its last container's end. */
+export function isRival(holder: ServiceRecord, untilMs: number, domain: Domain, ask: Ask): boolean {
+  const text = domainText(domain);
+  // Several projects can serve in one service.
+  const hasServed = holder.givenDomains?.[giverOf(ask)]?.some((spec) => spec.split(",")[0] === text) ?? false;
+  if (holder.project === undefined || holder.project === ask.project || hasServed || !has(holder, domain)) return false;
+  return Date.parse(ask.askedAt?.[text] ?? ask.startedAt) < untilMs - OVERLAP_MIN_MS;
+}
+
+/** Reports whether any claim would get a domain of the service if its record were forgotten. */
+export function hasRivals(holder: ServiceRecord, untilMs: number, asks: readonly Ask[]): boolean {
+  const isWanted = (domain: Domain, ask: Ask): boolean =>
+    ask.domains?.some((one) => isSamePlace(one, domain)) ?? ask.askedAt?.[domainText(domain)] !== undefined;
+  return asks.some((ask) => holder.domains?.some((domain) => isWanted(domain, ask) && isRival(holder, untilMs, domain, ask)));
+}
+
+export const handOverCommand = (holder: ServiceRecord): string => `\`weft project rm ${shellWord(referenceOf(holder.project!, holder))}\``;
+
+/** The error if the claim is a rival for the domain. */
+export function rivalHold(holder: ServiceRecord, untilMs: number, domain: Domain, ask: Ask): WeftError | undefined {
+  if (!isRival(holder, untilMs, domain, ask)) return undefined;
+  return alreadyExists(
+    `${domainText(domain)} is kept for service ${shownServiceName(holder)}, which had it when this container asked for it: start that service again, or hand the domain over with ${handOverCommand(holder)}`,
   );
 }

@@ -42,6 +42,8 @@ const serviceClaim = row({
   networks: z.array(z.string()),
   /** Null: the label can't be read, so it may mean any. */
   domains: z.array(z.object(domainFields)).nullable(),
+  /** When it first asked for each domain that an earlier container has asked for too, by `domainText`. For others, that is `startedAt`. */
+  askedAt: z.record(z.string(), time).exactOptional(),
   /** Why its containers mustn't have visitors (access.ts). */
   closed: z.string().exactOptional(),
   /** The names and paths in a label that can't be read. */

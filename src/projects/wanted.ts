@@ -7,6 +7,7 @@
 // Each host computes the same for the cluster, to learn which service its containers join, and why they don't. Refusals are return values.
 
 import { isDeepStrictEqual } from "node:util";
+import type { WeftError } from "../base/errors.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { compareText } from "../base/text.ts";
 import { RENAME_CAUTION } from "../diagnostics/recreate.ts";
@@ -17,7 +18,7 @@ import { DOOR } from "../records/doors.ts";
 import { shownServiceName } from "../records/projects.ts";
 import type { Id, ServiceRecord } from "../records/records.ts";
 import { whyClosedAmong } from "./access.ts";
-import { briefHold, GRACE_MS, guards, isSameService, type Kept, lastingHold, referenceOf } from "./holds.ts";
+import { briefHold, GRACE_MS, guards, handOverCommand, isSameService, type Kept, lastingHold, referenceOf, rivalHold } from "./holds.ts";
 import { isMadeByLabels, type Labels, labelledDomains, PUBLISH, SERVICE_LABEL } from "./labels.ts";
 import { type Ask, giverOf, isMeant, type LiveService, Matcher } from "./matching.ts";
 
@@ -116,14 +117,16 @@ class Planner {
     isShared: boolean,
     live: LiveService | null,
     kept: ServiceRecord | null,
-    all: readonly Ask[],
+    claims: readonly Ask[],
   ): WantedService | null {
     if (name === DOOR)
-      return this.#refuse(all, `service ${DOOR} is the front door itself: name another service in the label ${SERVICE_LABEL}`);
+      return this.#refuse(claims, `service ${DOOR} is the front door itself: name another service in the label ${SERVICE_LABEL}`);
+    const all = this.#withoutRivals(kept, claims);
     const isRunning = all.some(({ isStopped }) => !isStopped);
     if (live === null && !isRunning) return null;
     if (live !== null && isMadeByLabels(live.record) && live.hosts.size === 0 && !all.some((ask) => sharesNetwork(ask, live))) {
       // The next plan creates it on the networks that its containers are on now.
+      this.#unused.add(live.record.id);
       if (isRunning) this.#retired.push(live);
       return null;
     }
@@ -153,6 +156,17 @@ class Planner {
   #refuse(asks: readonly Ask[], reason: string): null {
     for (const ask of asks) if (!this.#refusals.has(ask)) this.#refusals.set(ask, reason);
     return null;
+  }
+
+  /** A copy of a project with the label `weft.service` means the same service as the original. It mustn't create that in its place. */
+  #withoutRivals(record: ServiceRecord | null, asks: readonly Ask[]): readonly Ask[] {
+    const kept = this.#facts.kept.find((one) => one.record === record);
+    if (kept === undefined) return asks;
+    return asks.filter((ask) => {
+      const holds = (ask.domains ?? []).flatMap((domain) => rivalHold(kept.record, Date.parse(kept.since), domain, ask) ?? []);
+      if (holds.length > 0) this.#refuse([ask], holds[0]!.message);
+      return holds.length === 0;
+    });
   }
 
   /** Leaves out the claims whose containers can't be members. */
@@ -314,8 +328,14 @@ class Planner {
         asks.every((one) => one.isStopped)
       )
         return `${domainText(domain)} is kept for service ${shownServiceName(record)}: remove its stopped containers, and run \`weft project rm ${shellWord(referenceOf(record.project, record))}\``;
-      if (isInUse || !isAmong(labelledDomains(holder.record), domain) || !holder.isChangeable) return routes(holder.record.name);
-      const hold = briefHold(holder.record, holder.unusedMs, domain, ask.project);
+      if (!isAmong(labelledDomains(record), domain)) return routes(record.name);
+      const isOfOtherProject = record.project !== undefined && record.project !== ask.project;
+      if (isInUse && isOfOtherProject)
+        return `${routes(record.name)}. To hand the domain over, remove that service's containers, and run ${handOverCommand(record)}`;
+      if (isInUse) return routes(record.name);
+      const ofRival = holder.hosts.size === 0 ? rivalHold(record, nowMs - holder.unusedMs, domain, ask) : undefined;
+      if (!holder.isChangeable) return ofRival?.message ?? routes(record.name);
+      const hold = ofRival ?? briefHold(record, holder.unusedMs, domain, ask.project);
       if (hold !== undefined && !isGuarded(holder.record)) return hold.message;
     }
     const guarded = services.find((one) => one !== live && guards(one.record, domain));
@@ -323,9 +343,14 @@ class Planner {
     const others = kept.filter(
       ({ record }) => !(before !== null && isSameService(before, record)) && !services.some((one) => isSameService(one.record, record)),
     );
-    const holds = others.map(
-      (one) => lastingHold(one, domain) ?? briefHold(one.record, nowMs - Date.parse(one.since), domain, ask.project),
-    );
+    // A service that moves to another network has had the domain after those that it replaced.
+    const ownUntil = kept.find(({ record }) => record === before && isAmong(record.domains ?? [], domain))?.since ?? "";
+    const ofRival = (one: Kept): WeftError | undefined =>
+      one.since < ownUntil ? undefined : rivalHold(one.record, Date.parse(one.since), domain, ask);
+    const holds = [
+      ...others.map((one) => lastingHold(one, domain) ?? ofRival(one)),
+      ...others.map((one) => briefHold(one.record, nowMs - Date.parse(one.since), domain, ask.project)),
+    ];
     return holds.find((one) => one !== undefined)?.message ?? null;
   }
 }

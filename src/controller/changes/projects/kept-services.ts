@@ -4,7 +4,7 @@
 import { parseAddress } from "../../../net/address.ts";
 import { isSamePlace } from "../../../net/domain.ts";
 import { containsAddress, parsePrefix } from "../../../net/prefix.ts";
-import { isSameService, type Kept, leftRestricted } from "../../../projects/holds.ts";
+import { hasRivals, isSameService, type Kept, leftRestricted } from "../../../projects/holds.ts";
 import { isMadeByLabels, labelledDomains, PUBLISH } from "../../../projects/labels.ts";
 import { isWorthKeeping } from "../../../projects/settings.ts";
 import { specOf } from "../../../records/published-ports.ts";
@@ -12,7 +12,7 @@ import type { AwaitedNetwork, Id, NetworkRecord, ServiceRecord } from "../../../
 import type { Context } from "../../state/context.ts";
 import { changeProject, forgetServices, keptServices, projectRows, projectsOf } from "../../state/projects.ts";
 import type { CreateServiceRequest, ServiceNetworkRequest } from "../../types.ts";
-import { leadsCluster } from "../../views/claims.ts";
+import { factsOf, leadsCluster } from "../../views/claims.ts";
 import { networksOf } from "../../views/membership.ts";
 import { withoutOptions } from "../../views/service-labels.ts";
 import { createService, removeService, updateService } from "../services/change.ts";
@@ -24,6 +24,10 @@ export function awaiting({ state }: Context, { id }: ServiceRecord, network: Net
   return [{ name: network.composeName, ipv4: vip.requested.ipv4, ipv6: vip.requested.ipv6 }];
 }
 
+/** Reports whether another project's container waits for one of its domains. `since`: from when it had no container. */
+const isContested = (context: Context, service: ServiceRecord, since: string): boolean =>
+  service.domains !== undefined && hasRivals(service, Date.parse(since), factsOf(context).asks);
+
 /** Stores the service in its project. `isShared`: in the cluster's row, if the cluster has such rows. */
 export async function keepService(context: Context, service: ServiceRecord, isShared: boolean, unusedMs = 0): Promise<void> {
   const networks = networksOf(context, service);
@@ -31,7 +35,9 @@ export async function keepService(context: Context, service: ServiceRecord, isSh
   const awaited = isMadeByLabels(service) ? [] : networks.flatMap((network) => awaiting(context, service, network));
   const record = awaited.length === 0 ? service : { ...service, awaitedNetworks: [...(service.awaitedNetworks ?? []), ...awaited] };
   const since = new Date(Date.parse(context.clock.nowIso()) - unusedMs).toISOString();
-  const kept = isWorthKeeping(withoutOptions(service), unusedMs) || leftRestricted(service, []).length > 0 ? [{ record, since }] : [];
+  const isNeeded =
+    isWorthKeeping(withoutOptions(service), unusedMs) || leftRestricted(service, []).length > 0 || isContested(context, service, since);
+  const kept = isNeeded ? [{ record, since }] : [];
   await changeProject(context, project, isShared && projectRows(context) !== undefined, (before) => ({
     ...before,
     services: [...before.services.filter((one) => !isSameService(one.record, service)), ...kept],
@@ -54,7 +60,7 @@ export async function forgetOutdated(context: Context): Promise<void> {
     services.some(({ id }) => id === record.id) || leftRestricted(record, served).length > 0;
   const isOutdated = ({ record, since, isShared }: Kept): boolean =>
     (!isShared || leadsCluster(context)) &&
-    (!(isWorthKeeping(withoutOptions(record), nowMs - Date.parse(since)) || restricts(record)) ||
+    (!(isWorthKeeping(withoutOptions(record), nowMs - Date.parse(since)) || restricts(record) || isContested(context, record, since)) ||
       services.some((one) => one.id !== record.id && isSameService(one, record) && (one.cluster || !isShared)));
   await forgetServices(context, keptServices(context).filter(isOutdated));
 }

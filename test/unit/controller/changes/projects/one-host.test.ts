@@ -205,16 +205,65 @@ it("says why a user's service can't return, until that is solved", async () => {
 describe("a domain without a password", () => {
   beforeEach(() => compose.up("shop", SITE));
 
-  it("isn't taken by a waiting copy during `down` and `up`, but five minutes after `down`", async () => {
+  const ORIGINAL = [`shop-web: ${SHOP} > shop-web-1`];
+  const COPY = [`copy-web: ${SHOP} > copy-web-1`];
+  const HAND_OVER = "`weft project rm shop/web`";
+
+  it("isn't taken by a forgotten copy, whatever restarts, until the printed command hands it over", async () => {
     await compose.up("copy", SITE);
+    await pass(1);
+    expect(warnings()).toContain(HAND_OVER);
     await compose.down("shop");
-    await pass(4);
+    await pass(600);
+    await restart();
+    await compose.stop("copy");
+    await pass(600);
+    await compose.up("copy", { ...SITE, web: { "weft.domain": `${SHOP},typo` } });
+    await pass(600);
+    await compose.up("copy", SITE);
+    await pass(600);
+    expect(await services()).toEqual([]);
     await compose.up("shop", SITE);
-    await pass(60);
-    expect(await services()).toEqual([`shop-web: ${SHOP} > shop-web-1`]);
+    expect(await services()).toEqual(ORIGINAL);
     await compose.down("shop");
+    await pass(6);
+    expect(warnings()).toContain(`hand the domain over with ${HAND_OVER}`);
+    await bench.controller.projects.remove("shop/web", false);
+    await pass(0);
+    expect(await services()).toEqual(COPY);
+  });
+
+  it("goes to a renamed project that starts after `down`, and not back to the old one that is started by mistake", async () => {
+    await pass(1);
+    await compose.down("shop");
+    await compose.up("copy", SITE);
     await pass(5);
-    expect(await services()).toEqual([`copy-web: ${SHOP} > copy-web-1`]);
+    expect(await services()).toEqual(COPY);
+    await compose.up("shop", SITE);
+    await pass(1);
+    await compose.down("copy");
+    await pass(600);
+    expect(await services()).toEqual([]);
+  });
+
+  it("goes to a project that has run with another domain until `down`", async () => {
+    await compose.up("copy", { web: { "weft.domain": "staging.example.com" } });
+    await pass(60);
+    await compose.down("shop");
+    await compose.up("copy", SITE);
+    await pass(5);
+    expect(await services()).toEqual(COPY);
+  });
+
+  it("is forgotten when the copy is gone too", async () => {
+    await compose.up("copy", SITE);
+    await pass(1);
+    await compose.down("shop");
+    await pass(6);
+    await compose.down("copy");
+    await pass(6);
+    await compose.up("copy", SITE);
+    expect(await services()).toEqual(COPY);
   });
 
   it("goes at once to another service of the project", async () => {
@@ -231,8 +280,29 @@ describe("a domain without a password", () => {
     expect([await services(), bench.controller.projects.list()]).toMatchObject([[`shop-web: ${SHOP} > `], [{}, { state: "stopped" }]]);
     bench.controller.projects.noteListed([]);
     await pass(5);
-    expect(await services()).toEqual([`copy-web: ${SHOP} > copy-web-1`]);
+    expect(await services()).toEqual([]);
+    await bench.controller.projects.remove("shop/web", false);
+    await pass(0);
+    expect(await services()).toEqual(COPY);
   });
+});
+
+it("keeps the domain of a service with the label weft.service from a copy with the same labels", async () => {
+  const file = { web: { ...SITE.web, "weft.service": "site" } };
+  await compose.up("shop", file);
+  await compose.up("copy", file);
+  await pass(1);
+  await compose.down("shop");
+  await pass(600);
+  expect(await services()).toEqual([]);
+  await compose.up("shop", file);
+  await pass(1);
+  expect(await services()).toEqual([`site: ${SHOP} > shop-web-1`]);
+  await compose.down("shop");
+  await pass(1);
+  await bench.controller.projects.remove(/`weft project rm (\S+)`/.exec(warnings())![1]!, false);
+  await pass(0);
+  expect(await services()).toEqual([`site: ${SHOP} > copy-web-1`]);
 });
 
 it("keeps two services apart whose names would be equal, in whichever order they return", async () => {
