@@ -67,11 +67,13 @@ export class Peers {
     return this.#isInWeft(local);
   }
 
-  /** Reports whether the engine lets a call pass. Null: the client is gone, and its rules with it. */
+  /** Reports whether the client may make a call, which includes one to a listed site that is down. Null: the client is gone, and its rules with it. */
   allows({ local, peer, protocol, port }: Call): boolean | null {
     const client = this.#ownAddresses().has(local) ? { address: local } : this.#endAt(local);
     if (client === undefined || peer === "") return null;
-    return this.#engine.policies.judge({ client, server: this.#endAt(peer) ?? { address: peer }, called: peer, protocol, port }).isAllowed;
+    const server = this.#endAt(peer) ?? { address: peer };
+    const { isAllowed, absence } = this.#engine.policies.judge({ client, server, called: peer, protocol, port });
+    return isAllowed || absence?.isSite === true;
   }
 
   /** Who has the address, without regard to lookups. `container`: it is one of this host's Docker. */

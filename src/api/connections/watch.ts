@@ -39,6 +39,8 @@ const ALLOWED: Verdict = { by: "", isAllowed: true };
 /** Drop reasons that have a cause behind them. */
 const DIAGNOSED = new Set(["isolated", "vip-without-members", "vip-refused", "wake-denied", "wake-timeout"]);
 
+const absenceIn = ({ absence }: Verdict): Diagnosis | null => (absence ? { cause: absence.cause, text: absence.text } : null);
+
 const partyOf = ({ view }: NumberedEnd): Party => ({ ...view, network: view.home ?? view.network });
 
 const callOf = (client: NumberedEnd, server: NumberedEnd, protocol: number, port: number): Call => ({
@@ -142,7 +144,7 @@ class Reporter {
     const found = this.#diagnose(live, one);
     // The server's policy doesn't see a client that can't get to it.
     const isApart = found?.cause === "no common network";
-    const diagnosis = verdict.isAllowed || isApart ? found : null;
+    const diagnosis = verdict.isAllowed || isApart ? found : absenceIn(verdict);
     live.message = {
       number: String(one.number),
       protocol: protocolName(one.protocol),
@@ -214,7 +216,7 @@ class Reporter {
       answers: one.isAnswer,
       diagnosis: DIAGNOSED.has(one.reason)
         ? this.#controller.networks.diagnose(callOf(client, server, one.protocol, one.serverPort))
-        : null,
+        : absenceIn(verdict),
     };
   }
 

@@ -53,8 +53,8 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
       const name = from === undefined || opensName(context, sandbox, asked, false) ? asked : from;
       ledNames.note(id, name, targets);
       // The other addresses are only open if a list names the addresses themselves.
-      const named = addresses.filter((address) => isLocal || !isInside(context, address));
-      askedNames.note(id, serviceHost(name), named, Date.parse(context.clock.nowIso()));
+      const canOpen = (address: string): boolean => isLocal || !isInside(context, address);
+      askedNames.note(id, serviceHost(name), addresses, Date.parse(context.clock.nowIso()), canOpen);
       // If a list has both names, the ports of both count.
       const opening = Array.from(new Set([name, from ?? name]), (one) => openAddresses(context, sandbox, one, addresses, isLocal));
       await (isEnforced ? Promise.all(opening) : Promise.allSettled(opening));

@@ -12,6 +12,7 @@ import type { EndpointRecord, Id, NetworkRecord, PublishedPort, SandboxRecord } 
 import { isEgress } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
+import { type Absence, type AbsenceContext, absentServer } from "./absent-servers.ts";
 import { stepsAt } from "./explain.ts";
 
 export type EndKind = "sandbox" | "container" | "machine" | "pod" | "service" | "gateway" | "host" | "outside";
@@ -135,20 +136,25 @@ const mayBeJudged = ({ egress, ingress, audit }: SandboxRecord, networks: readon
   (egress ?? ingress ?? audit) !== undefined ||
   networks.some(({ policies = [], options }) => policies.length > 0 || "weft.egress" in options || "weft.ingress" in options);
 
-/**
- * Which lists and policies apply to a connection, and whether all of them allow it. `called`: the address to which the client connected.
- */
-export function judge(
-  context: Pick<ViewContext, "attached" | "cluster" | "drivers" | "names" | "openNames" | "overShare" | "state">,
-  { client, server, called, protocol, port }: JudgedConnection,
-): { readonly by: string; readonly isAllowed: boolean } {
+export interface Verdict {
+  /** The lists and policies that apply, or the one that refuses. */
+  readonly by: string;
+  readonly isAllowed: boolean;
+  /** Set if it is only dropped because a listed server is away. */
+  readonly absence?: Absence;
+}
+
+/** `called`: the address to which the client connected. */
+export function judge(context: AbsenceContext, { client, server, called, protocol, port }: JudgedConnection): Verdict {
   const wanted = { protocol: PROTOCOL_NAMES.get(protocol) ?? "other", number: port } as const;
   const steps = [
     ...(client.judged === undefined ? [] : stepsAt(context, client.judged, "egress", called, wanted)),
     ...(server.judged === undefined ? [] : stepsAt(context, server.judged, "ingress", client.address, wanted)),
   ];
   const refusing = steps.find(({ isAllowed }) => !isAllowed);
-  return { by: refusing?.by ?? [...new Set(steps.map(({ by }) => by))].join(", "), isAllowed: refusing === undefined };
+  if (refusing === undefined) return { by: [...new Set(steps.map(({ by }) => by))].join(", "), isAllowed: true };
+  const absence = refusing.direction === "egress" ? absentServer(context, client.judged!, called, wanted) : null;
+  return absence === null ? { by: refusing.by, isAllowed: false } : { by: "", isAllowed: false, absence };
 }
 
 /** The ends of services, of this host and of other hosts' sandboxes. */

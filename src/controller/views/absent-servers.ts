@@ -1,0 +1,113 @@
+// Tells a server that is down from one that an allowlist lacks. The engine drops the connections to both, because a name only opens an
+// address while its server is there. Only the second is a refusal, about which the user must decide.
+
+import { listeningAt } from "../../nat/listeners.ts";
+import type { Diagnosis } from "../../net/diagnosis.ts";
+import { isPrivateName } from "../../net/domain.ts";
+import type { Protocol } from "../../net/port-spec.ts";
+import { asEnforced } from "../../policy/audit.ts";
+import { allowedAs } from "../../policy/led-names.ts";
+import { coversPort } from "../../policy/listed.ts";
+import type { Allowed } from "../../policy/words.ts";
+import type { EndpointRecord, Id, SandboxRecord } from "../../records/records.ts";
+import { holderOf } from "../plan/address-owners.ts";
+import { listsOf, opensPort } from "../plan/allowlists.ts";
+import { isInside } from "../plan/dns-rebinding.ts";
+import { doorServices } from "../plan/door-ports.ts";
+import { viewEndpoint } from "../plan/endpoints.ts";
+import { gatewaysOf, servicesAt } from "../plan/own-sites.ts";
+import { allowlistsOf } from "../state/allowlists.ts";
+import type { ApplyContext } from "../state/context.ts";
+import { stepsAt } from "./explain.ts";
+
+export type AbsenceContext = Pick<
+  ApplyContext,
+  "attached" | "clock" | "cluster" | "drivers" | "features" | "leases" | "names" | "openNames" | "overShare" | "state"
+>;
+
+export interface WantedPort {
+  readonly protocol: Protocol | "other";
+  readonly number: number;
+}
+
+export interface Absence extends Diagnosis {
+  /** Whether the server is a site of this host. Otherwise it is a neighbour, whose address another container may have by now. */
+  readonly isSite: boolean;
+}
+
+/** The name that the sandbox's programs have for the address, because its list may contain it. */
+export function nameFor(context: AbsenceContext, id: Id, address: string): string | undefined {
+  const { names, openNames, state } = context;
+  const { askedNames } = allowlistsOf(context);
+  const sandbox = state.sandboxes.get(id);
+  const given = sandbox === undefined ? [] : (names.extraHosts?.(sandbox) ?? []);
+  const found = askedNames.of(id, address) ?? given.find((one) => one.address === address)?.name;
+  // These survive the daemon.
+  return found ?? openNames.of(id).find((one) => one.address === address && (one.isLocal || !isInside(context, address)))?.name;
+}
+
+/** For a connection that the endpoint's lists don't allow. Null: they lack its server. */
+export function absentServer(context: AbsenceContext, endpoint: EndpointRecord, address: string, wanted: WantedPort): Absence | null {
+  const sandbox = context.state.sandboxes.get(endpoint.sandboxId ?? "");
+  if (sandbox === undefined || !isInside(context, address)) return null;
+  const isOfHost = context.attached.addresses.includes(address) || gatewaysOf(context, sandbox.id).includes(address);
+  const site = isOfHost ? absentSite(context, sandbox, endpoint, address, wanted) : undefined;
+  if (site !== undefined)
+    return { cause: "no answer", text: `${site} is allowed, but this host doesn't serve it at the moment`, isSite: true };
+  const neighbour = formerHolder(context, sandbox, endpoint, address, wanted);
+  if (neighbour !== undefined) return { cause: "no answer", text: `${neighbour} is allowed, but no longer has ${address}`, isSite: false };
+  return null;
+}
+
+/** The listed neighbour that had the address before it was stopped or recreated. Its clients try there until they notice. */
+function formerHolder(
+  context: AbsenceContext,
+  sandbox: SandboxRecord,
+  endpoint: EndpointRecord,
+  address: string,
+  wanted: WantedPort,
+): string | undefined {
+  const name = nameFor(context, sandbox.id, address);
+  if (name === undefined) return undefined;
+  // A policy may refuse an address that is still open and in use.
+  const isOld = context.openNames.find(sandbox.id, name, address) === undefined || holderOf(context, endpoint.networkId, address) === null;
+  return isOld && opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted) ? name : undefined;
+}
+
+/** The listed site that the sandbox has called at this host's address. While a site is down, public DNS servers answer for it. */
+function absentSite(
+  context: AbsenceContext,
+  sandbox: SandboxRecord,
+  endpoint: EndpointRecord,
+  address: string,
+  wanted: WantedPort,
+): string | undefined {
+  const lists = listsOf(context, asEnforced(sandbox), viewEndpoint(context, endpoint));
+  const opens = (allowed: readonly Allowed[], name: string): boolean => {
+    const forAll = isPrivateName(name) ? [] : allowed.filter(({ kind }) => kind === "internet");
+    return [...allowedAs(allowed, name, false), ...forAll].some((ports) => coversPort(ports, wanted));
+  };
+  const asked = allowlistsOf(context).askedNames.all(sandbox.id, address);
+  const listed = asked.filter((name) => name.includes(".") && lists.every(({ allowed }) => opens(allowed, name)));
+  if (listed.length === 0) return undefined;
+  const steps = stepsAt(context, endpoint, "egress", address, wanted);
+  if (steps.some(({ by, isAllowed }) => !isAllowed && by.startsWith("policy "))) return undefined;
+  const hasOtherServer = hasServerBesidesDoor(context, address, wanted, listed);
+  return hasOtherServer ? undefined : listed[0];
+}
+
+/** Reports whether another program than Weft's sites may answer at the host's port, such as the user's own proxy. No name opens that. */
+function hasServerBesidesDoor(
+  context: AbsenceContext,
+  address: string,
+  { protocol, number }: WantedPort,
+  names: readonly string[],
+): boolean {
+  if (protocol !== "tcp" && protocol !== "udp") return true;
+  const { state } = context;
+  const sites = [...doorServices(context), ...names.flatMap((name) => servicesAt(context, name))];
+  const owner = state.ports.findConflict({ protocol, hostAddress: address, hostPort: number, port: number, count: 1 })?.owner;
+  if (owner !== undefined) return !sites.some(({ id }) => id === owner || id === state.sandboxes.get(owner)?.service?.id);
+  const listening = listeningAt(process.pid, protocol);
+  return listening?.some((one) => one.port === number && [address, "0.0.0.0", "::"].includes(one.address)) ?? true;
+}
