@@ -46,6 +46,7 @@ const row = z.object({
   ...{ connections: count, sentBytes: count, receivedBytes: count, closed: count, unanswered: count, refused: count },
   ...{ firstMs: time, lastMs: time, workedMs: time, refusedMs: time, noticedMs: time },
   result: z.enum(RESULTS),
+  notice: z.object({ result: z.enum(RESULTS), isAudited: z.literal(true).optional() }).optional(),
   sharedAddress: z.string().optional(),
   hostAddress: z.string().optional(),
   calledAddresses: z.array(z.string()).optional(),

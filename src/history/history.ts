@@ -14,7 +14,7 @@ import {
   serviceName,
 } from "./names.ts";
 import { type KeptRow, portKey, SERVERS_MAX, ServiceRows } from "./service-rows.ts";
-import type { Contents, Gap, Recorder, Result, Row, Service, Sighting } from "./types.ts";
+import type { Contents, Gap, NoticedEvent, Recorder, Result, Row, Service, Sighting } from "./types.ts";
 
 export const DAY_MS = 86_400_000;
 export const KEPT_MS = 90 * DAY_MS;
@@ -34,6 +34,7 @@ const GAPS_MAX = 200;
 /** Observation takes a refusal of the engine for a closed port or a silent server, and reports it within this time. */
 const ECHO_MS = 60_000;
 const SAME_ATTEMPT_MS = 1000;
+const ANSWER_MS = 5000;
 /** Observation reports a connection or a container's start within this time after the audit. */
 const AUDIT_MS = 5000;
 
@@ -68,6 +69,7 @@ const newRow = ({ service, direction, peer, protocol, port, isTunnelled }: Subje
   workedMs: 0,
   refusedMs: 0,
   noticedMs: 0,
+  notice: undefined,
   result: "unanswered",
   sharedAddress: undefined,
   hostAddress: undefined,
@@ -76,6 +78,18 @@ const newRow = ({ service, direction, peer, protocol, port, isTunnelled }: Subje
   isDirect: undefined,
   isAudited: undefined,
 });
+
+/** 0.6.0 didn't store the event. A row's first refusal causes a notice, which replaces any earlier one. */
+function storedNotice(row: Row): NoticedEvent | undefined {
+  if (row.noticedMs === 0 || row.notice !== undefined) return row.notice;
+  return { result: row.direction === "out" && row.refused > 0 ? "refused" : row.result, isAudited: row.isAudited };
+}
+
+/** Reports whether the row's notice says that a new server didn't answer. */
+const isNoticedAsFailing = ({ notice }: Row): boolean => notice?.result === "closed" || notice?.result === "unanswered";
+
+/** The row as it was when it caused its notice, apart from the counts and times. */
+const asNoticed = (row: Row): Row => ({ ...row, result: row.notice!.result, isAudited: row.notice!.isAudited });
 
 const rowsOf = ({ rows }: Entry): KeptRow[] => [...rows.out.all(), ...rows.in.all()];
 
@@ -149,10 +163,15 @@ export class History implements Recorder {
     for (const row of saved?.rows ?? []) {
       const subject = checkedSubject(row);
       const entry = this.#services.get(subject.service);
-      const [sharedAddress, hostAddress] = [row.sharedAddress, row.hostAddress].map((one) => checkedAddress(subject, one));
-      const [calledAddresses, askedNames] = [checkedCalls(subject, row.calledAddresses), checkedNames(subject, row.askedNames)];
+      const checked = {
+        sharedAddress: checkedAddress(subject, row.sharedAddress),
+        hostAddress: checkedAddress(subject, row.hostAddress),
+        calledAddresses: checkedCalls(subject, row.calledAddresses),
+        askedNames: checkedNames(subject, row.askedNames),
+        notice: storedNotice(row),
+      };
       if (entry !== undefined && entry.rows[subject.direction].get(subject) === undefined)
-        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, { sharedAddress, hostAddress, calledAddresses, askedNames }));
+        this.#put(entry, Object.assign(newRow(subject, 0), row, subject, checked));
     }
     this.expire();
   }
@@ -175,7 +194,10 @@ export class History implements Recorder {
   /** Marks a refused lookup as working. A later connection can't do that, because a sidecar may make it, or nobody. */
   answered(service: string, name: string): void {
     const row = this.#lookupOf(service, name);
-    if (row?.result === "refused") row.result = "ok";
+    if (row?.result !== "refused") return;
+    row.result = "ok";
+    row.workedMs = this.nowMs();
+    row.lastMs = Math.max(row.lastMs, row.workedMs);
   }
 
   #lookupOf(service: string, name: string): KeptRow | undefined {
@@ -260,12 +282,17 @@ export class History implements Recorder {
     const isKnown = (): boolean => isKnownByName(rows, row) || (sighting.isOnHost === true && this.#isKnownToServer(row, nowMs));
     const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isUsual && !isKnown();
     const isNewRefusal = isFirstRefusal && !(isEndless && hasManyRefusals(rows));
-    const isNotice = row.direction === "in" ? row.peer.kind === "internet" && isFirstSuccess : isNewRefusal || isNewDestination;
+    const isReachedAfterAll = isFirstSuccess && isNoticedAsFailing(row) && nowMs - row.noticedMs < DAY_MS;
+    const isNotice =
+      row.direction === "in" ? row.peer.kind === "internet" && isFirstSuccess : isNewRefusal || isNewDestination || isReachedAfterAll;
     if (isNotice || !isEndless) this.news++;
     if (!isNotice || this.#isNoticedByAddress(entry, row, nowMs)) return;
+    // The answer to a first datagram comes in a later sighting.
+    const isSameAttempt = isReachedAfterAll && nowMs - row.noticedMs < ANSWER_MS;
     row.noticedMs = nowMs;
+    row.notice = { result: row.result, isAudited: row.isAudited };
     this.#notices.add(row);
-    this.noticed(row);
+    if (!isSameAttempt) this.noticed(row);
   }
 
   /**
@@ -314,11 +341,11 @@ export class History implements Recorder {
     return isOpen ? [...this.#gaps, { fromMs: this.#untilMs, untilMs: nowMs }] : this.#gaps;
   }
 
-  /** The rows that have caused a notice in the last day, the latest first. */
+  /** The rows that have caused a notice in the last day, each with the result that it had then. The latest comes first. */
   notices(isWanted: (row: Row) => boolean = () => true): Row[] {
     const sinceMs = this.nowMs() - DAY_MS;
     for (const row of this.#notices) if (row.noticedMs <= sinceMs) this.#notices.delete(row);
-    return [...this.#notices]
+    return Array.from(this.#notices, asNoticed)
       .filter(isWanted)
       .reverse()
       .sort((a, b) => b.noticedMs - a.noticedMs);

@@ -8,17 +8,15 @@ import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.t
 import { type ErrorNotice, type ErrorNotices, TEXT_MAX_BYTES } from "./error-notices.ts";
 import type { History } from "./history.ts";
 import { worded } from "./names.ts";
+import { MessageBudget, ServicePauses } from "./pacing.ts";
 import type { Message } from "./post.ts";
 import type { Row } from "./types.ts";
 import { noticeText } from "./words.ts";
 
-/** A service's further notices wait this long, and then share a message. */
-const SERVICE_PAUSE_MS = 3_600_000;
 /** ntfy.sh accepts 250 messages a day. Problems and new connections each leave some of them for the other. */
 const HOURLY_MAX = { all: 10, ofOneKind: 8 };
 /** The end of a problem can wait, so it leaves this many messages for new ones. */
 const LEFT_BY_ENDS = 2;
-const HOUR_MS = 3_600_000;
 /** So that one service doesn't push the others out of a message. */
 const SERVICE_LINES_MAX = 5;
 const COMMANDS_MAX = 3;
@@ -51,10 +49,12 @@ function adviceForUnexpected(services: ReadonlySet<string>): string {
   return commands.length === 0 ? `${check}.` : `${check}. To discard what runs in that container, run ${commands.join(", or ")}.`;
 }
 
+const isOfNewServer = ({ direction, result, isAudited }: Row): boolean => direction === "out" && result !== "refused" && !isAudited;
+
 /** What to do about each kind of notice among the rows. */
 function adviceFor(rows: readonly Row[]): string[] {
   const outward = rows.filter(({ direction }) => direction === "out");
-  const allowed = outward.filter(({ result, isAudited }) => result !== "refused" && !isAudited);
+  const allowed = outward.filter(isOfNewServer);
   const refused = outward.find((row) => !allowed.includes(row));
   return [
     outward.length < rows.length && "If the internet shouldn't reach a port, remove it from `ports:`, or publish it on 127.0.0.1.",
@@ -63,12 +63,13 @@ function adviceFor(rows: readonly Row[]): string[] {
   ].filter((line) => line !== false);
 }
 
+/** A service's lines are limited, so its refusals and visits come before its new servers. */
 function textOf(rows: readonly Row[]): string {
   const lines: string[] = [];
   const counts = new Map<string, number>();
   const advice = adviceFor(rows);
   let bytes = advice.join("\n").length;
-  for (const row of rows) {
+  for (const row of rows.toSorted((a, b) => Number(isOfNewServer(a)) - Number(isOfNewServer(b)))) {
     counts.set(row.service, (counts.get(row.service) ?? 0) + 1);
     if (counts.get(row.service)! > SERVICE_LINES_MAX) continue;
     const line = noticeText(worded(row));
@@ -93,8 +94,12 @@ export interface NotifierOptions {
 export class Notifier {
   readonly #options: NotifierOptions;
   readonly #urlHash: string;
-  /** The last hour's messages. */
-  #sent: { readonly kind: Kind; readonly atMs: number }[] = [];
+  readonly #budget = new MessageBudget(HOURLY_MAX.all);
+  readonly #budgets: Readonly<Record<Kind, MessageBudget>> = {
+    problems: new MessageBudget(HOURLY_MAX.ofOneKind),
+    connections: new MessageBudget(HOURLY_MAX.ofOneKind),
+  };
+  readonly #pauses = new ServicePauses();
   #failure: { readonly reason: string; readonly atMs: number; readonly waitMs: number } | null = null;
 
   constructor(options: NotifierOptions) {
@@ -107,10 +112,8 @@ export class Notifier {
     const { history, errors, nodeName } = this.#options;
     const notice = await errors.due();
     const nowMs = this.#options.nowMs();
-    // Times after now are from before the clock was set back.
-    const isRecent = (atMs: number, spanMs: number): boolean => atMs <= nowMs && nowMs - atMs < spanMs;
-    this.#sent = this.#sent.filter(({ atMs }) => isRecent(atMs, HOUR_MS));
-    if (this.#failure !== null && isRecent(this.#failure.atMs, this.#failure.waitMs)) return;
+    // A time after now is from before the clock was set back.
+    if (this.#failure !== null && this.#failure.atMs <= nowMs && nowMs - this.#failure.atMs < this.#failure.waitMs) return;
     const title = titleOf(nodeName());
     if (notice !== null && this.#maySend("problems", notice.hasEnded ? LEFT_BY_ENDS : 0)) {
       if (await this.#send("problems", errorMessage(nodeName(), notice))) await notice.posted();
@@ -124,14 +127,15 @@ export class Notifier {
       return;
     }
     // Another notice may still get this millisecond.
-    const rows = history.notices(({ service, noticedMs }) => {
-      const postedMs = history.postedMs(service);
-      return noticedMs < nowMs && noticedMs >= postedMs && !isRecent(postedMs, SERVICE_PAUSE_MS);
-    });
+    const waiting = history.notices(({ service, noticedMs }) => noticedMs < nowMs && noticedMs >= history.postedMs(service));
+    // The history stores one time for each service, so a message has all of a service's notices.
+    const due = new Set(waiting.flatMap((row) => (this.#pauses.isPaused(row, nowMs) ? [] : row.service)));
+    const rows = waiting.filter(({ service }) => due.has(service));
     if (rows.length === 0) return;
     const news = rows.length === 1 ? "a new connection" : `${rows.length} new connections`;
     if (!(await this.#send("connections", { title: `${title}: ${news}`, tag: "warning", text: textOf(rows.toReversed()) }))) return;
     for (const { service } of rows) history.notePosted(service, nowMs);
+    this.#pauses.notePosted(rows, nowMs);
   }
 
   warnings(): Diagnostic[] {
@@ -140,17 +144,16 @@ export class Notifier {
     return [diagnostic("notify-failed")`cannot post notices to ${this.#options.url.host}: ${this.#failure.reason}; ${check}`];
   }
 
-  /** `spare`: how many of the hour's messages must remain afterwards. */
+  /** `spare`: how many messages must remain afterwards. */
   #maySend(kind: Kind, spare = 0): boolean {
-    const ofKind = this.#sent.filter((one) => one.kind === kind);
-    return this.#sent.length + spare < HOURLY_MAX.all && ofKind.length + spare < HOURLY_MAX.ofOneKind;
+    return [this.#budget, this.#budgets[kind]].every((budget) => budget.allows(this.#options.nowMs(), spare));
   }
 
   /** Reports whether the server has accepted it. */
   async #send(kind: Kind, message: Message): Promise<boolean> {
     try {
       await this.#options.send(message);
-      this.#sent.push({ kind, atMs: this.#options.nowMs() });
+      for (const budget of [this.#budget, this.#budgets[kind]]) budget.spend(this.#options.nowMs());
       this.#failure = null;
     } catch (error) {
       // If all of a host's addresses fail, only the code says why.

@@ -59,6 +59,9 @@ export interface Sighting extends Counts {
 export const RESULTS = ["ok", "closed", "unanswered", "refused"] as const;
 export type Result = (typeof RESULTS)[number];
 
+/** The outcome that a notice reports. Later traffic changes the row's own. */
+export type NoticedEvent = Pick<Sighting, "isAudited"> & { readonly result: Result };
+
 /** The sum of a kind of sightings. Times are milliseconds since 1970, and 0 for never. */
 export interface Row extends Sighting {
   readonly firstMs: number;
@@ -67,6 +70,8 @@ export interface Row extends Sighting {
   readonly refusedMs: number;
   /** When it caused a notice. */
   readonly noticedMs: number;
+  /** What had happened then. Absent: it has caused none. */
+  readonly notice?: NoticedEvent | undefined;
   /** Of the latest attempt. */
   readonly result: Result;
 }

@@ -93,15 +93,49 @@ it("keeps a container's name on its line", async () => {
   expect(await after(5000)).toEqual(["shop/a_pp__2J_ tried to reach evil.example on 443/tcp: refused"]);
 });
 
-it("holds a service's further notices for an hour, also across a restart, and repeats nothing", async () => {
+it("posts a service's next notice after a minute, and repeats nothing after a restart", async () => {
   refuse("shop/app", "one.example");
   expect(await after(5000)).toHaveLength(1);
   refuse("shop/app", "two.example");
   refuse("shop/db", "three.example");
-  await restart();
   expect(await after(5000)).toEqual(["shop/db tried to reach three.example on 443/tcp: refused"]);
-  expect(await after(3_600_000)).toEqual(["shop/app tried to reach two.example on 443/tcp: refused"]);
+  expect(await after(55_000)).toEqual(["shop/app tried to reach two.example on 443/tcp: refused"]);
+  refuse("shop/app", "four.example");
+  await restart();
+  expect(await after(5000)).toEqual(["shop/app tried to reach four.example on 443/tcp: refused"]);
   expect(await after(3_600_000)).toEqual([]);
+});
+
+it("slows a service that keeps finding new servers to one message an hour, but not its first refusal", async () => {
+  history.add(call("news/app", "first.example", 443));
+  nowMs += 2 * DAY_MS;
+  const postedMinutes: number[] = [];
+  for (let minute = 0; minute < 90; minute++) {
+    if (minute === 0 || minute > 83 || postedMinutes.at(-1) === minute - 1) history.add(call("news/app", "feed.example", 1000 + minute));
+    if ((await after(60_000)).length > 0) postedMinutes.push(minute);
+  }
+  expect(postedMinutes).toEqual([0, 1, 6, 21, 81]);
+  refuse("news/app", "evil.example");
+  expect(await after(5000)).toEqual([expect.stringContaining("and 3 more")]);
+  expect(received[0]!.text).toContain("news/app tried to reach evil.example on 443/tcp: refused");
+});
+
+it("lets a new problem wait minutes, not an hour, after a burst of others", async () => {
+  for (let n = 0; n < 9; n++) {
+    troubles = [...troubles!, trouble("restart-failed", `failure ${n}`, `${n}`)];
+    expect(await after(5000)).toHaveLength(n < 8 ? 1 : 0);
+  }
+  expect(await after(7 * MINUTE_MS)).toEqual(["failure 8: fix it"]);
+});
+
+it("posts a refusal as one, although the name was allowed while the notice waited", async () => {
+  status = 500;
+  history.add({ ...call("news/app", "blog.example", 0, failed("refused")), protocol: "" });
+  await after(5000);
+  history.answered("news/app", "blog.example");
+  status = 200;
+  await restart();
+  expect(await after(5000)).toEqual(["news/app tried to look up blog.example: refused"]);
 });
 
 it("stays within ntfy's limits of 4,096 bytes a message and 250 messages a day", async () => {
@@ -115,7 +149,8 @@ it("stays within ntfy's limits of 4,096 bytes a message and 250 messages a day",
   }
   expect(texts[0]).toMatch(/\nand 9\d\d more: weft connections --since 1d --new\n\n/);
   expect(Math.max(...texts.map((text) => Buffer.byteLength(text)))).toBeLessThan(4096);
-  expect(texts).toHaveLength(8 * 24);
+  // The first burst, and then eight in each hour.
+  expect(texts).toHaveLength(7 + 8 * 24);
 });
 
 it.each([403, 302])("warns of status %i without the secrets, and posts the notice once the server accepts it", async (refusal) => {

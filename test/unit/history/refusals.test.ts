@@ -1,13 +1,14 @@
 // What the history makes of the engine's refusals.
-import { expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { RefusedAttempt } from "../../../src/controller/apply/refused-attempts.ts";
 import { recordRefusal } from "../../../src/daemon/history.ts";
-import { History } from "../../../src/history/history.ts";
+import { DAY_MS, History } from "../../../src/history/history.ts";
 import { worded } from "../../../src/history/names.ts";
 import { noticeText } from "../../../src/history/words.ts";
 import { AskedNames } from "../../../src/policy/asked-names.ts";
 import type { SandboxRecord } from "../../../src/records/records.ts";
 import { startController } from "../../support/fakes/controller.ts";
+import { call, failed } from "../../support/map/sightings.ts";
 
 const CDN = "198.51.100.9";
 
@@ -64,4 +65,46 @@ it("doesn't hear of the old address of a neighbour that is on the allowlist, but
     [5432, 22].map((destinationPort) => ({ port, address, isCaller: false, protocol: 6, destinationPort })),
   );
   expect(heard).toEqual(["db:22"]);
+});
+
+describe("a notice", () => {
+  let nowMs: number;
+  let history: History;
+  const texts = (of: History): string[] => of.notices().map((row) => noticeText(worded(row)));
+
+  beforeEach(() => {
+    nowMs = 1_000_000;
+    history = new History(() => nowMs);
+  });
+
+  it("of a refused lookup stays one when the name is allowed, and the row gets the time of the answer", () => {
+    history.add({ ...call("news/app", "blog.example", 0, failed("refused")), protocol: "" });
+    nowMs += 540_000;
+    history.answered("news/app", "blog.example");
+    const saved = history.contents();
+    const ofEarlierVersion = { ...saved, rows: saved.rows.map(({ notice: _, ...row }) => row) };
+    for (const one of [history, new History(() => nowMs, saved), new History(() => nowMs, ofEarlierVersion)])
+      expect(texts(one)).toEqual(["news/app tried to look up blog.example: refused"]);
+    expect(saved.rows).toMatchObject([{ result: "ok", refusedMs: 1_000_000, noticedMs: 1_000_000, workedMs: nowMs, lastMs: nowMs }]);
+  });
+
+  it("of a refused connection stays one when a later connection works", () => {
+    history.add(call("news/app", "blog.example", 443, failed("refused")));
+    nowMs += 540_000;
+    history.add(call("news/app", "blog.example", 443));
+    expect(texts(history)).toEqual(["news/app tried to reach blog.example on 443/tcp: refused"]);
+  });
+
+  it("of a new server that was silent is followed by another when it answers, and that one stays", () => {
+    history.add(call("news/app", "blog.example", 443));
+    nowMs += 2 * DAY_MS;
+    history.add(call("news/app", "pool.example", 3333, failed("unanswered")));
+    nowMs += 60_000;
+    history.add(call("news/app", "pool.example", 3333));
+    const reachedMs = nowMs;
+    nowMs += 60_000;
+    history.add(call("news/app", "pool.example", 3333, failed("closed")));
+    expect(texts(history)).toEqual(["news/app reached pool.example on 3333/tcp"]);
+    expect(history.notices()).toMatchObject([{ noticedMs: reachedMs }]);
+  });
 });
