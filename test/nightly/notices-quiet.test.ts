@@ -1,9 +1,10 @@
-// A healthy server is silent: converting, locking down, updating and rebooting cause no notice, no red line and no lasting warning.
-// Each step continues where the last one ended.
+// A healthy server is silent: converting, locking down, updating, rebooting and a sleeping laptop cause no notice, no red line and no
+// lasting warning. Each step continues where the last one ended.
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
-import { PROJECTS, PUBLIC, plainFile, servicesWhere, VPN_PORT } from "../support/notices/projects.ts";
+import { Laptop } from "../support/notices/laptop.ts";
+import { MONITORED_SITE, PROJECTS, PUBLIC, plainFile, servicesWhere, VPN_PORT } from "../support/notices/projects.ts";
 import { Screen } from "../support/notices/screen.ts";
 import { DOCKER, linesOf, Server, SOON, STRANGE_NAMES } from "../support/notices/server.ts";
 
@@ -115,9 +116,35 @@ describe("rebooting", () => {
   itIsQuiet();
 });
 
-describe("in the end", () => {
+// `down` removes anonymous volumes, so this comes first.
+describe("after all that", () => {
   it.each(WITH_DATA)("%s has its data", (service) => server.expectData(service));
+});
 
+describe("a week of updates", () => {
+  let laptop: Laptop;
+
+  it("begins when the owner's laptop joins, and goes to sleep", async () => {
+    laptop = await Laptop.join(server.host);
+    await laptop.sleep();
+  });
+
+  it("takes each project down and up, while the others keep calling it", async () => {
+    await serverImage(server.host, "app", 80, "LABEL version=3");
+    await inEach(async (project) => {
+      await server.run(project, "docker compose down");
+      if (project === "cloud") await server.expectFailing("monitoring/uptime", MONITORED_SITE);
+      if (project === "git") await server.expectFailing("proxy/traefik", "forgejo");
+      await server.run(project, "docker compose up -d");
+    });
+  });
+
+  itIsQuiet();
+
+  it("ends when the laptop wakes", () => laptop.wake());
+});
+
+describe("in the end", () => {
   it("weft doctor finds no problem", async () => {
     expect(await server.host.weft("doctor")).toMatch(/^no problems, /m);
   });

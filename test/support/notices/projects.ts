@@ -8,6 +8,8 @@ export const SCRIPTS = join(ROOT, "test/support/notices");
 export const PUBLIC = { range: "11.0.0.0/8", names: "11.0.0", router: "11.0.0.250", stranger: "11.0.0.251", vpn: "11.0.0.252" };
 /** Only the VPN's server reaches these. */
 export const TUNNELLED_RANGE = "12.0.0.0/8";
+/** A site of the server that one of its containers calls. Its DNS record has the host's own address. */
+export const MONITORED_SITE = "status.example.com";
 export const VPN_PORT = "51820";
 /** An option of weft.domain, as it stands in a Compose file. */
 export const PASSWORD = "password=anna:$$2y$$05$$YsFpQoLhFVOiV0k319oZzOoXP8v5aVregqkKWo3MR78FgqywTuiae";
@@ -49,6 +51,7 @@ export const PROJECTS: Readonly<Record<string, Readonly<Record<string, Service>>
   cloud: {
     app: { calls: "db:3306 apps.nextcloud.com:443", compose: { labels: { "weft.domain": `cloud.example.com,${PASSWORD}` } } },
     db: { port: 3306, hasData: true },
+    status: { compose: { labels: { "weft.domain": `${MONITORED_SITE},plain` } } },
     office: {},
   },
   git: {
@@ -66,7 +69,7 @@ export const PROJECTS: Readonly<Record<string, Readonly<Record<string, Service>>
     downloader: { egress: null, environment: { PEERS: "12", DEVICE: "128.0.0.0/1 dev tun0" }, compose: { network_mode: "service:vpn" } },
   },
   monitoring: {
-    uptime: { calls: `${HOST_ADDRESS}:8443 grafana:3000 hc-ping.com:443` },
+    uptime: { calls: `${HOST_ADDRESS}:8443 grafana:3000 hc-ping.com:443 ${MONITORED_SITE}:80` },
     grafana: { port: 3000, hasData: true },
   },
   proxy: {
@@ -91,7 +94,8 @@ export function servicesWhere(isWanted: (service: Service) => boolean): string[]
 /** The public names that the services call. */
 export const CALLED_NAMES: readonly string[] = Object.values(PROJECTS)
   .flatMap((services) => Object.values(services))
-  .flatMap(({ calls }) => calls?.match(/[\w.-]+\.[a-z]+(?=:)/g) ?? []);
+  .flatMap(({ calls }) => calls?.match(/[\w.-]+\.[a-z]+(?=:)/g) ?? [])
+  .filter((name) => name !== MONITORED_SITE);
 
 /** On Docker's bridge, unless it has a domain. `reports`: the folder in which app.sh says what has failed. */
 export function plainFile(project: string, reports: string): ComposeFile {

@@ -17,7 +17,7 @@ import { ListedProjects } from "../docker/listed-projects.ts";
 import { selfSigned } from "../domains/door-hosts.ts";
 import { unpackPartner } from "../packages/partners.ts";
 import { succeeded } from "../weft-host.ts";
-import { CALLED_NAMES, type ComposeFile, PUBLIC, SCRIPTS, servicesWhere, TUNNELLED_RANGE, VPN_PORT } from "./projects.ts";
+import { CALLED_NAMES, type ComposeFile, MONITORED_SITE, PUBLIC, SCRIPTS, servicesWhere, TUNNELLED_RANGE, VPN_PORT } from "./projects.ts";
 
 export const DOCKER = await unpackPartner("docker", "newest");
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
@@ -36,7 +36,7 @@ const BURST_PEERS = "250";
 
 const NAMES = [...CALLED_NAMES, ...Object.values(STRANGE_NAMES)].map((name, at) => `${name}=${PUBLIC.names}.${at + 1}`);
 /** The host is behind a NAT, so its domains have the router's address. */
-const ZONE = [...NAMES, `*.example.com=${PUBLIC.router}`, "*=nxdomain"];
+const ZONE = [...NAMES, `${MONITORED_SITE}=${HOST_ADDRESS}`, `*.example.com=${PUBLIC.router}`, "*=nxdomain"];
 
 /** One web server answers at all public addresses and ports. The router has no hairpin NAT. */
 const INTERNET = `ip route add local ${PUBLIC.range} dev lo
@@ -175,6 +175,11 @@ export class Server {
         return report === "ok" ? [] : `${service}: ${report}`;
       });
     await vi.waitFor(() => expect(failed()).toEqual([]), SOON);
+  }
+
+  /** Waits until one of the service's calls to this server has failed. */
+  async expectFailing(service: string, server: string): Promise<void> {
+    await vi.waitFor(() => expect(readText(join(this.reports, service.replace("/", "-")))).toContain(server), SOON);
   }
 
   /** Waits until the public sites answer a stranger, and the VPN's port answers the LAN. */
