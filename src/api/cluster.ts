@@ -120,6 +120,7 @@ const nodeMessage = ({
   deploy: mayDeploy(node) ? "on" : "off",
   admitted: admittedTo(node),
   shortLived: node.isShortLived ?? false,
+  mayBeAbsent: node.mayBeAbsent ?? false,
 });
 
 export const clusterStatusMessage = (status: ClusterStatus): ClusterStatusResponse => ({

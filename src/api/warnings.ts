@@ -93,8 +93,8 @@ async function askHost({ id, place, identity, isAway }: CalledHost): Promise<rea
 
 /** The diagnostics of all hosts. One that several hosts report is listed once. `own`: this host's. */
 export async function ofCluster(hosts: readonly CalledHost[], own: readonly Message[], names: Names, ask = askHost): Promise<Message[]> {
-  const unasked = ({ name, isShortLived, place, isAway }: CalledHost, error: Error): Shown[] => {
-    if (isShortLived) return [];
+  const unasked = ({ name, isShortLived, mayBeAbsent, place, isAway }: CalledHost, error: Error): Shown[] => {
+    if (isShortLived || (mayBeAbsent && isAway)) return [];
     const advice = remedy`run ${command("weft status")} there`;
     if (place === null && !isAway)
       return [

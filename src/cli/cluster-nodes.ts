@@ -171,6 +171,7 @@ function document(node: ClusterNode__Output) {
     Deploy: node.deploy === "on",
     Admitted: node.admitted,
     ShortLived: node.shortLived,
+    MayBeAbsent: node.mayBeAbsent,
   };
   return withoutEmpty(whole, ["ManagerStatus", "Drain", "PublicAddress"]);
 }

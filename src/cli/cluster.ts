@@ -165,10 +165,7 @@ function registerJoin(parent: Command, host: CliRun): void {
     .option("--token-file <file>", "file with the token; - for stdin")
     .option("--if-missing", "succeed if this host is already in the token's cluster, even if the token has expired")
     .option("--wait <duration>", "keep trying until a manager answers, at most this long: 30s, 5m")
-    .option(
-      "--roaming",
-      "for a laptop or another host that others can't always reach; not needed for NAT, which is detected automatically",
-    );
+    .option("--roaming", "for a laptop: others can't always reach it, and don't warn while it is away; NAT is detected without this");
   withAddress(command);
 }
 

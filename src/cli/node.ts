@@ -9,6 +9,7 @@ import type { VersionResponse__Output } from "../api/generated/weft/v1/VersionRe
 import { unavailable, WeftError } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { readBuild, VERSION } from "../config/defaults.ts";
+import { causesFirst } from "../diagnostics/order.ts";
 import { noticeText } from "../history/words.ts";
 import { clusterDocument, clusterStateText } from "./cluster-state.ts";
 import { addCommand, addGroup } from "./command.ts";
@@ -134,8 +135,9 @@ function warningLines(status: StatusResponse__Output): [string, string][] {
   const all = diagnosticsIn(status);
   const line = ({ hosts, message, code }: Diagnostic__Output): string =>
     `${hosts.length === 0 ? "" : `on ${someOf(hosts)}: `}${message} [${code}]`;
-  const of = (severity: string): string[] => all.filter((one) => one.severity === severity).map(line);
-  const [notes, warnings] = all.length === 0 ? [status.notes, status.warnings] : [of("note"), [...of("error"), ...of("warning")]];
+  const of = (severity: string): Diagnostic__Output[] => all.filter((one) => one.severity === severity);
+  const notes = all.length === 0 ? status.notes : of("note").map(line);
+  const warnings = all.length === 0 ? status.warnings : causesFirst([...of("error"), ...of("warning")]).map(line);
   return [...notes.map((text): [string, string] => ["note", text]), ...warnings.map((text): [string, string] => ["warning", text])];
 }
 

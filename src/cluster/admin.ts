@@ -73,7 +73,7 @@ export interface NodeView {
 }
 
 /** How a manager connects to a host of its cluster. */
-export interface CalledHost extends Pick<NodeRow, "id" | "name" | "isShortLived"> {
+export interface CalledHost extends Pick<NodeRow, "id" | "name" | "isShortLived" | "mayBeAbsent"> {
   readonly isSelf: boolean;
   /** "192.0.2.1:7946". Null: the host can't be reached. */
   readonly place: string | null;

@@ -85,8 +85,9 @@ export class Operators {
     const { addresses } = membership.self;
     return this.nodes().map(({ node, isSelf, state }) => {
       const [place = null] = nearFamilyFirst(placesOf(node, self), addresses);
-      const { id, name, isShortLived } = node;
-      return { id, name, isSelf, place, isAway: ["down", "unreachable"].includes(state), identity, ...(isShortLived && { isShortLived }) };
+      const { id, name, isShortLived, mayBeAbsent } = node;
+      const isAway = ["down", "unreachable"].includes(state);
+      return { id, name, isSelf, place, isAway, identity, ...(isShortLived && { isShortLived }), ...(mayBeAbsent && { mayBeAbsent }) };
     });
   }
 

@@ -79,6 +79,8 @@ export interface HostFacts {
   readonly doorReport?: string;
   /** As in the host's row. */
   readonly lacksDisk?: boolean;
+  /** As in the host's row, which keeps it if an earlier version doesn't send it. */
+  readonly mayBeAbsent?: boolean;
   /** As in the host's row. Absent: it has no public address and no site. */
   readonly location?: HostLocation;
 }

@@ -151,6 +151,8 @@ const node = row({
   /** Whether the hosts without this mark can't reach it at these addresses, for example because it is behind a NAT. See sites.ts. */
   isRoaming: z.literal(true).exactOptional(),
   ...hostLocation.shape,
+  /** Whether it has joined with --roaming, as a laptop does. Its absence is then no problem. `isRoaming` also marks servers behind NAT. */
+  mayBeAbsent: z.literal(true).exactOptional(),
   /** Whether managers remove it when it is gone. It is set when the host joins, and never changes: see short-lived.ts. */
   isShortLived: z.literal(true).exactOptional(),
   vxlanPort: port,

@@ -6,6 +6,7 @@ import type { ClusterAdmin } from "../cluster/admin.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import { Monitor } from "../diagnostics/monitor.ts";
+import { causesFirst } from "../diagnostics/order.ts";
 import type { Shown } from "../diagnostics/shown.ts";
 import type { Doors } from "../doors/doors.ts";
 import type { Faults } from "../faults/faults.ts";
@@ -25,7 +26,7 @@ export function monitorDiagnostics({ controller, cluster, faults, doors, log }: 
     const { state, warnings, notes } = cluster.status();
     const ofObjects = inspectAll(controller, state === "alone" ? null : cluster);
     const all = [controller.warnings(), warnings, others(), ofVeths, ofObjects, controller.notes(), notes, ofFaults];
-    return showAll(await doors.withoutFalseAlarms(all.flat()), controller.names);
+    return showAll(causesFirst(await doors.withoutFalseAlarms(all.flat())), controller.names);
   };
   return new Monitor({
     read,

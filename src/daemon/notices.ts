@@ -4,7 +4,6 @@ import { rm } from "node:fs/promises";
 import { ignore, job } from "../base/jobs.ts";
 import { readText } from "../base/read-text.ts";
 import { printableInLine } from "../base/text-output.ts";
-import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import { type AcceptedWarnings, acceptCommand } from "../diagnostics/accepted.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
@@ -26,27 +25,18 @@ interface Sources {
   readonly store: Store;
   readonly monitor: Pick<Monitor, "last">;
   readonly accepted: Pick<AcceptedWarnings, "has">;
-  readonly cluster: Pick<Cluster, "self" | "nodes">;
 }
 
-/** A host that is down can't report that itself. Null: the problems are unknown. */
-export function troublesOf({ monitor, accepted, cluster }: Pick<Sources, "monitor" | "accepted" | "cluster">): Trouble[] | null {
+/** Null: the problems are unknown. */
+export function troublesOf({ monitor, accepted }: Pick<Sources, "monitor" | "accepted">): Trouble[] | null {
   if (monitor.last === null) return null;
-  const lasting = (cluster.self === null ? [] : cluster.nodes()).filter(({ node }) => !node.isShortLived);
-  const down = lasting.filter(({ state }) => state === "down" || state === "unknown");
-  const ofHosts = down.map(({ node: { name } }): Trouble => {
-    const text = printableInLine(`host ${name} doesn't answer`);
-    const message = printableInLine(`${text}: start it, or run \`weft node rm --force ${name}\` if it is gone`);
-    return { code: "host-down", object: name, isError: true, isAccepted: false, text, message };
-  });
   const urgent = monitor.last.filter(({ urgent, code }) => urgent && !UNPOSTED.includes(code));
-  const ofThisHost = urgent.map((one): Trouble => {
+  return urgent.map((one): Trouble => {
     const { code, object, text } = one;
     const isError = one.severity === "error";
     const message = isError ? one.message : `${one.message}. To accept this warning: ${printableInLine(acceptCommand(one))}`;
     return { code, object, isError, isAccepted: accepted.has(one), text, message };
   });
-  return [...ofThisHost, ...ofHosts];
 }
 
 /** Returns a function that lists what is wrong with the setting. */

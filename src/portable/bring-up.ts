@@ -183,7 +183,7 @@ export async function bringUpPortable(startup: PortableStartup): Promise<Portabl
     },
   });
   diagnostics = current;
-  noticeWarnings = await startNotices(startup, { history, store, monitor, accepted, cluster });
+  noticeWarnings = await startNotices(startup, { history, store, monitor, accepted });
   return { io, datapath, controller, cluster, programs, handlers: served };
 }
 

@@ -304,6 +304,7 @@ function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
     ...(facts.relays ? { relays: true } : {}),
     ...(facts.doorReport && facts.doorReport.length <= DOOR_REPORT_MAX ? { doorReport: facts.doorReport } : {}),
     ...(facts.lacksDisk ? { lacksDisk: true } : {}),
+    ...(facts.mayBeAbsent ? { mayBeAbsent: true } : {}),
     ...(facts.caddy && isWord(facts.caddy) ? { caddy: facts.caddy } : {}),
   };
 }

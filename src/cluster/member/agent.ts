@@ -505,6 +505,7 @@ export class Agent {
       features: namesOf(features),
       relays: this.relayMbit > 0,
       lacksDisk: Boolean(this.#options.store.warning),
+      mayBeAbsent: this.membership.self.roams === true,
       caddy: this.#options.caddy?.() ?? "",
       doorReport: this.#options.doorReport?.() ?? "",
       ...(location && { location }),

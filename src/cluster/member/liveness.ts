@@ -27,6 +27,7 @@ import { generationIn, generationOf, stampOf } from "../store-id.ts";
 import { isFixable } from "../tcp-fallback/diagnostics.ts";
 import { hasTcpFallback, type Streams } from "../tcp-fallback/streams.ts";
 import type { DatagramSocket, ProbeWire } from "../wire.ts";
+import { absenceWarnings } from "./absence.ts";
 import type { StoredSelf } from "./identity.ts";
 
 export interface LivenessOptions {
@@ -344,9 +345,8 @@ export class Liveness {
             ? [unreachable`host ${name} only answers over TCP: ${allow("UDP")}`]
             : [];
     const ofPath = pathWarnings(this.#knownPath(member, encrypted));
-    const ifMoved = remedy`start it. If it runs, and the managers have new addresses, set cluster.managers there`;
-    const unheard = state === "unknown" ? [unreachable`host ${name} is behind NAT, and hasn't contacted this host: ${ifMoved}`] : [];
-    return { state, since: iso(sinceMs), roundTripMs, path, warnings: node?.isShortLived ? [] : [...warnings, ...unheard, ...ofPath] };
+    const ofAbsence = node === undefined ? [] : absenceWarnings(node, state, this.#options.replica.managers.size);
+    return { state, since: iso(sinceMs), roundTripMs, path, warnings: node?.isShortLived ? [] : [...warnings, ...ofAbsence, ...ofPath] };
   }
 
   #isFixable(node: NodeRow | undefined): boolean {

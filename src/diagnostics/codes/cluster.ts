@@ -11,6 +11,7 @@ export const CLUSTER = {
   "host-duplicate": ["error", "host", "The cluster can't adopt this host's name or address, mostly because another host has it."],
   "host-cloned": ["warning", "node", "Another machine is running with a copy of a host's state directory."],
   "machine-changed": ["error", "host", "The state directory is from another machine, so this host doesn't use its keys yet."],
+  "host-down": ["warning", "node", "A host doesn't answer, and hasn't joined with `--roaming`."],
   "host-unreachable": ["warning", "node", "A host doesn't answer this one directly, only over TCP, or has lost its address."],
   "host-unconfirmed": ["warning", "node", "A host didn't confirm that a new subnet or published port is free there."],
   "name-shared": ["warning", "sandbox", "Another host has a sandbox with the same name on a network, so the name resolves to both."],

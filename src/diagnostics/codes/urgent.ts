@@ -50,6 +50,7 @@ const KEEP_A_SITE_DOWN = [
   "door-blocked-by-network",
   "egress-address-idle",
   "encryption-needed",
+  "host-down",
   "label-from-image",
   "member-unhealthy",
   "member-unreachable",

@@ -108,6 +108,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "host-duplicate": "Choose another [name or address](clusters.md#host-names-and-addresses).",
   "host-unasked": "Run `weft status` there.",
   "host-unconfirmed": "Run `weft status` there, which names a conflict.",
+  "host-down": "Start it, or remove it if it is gone. Accept the warning for a laptop.",
   "host-unreachable": "Start it, or open [the cluster's ports](clusters.md#ports).",
   "host-without-address": "Remove the cause that it names. See [hosts on overlays](routes.md#hosts-on-overlays).",
   "inspect-failed": REPORT,

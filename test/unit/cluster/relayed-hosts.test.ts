@@ -3,6 +3,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { relayNames } from "../../../src/api/trace.ts";
 import { NEEDS_UDP, pathNotes, pathWarnings, TOO_OLD } from "../../../src/cluster/host-path.ts";
+import { absenceWarnings } from "../../../src/cluster/member/absence.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { countingBytes } from "../../support/fakes/controller.ts";
@@ -148,8 +149,11 @@ describe("a manager that was restored at another address", () => {
     const { warnings } = await restore(next);
     expect(warnings).toEqual([expect.stringMatching(/behind NAT \(host2, host3\).* set cluster.managers to \["192.0.2.9:7946"\]/)]);
     await cluster.compare();
-    const { state, warnings: ofHost } = seenBy(next, c!.host);
-    expect([state, sentences(ofHost)]).toEqual(["unknown", [expect.stringMatching(/^host host3 is behind NAT, and hasn't contacted/)]]);
+    const { node, state, warnings: ofLaptop } = seenBy(next, c!.host);
+    expect({ state, ofLaptop }).toEqual({ state: "unknown", ofLaptop: [] });
+    // The simulation has no NAT that a host could find by itself, so all of them have joined with --roaming.
+    const { mayBeAbsent: _, ...server } = node;
+    expect(sentences(absenceWarnings(server, state, 1))).toEqual([expect.stringMatching(/^host host3 is behind NAT, .* cluster.managers/)]);
   });
 });
 

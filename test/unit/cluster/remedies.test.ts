@@ -92,6 +92,31 @@ it("reaches a host directly when the firewall between them is open", async () =>
   expect(remedy).toBe("allow TCP and UDP port 7946 between it and this host, in both directions");
 });
 
+describe("a host that is down", () => {
+  const read = () => a.host.cluster!.nodes().flatMap(({ warnings }) => warnings);
+
+  it("has an urgent warning until it is removed", async () => {
+    const worker = await cluster.joinWorker();
+    await cluster.compare();
+    worker.host.crash();
+    await cluster.compare();
+    const shown = await expectRemedy("host-down", read, () => settled(a.host.cluster!.removeNode(worker.host.nodeId, true)));
+    expect(shown).toMatchObject({ urgent: true, object: "host3", steps: [{ text: "weft node rm --force host3" }] });
+  });
+
+  it("has none if it has joined with --roaming, also after a restart of the manager", async () => {
+    const laptop = await cluster.joinRoaming();
+    await cluster.compare();
+    laptop.host.crash();
+    const state = () => a.host.cluster!.nodes().find(({ node }) => node.id === laptop.host.nodeId)!.state;
+    await cluster.compare();
+    expect({ state: state(), warnings: read() }).toEqual({ state: "down", warnings: [] });
+    a = await restart(a);
+    await cluster.compare();
+    expect({ state: state(), warnings: read() }).toEqual({ state: expect.stringMatching(/^(down|unknown)$/), warnings: [] });
+  });
+});
+
 it("tells apart what a new role means for the host and for the cluster", async () => {
   const update = (role: "manager" | "worker") => cluster.finish(a.host.cluster!.updateNode(b.host.nodeId, { role }));
   expect(await update("worker")).toMatchObject({

@@ -2,33 +2,21 @@
 import { expect, it } from "vitest";
 import { troublesOf } from "../../../src/daemon/notices.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
-import { show } from "../../../src/diagnostics/shown.ts";
-import { ControlledCluster } from "../../support/sim/cluster-controllers.ts";
+import { type Names, show } from "../../../src/diagnostics/shown.ts";
 
+const NAMES: Names = { syntaxOf: () => "weft", shown: (text) => text };
 const accepted = { has: ({ object }: { readonly object: string }): boolean => object === "wiki" };
 
-it("has the errors of the status and the hosts that are down, but no minor warnings or notes", async () => {
-  const hosts = await ControlledCluster.of(1, false, true);
-  const [manager, worker] = [hosts.hosts[0]!, await hosts.joinWorker()];
+it("has the errors of the status and the hosts that are down, but no minor warnings or notes", () => {
   const last = [
     diagnostic("domain-certificate", "shop.example.com")`its certificate isn't renewed`,
     diagnostic("disk-full")`the disk is full`,
+    diagnostic("host-down", "b")`host b doesn't answer`,
     diagnostic("domain-unencrypted", "shop")`a warning`,
     diagnostic("door-ports-unused")`a note`,
-  ].map((one) => show(one, manager.controller.names));
-  const cluster = manager.host.cluster!;
-  const texts = (): string[] | undefined => troublesOf({ monitor: { last }, accepted, cluster })?.map(({ text }) => text);
-  await hosts.settle();
-  expect(texts()).toEqual(["its certificate isn't renewed", "the disk is full"]);
-  worker.host.crash();
-  await hosts.compare();
-  expect(texts()).toEqual(["its certificate isn't renewed", "the disk is full", "host host2 doesn't answer"]);
-  expect(troublesOf({ monitor: { last: null }, accepted, cluster })).toBeNull();
-});
-
-it("has no short-lived host", () => {
-  const nodes = () => [{ node: { name: "ci", isShortLived: true }, state: "down" }] as never;
-  expect(troublesOf({ monitor: { last: [] }, accepted, cluster: { self: { id: "", isManager: true }, nodes } })).toEqual([]);
+  ].map((one) => show(one, NAMES));
+  expect(troublesOf({ monitor: { last }, accepted })?.map(({ code }) => code)).toEqual(["domain-certificate", "disk-full", "host-down"]);
+  expect(troublesOf({ monitor: { last: null }, accepted })).toBeNull();
 });
 
 it("has urgent warnings with the command that accepts them, and keeps their text on one line", () => {
@@ -40,8 +28,8 @@ it("has urgent warnings with the command that accepts them, and keeps their text
     diagnostic("domain-target-down", "*.example.org")`no answer`,
     diagnostic("notify-failed")`no server`,
     diagnostic("settings-refused")`${"log\n\u001b[2J"} is unknown`,
-  ].map((one) => show(one, { syntaxOf: () => "weft", shown: (text) => text }));
-  const troubles = troublesOf({ monitor: { last }, accepted, cluster: { self: null, nodes: () => [] } })!;
+  ].map((one) => show(one, NAMES));
+  const troubles = troublesOf({ monitor: { last }, accepted })!;
   expect(troubles.filter(({ isAccepted }) => !isAccepted).map(({ message }) => message)).toEqual([
     "a port is open. To accept this warning: weft warning accept domain-bypassed shop",
     "a password. To accept this warning: weft warning accept label-idle b",
