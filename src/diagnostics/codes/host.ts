@@ -25,7 +25,7 @@ export const HOST = {
   "firewall-blocks-network": ["error", "host", "Another firewall on this host drops the traffic that it forwards for a network."],
   "firewall-opens-port": ["warning", "host", "A rule of `ufw route` opens a published port that ufw's other rules don't."],
   "firewall-blocks-port": ["error", "host", "ufw, firewalld or iptables closes a published port to other machines."],
-  "net-admin-unconfined": ["note", "sandbox", "The same as `net-admin-veth`, by Docker's own veth, and with no rule at stake."],
+  "net-admin-unconfined": ["note", "sandbox", "A container with NET_ADMIN has Docker's veth, but no allowlist or policy to bypass."],
   "net-admin-veth": ["error", "sandbox", "A container with NET_ADMIN can reach all networks of this host through a veth."],
   "notify-failed": ["warning", "host", "Notices can't be posted to `notify.url`."],
   "notify-url-readable": ["warning", "host", "All users of the host can read the file with the secret setting `notify.url`."],

@@ -18,7 +18,7 @@ export const MOVED_PAGES: readonly string[] = FILES.filter((name) => hasMoved(re
 export const MANUAL_PAGES: readonly string[] = FILES.filter((name) => !MOVED_PAGES.includes(name));
 
 /** Returns the part of a link behind "#", as GitHub makes it from a heading. */
-const anchorOf = (heading: string): string =>
+export const anchorOf = (heading: string): string =>
   heading
     .replace(/\[([^\]]*)\]\([^)]*\)/g, "$1")
     .toLowerCase()

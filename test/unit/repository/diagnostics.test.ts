@@ -3,9 +3,11 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
-import { CODES, isUrgent } from "../../../src/diagnostics/diagnostic.ts";
+import { CODES, type Code, isUrgent } from "../../../src/diagnostics/diagnostic.ts";
+import { anchorOf } from "../../support/manual/documents.ts";
 import { code, expectSections, table } from "../../support/manual/made-sections.ts";
 import { REMEDIES } from "../../support/manual/remedies.ts";
+import { FEATURES, featureOf } from "../../support/manual/warning-groups.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const filesBelow = (folder: string): string[] =>
@@ -14,16 +16,24 @@ const filesBelow = (folder: string): string[] =>
     .map((name) => join(folder, name));
 
 const SOURCES = filesBelow("src").filter((path) => !path.startsWith("src/diagnostics/codes/"));
-const ALL = Object.keys(CODES).sort() as (keyof typeof CODES)[];
+const ALL = Object.keys(CODES).sort() as Code[];
 
-it("docs/diagnostics.md lists all codes; -u writes the table", () => {
-  const rows = ALL.map((name) => {
-    const [severity, subject, meaning] = CODES[name];
-    const level = severity !== "error" && isUrgent({ code: name, severity }) ? `urgent ${severity}` : severity;
-    return [code(name), level, subject, meaning, REMEDIES[name]];
+function rowOf(name: Code): string[] {
+  const [severity, subject, meaning] = CODES[name];
+  const urgent = isUrgent({ code: name, severity }) ? "yes" : "no";
+  return [`<a id="${name}"></a>${code(name)}`, severity, urgent, subject, meaning, REMEDIES[name]];
+}
+
+it("docs/diagnostics.md lists all codes by feature; -u writes the tables", () => {
+  const ungrouped = ALL.filter((name) => featureOf(name) === undefined);
+  expect(ungrouped, "add them to test/support/manual/warning-groups.ts").toEqual([]);
+  const contents = FEATURES.map((title) => `- [${title}](#${anchorOf(title)})`).join("\n");
+  const sections = FEATURES.map((title) => {
+    const rows = ALL.filter((name) => featureOf(name) === title).map(rowOf);
+    return `### ${title}\n\n${table(["code", "severity", "urgent", "about", "meaning", "remedy"], rows)}`;
   });
   return expectSections("docs/diagnostics.md", "src/diagnostics/codes", "test/unit/repository/diagnostics.test.ts", {
-    codes: table(["code", "severity", "about", "meaning", "remedy"], rows),
+    codes: [contents, ...sections].join("\n\n"),
   });
 });
 
