@@ -1,5 +1,6 @@
 // The engine's own ciphers, for hosts without native code: runs the operations of shared/aead.ts with crypto/gcm and
-// crypto/chacha20-poly1305. They are ten times as slow as native ones, and their keys are in the engine's memory (SECURITY.md).
+// crypto/chacha20-poly1305. They are ten times as slow as native ones, and their keys are in the engine's memory.
+// See "Ciphers" in docs/security-model.md.
 //
 // A slot holds what is derived from a key once: AES's expanded key, and GHASH's point. What a run of datagrams needs besides (round keys as
 // planes, GHASH's tables) is derived when the key changes, which takes 0.7 us.

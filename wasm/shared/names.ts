@@ -1,6 +1,6 @@
 // What the numbers of nodes, counters and drop reasons mean. Only the host reads this file; in each table a row stands at the place of
 // its number (nodes.ts, counters.ts). test/unit/wasm/graph.test.ts compares all of it with the engine's sources, and the tables of
-// docs/datapath.md and docs/engine.md are generated from it.
+// Parts of docs/engine.md are generated from it.
 
 /**
  * The graph. Each node has a name, which is also its file's name, and the nodes that it sends packets to. Nodes at both ends also name what
