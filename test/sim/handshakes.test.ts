@@ -276,6 +276,14 @@ it("stores no key, and no counter that a restored disk could repeat", async () =
   expect(await pair.a.store.list("")).toEqual(before);
 });
 
+it("gets new keys after a start on a disk that can't be written", async () => {
+  const pair = await HandshakePair.working();
+  pair.a.store.isFull = () => true;
+  await pair.restart(pair.a);
+  await expect(pair.a.store.commit({ puts: [{ key: "any", value: 1 }] })).rejects.toThrow();
+  await expectRecovered(pair, 1, "a has started without a disk");
+});
+
 it("lets a peer in whose SPI another peer has, and leaves that one alone", async () => {
   const world = new World(random(1));
   const [server, first, second] = [1, 2, 3].map((n) => new SimHost(world, `10.9.0.${n}`)) as [SimHost, SimHost, SimHost];
