@@ -10,7 +10,7 @@ import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Background } from "../support/hosts.ts";
 import { openMap, startBrowser } from "../support/map/map-browser.ts";
-import { warningsOn } from "../support/status.ts";
+import { diagnosticsOn } from "../support/status.ts";
 import { wording } from "../support/wording.ts";
 
 const CALLS = ["python3", join(ROOT, "test/support/map/observed-calls.py")];
@@ -172,7 +172,8 @@ test("switched off or under cgroup v1, the views say why they can't see, and the
   await host.startWeft("--replace");
   expect(await notices()).toMatch(/can't see the traffic of shop-app-1 .*this host uses cgroup v1/);
   await expect(host.weft("observe", "on")).rejects.toThrow("cannot observe containers, because this host uses cgroup v1");
-  expect(await warningsOn(host)).toEqual([]);
+  expect((await diagnosticsOn(host)).filter(({ Subject }) => Subject.Kind === "host")).toEqual([]);
+  expect(await host.weft("status")).not.toContain("cgroup");
   await onMap(async (text) => {
     await expect.poll(text, POLL).toContain("this host uses cgroup v1");
     expect(await text()).toContain("shop-app-1");
