@@ -2,7 +2,6 @@
 import { beside } from "./areas/beside.mjs";
 import { commands } from "./areas/commands.mjs";
 import { connect } from "./areas/connect.mjs";
-import { image } from "./areas/image.mjs";
 import { inside } from "./areas/inside.mjs";
 import { names } from "./areas/names.mjs";
 import { networks } from "./areas/networks.mjs";
@@ -20,7 +19,6 @@ export const AREAS = new Map([
   ["names", names],
   ["ports", ports],
   ["reach", reach],
-  ["image", image],
   ["services", services],
   // This is the last area, because it starts each engine next to the other.
   ["beside", beside],

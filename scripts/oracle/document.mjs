@@ -1,24 +1,18 @@
 // Writes the differences from the newest Docker into differences.md, between its two marks. The rest of the page is
 // written by hand.
-import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../steps.mjs";
-import { DIFFERENCES } from "./differences.mjs";
+import { reasonsFor } from "./differences.mjs";
 
 export const DOCUMENT = join(ROOT, "scripts/oracle/differences.md");
-const [BEGIN, END] = ["<!-- written by npm run oracle -- --write -->", "<!-- end -->"];
+const [BEGIN, END] = ["<!-- written by npm test -- test/unit/repository/oracle.test.ts -u -->", "<!-- end -->"];
 
 /** Wraps a paragraph at 100 columns, like other prose in documents. @param {string} text */
 const wrapped = (text) => text.replaceAll(/(.{1,100})(?: |$)/g, "$1\n").trimEnd();
 
 /** Returns the document with the list updated. @param {string} text */
 export function withList(text) {
-  const newest = DIFFERENCES.filter((one) => !one.engine?.test("debian") || one.engine.test("moby"));
-  const lines = newest.map(({ title, reason }) => `${wrapped(`**${title}.** ${reason}`)}\n`);
+  const lines = reasonsFor("moby").map(({ title, reason }) => `${wrapped(`**${title}.** ${reason}`)}\n`);
   const [before, after] = [text.split(BEGIN)[0], text.split(END)[1]];
   return `${before}${BEGIN}\n\n${lines.join("\n")}\n${END}${after}`;
-}
-
-export function writeDocument() {
-  writeFileSync(DOCUMENT, withList(readFileSync(DOCUMENT, "utf8")));
 }

@@ -13,8 +13,6 @@ const RUNC = "v1.3.3";
 const FOLDER = join(ROOT, `build/oracle-moby-${MOBY}`);
 const BUILT = ["dockerd", "docker-proxy", "runc"];
 
-export const ENGINES = ["debian", "moby"];
-
 /**
  * @typedef {{ dockerd: string, docker: string, arguments: string[], environment: Record<string, string> }} Engine
  */

@@ -6,6 +6,7 @@ import { Names, refusal } from "./normalise.mjs";
 /**
  * @typedef {import("./machine.mjs").Outcome} Outcome
  * @typedef {{ docker: Outcome, weft: Outcome }} Outcomes
+ * @typedef {{ name: string, differences: import("./compare.mjs").Difference[] }} Case
  * @typedef {{ name: string, act: (action: string[], input?: string) => Promise<Outcome>,
  *   within: (container: string, argv: string[]) => Promise<Outcome>, machine: import("./machine.mjs").Machine }} Side
  */
@@ -20,12 +21,17 @@ function documentsOf(text) {
 }
 
 export class Pair {
-  /** @param {{ docker: Side, weft: Side }} sides @param {import("./report.mjs").Report} report @param {string} area */
-  constructor(sides, report, area) {
+  /** @param {{ docker: Side, weft: Side }} sides */
+  constructor(sides) {
     this.sides = sides;
-    this.report = report;
-    this.area = area;
     this.names = { docker: new Names(), weft: new Names() };
+    /** What was compared so far. @type {Case[]} */
+    this.cases = [];
+  }
+
+  /** @param {string} name @param {import("./compare.mjs").Difference[]} differences */
+  record(name, differences) {
+    this.cases.push({ name, differences });
   }
 
   /** @param {(side: Side) => Promise<Outcome>} work @returns {Promise<Outcomes>} */
@@ -50,7 +56,7 @@ export class Pair {
     for (const action of actions) {
       const { docker, weft } = await this.act(action);
       if (docker.code === 0 && weft.code === 0) continue;
-      this.report.add(this.area, `to prepare: ${action.join(" ")}`, [
+      this.record(`to prepare: ${action.join(" ")}`, [
         ...compareTexts("exit code", String(docker.code), String(weft.code)),
         ...compareRefusals(refusal(docker.stderr), refusal(weft.stderr)),
         ...(docker.code === weft.code ? [{ aspect: "case", docker: "refused too: the case is wrong", weft: refusal(weft.stderr) }] : []),
@@ -69,7 +75,7 @@ export class Pair {
 
   /** Compares the exit code and stderr. @param {string} name @param {string[]} action @param {string} [input] */
   async refused(name, action, input) {
-    this.report.add(this.area, name, this.texts(await this.act(action, input)));
+    this.record(name, this.texts(await this.act(action, input)));
   }
 
   /**
@@ -87,7 +93,7 @@ export class Pair {
     const text = (/** @type {"docker" | "weft"} */ side) =>
       outcomes[side].stdout === "" ? "" : edit(this.names[side].replace(outcomes[side].stdout)).trimEnd();
     const [docker, weft] = [text("docker"), text("weft")];
-    this.report.add(this.area, name, [...this.texts(outcomes), ...compareTexts("stdout", docker, weft)]);
+    this.record(name, [...this.texts(outcomes), ...compareTexts("stdout", docker, weft)]);
   }
 
   /**
@@ -101,7 +107,7 @@ export class Pair {
       if (typeof documents === "string") return documents;
       return this.names[side].tree(documents === null ? null : pick(documents));
     };
-    this.report.add(this.area, name, [...this.texts(outcomes), ...compareTrees(read("docker"), read("weft"))]);
+    this.record(name, [...this.texts(outcomes), ...compareTrees(read("docker"), read("weft"))]);
   }
 
   /**

@@ -4,11 +4,11 @@ import { setTimeout as wait } from "node:timers/promises";
 import { Lab } from "../lab.mjs";
 import { removeGroups } from "./machine.mjs";
 
-const NAME = "weft-oracle";
 const GROUPS_MS = 5000;
 
 export class OracleLab extends Lab {
-  constructor(name = NAME) {
+  /** @param {string} name */
+  constructor(name) {
     super(name);
     /** @type {import("./machine.mjs").Machine[]} */
     this.machines = [];

@@ -8,7 +8,7 @@ export const AREAS = {
   datapath:
     /^(flow|path|link)-|^(fast-path|connections|kernel-vxlan|narrow-host|old(est)?-kernel|stock-kernels|overlay-gateway|whole-frames)/,
   dns: /dns|-names$/,
-  docker: /docker|^projects-|^(compose|lan-containers)$/,
+  docker: /docker|^projects-|^(compose|lan-containers|oracle)$/,
   domains: /domains|^door-/,
   encryption: /^(encrypted|esp)-|^keys$/,
   faults: /^fault/,

@@ -40,7 +40,7 @@ const VARIANTS = [
       /^test\/(e2e|nightly)\/(podman|docker-|kubernetes-node|etcd-|cluster-(store|managed-etcd)|rootless|gvproxy|machine)|^test\/unit\/(store\/etcd\/etcd|cluster\/managed-etcd\/reconciler)\./,
     env: { WEFT_PARTNERS: "newest" },
   },
-  { name: "moby", files: /^test\/nightly\/docker-(plugin\.|life\.|calls\.|bridge-)/, env: { WEFT_TEST_DOCKER: "moby" } },
+  { name: "moby", files: /^test\/nightly\/(docker-(plugin\.|life\.|calls\.|bridge-)|oracle\.)/, env: { WEFT_TEST_DOCKER: "moby" } },
   // Tests of state that workers share. By default, there is one worker for two CPUs.
   ...["2", "4"].map((count) => ({
     name: `workers-${count}`,
@@ -54,8 +54,8 @@ const VARIANTS = [
   })),
 ];
 
-/** The comparison with Docker's bridge has its variants in every run. */
-const WITH_EVERY_DOCKER = /^test\/nightly\/docker-bridge-/;
+/** The comparisons with Docker have their variants in every run. */
+const WITH_EVERY_DOCKER = /^test\/nightly\/(docker-bridge-|oracle\.)/;
 
 /** Reports whether the gate leaves out some of the file's cases. @param {string} file */
 const isSampled = (file) => sourcesOf(file).has("test/support/sample.ts");

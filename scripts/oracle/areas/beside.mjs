@@ -39,8 +39,7 @@ export async function beside(pair) {
   const first = /** @type {DockerSide} */ (pair.sides.docker);
   await serve(first);
   const alone = await reached(first);
-  const compare = (/** @type {string} */ name, /** @type {string} */ found) =>
-    pair.report.add(pair.area, name, compareTexts("reach", alone, found));
+  const compare = (/** @type {string} */ name, /** @type {string} */ found) => pair.record(name, compareTexts("reach", alone, found));
   compare("nothing is out of reach without Weft", alone.replaceAll("not reached", "reached"));
 
   const weft = new WeftSide(first.machine);

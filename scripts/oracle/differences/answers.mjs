@@ -52,10 +52,11 @@ export const OF_ANSWERS = [
   },
   {
     id: "interface-name",
-    aspect: /\.(InterfaceName|Subnets|Aliases|GwPriority)$/,
+    aspect: /\.(InterfaceName|Subnets|Aliases|GwPriority|DisplayName|Project)$/,
     docker: /^\(absent\)$/,
     title: "Weft has more fields",
-    reason: "They are `InterfaceName` for endpoints, `Subnets` in `network ls`, and aliases and priorities with `--verbose`.",
+    reason:
+      "They are `DisplayName` and `Project` for networks, `InterfaceName` for endpoints, `Subnets` in `network ls`, and aliases and priorities with `--verbose`.",
   },
   {
     id: "ghost-endpoints",

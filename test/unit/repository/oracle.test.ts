@@ -1,8 +1,8 @@
-// What `npm run oracle` counts as the same and as a difference, and its list compared with the document.
+// What test/nightly/oracle.test.ts counts as the same and as a difference, and its list compared with the document.
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { compareRefusals, compareTrees } from "../../../scripts/oracle/compare.mjs";
-import { DIFFERENCES } from "../../../scripts/oracle/differences.mjs";
+import { DIFFERENCES, reasonOf } from "../../../scripts/oracle/differences.mjs";
 import { DOCUMENT, withList } from "../../../scripts/oracle/document.mjs";
 import { Names, refusal } from "../../../scripts/oracle/normalise.mjs";
 
@@ -30,6 +30,14 @@ describe("the comparison with Docker", () => {
     ]);
   });
 
+  it("accepts a difference only for the engine, the case and the values of its entry", () => {
+    const found = { area: "networks", name: "configuration only", aspect: "[0].IPAM.Config", docker: "null", weft: '[{"Subnet":"x"}]' };
+    expect(reasonOf("moby", found)?.id).toBe("configuration-subnets");
+    expect(reasonOf("debian", found)).toBeUndefined();
+    expect(reasonOf("moby", { ...found, name: "another" })).toBeUndefined();
+    expect(reasonOf("moby", { ...found, docker: '[{"Subnet":"y"}]' })).toBeUndefined();
+  });
+
   it("keeps whose an id is", () => {
     const names = new Names();
     const [known, unknown] = ["a".repeat(64), "b".repeat(64)];
@@ -41,9 +49,8 @@ describe("the comparison with Docker", () => {
 });
 
 describe("scripts/oracle/differences.md", () => {
-  it("is what the list says", () => {
-    const text = readFileSync(DOCUMENT, "utf8");
-    expect(withList(text)).toBe(text);
+  it("is what the list says", async () => {
+    await expect(withList(readFileSync(DOCUMENT, "utf8"))).toMatchFileSnapshot(DOCUMENT);
   });
 
   it("has reasons of different names", () => {
