@@ -4,9 +4,10 @@ import { networkInterfaces } from "node:os";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import type { FindShutHere } from "../cluster/wire.ts";
 import { command, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
-import { readOnce } from "../nat/forwarded-packet.ts";
+import { hostIptables, type Iptables } from "../nat/iptables.ts";
 import type { Nft } from "../nat/nft.ts";
 import { type Datagram, shutPort } from "../nat/shut-port.ts";
+import { firewallsOf, readLegacyTables, readOnce } from "../nat/walker/firewalls.ts";
 import { isPrivateAddress } from "../net/address.ts";
 import { formatPrefix, parseInterfaceAddress } from "../net/prefix.ts";
 
@@ -17,11 +18,18 @@ function neighboursOf(address: string): string {
   return prefix === null ? "ADDRESS" : formatPrefix(prefix);
 }
 
-export function shutPortFinder(nft: Pick<Nft, "generation" | "list">, clusterPort: number, vxlanPort: number): FindShutHere {
+export function shutPortFinder(
+  nft: Pick<Nft, "generation" | "list">,
+  clusterPort: number,
+  vxlanPort: number,
+  iptables: Pick<Iptables, "hasLegacy" | "read"> = hostIptables,
+): FindShutHere {
   let [generation, list]: [number | null, Nft["list"]] = [null, (what) => nft.list(what)];
   return async (to, plain = [neighboursOf(to)]) => {
     const now = await nft.generation();
     if (now !== generation) [generation, list] = [now, readOnce((what) => nft.list(what))];
+    // Legacy tables have no generation.
+    const firewalls = firewallsOf(list, await readLegacyTables(iptables));
     const packets: Datagram[] = [
       { to, port: clusterPort, protocol: "tcp" },
       { to, port: clusterPort },
@@ -29,7 +37,7 @@ export function shutPortFinder(nft: Pick<Nft, "generation" | "list">, clusterPor
     ];
     const [ports, commands] = [new Set<string>(), [] as string[]];
     for (const packet of [...packets, ...plain.map((only): Datagram => ({ to, port: vxlanPort, only }))]) {
-      const shut = await shutPort(packet, list).catch(() => null); // without nftables there are no rules
+      const shut = await shutPort(packet, firewalls).catch(() => null); // without nftables there are no rules
       if (shut === null) continue;
       ports.add(`${packet.protocol?.toUpperCase() ?? "UDP"} ${packet.port}`);
       commands.push(shut.command);

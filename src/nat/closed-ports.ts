@@ -9,33 +9,48 @@ import { formatRange } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
 import type { FilterTable, Variant } from "./iptables.ts";
 import { hasUfw, LAST_CHAIN } from "./iptables-rules.ts";
-import { isProtocol, portRanges, rulesIn } from "./iptables-syntax.ts";
-import { admitsAll, type Client, hasUfwDocker, type Judgement, judge, USER_CHAIN, type Verdict } from "./port-verdict.ts";
+import {
+  type Client,
+  exempt,
+  hasUfwDocker,
+  isAdmitted,
+  isCertain,
+  type Judgement,
+  judge,
+  namesPort,
+  stranger,
+  USER_CHAIN,
+  type Verdict,
+} from "./port-verdict.ts";
 import { translates } from "./rules.ts";
+import { arriving } from "./shut-port.ts";
 import type { Blocked, HostPort, NatNetwork, Publication } from "./types.ts";
+import { iptablesChain } from "./walker/from-iptables.ts";
+import { UNLESS_UNDERSTOOD, walk } from "./walker/walk.ts";
 
 const CHECKED_MAX = 200;
 const REPORTED_MAX = 8;
 const AT_BOOT = ", and add that rule to those that the host loads at boot";
 
 /** `uplinks`: the interfaces with a default route. */
-export function closedPorts(
+export async function closedPorts(
   networks: readonly NatNetwork[],
   publications: readonly Publication[],
   tables: ReadonlyMap<Variant, FilterTable>,
   uplinks: readonly string[] = [],
-): Blocked[] {
+): Promise<Blocked[]> {
   const gateways = new Set(networks.map(({ interfaceName }) => interfaceName));
   const ownFirst = publications.toSorted((a, b) => Number(a.isOfDocker ?? false) - Number(b.isOfDocker ?? false));
-  const judged = [...tables].flatMap(([variant, table]) => {
+  const judging = [...tables].flatMap(([variant, table]) => {
     // Other firewalls get a warning for the whole network.
     const isKnown = hasUfw(table) || table.has(LAST_CHAIN);
     if (!isKnown && !table.has(USER_CHAIN)) return [];
     const isForOthers = (one: Publication): boolean =>
       one.family === variant.family && addressRange(parseAddress(one.hostAddress)) !== "loopback";
     const ports = ownFirst.filter(isForOthers).slice(0, CHECKED_MAX);
-    return ports.map((port) => ({ variant, table, isKnown, port, judgement: judge({ table, port, gateways, uplinks }) }));
+    return ports.map(async (port) => ({ variant, table, isKnown, port, judgement: await judge({ table, port, gateways, uplinks }) }));
   });
+  const judged = await Promise.all(judging);
   // A user who limits a port to IPv4 sources wants no IPv6 clients either, and the reverse.
   const keyOf = ({ protocol, hostPort }: Publication, isIpv4: boolean): string => `${protocol} ${hostPort} ${isIpv4}`;
   const limited = new Set(judged.flatMap(({ port, judgement }) => (judgement.isLimited ? keyOf(port, port.family === 4) : [])));
@@ -43,11 +58,12 @@ export function closedPorts(
   let reported = 0;
   for (const { variant, table, isKnown, port, judgement } of judged) {
     const { verdict, userRule } = judgement;
-    const opened = verdict === "open" ? openedByChance({ table, port, gateways, uplinks }) : null;
+    const client = { table, port, gateways, uplinks };
+    const opened = verdict === "open" ? await openedByChance(client) : null;
     if (opened !== null) found.set(render(opened.phrase), { interfaceNames: [], warning: opened });
     if (userRule === undefined && (verdict === "open" || (!isKnown && verdict !== "denied"))) continue;
     if (verdict === "closed" && limited.has(keyOf(port, port.family !== 4))) continue;
-    const warning = warningOf(port, variant, table, judgement);
+    const warning = warningOf(port, variant, table, judgement, (await isCertain(client)) ? "" : UNLESS_UNDERSTOOD);
     const text = render(warning.phrase);
     if (found.has(text)) continue;
     const isQuiet = verdict === "denied" || ++reported > REPORTED_MAX;
@@ -57,29 +73,20 @@ export function closedPorts(
 }
 
 /**
- * With `"iptables": false`, docker-proxy serves the ports of containers, so ufw's rules for the host apply. A port is only reported if none
- * of them can be meant for it. IPv6 is left out: Docker relays it for every container without IPv6, whose IPv4 port is open.
+ * With `"iptables": false`, docker-proxy serves the ports of containers, so ufw's rules for the host apply. A port isn't reported if a
+ * rule denies it on purpose. IPv6 is left out: Docker relays it for every container without IPv6, whose IPv4 port is open.
  */
-export function closedProxiedPorts(ports: readonly HostPort[], tables: ReadonlyMap<Variant, FilterTable>): Blocked[] {
+export async function closedProxiedPorts(ports: readonly HostPort[], tables: ReadonlyMap<Variant, FilterTable>): Promise<Blocked[]> {
   const table = [...tables].find(([{ family }, one]) => family === 4 && hasUfw(one))?.[1];
-  if (ports.length === 0 || table?.get("INPUT")?.policy !== "DROP") return [];
-  const rules = ["INPUT", "ufw-before-input", "ufw-user-input"].flatMap((chain) =>
-    rulesIn(table.get(chain)).map((rule) => ({ chain, rule })),
-  );
-  const hasRule = ({ protocol, hostPort }: HostPort): boolean =>
-    rules.some(({ chain, rule: { conditions, target } }) => {
-      if (conditions.some(({ option, value, isNegated }) => option === "-p" && isProtocol(value, protocol) === isNegated)) return false;
-      const named = conditions.find(({ option }) => /dports?$/.test(option));
-      // ufw's own rules without a port are for loopback and for answers.
-      if (named === undefined) return chain !== "ufw-before-input" && target === "ACCEPT";
-      return portRanges(named.value).some(({ first, last }) => first <= hostPort && hostPort <= last);
-    });
+  if (table?.get("INPUT")?.policy !== "DROP") return [];
   const isForOthers = ({ hostAddress }: HostPort): boolean =>
     !isIpv6(hostAddress) && addressRange(parseAddress(hostAddress)) !== "loopback";
-  const closed = ports
-    .filter(isForOthers)
-    .slice(0, CHECKED_MAX)
-    .filter((port) => !hasRule(port));
+  const closed: HostPort[] = [];
+  for (const port of ports.filter(isForOthers).slice(0, CHECKED_MAX)) {
+    const packet = arriving({ to: port.hostAddress, port: port.hostPort, protocol: port.protocol });
+    const { verdict, path } = await walk(iptablesChain(table, "INPUT"), packet);
+    if (verdict === "drop" && !path.some(({ rule }) => namesPort(rule))) closed.push(port);
+  }
   return closed.slice(0, REPORTED_MAX).map((port) => {
     const advice = remedy`open it to all with ${command(`ufw allow ${portsOf(port, port.hostPort)}/${port.protocol}`)}`;
     const object = `${rangeOf(port, port.hostPort)}/${port.protocol}`;
@@ -89,18 +96,21 @@ export function closedProxiedPorts(ports: readonly HostPort[], tables: ReadonlyM
 }
 
 /** `ufw route allow` sees the container's port. Without an address, it opens every published port that leads to a port with that number. */
-function openedByChance(client: Client): Diagnostic | null {
+async function openedByChance(client: Client): Promise<Diagnostic | null> {
   const { table, port } = client;
   const name = `ufw${port.family === 4 ? "" : "6"}-user-forward`;
   const chain = table.get(name);
   if (chain === undefined || port.isOfDocker || !translates(port) || port.hostPort === port.targetPort) return null;
   const rules = chain.rules.filter((rule) => !/--dports? .*-j ACCEPT$/.test(rule) || /(^| )-[sdo] /.test(rule));
   if (rules.length === chain.rules.length) return null;
-  if (admitsAll({ ...client, table: new Map(table).set(name, { ...chain, rules }) }, true) || !admitsAll(client)) return null;
+  const anyone = stranger(client);
+  const withoutRoutes = exempt({ ...anyone, table: new Map(table).set(name, { ...chain, rules }) });
+  if ((await isAdmitted(withoutRoutes)) || !(await isAdmitted(anyone))) return null;
+  const unless = (await isCertain(anyone)) ? "" : ", unless a rule that Weft can't check stops them";
   const object = `${rangeOf(port, port.hostPort)}/${port.protocol}`;
   const warn = diagnostic("firewall-opens-port", "", { object });
   const allow = command(`ufw allow ${portsOf(port, port.hostPort)}/${port.protocol}`);
-  return warn`a rule of \`ufw route\` for port ${port.targetPort} also opens the published port ${object} to everyone: ${remedy`give that rule the address of its container. If you want the port open, run ${allow}`}`;
+  return warn`a rule of \`ufw route\` for port ${port.targetPort} also opens the published port ${object} to everyone${unless}: ${remedy`give that rule the address of its container. If you want the port open, run ${allow}`}`;
 }
 
 const rangeOf = ({ count }: HostPort, first: number): string => formatRange({ first, last: first + count - 1 });
@@ -136,12 +146,12 @@ function exemption(port: Publication, variant: Variant, table: FilterTable, user
   return `sed -i '/^-A ${USER_CHAIN} -j ufw${six}-user-forward/a -A ${USER_CHAIN} ${rule}' /etc/ufw/after${six}.rules && ufw reload`;
 }
 
-function warningOf(port: Publication, variant: Variant, table: FilterTable, { verdict, userRule }: Judgement): Diagnostic {
+function warningOf(port: Publication, variant: Variant, table: FilterTable, { verdict, userRule }: Judgement, unless: string): Diagnostic {
   const object = `${rangeOf(port, port.hostPort || port.targetPort)}/${port.protocol}`;
   const warn = diagnostic("firewall-blocks-port", "", { object });
   const what = `the published port ${object}`;
   const firewall = hasUfw(table) && verdict !== "early" ? "ufw" : "another firewall";
-  if (verdict === "denied") return warn`a firewall rule on this host denies ${what}: ${remedy`remove that rule`}`;
+  if (verdict === "denied") return warn`a firewall rule on this host denies ${what}${unless}: ${remedy`remove that rule`}`;
   const steps = [
     ...(userRule === undefined ? [] : [exemption(port, variant, table, userRule)]),
     ...(verdict === "open" ? [] : [opening(port, variant, table, verdict)]),
@@ -150,5 +160,5 @@ function warningOf(port: Publication, variant: Variant, table: FilterTable, { ve
   const line = command(steps.join(" && "));
   const by = userRule === undefined ? firewall : hasUfwDocker(table) ? "ufw-docker" : `the chain ${USER_CHAIN}`;
   const advice = verdict === "open" ? remedy`exempt it with ${line}${more}` : remedy`open it to all with ${line}${more}`;
-  return warn`${by} blocks ${what} for ${by === "ufw-docker" && verdict === "open" ? "public addresses" : "other machines"}: ${advice}`;
+  return warn`${by} blocks ${what} for ${by === "ufw-docker" && verdict === "open" ? "public addresses" : "other machines"}${unless}: ${advice}`;
 }

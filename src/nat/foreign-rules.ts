@@ -2,23 +2,24 @@
 // any other chain on the forward hook: Docker and ufw set its policy to drop, and firewalld rejects whatever no zone allows.
 //
 // The chains are followed for a new connection from a gateway's interface to an outside address, and on routed networks also for one from
-// another host (forwarded-packet.ts). A firewall that opens only some ports to these counts as closed. iptables is also asked about
-// each published port (closed-ports.ts). Nothing is changed here: the warning contains the command that opens the firewall, in the language
-// of the program that configured it.
+// another host (blocked-traffic.ts). iptables is also asked about each published port (closed-ports.ts). Nothing is changed here: the
+// warning contains the command that opens the firewall, in the language of the program that configured it.
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
+import { type Drop, dropOf } from "./blocked-traffic.ts";
 import { difference } from "./change-set.ts";
 import { closedPorts, closedProxiedPorts } from "./closed-ports.ts";
-import { baseChains, type Chain, follow, type List, linesOf, readOnce } from "./forwarded-packet.ts";
 import type { FilterTable, Variant } from "./iptables.ts";
-import { LEGACY, withLegacy } from "./legacy-rules.ts";
 import type { Nft } from "./nft.ts";
 import { isForwarded } from "./rules.ts";
 import { strictlyClosed } from "./strict-ports.ts";
 import type { Blocked, NatNetwork, NatPlan, NearRange } from "./types.ts";
+import { chainText, type Firewalls, firewallsOf, iptablesOf, isForFamily, type List, readOnce, targetsOf } from "./walker/firewalls.ts";
+import type { BaseChain } from "./walker/rule.ts";
+import { UNLESS_UNDERSTOOD } from "./walker/walk.ts";
 
 /** What is checked of a plan. */
 type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publications" | "proxied" | "dockerGateways">>;
@@ -98,16 +99,18 @@ export class ForeignRules {
     const listed = this.#list;
     [this.#checked, this.#generation] = [plan, generation];
     const shut = new Set<string>();
-    const legacy = [...this.#tables].flatMap(([{ family, backend }, table]) => (backend === "legacy" ? [[family, table] as const] : []));
-    const list = withLegacy(listed, legacy);
+    const firewalls = firewallsOf(listed, this.#tables);
     const failed = (): never[] => {
       this.#list = null;
       return [];
     };
-    const ofNetworks = await foreignBlocks(networks, list, this.#awaited, near, shut, plan.dockerGateways).catch(failed);
+    const ofNetworks = await foreignBlocks(networks, firewalls, this.#awaited, near, shut, plan.dockerGateways).catch(failed);
     const ofFirewalld = networks.length === 0 ? [] : await strictlyClosed(publications, listed).catch(failed);
     const uplinks = publications.length === 0 || this.#tables.size === 0 ? [] : await defaultInterfaces();
-    const ofIptables = [...closedPorts(networks, publications, this.#tables, uplinks), ...closedProxiedPorts(proxied, this.#tables)];
+    const ofIptables = [
+      ...(await closedPorts(networks, publications, this.#tables, uplinks)),
+      ...(await closedProxiedPorts(proxied, this.#tables)),
+    ];
     this.blocked = [...ofNetworks, ...ofIptables, ...ofFirewalld];
     this.shut = shut;
   }
@@ -148,7 +151,7 @@ export class ForeignRules {
  */
 export async function foreignBlocks(
   networks: readonly NatNetwork[],
-  list: List,
+  firewalls: Firewalls,
   awaited: string | null = null,
   near: readonly NearRange[] = [],
   shut: Set<string> = new Set(),
@@ -156,9 +159,7 @@ export async function foreignBlocks(
 ): Promise<Blocked[]> {
   const routed = networks.filter((network) => isForwarded(network) && (network.ipv4 ?? network.ipv6) !== null);
   if (routed.length === 0) return [];
-  const chains = readOnce((what) => list(`chain ${what}`).then(linesOf));
-  const rules = (table: string, chain: string): Promise<string[]> => chains(`${table} ${chain}`);
-  const gateways = networks.map(({ interfaceName }) => `"${interfaceName}"`);
+  const gateways = networks.map(({ interfaceName }) => interfaceName);
   /** Firewalls with zones get the subnets of routed networks, because packets from other hosts arrive on any interface. */
   const sources = new Map(
     routed.flatMap(({ interfaceName, transitName, ipv4, ipv6 }) =>
@@ -166,21 +167,21 @@ export async function foreignBlocks(
     ),
   );
   const found: Blocked[] = [];
-  const bases = baseChains(await list("chains"), "forward");
-  const ofIpv4 = await Promise.all(bases.map(({ table, name }) => (table.startsWith("ip ") ? rules(table, name) : [])));
+  const bases = await firewalls("forward");
+  const ofIpv4 = await Promise.all(bases.filter(({ table }) => table.startsWith("ip ")).map(targetsOf));
   // Docker's backend for nftables has a table of its own, and ufw's chains would be gone too.
-  const isFlushed = !bases.some(({ table }) => table === "ip docker-bridges") && !/jump (DOCKER|ufw)/.test(ofIpv4.join());
+  const isFlushed = !bases.some(({ table }) => table === "ip docker-bridges") && !ofIpv4.flat().some((name) => /^(DOCKER|ufw)/.test(name));
   for (const chain of bases) {
     const stopped: string[] = [];
-    let isByPolicy = true;
-    const isStopped = async (interfaceName: string, subnets: readonly string[], out: string | null = null): Promise<boolean> => {
-      const verdict = await follow({ interfaceName, gateways, subnets, out }, (name) => rules(chain.table, name), chain.name);
-      if (verdict === "drop") isByPolicy = false;
-      return verdict === "drop" || (verdict !== "accept" && chain.drops);
+    const drops: Drop[] = [];
+    const isStopped = async (entrance: string, subnets: readonly string[], exit: string | null = null): Promise<boolean> => {
+      const drop = await dropOf(chain, { entrance, exit, gateways, subnets });
+      if (drop !== null) drops.push(drop);
+      return drop !== null;
     };
     let blocked: readonly string[] = [];
     for (const { interfaceName, transitName, ipv4, ipv6 } of routed) {
-      const families = chain.table.startsWith("ip ") ? [ipv4] : chain.table.startsWith("ip6 ") ? [ipv6] : [ipv4, ipv6];
+      const families = [isForFamily(chain, 4) ? ipv4 : null, isForFamily(chain, 6) ? ipv6 : null];
       const subnets = families.flatMap((family) => (family === null || family.mode === "isolated" ? [] : [family.subnet]));
       if (subnets.length === 0) continue;
       let isBlocked = await isStopped(interfaceName, subnets);
@@ -196,29 +197,29 @@ export async function foreignBlocks(
       stopped.push(interfaceName);
       blocked = subnets;
     }
-    const isAwaited = awaited !== null && stopped.length > 0 && !gateways.includes(`"${awaited}"`);
+    const isAwaited = awaited !== null && stopped.length > 0 && !gateways.includes(awaited);
     if (isAwaited && (await isStopped(awaited, blocked))) stopped.push(awaited);
     if (stopped.length === 0) continue;
-    const lacksDocker = isFlushed && isByPolicy && stopped.some((name) => dockerGateways.includes(name) && name !== DOOR_GATEWAY);
-    found.push({ interfaceNames: stopped, warning: await described(chain, stopped, isByPolicy, rules, sources, lacksDocker) });
+    const lacksDocker = isFlushed && stopped.some((name) => dockerGateways.includes(name) && name !== DOOR_GATEWAY);
+    found.push({ interfaceNames: stopped, warning: await described(chain, stopped, drops, sources, lacksDocker) });
   }
   return found;
 }
 
-/** `isByPolicy`: no rule drops the packets, so a new rule can follow all others, and bans stay in force. */
 async function described(
-  chain: Chain,
+  chain: BaseChain,
   stopped: readonly string[],
-  isByPolicy: boolean,
-  rules: (table: string, chain: string) => Promise<string[]>,
+  drops: readonly Drop[],
   sources: ReadonlyMap<string, readonly string[]>,
   lacksDocker: boolean,
 ): Promise<Diagnostic> {
-  const [family = "", table] = chain.table.split(" ");
-  const iptables = `${family === "ip6" ? "ip6tables" : "iptables"}${table === LEGACY ? "-legacy" : ""}`;
-  const isIptables = (table === "filter" || table === LEGACY) && chain.name === "FORWARD";
-  const jumps = await rules(chain.table, chain.name);
-  const has = (target: string): boolean => jumps.some((line) => line.includes(`jump ${target}`));
+  const [family, table] = chain.table.split(" ");
+  const iptables = iptablesOf(chain);
+  // If no rule drops the packets, a new rule can follow all others, and bans stay in force.
+  const isByPolicy = drops.every(({ path }) => path.length === 0);
+  const unless = drops.every(({ isCertain }) => isCertain) ? "" : UNLESS_UNDERSTOOD;
+  const targets = await targetsOf(chain);
+  const has = (start: string): boolean => targets.some((target) => target.startsWith(start));
   const opening = (name: string): string[] => {
     if (table === "firewalld") {
       const added = sources.get(name)?.map((subnet) => `--add-source=${subnet}`) ?? [`--add-interface=${name}`];
@@ -229,7 +230,7 @@ async function described(
         (one) => `ufw route allow ${one}`,
       );
     const place = isByPolicy ? "-A FORWARD" : has("DOCKER-USER") ? "-I DOCKER-USER" : "-I FORWARD";
-    if (isIptables) return ["i", "o"].map((direction) => `${iptables} ${place} -${direction} ${name} -j ACCEPT`);
+    if (iptables !== null) return ["i", "o"].map((direction) => `${iptables} ${place} -${direction} ${name} -j ACCEPT`);
     return ["i", "o"].map(
       (direction) => `nft ${isByPolicy ? "add" : "insert"} rule ${chain.table} ${chain.name} ${direction}ifname ${name} accept`,
     );
@@ -240,7 +241,6 @@ async function described(
       : stopped.length === 1
         ? opening(stopped[0]!).join(" && ")
         : `for i in ${stopped.join(" ")}; do ${opening("$i").join(" && ")}; done`;
-  const where = table === LEGACY ? iptables : `the nftables table ${chain.table}`;
   const effect = has("ufw")
     ? ""
     : `. That also opens their published ports${table === "firewalld" ? "" : ", and lasts until the next boot or reload of the firewall"}`;
@@ -249,7 +249,7 @@ async function described(
     ? RENAMED
     : "";
   const warn = diagnostic("firewall-blocks-network");
-  if (lacksDocker && isIptables && family === "ip")
-    return warn`Docker's chains are missing, as after iptables -F, so chain FORWARD of ${where} drops forwarded traffic: ${remedy`run ${command("systemctl restart docker")}. Only if Docker has "iptables": false, allow it with ${command(line)}${effect}${renamed}`}`;
-  return warn`another firewall blocks forwarded traffic: chain ${chain.name} of ${where} drops it: ${remedy`allow it with ${command(line)}${effect}${renamed}`}`;
+  if (lacksDocker && isByPolicy && iptables !== null && family === "ip")
+    return warn`Docker's chains are missing, as after iptables -F, so ${chainText(chain)} drops forwarded traffic${unless}: ${remedy`run ${command("systemctl restart docker")}. Only if Docker has "iptables": false, allow it with ${command(line)}${effect}${renamed}`}`;
+  return warn`another firewall blocks forwarded traffic: ${chainText(chain)} drops it${unless}: ${remedy`allow it with ${command(line)}${effect}${renamed}`}`;
 }

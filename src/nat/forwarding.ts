@@ -19,10 +19,10 @@ import { cannotWriteState, orNull } from "../base/errors.ts";
 import { namespaceLifetime } from "../base/lifetime.ts";
 import { withReserve } from "../base/reserve.ts";
 import type { LinkInfo } from "../ports/native.ts";
-import { GATEWAY_NAME } from "./forwarded-packet.ts";
 import { guardedIpv6, type Kept, readRecord } from "./forwarding-record.ts";
 import { IPV6_ALL, presumedBefore, readSwitch, recorded, switchingOn, switchOff, type Values, writeSwitch } from "./switches.ts";
 import type { Families, Opened } from "./types.ts";
+import { GATEWAY_NAME } from "./walker/packet.ts";
 
 const FILE = "forwarding.json";
 const IPV4_ALL = "ipv4/ip_forward";
@@ -94,7 +94,7 @@ export class Forwarding {
     if (forced.length > 0 || isAllOn) {
       const listing = await listTable();
       // A power cut can damage the file, too. But only a gateway from this boot forwards before Weft has opened it.
-      const hasOpenGateway = forced.some(({ name, kind }) => kind === "tun" && GATEWAY_NAME.test(`"${name}"`));
+      const hasOpenGateway = forced.some(({ name, kind }) => kind === "tun" && GATEWAY_NAME.test(name));
       const isOfThisBoot = isAllOn || (hasOpenGateway && readSwitch(switchOf("ipv6", "default")) === "0");
       // Without any record, it is safer to guard another program's interface than to route for everyone.
       const guarded = listing === "" && this.#loss === "damaged" && isOfThisBoot ? "all" : guardedIpv6(listing);

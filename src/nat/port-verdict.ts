@@ -1,14 +1,18 @@
-// Follows the first packet of a published port's client through iptables' chain FORWARD, including Weft's own chains. A port counts as open
-// if it was opened for some clients.
+// Judges whether iptables' chain FORWARD, including Weft's own chains, lets the clients of a published port pass. A port counts as open if
+// it was opened for some clients.
 import { isPrivateAddress } from "../net/address.ts";
+import { containsPrefix, tryParsePrefix } from "../net/prefix.ts";
 import { bareAddress } from "../net/text.ts";
-import { contains, GATEWAY_NAME } from "./forwarded-packet.ts";
 import { INPUT_CHAIN, WIDENED } from "./input-mirror.ts";
 import type { FilterTable } from "./iptables.ts";
 import { LAST_CHAIN } from "./iptables-rules.ts";
-import { type Condition, dropsAll, isProtocol, portRanges, type Rule, rulesIn } from "./iptables-syntax.ts";
+import { rulesIn } from "./iptables-syntax.ts";
 import { translates } from "./rules.ts";
 import type { Publication } from "./types.ts";
+import { iptablesChain } from "./walker/from-iptables.ts";
+import { addressIs, firstPacket, GATEWAY_NAME, interfaceIs, type Match, matches, numberIs, oneOf, type Packet } from "./walker/packet.ts";
+import type { Condition, Rule } from "./walker/rule.ts";
+import { type Assumption, isNotUnderstood, type Outcome, type Path, type Step, walk } from "./walker/walk.ts";
 
 export const USER_CHAIN = "DOCKER-USER";
 /** A rule for more ports than this isn't about one of them. ufw-docker has one for 0:32767. */
@@ -26,6 +30,8 @@ export interface Client {
   readonly gateways: ReadonlySet<string>;
   /** The interfaces with a default route. */
   readonly uplinks: readonly string[];
+  /** The client is in none of these prefixes. */
+  readonly outside?: readonly string[];
 }
 
 export interface Judgement {
@@ -37,144 +43,116 @@ export interface Judgement {
   readonly isLimited?: true;
 }
 
-interface Walk extends Client {
-  /** Whether to go on as if DOCKER-USER had returned the packet. */
-  readonly isExempt?: true;
-  /** The client is in none of these prefixes. */
-  readonly outside?: readonly string[];
-}
-
-/** The rules that a packet took, from FORWARD to the one that decided. */
-type Path = readonly { readonly chain: string; readonly at: number; readonly rule: Rule }[];
-
 /** Reports whether DOCKER-USER has the rules of github.com/chaifeng/ufw-docker. */
 export const hasUfwDocker = (table: FilterTable): boolean =>
   rulesIn(table.get(USER_CHAIN)).some(({ target }) => /^ufw6?-docker-logging-deny$/.test(target));
 
-export function judge(client: Client): Judgement {
-  const path = follow(client, "FORWARD", false);
-  const verdict = verdictOf(client, path);
-  const step = path?.find(({ chain }) => chain === USER_CHAIN);
-  if (verdict === "open" && path?.some(({ rule }) => namesPort(rule) && sourceOf(rule) !== undefined)) return { verdict, isLimited: true };
-  if (verdict === "open" || path === null || step === undefined) return { verdict };
+export async function judge(client: Client): Promise<Judgement> {
+  const outcome = await follow(client);
+  const verdict = verdictOf(client, outcome);
+  const { path } = outcome;
+  const step = path.find(({ chain }) => chain === USER_CHAIN);
+  if (verdict === "open" && path.some(({ rule }) => namesPort(rule) && sourceOf(rule) !== undefined)) return { verdict, isLimited: true };
+  if (verdict === "open" || step === undefined) return { verdict };
   // That chain is there to close Docker's `ports:`.
   if (client.port.isOfDocker || path.some(({ chain, rule }) => isOfUfwRoute(chain) || isAboutPort(rule))) return { verdict: "denied" };
-  const behind = (outside: readonly string[]): Verdict =>
-    verdictOf(client, follow({ ...client, isExempt: true, outside }, "FORWARD", false));
-  const spared = rulesIn(client.table.get(USER_CHAIN))
-    .slice(0, step.at)
-    .flatMap((rule) => (rule.target === "RETURN" ? (sourceOf(rule) ?? []) : []));
-  const [ofAll, ofOthers] = [behind([]), behind(spared)];
+  const behind = async (outside: readonly string[]): Promise<Verdict> => verdictOf(client, await follow({ ...exempt(client), outside }));
+  const earlier = (await iptablesChain(client.table, "FORWARD").rules(USER_CHAIN)).slice(0, step.at);
+  const spared = earlier.flatMap((rule) => (rule.action === "return" ? (sourceOf(rule) ?? []) : []));
+  const ofAll = await behind([]);
   // It may only be meant for the clients that the chain lets pass.
-  if (ofAll === "denied" || (ofAll === "open" && ofOthers !== "open")) return { verdict: ofAll };
+  if (ofAll === "denied" || (ofAll === "open" && (await behind(spared)) !== "open")) return { verdict: ofAll };
   return { verdict: ofAll, userRule: step.at + 1 };
 }
 
-/** Reports whether the port is open to any source address. `isExempt` skips the chain DOCKER-USER. */
-export function admitsAll(client: Client, isExempt?: true): boolean {
-  const walk = { ...client, outside: [client.port.family === 4 ? "0.0.0.0/0" : "::/0"], ...(isExempt && { isExempt }) };
-  return verdictOf(client, follow(walk, "FORWARD", false)) === "open";
-}
+/** The same client, as if DOCKER-USER had returned it. */
+export const exempt = (client: Client): Client => ({ ...client, table: new Map(client.table).set(USER_CHAIN, { policy: "-", rules: [] }) });
+
+/** A client whose address no rule names. */
+export const stranger = (client: Client): Client => ({ ...client, outside: [client.port.family === 4 ? "0.0.0.0/0" : "::/0"] });
+
+export const isAdmitted = async (client: Client): Promise<boolean> => (await follow(client)).verdict !== "drop";
+
+/** Reports whether the verdict is the same, whatever the rules do that Weft doesn't understand. */
+export const isCertain = async (client: Client): Promise<boolean> => (await follow(client, true)).verdict !== "unknown";
 
 const isOfUfwRoute = (chain: string): boolean => /^ufw6?-user-forward$/.test(chain);
 const isCopy = (chain: string): boolean => chain === INPUT_CHAIN || /^WEFT-\d/.test(chain);
-const isPortOption = ({ option, isNegated }: Condition): boolean => /dports?$|dstport$/.test(option) && !isNegated;
-const namesPort = ({ conditions, target }: Rule): boolean => target !== INPUT_CHAIN && conditions.some(isPortOption);
-const sourceOf = ({ conditions }: Rule): string | undefined => conditions.find((one) => one.option === "-s" && !one.isNegated)?.value;
+const isPort = ({ field, isNegated }: Condition): boolean => (field === "port" || field === "originalPort") && !isNegated;
+export const namesPort = ({ conditions, target }: Rule): boolean => target !== INPUT_CHAIN && conditions.some(isPort);
+const sourceOf = ({ conditions }: Rule): string | undefined =>
+  conditions.find((one) => one.field === "source" && !one.isNegated)?.values[0];
+
+function isFewPorts(range: string): boolean {
+  const [first = 0, last = first] = range.split("-").map(Number);
+  return last - first < NAMED_PORTS_MAX;
+}
 
 const isAboutPort = ({ conditions }: Rule): boolean =>
   conditions.some((one) =>
-    isPortOption(one)
-      ? portRanges(one.value).every(({ first, last }) => last - first < NAMED_PORTS_MAX)
-      : one.option === "-o" && !one.isNegated && !one.value.endsWith("+"),
+    isPort(one) ? one.values.every(isFewPorts) : one.field === "out" && !one.isNegated && !one.values[0]!.endsWith("*"),
   );
 
-function verdictOf({ table }: Client, path: Path | null): Verdict {
-  const forward = table.get("FORWARD");
-  if (path === null) return forward?.policy === "DROP" ? "closed" : "open";
+function verdictOf({ table }: Client, { verdict, path }: Outcome): Verdict {
+  if (verdict !== "drop") return "open";
+  if (path.length === 0) return "closed";
   const { chain, at, rule } = path.at(-1)!;
-  if (rule.target === "ACCEPT") return "open";
   if (table.get(chain)!.rules[at]!.includes(WIDENED)) return "unchecked";
   if (isCopy(chain)) return namesPort(rule) ? "denied" : "closed";
-  if (!dropsAll(rule) || isOfUfwRoute(chain)) return "denied";
-  return path[0]!.at < forward!.rules.indexOf(`-j ${LAST_CHAIN}`) ? "early" : "closed";
+  if (rule.conditions.length > 0 || isOfUfwRoute(chain)) return "denied";
+  return path[0]!.at < table.get("FORWARD")!.rules.indexOf(`-j ${LAST_CHAIN}`) ? "early" : "closed";
 }
 
-/**
- * Null: the packet returns from the chain. `isMeant`: a rule on the way here was about this port. `isInUser`: the way led through
- * DOCKER-USER.
- */
-function follow(walk: Walk, name: string, isMeant: boolean, isInUser = false): Path | null {
-  for (const [at, rule] of rulesIn(walk.table.get(name)).entries()) {
-    const { conditions, target, isGoto } = rule;
-    if (target === USER_CHAIN && walk.isExempt) continue;
-    const known = conditions.map((one) => holds(one, walk) ?? (isInUser && isFromUplink(one, walk) ? true : null));
-    if (known.includes(false)) continue;
-    const isCertain = !known.includes(null);
-    const isChosen = isInUser && choosesClients(walk, rule, known);
-    // Docker, libvirt and VPNs accept all that comes from their own interfaces, which opens nothing to other machines.
-    const counts = isCertain || isMeant || namesPort(rule) || name.includes("ufw") || target === INPUT_CHAIN;
-    const step = { chain: name, at, rule };
-    if (target === "ACCEPT" && (counts || isChosen)) return [step];
-    if (target === "RETURN" && (isCertain || (isChosen && name === USER_CHAIN))) return null;
-    if (["DROP", "REJECT"].includes(target) && isCertain) return [step];
-    if (!walk.table.has(target) || !counts) continue;
-    const rest = follow(walk, target, isMeant || namesPort(rule), isInUser || target === USER_CHAIN);
-    if (rest !== null && (isCertain || rest.at(-1)!.rule.target === "ACCEPT")) return [step, ...rest];
-    if (isCertain && isGoto) return null;
-  }
-  return null;
+/** `isStrict`: nothing is assumed about rules that Weft doesn't understand. */
+function follow(client: Client, isStrict = false): Promise<Outcome> {
+  const assume: Assumption = (step, jumps) => (isStrict && isNotUnderstood(step) ? null : isForClients(client, step, jumps));
+  return walk(iptablesChain(client.table, "FORWARD"), packetOf(client), assume);
+}
+
+/** Decides about a rule that depends on the client. It counts if it opens the port for some, but not if it only bans some. */
+function isForClients({ table, uplinks }: Client, step: Step, jumps: Path): Match {
+  const { chain, rule } = step;
+  const path = [...jumps, step];
+  const isInUser = path.some((one) => one.chain === USER_CHAIN);
+  const isFromUplink = (one: Condition): boolean => uplinks.length > 0 && uplinks.every((name) => matches({ in: interfaceIs(name) }, one));
+  const undecided = step.undecided.filter((one) => !(isInUser && isFromUplink(one)));
+  if (undecided.length === 0) return rule.action !== "unknown";
+  const isChosen = isInUser && choosesClients(table, rule, undecided);
+  // Docker, libvirt and VPNs accept all that comes from their own interfaces, which opens nothing to other machines.
+  const counts = path.some((one) => namesPort(one.rule)) || chain.includes("ufw") || rule.target === INPUT_CHAIN;
+  if (rule.action === "accept") return counts || isChosen;
+  if (rule.action === "return") return isChosen && chain === USER_CHAIN;
+  return counts && (rule.action === "jump" || rule.action === "goto") ? null : false;
 }
 
 /** Reports whether the rule picks clients for this port, or from the internet. Rules for private sources are usually for containers. */
-function choosesClients({ table }: Walk, rule: Rule, known: readonly (boolean | null)[]): boolean {
+function choosesClients(table: FilterTable, rule: Rule, undecided: readonly Condition[]): boolean {
   if (namesPort(rule)) return isAboutPort(rule);
-  if (rule.conditions.some(({ option }, at) => option === "-i" && known[at] === null)) return false;
+  if (undecided.some(({ field }) => field === "in")) return false;
   const source = sourceOf(rule);
-  if (source !== undefined) return !hasUfwDocker(table) && !isPrivateAddress(bareAddress(source));
-  return rule.conditions.some(({ module }) => ["set", "geoip", "iprange"].includes(module));
+  if (source?.includes("/")) return !hasUfwDocker(table) && !isPrivateAddress(bareAddress(source));
+  // A range of addresses, or something like a set or a country.
+  return source !== undefined || undecided.some(({ field }) => field === null);
 }
 
-const isNamed = (pattern: string, name: string): boolean =>
-  pattern.endsWith("+") ? name.startsWith(pattern.slice(0, -1)) : pattern === name;
-
-const isFromUplink = ({ option, isNegated, value }: Condition, { uplinks }: Walk): boolean =>
-  option === "-i" && uplinks.length > 0 && uplinks.every((name) => isNamed(value, name) !== isNegated);
-
-const lengthOf = (prefix: string): number => Number(prefix.split("/")[1]);
-const isWithin = (inner: string, outer: string): boolean => lengthOf(inner) >= lengthOf(outer) && contains(outer, bareAddress(inner));
-
-/** `value`: the flags to look at, and those of them that must be set, as in "FIN,SYN,RST,ACK SYN". */
-function matchesSyn(value: string): boolean {
-  const [mask = "", set] = value.split(" ");
-  return set === (/SYN|ALL/.test(mask) ? "SYN" : "NONE");
+function isWithin(inner: string, outer: string): boolean {
+  const [small, large] = [inner, outer].map(tryParsePrefix);
+  return Boolean(small && large && containsPrefix(large, small));
 }
 
-/** Null: it depends on the client. */
-function holds({ module, option, isNegated, value }: Condition, { port, gateways, outside = [] }: Walk): boolean | null {
-  const covers = (number: number): boolean => portRanges(value).some(({ first, last }) => first <= number && number <= last);
-  const isAnywhere = ["0.0.0.0", "::"].includes(port.hostAddress);
-  const tests: Readonly<Record<string, () => boolean | null>> = {
-    "": () => (["tcp", "udp", "sctp"].includes(module) ? true : null),
-    "-s": () => (outside.some((prefix) => isWithin(value, prefix)) ? false : null),
-    "-i": () => (value === "lo" || gateways.has(value) || GATEWAY_NAME.test(`"${value}"`) ? false : null),
-    "-o": () => isNamed(value, port.interfaceName),
-    "-d": () => contains(value, port.target),
-    "--dst-range": () => contains(value, port.target),
-    "--dst-type": () => /UNICAST/.test(value),
-    "-p": () => isProtocol(value, port.protocol),
-    "--ctproto": () => isProtocol(value, port.protocol),
-    "--tcp-flags": () => matchesSyn(value),
-    "--dport": () => covers(port.targetPort),
-    "--dports": () => covers(port.targetPort),
-    "--ports": () => covers(port.targetPort) || null,
-    "--ctorigdstport": () => covers(translates(port) ? port.hostPort : port.targetPort),
-    "--ctorigdst": () => (!translates(port) ? contains(value, port.target) : isAnywhere ? null : contains(value, port.hostAddress)),
-    "--ctstate": () => /NEW/.test(value) || (/DNAT/.test(value) && translates(port)),
-    "--state": () => /NEW/.test(value),
-    "--ctdir": () => value === "ORIGINAL",
-    "--physdev-is-bridged": () => false,
+function packetOf({ port, gateways, outside = [] }: Client): Packet {
+  const originalAddress = translates(port) ? port.hostAddress : port.target;
+  return {
+    ...firstPacket(port.family, port.protocol),
+    ...(translates(port) && { state: oneOf("new", "dnat") }),
+    ...(!["0.0.0.0", "::"].includes(originalAddress) && { originalDestination: addressIs(originalAddress) }),
+    in: (name) => (name === "lo" || gateways.has(name) || GATEWAY_NAME.test(name) ? false : null),
+    out: interfaceIs(port.interfaceName),
+    source: (value) => (outside.some((prefix) => isWithin(value, prefix)) ? false : null),
+    destination: addressIs(port.target),
+    destinationType: oneOf("unicast"),
+    port: numberIs(port.targetPort),
+    eitherPort: (value) => numberIs(port.targetPort)(value) || null,
+    originalPort: numberIs(translates(port) ? port.hostPort : port.targetPort),
   };
-  const result = tests[option]?.() ?? null;
-  return result === null ? null : result !== isNegated;
 }

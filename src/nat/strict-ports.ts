@@ -3,9 +3,9 @@
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { addressRange, parseAddress } from "../net/address.ts";
 import { formatRange } from "../net/port-spec.ts";
-import type { List } from "./forwarded-packet.ts";
 import { translates } from "./rules.ts";
 import type { Blocked, Publication } from "./types.ts";
+import type { List } from "./walker/firewalls.ts";
 
 const CHAIN = "chain inet firewalld filter_FORWARD_dnat";
 const REPORTED_MAX = 8;

@@ -14,6 +14,7 @@ import { SAMPLE_OPENED, SAMPLE_PLAN } from "../../src/nat/sample-rules.ts";
 import { shutPort } from "../../src/nat/shut-port.ts";
 import { strictlyClosed } from "../../src/nat/strict-ports.ts";
 import type { GatewayMode, NatNetwork, NatPlan, Publication } from "../../src/nat/types.ts";
+import { firewallsOf } from "../../src/nat/walker/firewalls.ts";
 import type { LinkInfo } from "../../src/ports/native.ts";
 import { findLeftovers } from "../../src/purge/leftovers.ts";
 import { WEFT } from "../support/daemon.ts";
@@ -141,9 +142,11 @@ describe.each(VERSIONS)("the $name nftables", ({ version, libraries, prefix }) =
     const list = (what: string): Promise<string> => nft.list(what);
     expect([await list("table inet weft"), await list("chain inet firewalld absent")]).toEqual(["", ""]);
     const networks = SAMPLE_PLAN.networks.filter(({ transitName }) => transitName === undefined);
-    expect(await foreignBlocks(networks, list)).toMatchObject([{ interfaceNames: ["br-1"] }]);
-    expect(await shutPort({ to: "192.0.2.1", port: 4789 }, list)).toMatchObject({ by: expect.stringContaining("filter_INPUT") });
-    expect(await shutPort({ to: "192.0.2.1", port: 4500 }, list)).toBeNull();
+    expect(await foreignBlocks(networks, firewallsOf(list))).toMatchObject([{ interfaceNames: ["br-1"] }]);
+    expect(await shutPort({ to: "192.0.2.1", port: 4789 }, firewallsOf(list))).toMatchObject({
+      by: expect.stringContaining("filter_INPUT"),
+    });
+    expect(await shutPort({ to: "192.0.2.1", port: 4500 }, firewallsOf(list))).toBeNull();
     const ports = [8080, 8081].map((hostPort) => ({ ...PORT4, hostPort }));
     expect(await strictlyClosed(ports, list)).toMatchObject([{ port: { hostPort: 8080 } }]);
   });

@@ -11,10 +11,11 @@ import { json } from "node:stream/consumers";
 import { systemTimers, within } from "../../base/clock.ts";
 import { ROOT } from "../../base/paths.ts";
 import { hostExchange } from "../../dns/transport.ts";
-import { readOnce } from "../../nat/forwarded-packet.ts";
+import { hostIptables } from "../../nat/iptables.ts";
 import { Nft } from "../../nat/nft.ts";
 import { sampleRulesets } from "../../nat/sample-rules.ts";
 import { shutPort } from "../../nat/shut-port.ts";
+import { type Firewalls, firewallsOf, readLegacyTables, readOnce } from "../../nat/walker/firewalls.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { isDockerRunning, whyDockerIsHidden } from "../../netns/dockerd.ts";
 import { checkPrivileges, checkTun, probes, underlayMtu } from "../../netns/host.ts";
@@ -98,8 +99,12 @@ function refusalOf(path: string): string | null {
 /** Lists each chain only once, because all peers are checked against the same chains. */
 function portFinder(): HostAccess["shutPort"] {
   const list = readOnce((what) => new Nft(probes()).list(what));
-  // Without nftables there are no rules.
-  return (datagram) => shutPort(datagram, list).catch(() => null);
+  let firewalls: Firewalls | undefined;
+  return async (datagram) => {
+    firewalls ??= firewallsOf(list, await readLegacyTables(hostIptables));
+    // Without nftables there are no rules.
+    return shutPort(datagram, firewalls).catch(() => null);
+  };
 }
 
 /** Asks for the root servers, which every resolver knows. */

@@ -4,12 +4,13 @@ import { spawnSync } from "node:child_process";
 import { expect, it } from "vitest";
 import { ForeignRules, foreignBlocks } from "../../../src/nat/foreign-rules.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
-import { withLegacy } from "../../../src/nat/legacy-rules.ts";
 import type { NatNetwork } from "../../../src/nat/types.ts";
+import { type Firewalls, firewallsOf } from "../../../src/nat/walker/firewalls.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { nftForFile } from "../../support/firewalls/nft.ts";
 
 const nft = nftForFile();
+const listed = (): Firewalls => firewallsOf(async (what) => nft(`list ${what}`));
 
 const family = (subnet: string) => ({ subnet, mode: "nat" as const, masquerade: true, source: null });
 const network = (interfaceName: string): NatNetwork => ({
@@ -17,7 +18,7 @@ const network = (interfaceName: string): NatNetwork => ({
 });
 const blocks = async (...given: Parameters<typeof foreignBlocks>): Promise<string[]> =>
   sentences((await foreignBlocks(...given)).map(({ warning }) => warning));
-const look = (...names: string[]): Promise<string[]> => blocks(names.map(network), async (what) => nft(`list ${what}`));
+const look = (...names: string[]): Promise<string[]> => blocks(names.map(network), listed());
 
 const drops = "type filter hook forward priority 0; policy drop;";
 const FIREWALLS: [string, string, string | null][] = [
@@ -127,16 +128,15 @@ it.each([
   const routed = [{ ...network("br-a"), transitName: "rt-a" }];
   const near = [{ range: "10.1.0.64/26", uplink: "eth0", interfaceName: "br-a" }];
   const found = new Set<string>();
-  const listed = async (what: string): Promise<string> => nft(`list ${what}`);
-  const reasons = await blocks(routed, listed, null, near, found);
+  const reasons = await blocks(routed, listed(), null, near, found);
   expect([...found].sort()).toEqual(shut);
   expect(reasons).toEqual(command === null ? [] : [expect.stringContaining(`\`${command}`)]);
   for (const one of /`(nft .*)`/.exec(reasons[0] ?? "")?.[1]?.split(" && ") ?? []) nft(one.replace("nft ", ""));
-  if (command?.startsWith("nft")) expect(await blocks(routed, listed, null, near)).toEqual([]);
+  if (command?.startsWith("nft")) expect(await blocks(routed, listed(), null, near)).toEqual([]);
 });
 
 it("name a gateway that may come, if another one is blocked, and open the firewall for both at once", async () => {
-  const awaited = (...names: string[]) => blocks(names.map(network), async (what) => nft(`list ${what}`), "br-z");
+  const awaited = (...names: string[]) => blocks(names.map(network), listed(), "br-z");
   nft(`flush ruleset\ntable ip filter { chain FORWARD { ${drops} }; }`);
   const [text, ...rest] = await awaited("br-a");
   expect(rest).toEqual([]);
@@ -198,14 +198,14 @@ it.each([
 ])("are also read from legacy iptables: %s", async (rules, command) => {
   nft("flush ruleset");
   const table = parseFilter(`*filter\n:FORWARD DROP [0:0]\n:OWN - [0:0]\n${rules}\nCOMMIT\n`);
-  const list = withLegacy(async (what) => nft(`list ${what}`), [[4, table]]);
-  const [text = ""] = await blocks([network("br-a")], list);
+  const firewalls = firewallsOf(async (what) => nft(`list ${what}`), new Map([[{ family: 4, backend: "legacy" }, table]]));
+  const [text = ""] = await blocks([network("br-a")], firewalls);
   expect(/`(.*) &&/.exec(text)?.[1]).toBe(command);
 });
 
 it("name the blocked gateways, and a command that opens them all", async () => {
   nft(`flush ruleset\ntable inet fw { chain f { ${drops} iifname "br-b" accept; }; }`);
-  const read = () => foreignBlocks(["br-a", "br-b", "br-c"].map(network), async (what) => nft(`list ${what}`));
+  const read = () => foreignBlocks(["br-a", "br-b", "br-c"].map(network), listed());
   expect(await read()).toMatchObject([{ interfaceNames: ["br-a", "br-c"] }]);
   await expectRemedy(
     "firewall-blocks-network",

@@ -1,18 +1,22 @@
 import { expect, it } from "vitest";
 import { shutPort } from "../../../src/nat/shut-port.ts";
+import { type Firewalls, firewallsOf } from "../../../src/nat/walker/firewalls.ts";
 import { nftForFile } from "../../support/firewalls/nft.ts";
 
 const nft = nftForFile();
+const listed = (): Firewalls => firewallsOf(async (what) => nft(`list ${what}`));
 
 const PACKETS = [
   { from: "192.0.2.2", to: "192.0.2.1", port: 4789 },
   { from: "2001:db8::2", to: "2001:db8::1", port: 4789 },
 ];
-const look = () => Promise.all(PACKETS.map((packet) => shutPort(packet, async (what) => nft(`list ${what}`))));
+const look = () => Promise.all(PACKETS.map((packet) => shutPort(packet, listed())));
 
 const drops = "type filter hook input priority 0; policy drop; ct state established,related accept; iif lo accept; tcp dport 22 accept;";
 const accepts = "type filter hook input priority 0; policy accept;";
 const inet = (rules: string, more = ""): string => `table inet fw { set good { type ipv4_addr; }; ${more} chain in { ${rules} }; }`;
+
+const RETURNS = "chain more { ip saddr @good return; ip6 saddr != ::1 return; drop; };";
 
 const OPEN: [string, string][] = [
   ["no firewall", ""],
@@ -28,10 +32,7 @@ const OPEN: [string, string][] = [
     inet(`${accepts} udp dport 53 drop; tcp dport 4789 drop; ct state invalid drop; iif lo drop;`),
   ],
   ["some peers that are dropped", inet(`${accepts} ip saddr @good drop; ip saddr 198.51.100.0/24 drop; meta mark 7 drop;`)],
-  [
-    "a set that leads out of the chain",
-    inet(`${drops} jump more;`, "chain more { ip saddr @good return; ip6 saddr != ::1 return; drop; };"),
-  ],
+  ["a set that leads out of the chain", inet(`${drops} jump more; accept;`, RETURNS)],
   ["Weft's own table", "table inet weft { chain in { type filter hook input priority 0; policy drop; }; }"],
 ];
 it.each(OPEN)("lets in: %s", async (_, rules) => {
@@ -56,6 +57,7 @@ const SHUT: [string, string, (string | undefined)[]][] = [
     inet(`type filter hook input priority 0; policy drop; ct state vmap { established : accept, invalid : drop };`),
     [insert, insert],
   ],
+  ["a policy, to which a set leads back", inet(`${drops} jump more;`, RETURNS), [insert, insert]],
   ["a last rule", inet(`${accepts} udp dport 53 accept; counter reject;`), [insert, insert]],
   ["the port", inet(`${accepts} udp dport 4789 drop;`), [insert, insert]],
   ["one family", inet(`${accepts} meta nfproto ipv6 drop;`), [undefined, insert]],
@@ -77,13 +79,12 @@ it.each(SHUT)("is closed by %s", async (_, rules, commands) => {
 });
 
 it("tells TCP from UDP, and counts a port as open for an unknown host if it is open for some", async () => {
-  const list = async (what: string): Promise<string> => nft(`list ${what}`);
   for (const { from, to } of PACKETS) {
     nft(`flush ruleset\n${inet(`${drops} udp dport 7946 accept; meta l4proto udp accept;`)}`);
     const packet = { to, port: 7946, protocol: "tcp", only: from } as const;
-    nft((await shutPort(packet, list))!.command.slice("nft ".length));
-    expect(await shutPort(packet, list)).toBeNull();
-    expect(await shutPort({ ...packet, from }, list)).toBeNull();
-    expect(await shutPort({ ...packet, from: `${from}0` }, list)).not.toBeNull();
+    nft((await shutPort(packet, listed()))!.command.slice("nft ".length));
+    expect(await shutPort(packet, listed())).toBeNull();
+    expect(await shutPort({ ...packet, from }, listed())).toBeNull();
+    expect(await shutPort({ ...packet, from: `${from}0` }, listed())).not.toBeNull();
   }
 });

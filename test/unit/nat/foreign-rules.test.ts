@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { foreignBlocks } from "../../../src/nat/foreign-rules.ts";
 import { parseFilter } from "../../../src/nat/iptables.ts";
-import { withLegacy } from "../../../src/nat/legacy-rules.ts";
+import { firewallsOf } from "../../../src/nat/walker/firewalls.ts";
 import { sentences } from "../../support/diagnostics.ts";
 
 const ipv4 = { subnet: "10.1.0.0/24", mode: "nat", masquerade: true, source: null } as const;
@@ -10,8 +10,8 @@ const FLUSHED = ":FORWARD DROP [0:0]\n";
 
 async function advice(saved: string, names: string[], ofDocker: string[]): Promise<string> {
   const networks = names.map((interfaceName) => ({ interfaceName, internal: false, ipv4, ipv6: null }));
-  const list = withLegacy(async () => "", [[4, parseFilter(saved)]]);
-  return sentences((await foreignBlocks(networks, list, null, [], new Set(), ofDocker)).map(({ warning }) => warning)).join();
+  const firewalls = firewallsOf(async () => "", new Map([[{ family: 4, backend: "legacy" }, parseFilter(saved)]]));
+  return sentences((await foreignBlocks(networks, firewalls, null, [], new Set(), ofDocker)).map(({ warning }) => warning)).join();
 }
 
 it("advises a restart of Docker only if its chains are missing", async () => {

@@ -57,7 +57,7 @@ it.each([
   ["FORWARD -o br-a -p tcp -m tcp --dport 8000:9000 -j ACCEPT", undefined],
   ["FORWARD -o br-a -j DROP", undefined],
   ["INPUT -m socket -j DROP", "iptables -I FORWARD -o br-a -p tcp -m conntrack --ctstate DNAT --ctorigdstport 443 -j ACCEPT"],
-])("with `%s` and a final REJECT, advises %s", (rule, command) => {
+])("with `%s` and a final REJECT, advises %s", async (rule, command) => {
   const ipv4 = { subnet: "10.1.0.0/24", mode: "nat" as const, masquerade: true, source: null };
   const publications = [port, { ...port, hostAddress: "127.0.0.1", hostPort: 81 }, { ...port, hostPort: 82, isOfDocker: true as const }];
   const plan: NatPlan = { networks: [{ interfaceName: "br-a", internal: false, ipv4, ipv6: null }], publications, relays: [] };
@@ -67,7 +67,7 @@ it.each([
     ...before,
     ...[...chains, ["FORWARD", forward] as const].map(([name, rules]) => [name, { policy: "-", rules }] as const),
   ]);
-  const found = closedPorts(plan.networks, publications, new Map([[{ family: 4, backend: "nft" }, after]])).filter(
+  const found = (await closedPorts(plan.networks, publications, new Map([[{ family: 4, backend: "nft" }, after]]))).filter(
     ({ isQuiet }) => !isQuiet,
   );
   expect(found.map(({ warning }) => /`(.*)`/.exec(sentence(warning)!)?.[1])).toEqual(command === undefined ? [] : [command]);
