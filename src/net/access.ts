@@ -13,7 +13,7 @@ export interface Access {
   readonly from?: readonly string[];
   /** bcrypt hashes, by user. */
   readonly passwords?: Readonly<Record<string, string>>;
-  /** The URL of a forward auth service, as it was given: "http://login:4180/". */
+  /** The URL of a forward auth service: "http://login:4180/". */
   readonly auth?: string;
   /** Set if it doesn't inherit the restrictions of the path above it. */
   readonly isPublic?: true;
@@ -103,7 +103,9 @@ function checkHash(user: string, given: string, refuse: Refuse): string {
 
 /** Returns it as it is stored. */
 export function checkAccess(access: Access, refuse: Refuse): Access {
-  const { from = [], passwords = {}, auth, ...switches } = access;
+  const { from = [], passwords = {}, auth: givenAuth, ...switches } = access;
+  // As in allowed_emails=anna@example.com. Hosts of earlier versions only read the escaped form.
+  const auth = givenAuth?.replace(/(?<=\?.*)@/g, "%40");
   const hashes = Object.entries(passwords).map(([user, hash]) => [user, checkHash(user, hash, refuse)] as const);
   if (auth !== undefined && tryParseAuth(auth) === null)
     refuse(`invalid auth=${withoutSecrets(auth)}: ${AUTH_FORM}. For a password, write password=USER:HASH`);

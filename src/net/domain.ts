@@ -325,6 +325,17 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
   throw wrong(`${withoutSecrets(word)} isn't an option: ${option === undefined ? FORM : `write ${option}`}`);
 }
 
+/** oauth2-proxy's lists have commas, which end the URL here. It also reads a repeated parameter. Null: no such list follows the URL. */
+function whyListIsCut(auth: string, following: readonly string[]): string | null {
+  const [, key, first = ""] = /[?&](allowed_\w+)=([^&]*)$/.exec(auth) ?? [];
+  const isValue = (word: string): boolean => !word.includes("=") && !OPTIONS.includes(word) && placesIn(word).length === 0;
+  const end = following.findIndex((word) => !isValue(word));
+  const more = end < 0 ? following : following.slice(0, end);
+  if (key === undefined || more.length === 0) return null;
+  const values = more.every((word) => withoutSecrets(word) === word) ? [first, ...more] : [first, "VALUE"];
+  return `a comma ends the URL in auth=, so repeat the parameter: write ${values.map((value) => `${key}=${value}`).join("&")}`;
+}
+
 /** The domain with a comma before the restriction that has become a part of its path. Null: its path has none. */
 export function correctedPath({ name, path }: NameAndPath): string | null {
   const [, before, key, value] = OPTION_IN_PATH.exec(path) ?? [];
@@ -344,7 +355,8 @@ function readDomains(text: string, isStored: boolean): Domain[] {
   const domains: Domain[] = [];
   const wrong = (why: string): Error => invalidArgument(`invalid domain ${JSON.stringify(withoutSecrets(text))}: ${why}`);
   let lastKey: string | undefined;
-  for (const given of text.split(/[\s,]+/).filter(Boolean)) {
+  const words = text.split(/[\s,]+/).filter(Boolean);
+  for (const [at, given] of words.entries()) {
     const word = continued(given, lastKey);
     const [, key] = /^([\w-]+(?==)|\w+$)/.exec(word) ?? [];
     // A word without a dot can't be a name, so after one it is meant as an option.
@@ -364,6 +376,8 @@ function readDomains(text: string, isStored: boolean): Domain[] {
     const last = domains.pop();
     if (last === undefined) throw wrong(FORM);
     domains.push(withOption(last, word, wrong));
+    const cut = key === "auth" && !isStored ? whyListIsCut(word, words.slice(at + 1)) : null;
+    if (cut !== null) throw wrong(cut);
   }
   if (domains.length === 0) throw wrong(FORM);
   const checked = domains.map(checkDomain);

@@ -4,7 +4,7 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { type ComposeFile, LoginHosts, type Message, type ProxyName, shown, yamlOf } from "../support/logins/login-hosts.ts";
@@ -229,6 +229,46 @@ it("differs from Traefik exactly as docs/traefik.md says", () => {
 
 it("gives no warning for the manual's projects", async () => {
   expect(await warningsOn(hosts.a)).toEqual([]);
+});
+
+describe("a site for some users", () => {
+  beforeAll(async () => {
+    const wiki = yamlOf("logins.md", "Protect a site");
+    const web = wiki.services.web!;
+    const byGroup = yamlOf<typeof web>("logins.md", "Admit only some users").labels["weft.domain"];
+    const check = "auth=http://login.auth:4180/oauth2/auth";
+    const byAddress = `mail.example.com,${check}?allowed_emails=gus@example.com&allowed_emails=olga@example.com`;
+    const labels = { "weft.domain": `${byGroup} ${byAddress} bare.example.com,${check}` };
+    await hosts.up({ ...wiki, name: "admin", services: { web: { ...web, labels } } });
+    await vi.waitFor(async () => expect(await hosts.status("weft", "https://admin.example.com/")).toBe(302), WAITING);
+  }, 400_000);
+
+  it("answers programs with 401, and everybody if the check names no users", async () => {
+    const before = hosts.appRequests.length;
+    expect(await hosts.status("weft", "https://admin.example.com/", "-H", "Accept: text/plain, application/json")).toBe(401);
+    expect(await hosts.status("weft", "https://admin.example.com/", "-H", "Authorization: Bearer old")).toBe(401);
+    expect(await hosts.status("weft", "https://admin.example.com/", "-d", "text=1")).toBe(302);
+    expect(await hosts.status("weft", "https://bare.example.com/")).toBe(401);
+    expect(hosts.appRequests).toHaveLength(before);
+  });
+
+  it.each([
+    { user: "adam", admin: 200, mail: 403 },
+    { user: "olga", admin: 200, mail: 200 },
+    { user: "gus", admin: 403, mail: 200 },
+  ])("leads $user through the login and back, and then checks the lists", { timeout: 200_000 }, async ({ user, admin, mail }) => {
+    const browser = await hosts.browser("weft");
+    try {
+      const tab = await browser.newPage();
+      await tab.goto(`https://admin.example.com${DEEP_LINK}`);
+      await logIn(tab, user);
+      await tab.waitForURL(`https://admin.example.com${DEEP_LINK}`);
+      expect((await tab.goto("https://admin.example.com/?allowed_groups=guests"))!.status()).toBe(admin);
+      expect((await tab.goto("https://mail.example.com/"))!.status()).toBe(mail);
+    } finally {
+      await browser.close();
+    }
+  });
 });
 
 it("still serves the recipe of 0.5.0, whose login is at a path of the site", async () => {

@@ -46,11 +46,45 @@ const tokenRoute = (sites: readonly string[]): Route => ({
   handle: [{ handler: "headers", request: { delete: TOKENS } }, subroute(TOKENS.map(copyRoute))],
 });
 
-/** Returns the handlers for the requests that need this login. */
-export function loginHandlers({ dial, path, wakeTimeoutMs, tokenSites }: Login): Json[] {
-  if (dial === null) return [answer(503, UNAVAILABLE)];
+/**
+ * oauth2-proxy's check of groups or addresses. It only answers 401 without a session, and expects the proxy to call /oauth2/start. The path
+ * / would lead to the login by itself, but ignores these parameters before version 7.13.
+ */
+const RESTRICTED_CHECK = /^\/oauth2\/auth\?(?:.*&)?allowed_(?:groups|emails|email_domains)=/;
+
+/** Programs can't follow a login. oauth2-proxy knows them by the first header. */
+const FROM_PROGRAM: Route[] = [{ header: { Accept: ["*application/json*"] } }, { header: { Authorization: ["*"] } }];
+
+/** Returns the handler that sends a request without its body to this path of the login service. */
+function askLogin({ dial, wakeTimeoutMs }: Login, path: string): Route {
   const isAuthelia = AUTHELIA_PATHS.some((start) => path.startsWith(start));
   const set = { ...FORWARDED, ...ORIGINAL_REQUEST, ...(!isAuthelia && RETURN_URL) };
+  return {
+    handler: "reverse_proxy",
+    upstreams: [{ dial }],
+    transport: {
+      protocol: "http",
+      // Up to 2.11.4, Caddy may dial a spare connection to the member instead, and then ask that (caddyserver/caddy#7859).
+      keep_alive: { enabled: false },
+      ...(wakeTimeoutMs !== undefined && { dial_timeout: `${wakeTimeoutMs}ms` }),
+    },
+    // The visitor's query would otherwise be taken for options of the check.
+    rewrite: { method: "GET", uri: path.includes("?") ? path : `${path}?` },
+    // A login service that supports WebSockets would otherwise open the visitor's itself.
+    headers: { request: { set, delete: ["Connection", "Upgrade"] } },
+  };
+}
+
+/** Each route has to answer the visitor. Otherwise Caddy would pass the request on to the member. */
+const startLogin = (login: Login): Route => ({
+  match: { status_code: [401] },
+  routes: [{ match: FROM_PROGRAM, handle: [{ handler: "copy_response" }] }, { handle: [askLogin(login, "/oauth2/start")] }],
+});
+
+/** Returns the handlers for the requests that need this login. */
+export function loginHandlers(login: Login): Json[] {
+  const { dial, path, tokenSites } = login;
+  if (dial === null) return [answer(503, UNAVAILABLE)];
   const admitted = [
     // Without a handler that always runs, Caddy would pass the answer on to the visitor.
     { handle: [{ handler: "vars" }] },
@@ -58,21 +92,6 @@ export function loginHandlers({ dial, path, wakeTimeoutMs, tokenSites }: Login):
     ...IDENTITY.map(copyRoute),
     ...(tokenSites === undefined ? [] : [tokenRoute(tokenSites)]),
   ];
-  return [
-    {
-      handler: "reverse_proxy",
-      upstreams: [{ dial }],
-      transport: {
-        protocol: "http",
-        // Up to 2.11.4, Caddy may dial a spare connection to the member instead, and then ask that (caddyserver/caddy#7859).
-        keep_alive: { enabled: false },
-        ...(wakeTimeoutMs !== undefined && { dial_timeout: `${wakeTimeoutMs}ms` }),
-      },
-      // The visitor's query would otherwise be taken for options of the check.
-      rewrite: { method: "GET", uri: path.includes("?") ? path : `${path}?` },
-      // A login service that supports WebSockets would otherwise open the visitor's itself.
-      headers: { request: { set, delete: ["Connection", "Upgrade"] } },
-      handle_response: [{ match: { status_code: [2] }, routes: admitted }],
-    },
-  ];
+  const answers = [{ match: { status_code: [2] }, routes: admitted }, ...(RESTRICTED_CHECK.test(path) ? [startLogin(login)] : [])];
+  return [{ ...askLogin(login, path), handle_response: answers }];
 }

@@ -12,8 +12,8 @@ export const DEEP_LINK = "/pages/a%20b?q=1&next=%2Fx%3Fy%3D2";
 const WIKI = "https://wiki.example.com";
 
 /** Answers the provider's two forms. */
-export async function logIn(page: Page): Promise<void> {
-  await page.fill("[name=login]", "anna");
+export async function logIn(page: Page, user = "anna"): Promise<void> {
+  await page.fill("[name=login]", user);
   await page.fill("[name=password]", "sesame");
   await page.getByRole("button", { name: "Sign-in" }).click();
   await page.getByRole("button", { name: "Continue" }).click();

@@ -8,6 +8,9 @@ import { createServer } from "node:https";
 const [module = "", cert = "", key = "", log = ""] = process.argv.slice(2);
 const { default: Provider } = await import(module);
 
+/** @type {Record<string, string[]>} */
+const GROUPS = { adam: ["admins"], olga: ["ops"], gus: ["guests"] };
+
 const provider = new Provider("https://id.example.net", {
   clients: [
     {
@@ -17,14 +20,14 @@ const provider = new Provider("https://id.example.net", {
       redirect_uris: ["auth", "app"].map((name) => `https://${name}.example.com/oauth2/callback`),
     },
   ],
-  claims: { email: ["email", "email_verified"], profile: ["preferred_username"] },
+  claims: { email: ["email", "email_verified"], profile: ["preferred_username", "groups"] },
   conformIdTokenClaims: false,
   pkce: { required: () => false },
   issueRefreshToken: () => true,
   rotateRefreshToken: true,
   findAccount: (/** @type {unknown} */ _, /** @type {string} */ name) => ({
     accountId: name,
-    claims: () => ({ sub: name, email: `${name}@example.com`, email_verified: true, preferred_username: name }),
+    claims: () => ({ sub: name, email: `${name}@example.com`, email_verified: true, preferred_username: name, groups: GROUPS[name] }),
   }),
 });
 for (const event of ["grant.success", "grant.error"]) {

@@ -105,3 +105,20 @@ it.each([
 ])("finds where http:// has no effect in %s", (text, places) => {
   expect(upgradedPlaces(text, parseDomains(text))).toEqual(places);
 });
+
+const CHECK = "a.example.com,auth=http://login.auth:4180/oauth2/auth?";
+
+it.each([
+  ["allowed_groups=admins,ops", "allowed_groups=admins&allowed_groups=ops"],
+  ["allowed_groups=admins,dev-ops,/staff,token", "allowed_groups=admins&allowed_groups=dev-ops&allowed_groups=/staff"],
+  ["allowed_emails=anna@example.com,bob@example.com", "allowed_emails=anna@example.com&allowed_emails=bob@example.com"],
+  ["allowed_groups=admins,anna:sesame", "allowed_groups=admins&allowed_groups=VALUE"],
+])("prints the spelling that works for %s", (query, spelling) => {
+  expect(() => parseDomains(CHECK + query)).toThrow(new RegExp(`: write ${spelling}$`));
+  expect(parseDomains(CHECK + spelling)[0]!.auth!.split("?")[1]).toBe(spelling.replaceAll("@", "%40"));
+});
+
+it("reads options and further domains after a list of groups", () => {
+  expect(parseDomains(`${CHECK}allowed_groups=admins,token,port=81`)).toMatchObject([{ passesToken: true, port: 81 }]);
+  expect(parseDomains(`${CHECK}allowed_groups=admins,b.example.com`)).toMatchObject([{ name: "a.example.com" }, { name: "b.example.com" }]);
+});
