@@ -199,7 +199,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
     kubernetes: kubernetes?.node,
   });
   diagnostics = current;
-  noticeWarnings = await startNotices(startup, { history, store, monitor, accepted });
+  noticeWarnings = await startNotices(startup, { history, store, monitor, accepted, doors });
   if (docker !== null) {
     await docker.serve(controller, partOf(store, DOCKER_PREFIX));
     // Its requests end before the subsystems that they need.

@@ -25,6 +25,8 @@ interface Sources {
   readonly store: Store;
   readonly monitor: Pick<Monitor, "last">;
   readonly accepted: Pick<AcceptedWarnings, "has">;
+  /** Absent: the daemon serves no domains. */
+  readonly doors?: { knownRoots(): string[] };
 }
 
 /** Null: the problems are unknown. */
@@ -55,7 +57,7 @@ export async function startNotices({ config, teardown }: Common, sources: Source
     errors: await ErrorNotices.open(sources.store, () => troublesOf(sources)),
     nodeName: () => config.nodeName,
     nowMs: Date.now,
-    send: (message) => post(url, message, over.signal),
+    send: (message) => post(url, message, over.signal, sources.doors?.knownRoots()),
   });
   const posts = job("notices", () => notifier.postIfDue(), { everyMs: CHECK_MS });
   teardown.push("notices", () => {

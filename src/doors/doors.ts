@@ -360,6 +360,11 @@ export class Doors implements DoorHost {
     return [...roots].join("");
   }
 
+  /** The roots for private names that exist, this host's and the cluster's. Unlike `authority`, it creates none. */
+  knownRoots(): string[] {
+    return [false, true].flatMap((isShared) => this.reconciler.certificates(isShared).publicPart("authority") ?? []);
+  }
+
   async #authorityOf(isShared: boolean, names: readonly string[]): Promise<string> {
     const known = (): string | null => this.reconciler.certificates(isShared).publicPart("authority");
     if (known() !== null && permits(known()!, names)) return known()!;

@@ -69,6 +69,7 @@ const READERS: Readonly<Record<string, string>> = {
   "src/doors/certificates/refusals.ts": "the CA's, and the prefix that weft-acme puts before a DNS provider's",
   "src/forward/host/trial.ts": "setpriv's",
   "src/forward/host/waiting.ts": "none: it joins lines",
+  "src/history/post.ts": "Node's, for their first line",
   "src/map/summary.ts": "none: the names of drop reasons",
   "src/nat/bridge-guard.ts": "nftables'",
   "src/nat/nft.ts": "nftables'",
