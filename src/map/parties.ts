@@ -11,6 +11,8 @@ export interface Party {
   readonly project: string;
   /** Within its project: "web". For a server, its domain. */
   readonly label: string;
+  /** It is a server, but one of the user's own sites. Its label is its whole name. */
+  readonly isOwnSite?: true;
   /** None: only the history knows it. */
   readonly ends: End[];
 }
@@ -51,9 +53,15 @@ export class Parties {
   readonly #byEnd = new Map<number, Party>();
   /** By the names of sandboxes and services, which the history has outside of Compose. */
   readonly #byOwnName = new Map<string, Party>();
+  /** The front door's domains, and the names that have led to the host itself. A wildcard may also cover other people's servers. */
+  readonly #ownSites: ReadonlySet<string>;
 
   constructor(traffic: Traffic) {
     this.#traffic = traffic;
+    this.#ownSites = new Set([
+      ...(traffic.door?.domains ?? []).map(({ text }) => text.split("/")[0]!),
+      ...(traffic.history?.rows ?? []).flatMap(({ peer, hostAddress }) => (hostAddress ? peer : [])),
+    ]);
     const byId = new Map<string, Party>();
     // Members come before their service, so that it gets their kind and place.
     const own = [...traffic.ends.values()].filter(({ kind }) => !["outside", "gateway", "host"].includes(kind));
@@ -87,6 +95,8 @@ export class Parties {
   }
 
   #server(name: string): Party {
+    if (this.#ownSites.has(name) && !this.all.has(name))
+      this.all.set(name, { name, kind: "server", project: "", label: name, isOwnSite: true, ends: [] });
     return this.#named(name, "server", "", this.#traffic.domainOf.get(name));
   }
 
@@ -122,6 +132,7 @@ export class Parties {
 
   /** The same party as in an earlier reading. Undefined: it has stopped. */
   again({ name, kind, project, label }: Party): Party | undefined {
+    if (kind === "server" && this.#ownSites.has(name)) return this.#server(name);
     return project === "" ? this.#named(name, kind, project, label) : this.all.get(name);
   }
 }

@@ -80,11 +80,13 @@ it("puts new servers before known ones and domains before addresses, with one ro
   await cardOf(page, "Addresses that media calls").getByRole("link", { name: "11.100.139.7" }).waitFor();
 });
 
-it("fills a card that its neighbour has made tall", async () => {
+it("doesn't stretch a card to the height of its neighbour", async () => {
   const services = Array.from({ length: 7 }, (_, n) => row(`home/sensor-${n}`, "home/mosquitto", 1883));
   const page = await open(() => busyServer(services));
   expect(await cardOf(page, "home").locator(".box.service").count()).toBe(10);
-  expect(await peersOf(page, "feeds")).toHaveLength(10);
+  expect(await peersOf(page, "feeds")).toHaveLength(5);
+  const heightOf = async (name: string): Promise<number> => (await cardOf(page, name).boundingBox())!.height;
+  expect(await heightOf("feeds")).toBeLessThan(0.7 * (await heightOf("home")));
   expect(await layoutDefects(page)).toEqual([]);
 });
 

@@ -7,6 +7,7 @@ import type { MapLine } from "../../src/map/line.ts";
 import { layoutDefects, openMap, serveLines, startBrowser } from "../support/map/map-browser.ts";
 import { crowd } from "../support/map/map-scenes.ts";
 import { recordedServer } from "../support/map/recorded-server.ts";
+import { smallSites } from "../support/map/small-sites.ts";
 
 const LAPTOP = { width: 1440, height: 850 };
 const PROJECTS = ["dns", "git", "home", "media", "monitoring", "nextcloud", "proxy", "shop"];
@@ -130,6 +131,35 @@ it("moves no box when connections end and a new server appears", async () => {
   change.emit("now");
   await page.getByRole("link", { name: "aaa.example" }).waitFor();
   expect(await places(page)).toEqual(expect.arrayContaining(before));
+});
+
+it("tells the host's own sites from other servers of their domain", async () => {
+  const page = await open(smallSites);
+  const peers = (project: string): Promise<string[]> => page.getByRole("region", { name: project }).locator(".peer").allTextContents();
+  expect((await peers("mon")).sort()).toEqual(["6 own sites, served here", "example.com"]);
+  expect((await peers("shop")).sort()).toEqual(["shop.example.com, served here", "wordpress.org"]);
+  expect(await peers("auth")).toEqual(["git.example.com, served here"]);
+});
+
+it.each([1440, 1100, 360])("breaks no service's name in mid-word at a width of %i", async (width) => {
+  const page = await open(smallSites);
+  await page.setViewportSize({ width, height: LAPTOP.height });
+  const lines = await page
+    .locator(".box.service .name")
+    .evaluateAll((names) => names.map((name) => ({ text: name.textContent!, count: name.getClientRects().length })));
+  expect(lines.map(({ text }) => text)).toContain("prometheus");
+  expect(lines.filter(({ text, count }) => count > text.split("-").length)).toEqual([]);
+  expect(await layoutDefects(page)).toEqual([]);
+});
+
+it("gives a card with one line no room for more, so that 13 projects fit on the screen", async () => {
+  const page = await open(smallSites);
+  expect(await cardsInView(page)).toHaveLength(13);
+  for (const name of ["auth", "backup", "wiki"]) {
+    const card = page.getByRole("region", { name });
+    const line = (await card.locator(".box.service").boundingBox())!;
+    expect((await card.boundingBox())!.height).toBeLessThan(4 * line.height);
+  }
 });
 
 it("shows 250 containers, and brings what is searched into view", async () => {

@@ -11,6 +11,8 @@ import { stateOf, type Wire } from "./wires.ts";
 
 export interface Card {
   readonly element: HTMLElement;
+  /** Its height in rows of the grid. Absent: it is the only card. */
+  readonly gridRows?: number;
   readonly wires: readonly Wire[];
 }
 
@@ -58,6 +60,9 @@ export interface Peer {
   readonly calls: readonly Call[];
 }
 
+/** The `kind` of the box for this party. */
+export const kindOf = ({ kind, isOwnSite }: Party): string => (isOwnSite ? "site" : kind);
+
 const ICONS: Readonly<Record<string, string>> = { refused: "cross", failed: "warning", fault: "wave" };
 
 export function peerBox({ key, text, kind, href, calls }: Peer, note?: Child): HTMLElement {
@@ -67,6 +72,7 @@ export function peerBox({ key, text, kind, href, calls }: Peer, note?: Child): H
     { class: `box peer ${state}`, href, "data-key": key },
     icon(ICONS[state] ?? kind),
     make("span", { class: "text" }, nameOf(text), note),
+    kind === "site" && spoken(", served here"),
     state !== "ok" && spoken(`, ${state === "audited" ? "would be refused" : state}`),
     calls.some(isNew) && mark("new", "star", "new this week"),
   );

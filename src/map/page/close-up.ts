@@ -3,7 +3,7 @@ import { groupBy } from "../../base/group-by.ts";
 import type { Party } from "../parties.ts";
 import { byServer, groupOf, portsText } from "../questions.ts";
 import type { Call, Summary } from "../summary.ts";
-import { type Card, type Peer, peerBox, serviceBox, wiresOf } from "./boxes.ts";
+import { type Card, kindOf, type Peer, peerBox, serviceBox, wiresOf } from "./boxes.ts";
 import { icon, make } from "./dom.ts";
 import { laneRoom } from "./lanes.ts";
 import { sentence } from "./parts.ts";
@@ -25,7 +25,7 @@ export function closeUp(summary: Summary, { title, parties, calls }: Focus, orde
     return {
       key: `${side} ${text.replace(/ \(.*/, "")}`,
       text,
-      kind: party.kind,
+      kind: kindOf(party),
       href: linkTo("name", text === party.name ? text : groupOf(party)),
       calls: same,
     };

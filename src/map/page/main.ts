@@ -17,10 +17,8 @@ import { plural } from "./text.ts";
 import { currentView, find, focusOf, linkTo, searchable } from "./views.ts";
 import { drawWires, type Wire } from "./wires.ts";
 
-/** The rows of a card with few services. The first number with which all cards fit on the screen is used, or else the last. */
+/** The most rows that servers may add to a card. The first number with which all cards fit on the screen is used, or else the last. */
 const ROW_COUNTS = [8, 7, 6, 5, 4, 3, 5];
-/** As in cards.css. */
-const ROW_PX = 36;
 const HOVER_MS = 100;
 
 let hoverTimer = 0;
@@ -28,7 +26,7 @@ let traffic = new Traffic();
 let summary: Summary | undefined;
 let drawn: readonly Card[] = [];
 /** Of the overview. It is fitted again when `shape` changes: the window's width, and the height that each project needs. */
-const layout = { rows: new Map() as Rows, rowsMin: 0, shape: "", scrollTop: 0 };
+const layout = { rows: new Map() as Rows, rowsMax: 0, shape: "", scrollTop: 0 };
 /** Of a close-up. */
 let order: string[] = [];
 
@@ -80,24 +78,20 @@ function showCards(all: readonly Card[]): void {
     cards,
     all.map(({ element }) => element),
   );
+  // The page's Content-Security-Policy allows no style attributes.
+  for (const [at, { gridRows = 1 }] of all.entries()) (cards.children[at] as HTMLElement).style.gridRow = `span ${gridRows}`;
 }
 
 function showOverview(shown: Summary): void {
-  const draw = (): void => showCards(overview(shown, layout.rows, layout.rowsMin, askedQuestion()?.isMeant));
-  const shape = (): string => `${innerWidth} ${shown.projects.map(({ services }) => Math.max(layout.rowsMin, services.length))}`;
+  const draw = (): void => showCards(overview(shown, layout.rows, layout.rowsMax, askedQuestion()?.isMeant));
+  const shape = (): string => `${innerWidth} ${shown.projects.map(({ services }) => Math.max(layout.rowsMax, services.length))}`;
   if (shape() !== layout.shape) {
-    for (const rowsMin of ROW_COUNTS) {
-      Object.assign(layout, { rowsMin, rows: new Map() });
+    for (const rowsMax of ROW_COUNTS) {
+      Object.assign(layout, { rowsMax, rows: new Map() });
       draw();
       if (cards.offsetHeight <= Math.min(stage.clientHeight, innerHeight)) break;
     }
     layout.shape = shape();
-    // The grid stretches a card to the height of its neighbours, which makes room for more rows.
-    for (const card of cards.children) {
-      const freePx = card.querySelector("p")!.getBoundingClientRect().top - card.querySelector(".columns")!.getBoundingClientRect().bottom;
-      const name = card.getAttribute("aria-label")!;
-      layout.rows.set(name, Array(layout.rows.get(name)!.length + Math.floor(freePx / ROW_PX)));
-    }
   }
   draw();
 }

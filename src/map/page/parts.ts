@@ -2,9 +2,16 @@
 import { type Child, make } from "./dom.ts";
 import { linkTo } from "./views.ts";
 
+/** A longer word may have to break, because it would leave no room for the card's other column. */
+const WORD_MAX = 16;
+
 /** A name that doesn't fit continues on the next line, preferably after a dot or a slash. */
-export const nameOf = (text: string): HTMLElement =>
-  make("span", { class: "name" }, ...(text.length < 20 ? [text] : text.split(/(?<=[./_])/).flatMap((part) => [part, make("wbr")])));
+export function nameOf(text: string): HTMLElement {
+  const parts = text.length < 20 ? [text] : text.split(/(?<=[./_])/);
+  const hasShortWords = parts.flatMap((part) => part.split(/[- ]/)).every((word) => word.length <= WORD_MAX);
+  const children = parts.length === 1 ? parts : parts.flatMap((part) => [part, make("wbr")]);
+  return make("span", { class: hasShortWords ? "name short-words" : "name" }, ...children);
+}
 
 export const linkOf = (name: string, text = name): HTMLElement => make("a", { href: linkTo("name", name) }, text);
 

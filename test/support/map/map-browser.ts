@@ -78,6 +78,8 @@ export const layoutDefects = (page: Page): Promise<string[]> =>
       name.selectNodeContents(box.querySelector(".name") ?? box);
       const defects = all.slice(at + 1).flatMap((other) => (overlap(rect, other.rect) ? `overlaps ${other.box.textContent}` : []));
       if (!isInside(name.getBoundingClientRect(), rect) || String(name).includes("…")) defects.push("is cut");
+      const marks = Array.from(box.querySelectorAll(".mark"), (mark) => mark.getBoundingClientRect());
+      if (marks.some((mark) => overlap(name.getBoundingClientRect(), mark))) defects.push("is under an icon");
       if (!isInside(rect, box.closest(".card")!.getBoundingClientRect())) defects.push("leaves its card");
       return defects.map((defect) => `${box.textContent} ${defect}`);
     });
