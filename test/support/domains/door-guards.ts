@@ -71,6 +71,7 @@ export function testGuards(caddy: () => Promise<string>): void {
       locked: ["shop", "locked.internal,port=5000", "--password", `anna=@${join(folder, "password")}`],
       judged: ["shop", "judged.internal,port=5000", "--auth", "open:5000/verify"],
       refused: ["shop", "refused.internal,port=5000 refused.example.org,port=5000", "--auth", "open:5000/refuse"],
+      grouped: ["shop", "grouped.internal,port=5000", "--auth", "open:5000/oauth2/auth?allowed_groups=a&allowed_groups=b"],
       inside: ["vault", "inside.internal,port=5000 inside.example.org,port=5000"],
     };
     for (const [name, [network, domains, ...flags]] of Object.entries(services)) {
@@ -81,6 +82,7 @@ export function testGuards(caddy: () => Promise<string>): void {
     await daemon.must("domain", "cert", "--cert", cert, "--key", key);
     for (const name of ["open", "locked", "judged", "inside"])
       await eventually(`${name} opens`, async () => (await status(FROM.lan, `https://${name}.internal/`, ...ANNA, "-b", "in=1")) === 200);
+    await eventually("grouped opens", async () => (await status(FROM.lan, "https://grouped.internal/")) === 200);
   });
   afterAll(() => lab.dispose());
 
@@ -131,6 +133,17 @@ export function testGuards(caddy: () => Promise<string>): void {
     expect(await Promise.all(hosts.map((host) => status(FROM.lan, "https://refused.internal/", "-H", `Host: ${host}`)))).toEqual([
       401, 400,
     ]);
+  });
+
+  it("answers a visitor whom a check of groups refuses with the login's start, even if that is a 200, and never asks the member", async () => {
+    expect(await seen(FROM.lan, "https://grouped.internal/a?rd=b", "-d", "text")).toMatchObject({
+      member: "open-1",
+      url: "/oauth2/start",
+      bytes: 0,
+    });
+    const { status, body } = await ask(FROM.lan, "https://grouped.internal/", ...headers("Accept: application/json"));
+    expect(status).toBe(401);
+    expect(JSON.parse(body)).toMatchObject({ member: "open-1", url: "/oauth2/auth?allowed_groups=a&allowed_groups=b" });
   });
 
   it("asks the login service over a connection of its own", async () => {

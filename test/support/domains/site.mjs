@@ -2,7 +2,7 @@
 //
 //   /bytes/N   N bytes, in pieces with pauses if the query has `ms`
 //   /verify    as a service for --auth: 200 with the cookie in=1, otherwise a redirect
-//   /refuse    the same: 401, with the JSON below
+//   /refuse    the same: 401, with the JSON below. So does /oauth2/auth
 //   /renew     the same: 200 with two cookies, and with tokens if the request has the cookie in=1
 //   /cors      the JSON below, with a cookie, CORS headers and a header that strangers mustn't see
 //   /page      HTML with a websocket, for browsers
@@ -50,7 +50,7 @@ async function serve(request, response) {
       // The answer to a preflight has no body, so this header tells what the member has seen.
       response.setHeader("Access-Control-Allow-Headers", [url, bytes, ...Object.keys(headers)].join(" "));
     }
-    if (pathname.endsWith("/refuse")) response.statusCode = 401;
+    if (pathname.endsWith("/refuse") || pathname === "/oauth2/auth") response.statusCode = 401;
     response.setHeader("Content-Type", "application/json");
     return void response.end(JSON.stringify({ member, method, url, headers, httpVersion, bytes }));
   }
