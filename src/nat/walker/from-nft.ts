@@ -7,7 +7,7 @@ const KEY = FIELDS.flatMap(({ field, nft }) => (nft === null ? [] : `(?<${field}
 const VALUE = String.raw`\{[^}]*\}|(?!(?:set|map|vmap) )(?:(?<!!= )[\w,]+|[\w"@:][^\s,]*)`;
 const CONDITION = new RegExp(`^(?:${KEY}) (?<not>!= )?(?<value>${VALUE}) (?![/&|.])`);
 const VERDICT_MAP = new RegExp(`^(?<start>(?:.* )?(?:${KEY})) vmap \\{ (?<entries>.*) \\}$`);
-const VERDICT = /(?:^| )(?:(accept|drop|return)|(reject)(?: with .*)?|(jump|goto) (\S+)|xt target "?(REJECT)"?)$/;
+const VERDICT = /(?:^| )(?:(accept|drop|return)|reject(?: with (\w+).*)?|(jump|goto) (\S+)|xt target "?REJECT"?)$/;
 /** Statements that have no say in the verdict. */
 const REMARKS =
   /\bcomment ".*"$|\blog(?: prefix "[^"]*"| (?:level|group|flags) \w+)*(?= |$)|(?<!\S)counter(?: packets \d+ bytes \d+)?(?= |$)/g;
@@ -21,6 +21,13 @@ function impliedBy(expression: string): Condition[] {
   if (header === "ip" || header === "ip6") return [having("family", header === "ip" ? "ipv4" : "ipv6")];
   return /^(tcp|udp|icmp|icmpv6|sctp|dccp|igmp|esp|ah)$/.test(header) ? [having("protocol", header)] : [];
 }
+
+/** nft doesn't list the condition that a kind of reject needs. */
+const REJECT_NEEDS: Readonly<Record<string, Condition>> = {
+  icmp: having("family", "ipv4"),
+  icmpv6: having("family", "ipv6"),
+  tcp: having("protocol", "tcp"),
+};
 
 function conditionsOf(text: string): Condition[] {
   if (text === "") return [];
@@ -39,8 +46,8 @@ function rulesOf(line: string): Rule[] {
   const verdict = VERDICT.exec(line);
   const conditions = conditionsOf(line.slice(0, verdict?.index));
   if (verdict === null) return [{ conditions, action: UNKNOWN_VERDICT.test(line) ? "unknown" : "continue" }];
-  const [, plain, , jump, target = ""] = verdict;
-  return [{ conditions, action: (plain ?? jump ?? "drop") as Rule["action"], target }];
+  const [, plain, rejection = "", jump, target = ""] = verdict;
+  return [{ conditions: conditions.concat(REJECT_NEEDS[rejection] ?? []), action: (plain ?? jump ?? "drop") as Rule["action"], target }];
 }
 
 /** The rules in the listing of a chain. A chain that is written into its jump counts as an unknown verdict. */

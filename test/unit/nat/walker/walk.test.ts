@@ -43,6 +43,8 @@ it.each([
   ["a map of states", nft("drop", "ct state vmap { invalid : drop, new : accept }"), "open", "open"],
   ["both protocols", nft("drop", "meta l4proto { tcp, udp } accept"), "open", "open"],
   ["a negated address of the other family", nft("accept", "ip6 saddr != 2001:db8::/32 drop"), "open", "open"],
+  ["a reject for the other family", nft("accept", "reject with icmpv6 port-unreachable"), "open", "open"],
+  ["a reject for TCP", nft("accept", "reject with tcp reset"), "closed", "open"],
   ["a chain within a rule", nft("accept", "\t\tmeta mark 0x00000007 jump {", "\t\t\tdrop", "\t\t}"), "open", "open"],
 ])("judges %s", async (_name, firewalls, network, port) => {
   expect(await aboutNetwork(firewalls)).toBe(network);
