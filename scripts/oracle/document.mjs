@@ -2,6 +2,7 @@
 // written by hand.
 import { join } from "node:path";
 import { ROOT } from "../steps.mjs";
+import { OF_OLDER } from "./differences/older.mjs";
 import { reasonsFor } from "./differences.mjs";
 
 export const DOCUMENT = join(ROOT, "scripts/oracle/differences.md");
@@ -12,7 +13,8 @@ const wrapped = (text) => text.replaceAll(/(.{1,100})(?: |$)/g, "$1\n").trimEnd(
 
 /** Returns the document with the list updated. @param {string} text */
 export function withList(text) {
-  const lines = reasonsFor("moby").map(({ title, reason }) => `${wrapped(`**${title}.** ${reason}`)}\n`);
+  const newest = reasonsFor("moby").filter((one) => !OF_OLDER.includes(one));
+  const lines = newest.map(({ title, reason }) => `${wrapped(`**${title}.** ${reason}`)}\n`);
   const [before, after] = [text.split(BEGIN)[0], text.split(END)[1]];
   return `${before}${BEGIN}\n\n${lines.join("\n")}\n${END}${after}`;
 }

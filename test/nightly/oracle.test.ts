@@ -3,7 +3,7 @@
 // whom, and the `service` and `node` commands of a cluster of one host. Ids, times, random MAC addresses, "sandbox" for "container", and
 // the remedies behind error messages don't count as differences. All others need an entry in scripts/oracle/differences.mjs.
 //
-// Docker is Debian's, or with WEFT_TEST_DOCKER=moby the newest engine. The slow suite runs both.
+// Docker is Debian's, or with WEFT_TEST_DOCKER=moby the newest engine behind Debian's client. The slow suite runs both.
 // @needs docker
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { AREAS } from "../../scripts/oracle/areas.mjs";

@@ -1,5 +1,8 @@
 // Differences from Docker 20.10 only, where Weft does the same as newer versions.
 
+/** The client and its API version cause these. The newest engine is used through the same client, so it has them too. */
+const OF_CLIENT = ["older-aliases", "older-json", "older-not-found", "older-words", "older-priority", "older-brackets"];
+
 /** @type {readonly import("../differences.mjs").Reason[]} */
 export const OF_OLDER = [
   {
@@ -134,4 +137,4 @@ export const OF_OLDER = [
     title: "Clients with a route to a sandbox reach only its published ports",
     reason: "With 20.10 they reach all ports.",
   },
-].map((one) => ({ ...one, engine: /^debian$/ }));
+].map((one) => (OF_CLIENT.includes(one.id) ? one : { ...one, engine: /^debian$/ }));
