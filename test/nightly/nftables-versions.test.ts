@@ -65,6 +65,7 @@ const FULL: NatPlan = {
   publications: [PORT4, PORT6].flatMap((port): Publication[] => [
     port,
     { ...port, hostPort: 81, hostAddress: port.family === 4 ? "192.0.2.1" : HOST6 },
+    { ...port, hostPort: 82, isShared: true },
     { ...port, hostPort: 9000, targetPort: 9000, count: 10 },
     { ...port, hostPort: 7000, count: 10, mode: "routed" },
   ]),
