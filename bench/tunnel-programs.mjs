@@ -7,7 +7,7 @@ import { hasGo } from "../scripts/oracle/engines.mjs";
 import { ROOT, run } from "../scripts/steps.mjs";
 
 const FOLDER = join(ROOT, "build/bench-tools");
-/** How many versions to try, starting with the newest. A version may need a newer Go, or modules that the proxy doesn't have. */
+/** How many versions to try, starting with the newest. A version may need modules that the proxy doesn't have. */
 const VERSIONS_MAX = 5;
 
 /** By program: its module and package, and the name of the binary that Go builds. */
@@ -44,7 +44,8 @@ export async function buildPrograms(only) {
     if (existsSync(join(FOLDER, program)) || program !== (only ?? program)) continue;
     for (const version of await versionsOf(module)) {
       const argv = ["nice", "-n", "10", "go", "install", `${module}${folder}@${version}`];
-      const failure = await run(argv, { env: { GOBIN: FOLDER } }).then(() => null, String);
+      // Go fetches a newer toolchain if the module needs one.
+      const failure = await run(argv, { env: { GOBIN: FOLDER, GOTOOLCHAIN: "auto" } }).then(() => null, String);
       if (failure === null) {
         renameSync(join(FOLDER, binary), join(FOLDER, program));
         break;

@@ -33,6 +33,15 @@ export async function deviceAppears(lab, short, device) {
   }
 }
 
+/**
+ * Reports whether the device that leads to the address has TSO. Without it, a tunnel is several times slower.
+ * @param {Ground} ground @param {string} short @param {string} address
+ */
+async function hasOffloads({ at }, short, address) {
+  const [{ dev }] = JSON.parse(await at(short, ["ip", "-json", "route", "get", address]));
+  return (await at(short, ["ethtool", "-k", dev])).includes("tcp-segmentation-offload: on");
+}
+
 /** Creates a folder in the lab for a host's keys and settings. @param {Ground} ground @param {string} short */
 function folderOf({ lab }, short) {
   const folder = join(lab.folder, short);
@@ -71,7 +80,7 @@ const TUNNELS = {
         await deviceAppears(lab, short, device);
         const peer = ["peer", other.pub, "endpoint", `${net}.${2 - i}:51820`, "allowed-ips", `${inner}.0/24`];
         await at(short, [pathOf("wg"), "set", device, "private-key", file, "listen-port", "51820", ...peer]);
-        await ip(short, [`address add ${inner}.${i + 1}/24 dev ${device}`, `link set ${device} mtu 1420 up`]);
+        await ip(short, [`address add ${inner}.${i + 1}/24 dev ${device}`, `link set ${device} mtu 1440 up`]);
       }
       return pids;
     },
@@ -159,8 +168,9 @@ const TUNNELS = {
           `pki: { ca: ${join(authority, "ca.crt")}, cert: ${join(folder, "host.crt")}, key: ${join(folder, "host.key")} }`,
           `static_host_map: { "${inner}.${2 - i}": ["${net}.${2 - i}:4242"] }`,
           i === 0 ? "lighthouse: { am_lighthouse: true }" : `lighthouse: { am_lighthouse: false, hosts: ["${inner}.1"] }`,
-          `listen: { host: ${net}.${i + 1}, port: 4242 }`,
-          "tun: { dev: neb0, mtu: 1300 }",
+          // The offloads are off by default, and need version 1.12. The buffers are those of nebula's example, and the MTU fills the link's.
+          `listen: { host: ${net}.${i + 1}, port: 4242, udp_offloads: true, read_buffer: 3412512, write_buffer: 3412512 }`,
+          "tun: { dev: neb0, mtu: 1440, use_offloads: true }",
           "firewall: { outbound: [{ port: any, proto: any, host: any }], inbound: [{ port: any, proto: any, host: any }] }",
         ]);
         const argv = [pathOf("nebula"), "-config", join(folder, "config.yml")];
@@ -208,8 +218,12 @@ export async function tunnelSubjects(ground, only) {
     const [client, server] = [`${prefix}a`, `${prefix}b`].map((short) => ground.lab.namespacePath(short));
     const version = await versionOf(programs[0] ?? "");
     const subject = { key, title, version, client: client ?? "", server: server ?? "", address: `${inner}.2`, daemons };
-    if (await answers(subject)) subjects.push(subject);
-    else process.stdout.write(`${title} is left out, its ends don't find each other; `);
+    if (!(await answers(subject))) {
+      process.stdout.write(`${title} is left out, its ends don't find each other; `);
+      continue;
+    }
+    const offloads = (await hasOffloads(ground, `${prefix}a`, subject.address)) ? "with TSO" : "without TSO";
+    subjects.push({ ...subject, version: `${version} ${offloads}` });
   }
   return subjects;
 }
