@@ -9,6 +9,10 @@ export const START: Omissions = {
         commands: ["npm run package && apt install ./build/packages/weft*.deb"],
       },
       {
+        reason: "test/nightly/installed-library.test.ts installs the tarball",
+        commands: ["npm install ../weft/build/packages/weft-0.7.0.tgz"],
+      },
+      {
         reason: "test/nightly/demo.test.ts runs the demo, and the tests are what runs here",
         commands: ["npm run demo", "npm test"],
       },
