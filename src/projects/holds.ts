@@ -1,7 +1,7 @@
 // Which domains a service holds although no container asks for them, so that no other service gets its visitors by accident.
 //
 //   a user has added the domain, or a password or login protects it     until `weft project rm`
-//   against a project that asked for it while the service had it        until `weft project rm`: that may be a forgotten copy
+//   against a project that asked for it while the service had it        the same: see rivals.ts
 //   otherwise, for a service of a Compose file                          five minutes after its last container, but not against its project
 //
 // A restricted domain may move to another service. Until then, or `weft project rm`, no shorter path or wildcard gets its visitors.
@@ -13,7 +13,6 @@ import { hasPasswords, isGuarded, restrictionsOf } from "../records/domains.ts";
 import { shownServiceName } from "../records/projects.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { labelledDomains } from "./labels.ts";
-import { type Ask, giverOf } from "./matching.ts";
 import type { KeptService } from "./records.ts";
 
 /** How long a service and its domains wait for the next container. One that restarts or is created again is gone in between. */
@@ -33,11 +32,12 @@ export const isSameService = (one: ServiceRecord, other: ServiceRecord): boolean
 /** What `weft project rm` takes to remove only this service. */
 export const referenceOf = (project: string, { name, composeName }: ServiceRecord): string => `${project}/${composeName ?? name}`;
 
-const has = ({ domains = [] }: ServiceRecord, domain: Domain): boolean => domains.some((one) => domainText(one) === domainText(domain));
+export const hasDomain = ({ domains = [] }: ServiceRecord, domain: Domain): boolean =>
+  domains.some((one) => domainText(one) === domainText(domain));
 
 /** Reports whether the domain was protected on this service. It would be open to everyone on another. */
 export const guards = (service: ServiceRecord, domain: Domain): boolean =>
-  isGuarded(service) && (has(service, domain) || (service.formerDomains?.includes(domainText(domain)) ?? false));
+  isGuarded(service) && (hasDomain(service, domain) || (service.formerDomains?.includes(domainText(domain)) ?? false));
 
 /** The restricted domains of a removed service that haven't moved to one of `served`, alone or with the path above them. */
 export function leftRestricted(service: ServiceRecord, served: readonly Domain[]): Domain[] {
@@ -50,7 +50,7 @@ export function leftRestricted(service: ServiceRecord, served: readonly Domain[]
 /** The error if a kept service holds the domain until a user frees it. */
 export function lastingHold({ project, record }: Kept, domain: Domain): WeftError | undefined {
   const text = domainText(domain);
-  const isByUser = has(record, domain) && !labelledDomains(record).some((one) => domainText(one) === text);
+  const isByUser = hasDomain(record, domain) && !labelledDomains(record).some((one) => domainText(one) === text);
   if (!isByUser && !guards(record, domain)) return undefined;
   const what = isGuarded(record) ? `, with its ${hasPasswords(record) ? "password" : "login"}` : "";
   const renamed = record.composeName === undefined ? "" : ` (\`name: ${project}\` keeps the name of a moved project)`;
@@ -62,37 +62,9 @@ export function lastingHold({ project, record }: Kept, domain: Domain): WeftErro
 
 /** The error if the service had a container so recently that another project can't have its domain yet. */
 export function briefHold(holder: ServiceRecord, unusedMs: number, domain: Domain, project: string): WeftError | undefined {
-  if (holder.composeName === undefined || holder.project === project || unusedMs >= GRACE_MS || !has(holder, domain)) return undefined;
+  if (holder.composeName === undefined || holder.project === project || unusedMs >= GRACE_MS || !hasDomain(holder, domain))
+    return undefined;
   return alreadyExists(
     `${domainText(domain)} is kept for service ${shownServiceName(holder)} for five minutes after its last container: wait, or run \`weft project rm ${shellWord(shownServiceName(holder))}\``,
-  );
-}
-
-/** Docker reports the end of a container with a delay, and the clocks of hosts differ. */
-const OVERLAP_MIN_MS = 2000;
-
-/** Reports whether another project's claim already asked for the domain while the service had it. `untilMs`: its last container's end. */
-export function isRival(holder: ServiceRecord, untilMs: number, domain: Domain, ask: Ask): boolean {
-  const text = domainText(domain);
-  // Several projects can serve in one service.
-  const hasServed = holder.givenDomains?.[giverOf(ask)]?.some((spec) => spec.split(",")[0] === text) ?? false;
-  if (holder.project === undefined || holder.project === ask.project || hasServed || !has(holder, domain)) return false;
-  return Date.parse(ask.askedAt?.[text] ?? ask.startedAt) < untilMs - OVERLAP_MIN_MS;
-}
-
-/** Reports whether any claim would get a domain of the service if its record were forgotten. */
-export function hasRivals(holder: ServiceRecord, untilMs: number, asks: readonly Ask[]): boolean {
-  const isWanted = (domain: Domain, ask: Ask): boolean =>
-    ask.domains?.some((one) => isSamePlace(one, domain)) ?? ask.askedAt?.[domainText(domain)] !== undefined;
-  return asks.some((ask) => holder.domains?.some((domain) => isWanted(domain, ask) && isRival(holder, untilMs, domain, ask)));
-}
-
-export const handOverCommand = (holder: ServiceRecord): string => `\`weft project rm ${shellWord(referenceOf(holder.project!, holder))}\``;
-
-/** The error if the claim is a rival for the domain. */
-export function rivalHold(holder: ServiceRecord, untilMs: number, domain: Domain, ask: Ask): WeftError | undefined {
-  if (!isRival(holder, untilMs, domain, ask)) return undefined;
-  return alreadyExists(
-    `${domainText(domain)} is kept for service ${shownServiceName(holder)}, which had it when this container asked for it: start that service again, or hand the domain over with ${handOverCommand(holder)}`,
   );
 }

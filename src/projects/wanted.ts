@@ -18,9 +18,10 @@ import { DOOR } from "../records/doors.ts";
 import { shownServiceName } from "../records/projects.ts";
 import type { Id, ServiceRecord } from "../records/records.ts";
 import { whyClosedAmong } from "./access.ts";
-import { briefHold, GRACE_MS, guards, handOverCommand, isSameService, type Kept, lastingHold, referenceOf, rivalHold } from "./holds.ts";
+import { briefHold, GRACE_MS, guards, isSameService, type Kept, lastingHold, referenceOf } from "./holds.ts";
 import { isMadeByLabels, type Labels, labelledDomains, PUBLISH, SERVICE_LABEL } from "./labels.ts";
 import { type Ask, giverOf, isMeant, type LiveService, Matcher } from "./matching.ts";
+import { handOverCommand, rivalHold } from "./rivals.ts";
 
 export interface Facts {
   readonly asks: readonly Ask[];

@@ -4,8 +4,9 @@
 import { parseAddress } from "../../../net/address.ts";
 import { isSamePlace } from "../../../net/domain.ts";
 import { containsAddress, parsePrefix } from "../../../net/prefix.ts";
-import { hasRivals, isSameService, type Kept, leftRestricted } from "../../../projects/holds.ts";
+import { isSameService, type Kept, leftRestricted } from "../../../projects/holds.ts";
 import { isMadeByLabels, labelledDomains, PUBLISH } from "../../../projects/labels.ts";
+import { hasRivals } from "../../../projects/rivals.ts";
 import { isWorthKeeping } from "../../../projects/settings.ts";
 import { specOf } from "../../../records/published-ports.ts";
 import type { AwaitedNetwork, Id, NetworkRecord, ServiceRecord } from "../../../records/records.ts";
