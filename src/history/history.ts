@@ -121,6 +121,10 @@ const isKnownByName = (rows: ServiceRows, row: Row): boolean =>
   !row.isDirect &&
   rows.all().some((one) => one.calledAddresses?.includes(row.peer.name) && portKey(one) === portKey(row));
 
+/** Reports whether the row is for a port of this host that the service has called by a name. That may have been the same call. */
+const isKnownAsNamedHost = (rows: ServiceRows, { peer, protocol, port }: Row): boolean =>
+  peer.kind === "host" && rows.all().some((one) => one.hostAddress !== undefined && one.protocol === protocol && one.port === port);
+
 /** Null: it says nothing about that, like the bytes that a client sends. */
 function resultOf({ connections, receivedBytes, closed, unanswered, refused }: Sighting, isEcho: boolean): Result | null {
   if (connections > 0) return "ok";
@@ -279,7 +283,8 @@ export class History implements Recorder {
     const isEndless = isFull && (isOpenEnded || rows.isOpenEnded(row));
     // An open port and a refusal are news on a service's first day, too: neither is something to get used to.
     const isUsual = isEndless || (isOpenEnded && row.peer.isPublic);
-    const isKnown = (): boolean => isKnownByName(rows, row) || (sighting.isOnHost === true && this.#isKnownToServer(row, nowMs));
+    const isKnown = (): boolean =>
+      isKnownByName(rows, row) || isKnownAsNamedHost(rows, row) || (sighting.isOnHost === true && this.#isKnownToServer(row, nowMs));
     const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isUsual && !isKnown();
     const isNewRefusal = isFirstRefusal && !(isEndless && hasManyRefusals(rows));
     const isReachedAfterAll = isFirstSuccess && isNoticedAsFailing(row) && nowMs - row.noticedMs < DAY_MS;

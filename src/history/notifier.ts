@@ -156,10 +156,8 @@ export class Notifier {
       for (const budget of [this.#budget, this.#budgets[kind]]) budget.spend(this.#options.nowMs());
       this.#failure = null;
     } catch (error) {
-      // If all of a host's addresses fail, only the code says why.
-      const { message: text, code = "" } = error as NodeJS.ErrnoException;
       const waitMs = Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, 2 * (this.#failure?.waitMs ?? 0)));
-      this.#failure = { reason: text.split("\n")[0] || code, atMs: this.#options.nowMs(), waitMs };
+      this.#failure = { reason: (error as Error).message, atMs: this.#options.nowMs(), waitMs };
     }
     return this.#failure === null;
   }

@@ -67,7 +67,7 @@ export class Peers {
     return this.#isInWeft(local);
   }
 
-  /** Reports whether the client may make a call, which includes one to a listed site that is down. Null: the client is gone, and its rules with it. */
+  /** Reports whether a call is allowed, even if its listed site is down. Null: the client is gone, and its rules with it. */
   allows({ local, peer, protocol, port }: Call): boolean | null {
     const client = this.#ownAddresses().has(local) ? { address: local } : this.#endAt(local);
     if (client === undefined || peer === "") return null;

@@ -405,7 +405,7 @@ test("with SSH beside the web server, the advice has both ports, and the site is
   await expect.poll(warnings, soon).toEqual(["domain-protocol: run `weft service update --domain-add git.internal,port=3000 git`"]);
   expect(await isOpen()).toBe(false);
   await weft("service update --domain-add git.internal,port=3000 git");
-  await expect.poll(visit, soon).toBe("200");
+  await expect.poll(visit, soon).toBe("200 ok");
   await expect.poll(warnings, soon).toEqual([]);
   expect(await isOpen()).toBe(true);
 });

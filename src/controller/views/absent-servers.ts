@@ -69,10 +69,15 @@ function formerHolder(
 ): string | undefined {
   const name = nameFor(context, sandbox.id, address);
   if (name === undefined) return undefined;
-  // A policy may refuse an address that is still open and in use.
-  const isOld = context.openNames.find(sandbox.id, name, address) === undefined || holderOf(context, endpoint.networkId, address) === null;
-  return isOld && opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted) ? name : undefined;
+  if (!opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted)) return undefined;
+  // The engine reports with a delay, in which the neighbour may have returned. Only a policy refuses a listed one that is there.
+  const isThere =
+    context.openNames.find(sandbox.id, name, address) !== undefined && holderOf(context, endpoint.networkId, address) !== null;
+  return isThere && isRefusedByPolicy(context, endpoint, address, wanted) ? undefined : name;
 }
+
+const isRefusedByPolicy = (context: AbsenceContext, endpoint: EndpointRecord, address: string, wanted: WantedPort): boolean =>
+  stepsAt(context, endpoint, "egress", address, wanted).some(({ by, isAllowed }) => !isAllowed && by.startsWith("policy "));
 
 /** The listed site that the sandbox has called at this host's address. While a site is down, public DNS servers answer for it. */
 function absentSite(
@@ -89,11 +94,8 @@ function absentSite(
   };
   const asked = allowlistsOf(context).askedNames.all(sandbox.id, address);
   const listed = asked.filter((name) => name.includes(".") && lists.every(({ allowed }) => opens(allowed, name)));
-  if (listed.length === 0) return undefined;
-  const steps = stepsAt(context, endpoint, "egress", address, wanted);
-  if (steps.some(({ by, isAllowed }) => !isAllowed && by.startsWith("policy "))) return undefined;
-  const hasOtherServer = hasServerBesidesDoor(context, address, wanted, listed);
-  return hasOtherServer ? undefined : listed[0];
+  if (listed.length === 0 || isRefusedByPolicy(context, endpoint, address, wanted)) return undefined;
+  return hasServerBesidesDoor(context, address, wanted, listed) ? undefined : listed[0];
 }
 
 /** Reports whether another program than Weft's sites may answer at the host's port, such as the user's own proxy. No name opens that. */

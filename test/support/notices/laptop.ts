@@ -23,7 +23,7 @@ export class Laptop {
     await run("status", "--wait", "60s");
     await run("cluster", "join", "--roaming", "--token", /--token (\S+)/.exec(founded)![1]!, HOST_ADDRESS);
     const laptop = new Laptop(server, pid);
-    await laptop.#expectState("ready");
+    await laptop.#expectState(/^ready$/);
     return laptop;
   }
 
@@ -34,15 +34,16 @@ export class Laptop {
 
   async sleep(): Promise<void> {
     process.kill(this.#pid, "SIGSTOP");
-    await this.#expectState("down");
+    // "unknown": it fell asleep before its first probe.
+    await this.#expectState(/^(down|unknown)$/);
   }
 
   async wake(): Promise<void> {
     process.kill(this.#pid, "SIGCONT");
-    await this.#expectState("ready");
+    await this.#expectState(/^ready$/);
   }
 
-  async #expectState(state: string): Promise<void> {
-    await expect.poll(async () => (await this.#server.json("node", "inspect", NAME))[0].Status.State, SOON).toBe(state);
+  async #expectState(state: RegExp): Promise<void> {
+    await expect.poll(async () => (await this.#server.json("node", "inspect", NAME))[0].Status.State, SOON).toMatch(state);
   }
 }

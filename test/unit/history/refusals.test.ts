@@ -58,9 +58,11 @@ it("doesn't hear of the old address of a neighbour that is on the allowlist, but
   const { sandbox, endpoints } = controller.sandboxes.inspect("app");
   const [port, address] = [endpoints[0]!.endpoint.id, ofDb[0]!.endpoint.ipv4!.split("/")[0]!];
   await controller.allowlists.lookup(sandbox.id)!.open("db", [address], true);
-  await controller.sandboxes.remove("db", true);
   const heard: string[] = [];
   controller.allowlists.onRefusedAttempt((attempt) => heard.push(`${attempt.name}:${attempt.port}`));
+  // The engine has dropped this while the neighbour was away.
+  controller.allowlists.noteRefused([{ port, address, isCaller: false, protocol: 6, destinationPort: 5432 }]);
+  await controller.sandboxes.remove("db", true);
   controller.allowlists.noteRefused(
     [5432, 22].map((destinationPort) => ({ port, address, isCaller: false, protocol: 6, destinationPort })),
   );
@@ -93,6 +95,13 @@ describe("a notice", () => {
     nowMs += 540_000;
     history.add(call("news/app", "blog.example", 443));
     expect(texts(history)).toEqual(["news/app tried to reach blog.example on 443/tcp: refused"]);
+  });
+
+  it("isn't caused by a port of the host that the service has called by a name", () => {
+    history.add({ ...call("mon/uptime", "status.example", 8443), hostAddress: "192.0.2.1" });
+    nowMs += 2 * DAY_MS;
+    for (const port of [8443, 22]) history.add({ ...call("mon/uptime", "", port), peer: { kind: "host", name: "", isPublic: false } });
+    expect(texts(history)).toEqual(["mon/uptime reached this host on 22/tcp"]);
   });
 
   it("of a new server that was silent is followed by another when it answers, and that one stays", () => {
