@@ -26,7 +26,7 @@
 //   token/<id>, ring/gossip     read only by managers
 //   guard/<what>                empty. Its revision proves that a decision about many rows was based on the newest ones
 //
-// Rows don't expire, except for those of short-lived hosts (short-lived.ts). A row exists until its owner or an administrator removes it.
+// Only tokens and the rows of short-lived hosts expire (short-lived.ts). Others exist until their owner or an administrator removes them.
 // Fields added by later versions are kept.
 
 import { z } from "zod";

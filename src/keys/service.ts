@@ -1,5 +1,5 @@
 // The key service: one secret for each peer. One queue processes datapath events, clock ticks and an administrator's calls in order, so a
-// peer's state is stored, then declared, before anything else happens.
+// change of a peer is complete, and stored if its kind of keys needs that, before anything else happens.
 //
 //   setPeer   stores the secret and the first state, then declares it. On failure the secret is removed again
 //   lost      the worker has ended with all keys: every pair starts a new session

@@ -1,4 +1,4 @@
-// The packet codec: reads and composes Ethernet, IPv4, IPv6 and UDP. Only the engine and smoltcp have their own.
+// The packet codec: reads and composes Ethernet, IPv4, IPv6 and UDP.
 //
 // Reading copies nothing and verifies no checksum, because a guest may leave checksums to its NIC.
 import type { Address, Family } from "./address.ts";
