@@ -19,8 +19,8 @@ export function register(program: Command, host: CliRun): void {
     usage: "manifest",
     summary: "Print the manifest for `kubectl apply -f -`",
     examples: [
-      "weft kubernetes manifest --image registry.example.com/weft:0.6.0 | kubectl apply -f -",
-      "weft kubernetes manifest --image registry.example.com/weft:0.6.0 --pod-cidr 10.42.0.0/16 --pod-cidr fd42::/48",
+      "weft kubernetes manifest --image registry.example.com/weft:0.7.0 | kubectl apply -f -",
+      "weft kubernetes manifest --image registry.example.com/weft:0.7.0 --pod-cidr 10.42.0.0/16 --pod-cidr fd42::/48",
       "weft kubernetes manifest --packages | kubectl apply -f -     # if Weft's package is installed on each node",
     ],
     isLocal: true,

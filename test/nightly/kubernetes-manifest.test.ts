@@ -9,7 +9,7 @@ import { eventually } from "../support/daemon.ts";
 import { KubernetesCluster, PODS } from "../support/kubernetes/kubernetes-cluster.ts";
 import { askFrom, deployment, readyPods, service } from "../support/kubernetes/kubernetes-pods.ts";
 
-const IMAGE = "docker.io/library/weft:0.6.0";
+const IMAGE = "docker.io/library/weft:0.7.0";
 let cluster: KubernetesCluster;
 
 beforeAll(async () => {

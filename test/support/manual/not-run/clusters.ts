@@ -61,7 +61,7 @@ export const CLUSTERS: Omissions = {
       {
         reason: "test/nightly/kubernetes-cluster.test.ts has a real cluster",
         commands: [
-          "weft kubernetes manifest --image registry.example.com/weft:0.6.0 | kubectl apply -f -",
+          "weft kubernetes manifest --image registry.example.com/weft:0.7.0 | kubectl apply -f -",
           "weft policy explain shop/web shop/db:5432",
           "weft drops shop/db",
           "weft trace shop/web shop/db",
