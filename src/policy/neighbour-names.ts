@@ -6,17 +6,23 @@ import type { Id } from "../records/records.ts";
 const NAMES_MAX = 200;
 
 export class NeighbourNames {
-  /** The latest last. */
-  readonly #sandboxes = new Map<Id, Set<string>>();
+  /** The latest last, each with all names of its neighbour. */
+  readonly #sandboxes = new Map<Id, Map<string, readonly string[]>>();
 
-  /** Reports whether the name is new. */
-  note(sandbox: Id, name: string): boolean {
-    const names = this.#sandboxes.get(sandbox) ?? new Set();
+  /** Reports whether the name is new. Only then is `synonyms` called. */
+  note(sandbox: Id, name: string, synonyms: () => readonly string[]): boolean {
+    const names = this.#sandboxes.get(sandbox) ?? new Map<string, readonly string[]>();
     this.#sandboxes.set(sandbox, names);
-    const isNew = !names.delete(name);
-    names.add(name);
-    if (names.size > NAMES_MAX) names.delete(names.values().next().value!);
-    return isNew;
+    const known = names.get(name);
+    names.delete(name);
+    names.set(name, known ?? synonyms());
+    if (names.size > NAMES_MAX) names.delete(names.keys().next().value!);
+    return known === undefined;
+  }
+
+  /** A list may have another name of a neighbour than the program uses, such as git/db for git-database. */
+  synonymsOf(sandbox: Id, name: string): readonly string[] {
+    return this.#sandboxes.get(sandbox)?.get(name) ?? [];
   }
 
   has(sandbox: Id, name: string): boolean {

@@ -9,6 +9,7 @@ import { hiddenBy, isLimited, mayAskKeys, mayLookUp, opensName } from "../plan/a
 import { isInside } from "../plan/dns-rebinding.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
+import { namesOfHolders } from "../views/absent-servers.ts";
 import { meaningOfQuery } from "../views/listed-names.ts";
 import { openAddresses } from "./open-names.ts";
 import { reportAttempt, reportLookup, reportResolved } from "./refused-attempts.ts";
@@ -48,7 +49,7 @@ export function lookupLimits(context: ApplyContext, id: Id): LookupLimits | null
       if (sandbox.audit && !mayResolve(context, asEnforced(sandbox), name, isForKeys)) note(name, auditedBy("egress", false), true);
     },
     open: async (asked, addresses, isLocal, targets = []) => {
-      if (isLocal) noteResolved(context, sandbox, asked);
+      if (isLocal) noteResolved(context, sandbox, asked, addresses);
       const from = isLocal ? undefined : ledNames.from(id, asked);
       const name = from === undefined || opensName(context, sandbox, asked, false) ? asked : from;
       ledNames.note(id, name, targets);
@@ -88,9 +89,9 @@ function isAbsentNeighbour(context: ApplyContext, sandbox: SandboxRecord, name: 
 }
 
 /** Nothing knew the name before its container was created, so lookups until then have counted as refused. */
-function noteResolved(context: ApplyContext, sandbox: SandboxRecord, name: string): void {
+function noteResolved(context: ApplyContext, sandbox: SandboxRecord, name: string, addresses: readonly string[]): void {
   const { neighbourNames, refusals } = allowlistsOf(context);
-  if (!neighbourNames.note(sandbox.id, name)) return;
+  if (!neighbourNames.note(sandbox.id, name, () => namesOfHolders(context, sandbox, addresses))) return;
   const names = searchEndings(context, sandbox).map((ending) => name + ending);
   refusals.forget(sandbox.id, ({ destination }) => names.includes(destination));
   for (const one of names) reportResolved(context, { sandbox, name: one });

@@ -10,19 +10,19 @@ import { allowedAs } from "../../policy/led-names.ts";
 import { coversPort } from "../../policy/listed.ts";
 import type { Allowed } from "../../policy/words.ts";
 import type { EndpointRecord, Id, SandboxRecord } from "../../records/records.ts";
-import { holderOf } from "../plan/address-owners.ts";
 import { listsOf, opensPort } from "../plan/allowlists.ts";
 import { isInside } from "../plan/dns-rebinding.ts";
 import { doorServices } from "../plan/door-ports.ts";
-import { viewEndpoint } from "../plan/endpoints.ts";
+import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
 import { gatewaysOf, servicesAt } from "../plan/own-sites.ts";
+import { stationNetwork } from "../plan/policies.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { stepsAt } from "./explain.ts";
 
 export type AbsenceContext = Pick<
   ApplyContext,
-  "attached" | "clock" | "cluster" | "drivers" | "features" | "leases" | "names" | "openNames" | "overShare" | "state"
+  "attached" | "clock" | "cluster" | "drivers" | "features" | "names" | "openNames" | "overShare" | "state"
 >;
 
 export interface WantedPort {
@@ -67,13 +67,21 @@ function formerHolder(
   address: string,
   wanted: WantedPort,
 ): string | undefined {
-  const name = nameFor(context, sandbox.id, address);
-  if (name === undefined) return undefined;
-  if (!opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted)) return undefined;
-  // The engine reports with a delay, in which the neighbour may have returned. Only a policy refuses a listed one that is there.
-  const isThere =
-    context.openNames.find(sandbox.id, name, address) !== undefined && holderOf(context, endpoint.networkId, address) !== null;
-  return isThere && isRefusedByPolicy(context, endpoint, address, wanted) ? undefined : name;
+  const asked = nameFor(context, sandbox.id, address);
+  const former = asked === undefined ? [] : [asked, ...allowlistsOf(context).neighbourNames.synonymsOf(sandbox.id, asked)];
+  // The engine reports with a delay, in which the neighbour may have returned.
+  const present = namesOfHolders(context, sandbox, [address]);
+  const isListed = (name: string): boolean => opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted);
+  // Policies also refuse the addresses that nobody has.
+  if (present.length > 0 && isRefusedByPolicy(context, endpoint, address, wanted)) return undefined;
+  return [...former, ...present].find(isListed);
+}
+
+/** All names of the sandbox's neighbours that have these addresses now. */
+export function namesOfHolders(context: AbsenceContext, sandbox: SandboxRecord, addresses: readonly string[]): string[] {
+  const stations = viewEndpoints(context, sandbox).flatMap(({ network }) => stationNetwork(context, network).stations());
+  const holders = stations.filter((station) => station.addresses.some((address) => addresses.includes(address)));
+  return holders.flatMap(({ names }) => names.map((name) => name.toLowerCase()));
 }
 
 const isRefusedByPolicy = (context: AbsenceContext, endpoint: EndpointRecord, address: string, wanted: WantedPort): boolean =>

@@ -48,26 +48,32 @@ it.each(["93.184.216.34", "203.0.113.5", "2001:db8::5"])("the refused client %s 
   expect(JSON.stringify(contents)).not.toContain(address);
 });
 
-it("doesn't hear of the old address of a neighbour that is on the allowlist, but of its other ports", async () => {
-  const { controller } = await startController();
-  await controller.restore();
-  await controller.networks.create({ name: "lab", ipam: [{ subnet: "10.1.0.0/24" }] });
-  const { endpoints: ofDb } = await controller.sandboxes.create({ name: "db", networks: [{ network: "lab" }] });
-  const [attach, lists] = [{ network: "lab" }, { egress: ["db:5432"] }];
-  await controller.containers.attach({ engine: "docker", namespacePath: "/run/docker/netns/app", name: "app", attach, lists });
-  const { sandbox, endpoints } = controller.sandboxes.inspect("app");
-  const [port, address] = [endpoints[0]!.endpoint.id, ofDb[0]!.endpoint.ipv4!.split("/")[0]!];
-  await controller.allowlists.lookup(sandbox.id)!.open("db", [address], true);
-  const heard: string[] = [];
-  controller.allowlists.onRefusedAttempt((attempt) => heard.push(`${attempt.name}:${attempt.port}`));
-  // The engine has dropped this while the neighbour was away.
-  controller.allowlists.noteRefused([{ port, address, isCaller: false, protocol: 6, destinationPort: 5432 }]);
-  await controller.sandboxes.remove("db", true);
-  controller.allowlists.noteRefused(
-    [5432, 22].map((destinationPort) => ({ port, address, isCaller: false, protocol: 6, destinationPort })),
-  );
-  expect(heard).toEqual(["db:22"]);
-});
+it.each(["db", "git-database"])(
+  "doesn't hear of the old address of a listed neighbour that is called %s, but of its other ports",
+  async (name) => {
+    const { controller } = await startController();
+    await controller.restore();
+    await controller.networks.create({ name: "lab", ipam: [{ subnet: "10.1.0.0/24" }] });
+    const { endpoints: ofDb } = await controller.sandboxes.create({
+      name: "db",
+      networks: [{ network: "lab", aliases: ["git-database"] }],
+    });
+    const [attach, lists] = [{ network: "lab" }, { egress: ["db:5432"] }];
+    await controller.containers.attach({ engine: "docker", namespacePath: "/run/docker/netns/app", name: "app", attach, lists });
+    const { sandbox, endpoints } = controller.sandboxes.inspect("app");
+    const [port, address] = [endpoints[0]!.endpoint.id, ofDb[0]!.endpoint.ipv4!.split("/")[0]!];
+    await controller.allowlists.lookup(sandbox.id)!.open(name, [address], true);
+    const heard: string[] = [];
+    controller.allowlists.onRefusedAttempt((attempt) => heard.push(`${attempt.name}:${attempt.port}`));
+    // The engine has dropped this while the neighbour was away.
+    controller.allowlists.noteRefused([{ port, address, isCaller: false, protocol: 6, destinationPort: 5432 }]);
+    await controller.sandboxes.remove("db", true);
+    controller.allowlists.noteRefused(
+      [5432, 22].map((destinationPort) => ({ port, address, isCaller: false, protocol: 6, destinationPort })),
+    );
+    expect(heard).toEqual([`${name}:22`]);
+  },
+);
 
 describe("a notice", () => {
   let nowMs: number;
