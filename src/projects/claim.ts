@@ -19,6 +19,8 @@ export interface RunningContainer {
   readonly engine: string;
   /** Null: its labels ask for no service. */
   readonly asks: ServiceClaim | null;
+  /** Whether it is starting, and may have further labels. */
+  readonly isProvisional?: boolean;
 }
 
 /** A Compose container in Docker's list, whether it runs or not. */
@@ -93,7 +95,7 @@ function claimOf({ running, listed, exists, isAsleep }: Containers, before: Clai
     const next = services.get(keyOf(last));
     if (next !== undefined) services.set(keyOf(last), withAskedAt(next, last));
     // A running container without the labels has replaced it.
-    if (running.some((one) => keyOf(one) === keyOf(last)) && !isAsleep(last)) continue;
+    if (running.some((one) => keyOf(one) === keyOf(last) && !one.isProvisional) && !isAsleep(last)) continue;
     if (services.has(keyOf(last))) continue;
     const isListed = last.engine === LISTS && last.composeName !== undefined && (listed?.some((one) => keyOf(one) === keyOf(last)) ?? true);
     const networks = last.networks.filter(exists);

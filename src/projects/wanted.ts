@@ -164,7 +164,7 @@ class Planner {
     const kept = this.#facts.kept.find((one) => one.record === record);
     if (kept === undefined) return asks;
     return asks.filter((ask) => {
-      const holds = (ask.domains ?? []).flatMap((domain) => rivalHold(kept.record, Date.parse(kept.since), domain, ask) ?? []);
+      const holds = (ask.domains ?? []).flatMap((domain) => rivalHold(kept, domain, ask) ?? []);
       if (holds.length > 0) this.#refuse([ask], holds[0]!.message);
       return holds.length === 0;
     });
@@ -334,7 +334,8 @@ class Planner {
       if (isInUse && isOfOtherProject)
         return `${routes(record.name)}. To hand the domain over, remove that service's containers, and run ${handOverCommand(record)}`;
       if (isInUse) return routes(record.name);
-      const ofRival = holder.hosts.size === 0 ? rivalHold(record, nowMs - holder.unusedMs, domain, ask) : undefined;
+      const since = new Date(nowMs - holder.unusedMs).toISOString();
+      const ofRival = holder.hosts.size === 0 ? rivalHold({ record, since }, domain, ask) : undefined;
       if (!holder.isChangeable) return ofRival?.message ?? routes(record.name);
       const hold = ofRival ?? briefHold(record, holder.unusedMs, domain, ask.project);
       if (hold !== undefined && !isGuarded(holder.record)) return hold.message;
@@ -346,8 +347,7 @@ class Planner {
     );
     // A service that moves to another network has had the domain after those that it replaced.
     const ownUntil = kept.find(({ record }) => record === before && isAmong(record.domains ?? [], domain))?.since ?? "";
-    const ofRival = (one: Kept): WeftError | undefined =>
-      one.since < ownUntil ? undefined : rivalHold(one.record, Date.parse(one.since), domain, ask);
+    const ofRival = (one: Kept): WeftError | undefined => (one.since < ownUntil ? undefined : rivalHold(one, domain, ask));
     const holds = [
       ...others.map((one) => lastingHold(one, domain) ?? ofRival(one)),
       ...others.map((one) => briefHold(one.record, nowMs - Date.parse(one.since), domain, ask.project)),

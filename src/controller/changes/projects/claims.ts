@@ -82,7 +82,8 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
     if (names === null && !isAsking) continue;
     const networks = state.endpointsOfSandbox(sandbox.id).map(({ networkId }) => networkId);
     const asks = isAsking ? await claimOf(context, services, sandbox, looksAt(sandbox.id)) : null;
-    running.push({ ...names, project: projectOf(sandbox), engine: sandbox.engine, networks, asks });
+    const isProvisional = sandbox.isProvisional === true || context.pending.has(sandbox.id);
+    running.push({ ...names, project: projectOf(sandbox), engine: sandbox.engine, networks, asks, isProvisional });
   }
   const sleeping = new Set(Array.from(state.sandboxes.values(), ({ asleep }) => asleep?.container?.name));
   const isAsleep = ({ container }: ServiceClaim): boolean => sleeping.has(container);

@@ -6,7 +6,7 @@ import { isSamePlace } from "../../../net/domain.ts";
 import { containsAddress, parsePrefix } from "../../../net/prefix.ts";
 import { isSameService, type Kept, leftRestricted } from "../../../projects/holds.ts";
 import { isMadeByLabels, labelledDomains, PUBLISH } from "../../../projects/labels.ts";
-import { hasRivals } from "../../../projects/rivals.ts";
+import { rivalsOf } from "../../../projects/rivals.ts";
 import { isWorthKeeping } from "../../../projects/settings.ts";
 import { specOf } from "../../../records/published-ports.ts";
 import type { AwaitedNetwork, Id, NetworkRecord, ServiceRecord } from "../../../records/records.ts";
@@ -25,10 +25,6 @@ export function awaiting({ state }: Context, { id }: ServiceRecord, network: Net
   return [{ name: network.composeName, ipv4: vip.requested.ipv4, ipv6: vip.requested.ipv6 }];
 }
 
-/** Reports whether another project's container waits for one of its domains. `since`: from when it had no container. */
-const isContested = (context: Context, service: ServiceRecord, since: string): boolean =>
-  service.domains !== undefined && hasRivals(service, Date.parse(since), factsOf(context).asks);
-
 /** Stores the service in its project. `isShared`: in the cluster's row, if the cluster has such rows. */
 export async function keepService(context: Context, service: ServiceRecord, isShared: boolean, unusedMs = 0): Promise<void> {
   const networks = networksOf(context, service);
@@ -36,9 +32,9 @@ export async function keepService(context: Context, service: ServiceRecord, isSh
   const awaited = isMadeByLabels(service) ? [] : networks.flatMap((network) => awaiting(context, service, network));
   const record = awaited.length === 0 ? service : { ...service, awaitedNetworks: [...(service.awaitedNetworks ?? []), ...awaited] };
   const since = new Date(Date.parse(context.clock.nowIso()) - unusedMs).toISOString();
-  const isNeeded =
-    isWorthKeeping(withoutOptions(service), unusedMs) || leftRestricted(service, []).length > 0 || isContested(context, service, since);
-  const kept = isNeeded ? [{ record, since }] : [];
+  const rivals = service.domains === undefined ? [] : rivalsOf({ record, since }, factsOf(context).asks);
+  const isNeeded = isWorthKeeping(withoutOptions(service), unusedMs) || leftRestricted(service, []).length > 0 || rivals.length > 0;
+  const kept = isNeeded ? [{ record, since, ...(rivals.length > 0 && { rivals }) }] : [];
   await changeProject(context, project, isShared && projectRows(context) !== undefined, (before) => ({
     ...before,
     services: [...before.services.filter((one) => !isSameService(one.record, service)), ...kept],
@@ -59,9 +55,9 @@ export async function forgetOutdated(context: Context): Promise<void> {
   // A service that is being retired still has its domains.
   const restricts = (record: ServiceRecord): boolean =>
     services.some(({ id }) => id === record.id) || leftRestricted(record, served).length > 0;
-  const isOutdated = ({ record, since, isShared }: Kept): boolean =>
+  const isOutdated = ({ record, since, rivals, isShared }: Kept): boolean =>
     (!isShared || leadsCluster(context)) &&
-    (!(isWorthKeeping(withoutOptions(record), nowMs - Date.parse(since)) || restricts(record) || isContested(context, record, since)) ||
+    (!(isWorthKeeping(withoutOptions(record), nowMs - Date.parse(since)) || restricts(record) || rivals !== undefined) ||
       services.some((one) => one.id !== record.id && isSameService(one, record) && (one.cluster || !isShared)));
   await forgetServices(context, keptServices(context).filter(isOutdated));
 }

@@ -255,7 +255,7 @@ describe("a domain without a password", () => {
     expect(await services()).toEqual(COPY);
   });
 
-  it("is forgotten when the copy is gone too", async () => {
+  it("isn't taken by a copy that is updated with `down` and `up` in the meantime", async () => {
     await compose.up("copy", SITE);
     await pass(1);
     await compose.down("shop");
@@ -263,6 +263,17 @@ describe("a domain without a password", () => {
     await compose.down("copy");
     await pass(6);
     await compose.up("copy", SITE);
+    await pass(6);
+    expect(await services()).toEqual([]);
+  });
+
+  it("goes to a renamed project that was tried, and removed before the old one's `down`", async () => {
+    await compose.up("copy", SITE);
+    await pass(1);
+    await compose.down("copy");
+    await compose.down("shop");
+    await compose.up("copy", SITE);
+    await pass(5);
     expect(await services()).toEqual(COPY);
   });
 
