@@ -180,7 +180,7 @@ describe("in a cluster", () => {
     await eventually("b has the service", async () => (await b.must("service", "ls")).includes("far"));
     await startMember(b, "far-1", "far");
     const advice = "service update --domain-add far.internal,port=5000 far";
-    await agree(false, `sandbox far-1 listens on port 5000, not on 80: run \`weft ${advice}\``);
+    await agree(false, expect.stringMatching(/^sandbox far-1 listens on ports 5000 and 5001, not on 80: .* port=5000 or port=5001/));
     // The member counted as starting until its host had looked, so requests are held at first.
     const status = (): Promise<string> => doors.status(A, "https://far.internal/", "-k", "--max-time", "2").catch(() => "held");
     await expect.poll(status, { timeout: 45_000 }).toMatch(/^502/);

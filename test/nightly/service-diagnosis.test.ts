@@ -409,3 +409,11 @@ test("with SSH beside the web server, the advice has both ports, and the site is
   await expect.poll(warnings, soon).toEqual([]);
   expect(await isOpen()).toBe(true);
 });
+
+test("with the web server on loopback, the advice doesn't choose the only open port", async () => {
+  await weft("service create --network lab --domain vite.internal vite");
+  await daemon.must("run", "-qd", "--name", "dev", "--service", "vite", "--", "python3", "-c", SSH_SERVER + SERVER, "127.0.0.1", "5173");
+  const problem = async (): Promise<string> =>
+    JSON.parse(await weft("domain ls --format json")).find(({ Domain }: { Domain: string }) => Domain === "vite.internal").Problem;
+  await expect.poll(problem, { timeout: 60_000 }).toMatch(/if port 22 has its web server, run .* It also has port 5173 on loopback/);
+});

@@ -134,7 +134,7 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
       domainsOf(service).some((one) => portOf(service, one) === port));
   const cause = isOfService ? "member listens elsewhere" : "port closed";
   if (there.length === 0)
-    return missed(cause, say`${name} listens on ${portsText(open)}, not on ${wanted}: ${remedyOf(sandbox, service, port, open)}`);
+    return missed(cause, say`${name} listens on ${portsText(open)}, not on ${wanted}: ${remedyOf(sandbox, service, port, sockets)}`);
   const where = there.every(isLoopback)
     ? "on its loopback interface"
     : there.some((one) => one.address === "0.0.0.0")
@@ -143,33 +143,42 @@ export function closedPort(context: ViewContext, sandbox: SandboxRecord, arrival
   return missed(cause, say`${name} listens on port ${wanted}, but only ${where}: ${remedy`make it listen on all addresses`}`);
 }
 
-/** Reports whether the image or the user has named a port on which nothing listens yet. Gitea's SSH server starts before its web server. */
-const awaitsOtherPort = ({ exposed }: SandboxRecord, known: readonly number[]): boolean =>
-  exposed.some(({ protocol, ports }) => protocol === "tcp" && !known.some((port) => ports.first <= port && port <= ports.last));
+/** Names the other ports at which the web server may be. Gitea's SSH server starts before it, and Vite only listens on loopback. */
+function otherCandidates({ exposed }: SandboxRecord, sockets: readonly Listening[], port: number): string {
+  const known = [port, ...sockets.map((one) => one.port)];
+  const idle = exposed.filter(({ protocol, ports }) => protocol === "tcp" && !known.some((one) => ports.first <= one && one <= ports.last));
+  const open = openPorts(sockets);
+  const hidden = [...new Set(sockets.map((one) => one.port))].filter((one) => one !== port && !open.includes(one));
+  const ofHidden = hidden.length === 0 ? "" : `. It also has ${portsText(hidden)} on loopback: a web server must listen on all addresses`;
+  const ofIdle = idle.length === 0 ? "" : `. It also exposes ${portsText(idle.map(({ ports }) => ports.first))}, where nothing listens`;
+  return ofHidden + ofIdle;
+}
 
-/** `open`: the ports that could replace `port`. Weft doesn't send requests to them, so it only picks one if there is no other. */
-function remedyOf(sandbox: SandboxRecord, service: ServiceRecord | undefined, port: number, open: readonly number[]): Phrase {
+/** For a sandbox with another open port than `port`. Weft sends no requests to those, so it only picks one if there is no other. */
+function remedyOf(sandbox: SandboxRecord, service: ServiceRecord | undefined, port: number, sockets: readonly Listening[]): Phrase {
+  const open = openPorts(sockets).filter((one) => one !== port);
   const domain = domainsOf(service).find((one) => portOf(service!, one) === port);
   if (service === undefined || domain === undefined)
     return open.length === 1 ? remedy`make the two ports match` : remedy`use one of those, or make it listen on ${port}`;
   const isByLabel = Boolean(sandbox.labels[DOMAIN_LABEL]) && labelledDomains(service).includes(domain);
-  if (open.length === 1 && !awaitsOtherPort(sandbox, [port, ...open])) {
-    const fixed = (one: Domain): Domain => (leadsToMembers(one) && portOf(service, one) === port ? { ...one, port: open[0]! } : one);
-    return isByLabel
-      ? remedy`use ${label(DOMAIN_LABEL, labelledDomains(service).map(fixed).map(shownSpec).join(","))}`
-      : remedy`run ${command(`weft service update --domain-add ${routeSpec(fixed(domain))} ${service.name}`)}`;
+  const others = otherCandidates(sandbox, sockets, port);
+  if (open.length > 1) {
+    const where = isByLabel ? `in the label ${DOMAIN_LABEL}` : `of service ${service.name}`;
+    const options = open.map((one) => `port=${one}`);
+    return remedy`give ${domainText(domain)} ${where} the option ${listed(options, "or")}, whichever serves HTTP${others}`;
   }
-  const where = isByLabel ? `in the label ${DOMAIN_LABEL}` : `of service ${service.name}`;
-  if (open.length <= 1) return remedy`give ${domainText(domain)} ${where} the port of its web server, once that listens`;
-  const options = open.map((one) => `port=${one}`);
-  return remedy`give ${domainText(domain)} ${where} the option ${listed(options, "or")}, whichever serves HTTP`;
+  const fixed = (one: Domain): Domain => (leadsToMembers(one) && portOf(service, one) === port ? { ...one, port: open[0]! } : one);
+  const step = isByLabel
+    ? say`use ${label(DOMAIN_LABEL, labelledDomains(service).map(fixed).map(shownSpec).join(","))}`
+    : say`run ${command(`weft service update --domain-add ${routeSpec(fixed(domain))} ${service.name}`)}`;
+  return others === "" ? remedy`${step}` : remedy`if port ${open[0]!} has its web server, ${step}${others}`;
 }
 
 /** The remedy for a member that speaks another protocol than HTTP at its domain's port. */
 export function toWebPort(context: ViewContext, sandbox: SandboxRecord, port: number): Phrase {
-  const others = openPorts(socketsOf(context, sandbox, { protocol: "tcp" }) ?? []).filter((one) => one !== port);
-  if (others.length === 0) return remedy`give its domain the port of a web server, or the option h2c if it speaks gRPC`;
-  return remedyOf(sandbox, serviceOf(context, sandbox), port, others);
+  const sockets = socketsOf(context, sandbox, { protocol: "tcp" }) ?? [];
+  if (openPorts(sockets).some((one) => one !== port)) return remedyOf(sandbox, serviceOf(context, sandbox), port, sockets);
+  return remedy`give its domain the port of a web server, or the option h2c if it speaks gRPC${otherCandidates(sandbox, sockets, port)}`;
 }
 
 /**

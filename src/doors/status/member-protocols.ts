@@ -26,11 +26,11 @@ export interface Asked {
   readonly isServing: boolean;
 }
 
-/** `swapped`: it speaks HTTPS instead of HTTP, or the reverse. `foreign`: it speaks neither. */
-type Verdict = "fits" | "swapped" | "foreign";
+/** `swapped`: it speaks HTTPS instead of HTTP, or the reverse. `foreign`: it speaks neither. `closes`: it does so without an answer. */
+type Verdict = "fits" | "swapped" | "foreign" | "closes";
 
 /** `foreign`: the server has sent something that is no HTTP. `silent`: no answer in time. */
-type Outcome = "works" | "fails" | "foreign" | "silent";
+type Outcome = "works" | "fails" | "foreign" | "closes" | "silent";
 
 interface Finding {
   readonly member: string;
@@ -47,22 +47,22 @@ type Connect = () => Promise<Socket>;
 function outcomeOn(socket: Socket, ask: (resolve: (outcome: Outcome) => void) => void): Promise<Outcome> {
   return new Promise<Outcome>((resolve) => {
     setTimeout(() => resolve("silent"), ANSWER_MS).unref();
-    socket.on("error", () => resolve("fails"));
+    socket.on("error", () => resolve("closes"));
     ask(resolve);
   }).finally(() => socket.destroy());
 }
 
-/** Node's code for an answer that doesn't begin with "HTTP/". Caddy accepts some of the answers that get its other codes. */
-const NOT_HTTP = "HPE_INVALID_CONSTANT";
+/** By Node's codes. Caddy accepts some of the answers that get other codes of Node's parser. */
+const OUTCOMES: Readonly<Record<string, Outcome>> = { HPE_INVALID_CONSTANT: "foreign", ECONNRESET: "closes" };
 
 /** At a port for HTTPS, Go and nginx answer a plain request with 400, and Proxmox with a redirect to the same page. */
-function tryPlain(socket: Socket, host: string): Promise<Outcome> {
+function tryPlain(socket: Socket, host: string, method = "HEAD", path = "/"): Promise<Outcome> {
   const headers = { host, "x-forwarded-proto": "https", "user-agent": "weft-health-check", connection: "close" };
   return outcomeOn(socket, (resolve) => {
-    const call = request({ createConnection: () => socket, method: "HEAD", headers }, ({ statusCode, headers: { location = "" } }) =>
+    const call = request({ createConnection: () => socket, method, path, headers }, ({ statusCode, headers: { location = "" } }) =>
       resolve(statusCode === 400 || /^https:\/\/[^/]+\/?$/.test(location) ? "fails" : "works"),
     );
-    call.on("error", ({ code }: NodeJS.ErrnoException) => resolve(code === NOT_HTTP ? "foreign" : "fails")).end();
+    call.on("error", ({ code = "" }: NodeJS.ErrnoException) => resolve(OUTCOMES[code] ?? "fails")).end();
   });
 }
 
@@ -73,21 +73,25 @@ function tryTls(socket: Socket, servername: string): Promise<Outcome> {
   });
 }
 
-/**
- * A member that fails in its domain's way needs further evidence against it, because a web server may close the connection of a request
- * that it dislikes. After that, only success in its domain's way counts.
- */
-async function verdictOf(connect: Connect, { name, protocol }: Domain, before: Verdict | null): Promise<Verdict> {
+/** A web server may close the connection of a HEAD, or of another path. Only a visitor's request shows that it answers none. */
+async function tryAsVisitor(connect: Connect, host: string, path: string): Promise<Outcome> {
+  const outcome = await tryPlain(await connect(), host);
+  return outcome === "closes" ? await tryPlain(await connect(), host, "GET", encodeURI(path) || "/") : outcome;
+}
+
+/** Once a member doesn't fit, only success in its domain's way counts. */
+async function verdictOf(connect: Connect, { name, path, protocol }: Domain, before: Verdict | null): Promise<Verdict> {
   const host = name.replace("*", "www");
-  const tryOwn = protocol === "https" ? tryTls : tryPlain;
-  const tryOther = protocol === "https" ? tryPlain : tryTls;
-  const own = await tryOwn(await connect(), host);
+  const plain = (): Promise<Outcome> => tryAsVisitor(connect, host, path);
+  const secure = async (): Promise<Outcome> => await tryTls(await connect(), host);
+  const own = await (protocol === "https" ? secure() : plain());
   if (own === "works") return "fits";
-  if (before !== null && before !== "fits") return before;
+  if (before === "swapped" || before === "foreign") return before;
   if (own === "silent") return "fits";
-  const other = await tryOther(await connect(), host);
+  const other = await (protocol === "https" ? plain() : secure());
   if (other === "works") return "swapped";
-  return own === "foreign" || other === "foreign" ? "foreign" : "fits";
+  if (own === "foreign" || other === "foreign") return "foreign";
+  return protocol !== "https" && own === "closes" ? "closes" : "fits";
 }
 
 /** The first domain for each port of the members. */
@@ -137,7 +141,7 @@ export class MemberProtocols {
     for (let left = tries; left > 0; left--) {
       if (left < tries) await pause(TRY_MS, undefined, { ref: false });
       found = await verdictOf(connect, domain, found).catch(() => found);
-      if (found === "fits" || (found !== null && domain.protocol !== "https")) break;
+      if (found === "fits" || (found !== null && found !== "closes" && domain.protocol !== "https")) break;
     }
     finding.verdict = found;
     finding.isAsking = false;
@@ -150,6 +154,8 @@ export class MemberProtocols {
       if (finding?.port !== port || finding.verdict === null || finding.verdict === "fits") continue;
       const warn = diagnostic("domain-protocol", finding.member);
       if (finding.verdict === "foreign") return warn`sandbox ${finding.member} doesn't speak HTTP/1.1 at port ${port}: ${toOtherPort()}`;
+      if (finding.verdict === "closes")
+        return warn`sandbox ${finding.member} closes connections to port ${port} without answering an HTTP request: ${toOtherPort()}`;
       const isPlain = domain.protocol === "https";
       const changed: Domain = { ...domain, port, protocol: isPlain ? "http" : "https" };
       const advice = labelledDomains(service).includes(domain)

@@ -61,15 +61,21 @@ it.each(["git.example.com", "git.example.com,https"])("warns of an SSH server be
   await expect.poll(await memberWith(greet, domain, () => 0), { timeout: 30_000 }).toBe(true);
 });
 
+it("warns of a server that closes each connection without an answer, as Redis does", async () => {
+  const close = (socket: Socket): void => void socket.once("data", () => socket.end());
+  await expect.poll(await memberWith(close, "git.example.com", () => 0), { timeout: 30_000 }).toBe(true);
+});
+
 it.each([
-  ["closes the connection, as nginx can", ""],
-  ["has a header that only Node rejects", "HTTP/1.1 200 OK\r\nBad Header: 1\r\n\r\n"],
-])("doesn't warn of a web server that %s", async (_, answer) => {
+  ["only answers a GET of the domain's path, as nginx can", /^GET \/api /, "HTTP/1.1 200 OK\r\n\r\n"],
+  ["has a header that only Node rejects", /^HEAD /, "HTTP/1.1 200 OK\r\nBad Header: 1\r\n\r\n"],
+])("doesn't warn of a web server that %s", async (_, wanted, answer) => {
   let closed = 0;
-  const serve = (socket: Socket): void => void socket.on("close", () => closed++).once("data", () => socket.end(answer));
-  const isWarned = await memberWith(serve, "git.example.com", () => 0);
+  const serve = (socket: Socket): void =>
+    void socket.on("close", () => closed++).once("data", (request) => (wanted.test(String(request)) ? socket.write(answer) : socket.end()));
+  const isWarned = await memberWith(serve, "git.example.com/api", () => 0);
   isWarned();
-  // It is asked in both ways, and the second socket closes after the verdict.
+  // It is asked twice, and the second socket closes with the verdict.
   await expect.poll(() => closed, { timeout: 30_000 }).toBe(2);
   expect(isWarned()).toBe(false);
 });
