@@ -79,6 +79,17 @@ describe.each(["plain", "published"])("on the network %s", (network) => {
   });
 });
 
+it("`weft connections` calls neither leg of a listed site's connection refused", async () => {
+  const name = await caller("plain", "--egress", `${PUBLIC}:443`);
+  const download = door.daemon.cli(["sandbox", "exec", name, "--", ...CURL, "--rate", "2/s", `https://${PUBLIC}/[1-20]`]);
+  const verdicts = async (): Promise<string[]> => {
+    const lines: { Verdict: string }[] = await door.daemon.json("connections", name);
+    return lines.map(({ Verdict }) => Verdict);
+  };
+  await expect.poll(verdicts, { timeout: 9000 }).toEqual(["allowed", "allowed"]);
+  await download;
+});
+
 it("a member reaches its own domain", async () => {
   expect(await statuses("web-1")).toEqual([200, 200, 200]);
 });

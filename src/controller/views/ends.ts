@@ -44,7 +44,7 @@ export interface EndView {
 }
 
 export interface JudgedConnection {
-  readonly client: Pick<EndView, "address" | "judged">;
+  readonly client: Pick<EndView, "address" | "judged" | "home">;
   readonly server: Pick<EndView, "address" | "judged">;
   readonly called: string;
   /** IP protocol number. */
@@ -148,7 +148,8 @@ export interface Verdict {
 export function judge(context: AbsenceContext, { client, server, called, protocol, port }: JudgedConnection): Verdict {
   const wanted = { protocol: PROTOCOL_NAMES.get(protocol) ?? "other", number: port } as const;
   const steps = [
-    ...(client.judged === undefined ? [] : stepsAt(context, client.judged, "egress", called, wanted)),
+    // A client of another network has passed its own lists there, with the address that it called before the host's NAT.
+    ...(client.judged === undefined || client.home !== undefined ? [] : stepsAt(context, client.judged, "egress", called, wanted)),
     ...(server.judged === undefined ? [] : stepsAt(context, server.judged, "ingress", client.address, wanted)),
   ];
   const refusing = steps.find(({ isAllowed }) => !isAllowed);
