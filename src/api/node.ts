@@ -129,7 +129,9 @@ export function nodeHandlers(
   return {
     ...warningHandlers(facts),
     async Status(request) {
-      const hosts = request.cluster ? cluster.calledHosts() : [];
+      const isExcused = (name: string): boolean => facts.accepted.has({ code: "host-down", object: name });
+      const called = request.cluster ? cluster.calledHosts() : [];
+      const hosts = called.map((host) => (isExcused(host.name) ? { ...host, mayBeAbsent: true as const } : host));
       const status = await statusMessage();
       return { ...status, clusterHosts: hosts.length, clusterDiagnostics: await ofCluster(hosts, status.diagnostics!, controller.names) };
     },

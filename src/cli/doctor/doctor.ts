@@ -124,7 +124,7 @@ async function ask(client: ApiClient, socket: string): Promise<Answers | WeftErr
 
 /** Asks the daemon for everything that the checks need. */
 export async function answersOf(client: ApiClient): Promise<Answers> {
-  const [info, { peers: fixed }, { peers: keyed }, { networks }, { sandboxes }] = await Promise.all([
+  const [info, { peers: fixed }, { peers: allKeyed }, { networks }, { sandboxes }] = await Promise.all([
     client.call("node", "Info", {}),
     client.call("staticPeer", "List", {}),
     client.call("key", "List", {}),
@@ -133,10 +133,11 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
   ]);
   const shared = networks.filter(({ configOnly }) => !configOnly);
   // Each of these calls may wait for a manager, so they are made at the same time.
-  const [{ members, distant }, inspected] = await Promise.all([
+  const [{ members, distant, excused }, inspected] = await Promise.all([
     membersOf(client, info),
     Promise.all(shared.map(({ id }) => client.call("network", "Inspect", { network: id }))),
   ]);
+  const keyed = allKeyed.filter(({ node }) => !excused.includes(node));
   const overlays = inspected.map((one) => overlayOf(one, members));
   const containers = sandboxes.flatMap(({ name, engine }) => (engine === "docker" ? name : []));
   // An earlier daemon returns no lengths.
@@ -147,11 +148,15 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
 
 /**
  * The cluster's other hosts that this host can connect to: `members` with the address that their overlays use, and those of other private
- * networks with their public one.
+ * networks with their public one. `excused`: the names of those that are down with the user's consent, which aren't checked.
  */
 async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__Output) {
   const { cluster } = status!;
-  const { nodes } = cluster === null || cluster.state === "alone" ? { nodes: [] } : await client.call("cluster", "ListNodes", {});
+  const { nodes: all } = cluster === null || cluster.state === "alone" ? { nodes: [] } : await client.call("cluster", "ListNodes", {});
+  const { accepted } = status!.acceptedWarnings ? await client.call("node", "ListWarnings", {}) : { accepted: [] };
+  const isAccepted = (name: string): boolean => accepted.some(({ code, object }) => code === "host-down" && object === name);
+  const excused = all.flatMap(({ name, state, mayBeAbsent }) => (state !== "ready" && (mayBeAbsent || isAccepted(name)) ? name : []));
+  const nodes = all.filter(({ name }) => !excused.includes(name));
   const isCallable = (address: string): boolean => underlay.some((own) => isIpv6(own.address) === isIpv6(address));
   const near = nodes.filter(({ self, roaming, elsewhere, way }) => !self && !roaming && !elsewhere && way?.kind !== "relayed");
   const members = near.flatMap(({ name, addresses, vxlanPort: port, clusterPort, joinedAt: createdAt }): (Peer & ClusterHost)[] => {
@@ -163,7 +168,7 @@ async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__
       ? [{ name, address: outside.address, clusterPort: outside.clusterPort, isElsewhere: true }]
       : [],
   );
-  return { members, distant };
+  return { members, distant, excused };
 }
 
 function overlayOf({ network, peers }: InspectNetworkResponse__Output, members: readonly Peer[]): Overlay {
