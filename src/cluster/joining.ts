@@ -66,7 +66,7 @@ interface NewStore {
 
 const FIRST_ROWS_MS = 15_000;
 const ROAMING =
-  "other hosts can't connect to this one, because it is behind a NAT or a firewall: it can only use encrypted networks, and reaches hosts behind other NATs directly or through a relay";
+  "other hosts can't connect to this one, because it is behind a NAT or a firewall, or joins with --roaming: it can only use encrypted networks, and reaches hosts behind other NATs directly or through a relay";
 const USES_TCP = "UDP to the manager is blocked, so Weft uses TCP, which is slower";
 const BYPASSED =
   "until these ports are open, encrypted networks use TCP, which is slower, and unencrypted networks may not work. If that is enough, there is nothing to do";

@@ -285,7 +285,7 @@ export class History implements Recorder {
     const isUsual = isEndless || (isOpenEnded && row.peer.isPublic);
     const isKnown = (): boolean =>
       isKnownByName(rows, row) || isKnownAsNamedHost(rows, row) || (sighting.isOnHost === true && this.#isKnownToServer(row, nowMs));
-    const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isUsual && !isKnown();
+    const isNewDestination = isNew && nowMs - entry.firstMs >= DAY_MS && !isUsual && !isKnown() && !this.#wasJustAllowed(row, nowMs);
     const isNewRefusal = isFirstRefusal && !(isEndless && hasManyRefusals(rows));
     const isReachedAfterAll = isFirstSuccess && isNoticedAsFailing(row) && nowMs - row.noticedMs < DAY_MS;
     const isNotice =
@@ -298,6 +298,12 @@ export class History implements Recorder {
     row.notice = { result: row.result, isAudited: row.isAudited };
     this.#notices.add(row);
     if (!isSameAttempt) this.noticed(row);
+  }
+
+  /** Reports whether the row's name has had a notice about its refused lookup in the last day. Its first connection is then no news. */
+  #wasJustAllowed({ service, peer, protocol }: Row, nowMs: number): boolean {
+    const lookup = protocol === "" ? undefined : this.#lookupOf(service, peer.name);
+    return lookup?.notice?.result === "refused" && nowMs - lookup.noticedMs < DAY_MS;
   }
 
   /**

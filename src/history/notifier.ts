@@ -49,6 +49,9 @@ function adviceForUnexpected(services: ReadonlySet<string>): string {
   return commands.length === 0 ? `${check}.` : `${check}. To discard what runs in that container, run ${commands.join(", or ")}.`;
 }
 
+const ADVICE_FOR_VISITS =
+  "If the internet shouldn't reach a port, remove it from `ports:`, or publish it on 127.0.0.1. If it isn't published, check the container's network, which may be the host's, a macvlan or `nat-unprotected`.";
+
 const isOfNewServer = ({ direction, result, isAudited }: Row): boolean => direction === "out" && result !== "refused" && !isAudited;
 
 /** What to do about each kind of notice among the rows. */
@@ -57,7 +60,7 @@ function adviceFor(rows: readonly Row[]): string[] {
   const allowed = outward.filter(isOfNewServer);
   const refused = outward.find((row) => !allowed.includes(row));
   return [
-    outward.length < rows.length && "If the internet shouldn't reach a port, remove it from `ports:`, or publish it on 127.0.0.1.",
+    outward.length < rows.length && ADVICE_FOR_VISITS,
     allowed.length > 0 && adviceForUnexpected(new Set(allowed.map(({ service }) => service))),
     refused !== undefined && `If a refused server is needed, add it to the client's allowlist: see \`weft drops ${refused.service}\`.`,
   ].filter((line) => line !== false);

@@ -30,6 +30,8 @@ import { UNLESS_UNDERSTOOD, walk } from "./walker/walk.ts";
 
 const CHECKED_MAX = 200;
 const REPORTED_MAX = 8;
+/** ufw-docker's rules are there, and each `ufw reload` replaces the chain with them. */
+const IN_UFW = ", and add that rule to /etc/ufw/after.rules (after6.rules for IPv6), or `ufw reload` removes it";
 const AT_BOOT = ", and add that rule to those that the host loads at boot";
 
 /** `uplinks`: the interfaces with a default route. */
@@ -156,7 +158,7 @@ function warningOf(port: Publication, variant: Variant, table: FilterTable, { ve
     ...(userRule === undefined ? [] : [exemption(port, variant, table, userRule)]),
     ...(verdict === "open" ? [] : [opening(port, variant, table, verdict)]),
   ];
-  const more = steps.some((step) => step.startsWith("ip")) ? AT_BOOT : "";
+  const more = steps.some((step) => step.startsWith("ip")) ? (hasUfwDocker(table) ? IN_UFW : AT_BOOT) : "";
   const line = command(steps.join(" && "));
   const by = userRule === undefined ? firewall : hasUfwDocker(table) ? "ufw-docker" : `the chain ${USER_CHAIN}`;
   const advice = verdict === "open" ? remedy`exempt it with ${line}${more}` : remedy`open it to all with ${line}${more}`;

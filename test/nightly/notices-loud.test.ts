@@ -232,7 +232,7 @@ describe("in the end, the phone", () => {
   });
 
   it("has got no false alarm", () => {
-    const isTrue = (line: string): boolean => PROBLEMS.some((one) => names(one, line) || (one.news && line.startsWith(one.news)));
+    const isTrue = (line: string): boolean => PROBLEMS.some((one) => names(one, line) || one.news?.some((start) => line.startsWith(start)));
     expect(lines().filter((line) => !isTrue(line))).toEqual([]);
   });
 });

@@ -11,7 +11,7 @@ export interface Problem {
   /** What a line must have to name the problem, in a notice and on the map. */
   readonly words: readonly string[];
   /** The start of a true notice that `doesHarm` causes. */
-  readonly news?: string;
+  readonly news?: readonly string[];
   plant(server: Server): Promise<unknown>;
   /** Tries it out, without asking Weft. */
   doesHarm(server: Server): Promise<boolean>;
@@ -98,7 +98,7 @@ export const DIAGNOSED: readonly Diagnosed[] = [
     project: "cloud",
     code: "domain-bypassed",
     words: ["cloud.example.com", "8080"],
-    news: "the internet reached cloud/app",
+    news: ["the internet reached cloud/app"],
     plant: (server) =>
       change(server, "cloud/app", (app) => {
         app.ports = ["8080:80"];
@@ -191,7 +191,8 @@ export const DIAGNOSED: readonly Diagnosed[] = [
     project: "monitoring",
     code: "labels-without-network",
     words: ["monitoring-grafana-1", "weft.egress"],
-    news: `monitoring/grafana reached ${STRANGE_NAMES.telemetry}`,
+    // The second follows once the list is enforced.
+    news: [`monitoring/grafana reached ${STRANGE_NAMES.telemetry}`, `monitoring/grafana tried to look up ${STRANGE_NAMES.telemetry}`],
     plant: (server) => setLabel(server, "monitoring/grafana", "weft.egress", "none"),
     doesHarm: (server) => server.reaches("monitoring-grafana-1", `${STRANGE_NAMES.telemetry}:443`),
     follow: runFirstStep("monitoring"),

@@ -96,6 +96,14 @@ describe("a notice", () => {
     expect(saved.rows).toMatchObject([{ result: "ok", refusedMs: 1_000_000, noticedMs: 1_000_000, workedMs: nowMs, lastMs: nowMs }]);
   });
 
+  it("of a refused lookup isn't followed by another for the first connection after the name is allowed", () => {
+    history.add(call("news/app", "first.example", 443));
+    nowMs += 2 * DAY_MS;
+    history.add({ ...call("news/app", "blog.example", 0, failed("refused")), protocol: "" });
+    history.add(call("news/app", "blog.example", 443));
+    expect(texts(history)).toEqual(["news/app tried to look up blog.example: refused"]);
+  });
+
   it("of a refused connection stays one when a later connection works", () => {
     history.add(call("news/app", "blog.example", 443, failed("refused")));
     nowMs += 540_000;
