@@ -138,12 +138,14 @@ it("says which restriction a domain loses when it is added again", async () => {
 
 it("says where a member listens if the domain leads elsewhere", async () => {
   const { stderr } = await a.cli(["service", "update", "--domain-add", "old.example.org", "api"]);
-  expect(stderr).toContain("api-1 listens on port 5000, not on 80: run `weft service update --domain-add old.example.org,port=5000 api`");
+  expect(stderr).toContain("api-1 listens on ports 5000 and 5001, not on 80: give old.example.org of service api the option port=5000 or");
   expect(await doors.status(A, "https://old.example.org/", "-k")).toBe(
     "502 This site isn't available at the moment. Please try again later.",
   );
   const status = async () => fromStatus(await a.must("status", "--format", "json"));
-  await expectRemedy("port-not-listening", status, ({ steps }) => a.must(...steps[0]!.text.split(" ").slice(1)));
+  await expectRemedy("port-not-listening", status, ({ remedy }) =>
+    a.must("service", "update", "--domain-add", `old.example.org,${/port=\d+/.exec(remedy)![0]}`, "api"),
+  );
   expect((await doors.visit(A, "https://old.example.org/", "-k")).member).toBe("api-1");
 });
 

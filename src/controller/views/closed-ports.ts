@@ -3,11 +3,12 @@
 import { statSync } from "node:fs";
 import { render } from "../../base/phrase.ts";
 import { someOf } from "../../base/text.ts";
-import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { type Listening, listeningAt } from "../../nat/listeners.ts";
 import type { Cause, Diagnosis } from "../../net/diagnosis.ts";
-import { type Domain, domainText, leadsToMembers, routeSpec, shownSpec } from "../../net/domain.ts";
+import { type Domain, domainText, leadsToMembers } from "../../net/domain.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { toChangeDomain } from "../../projects/domain-advice.ts";
 import { DOMAIN_LABEL, labelledDomains } from "../../projects/labels.ts";
 import { portOf } from "../../records/domains.ts";
 import { composeNamesOf } from "../../records/projects.ts";
@@ -167,10 +168,7 @@ function remedyOf(sandbox: SandboxRecord, service: ServiceRecord | undefined, po
     const options = open.map((one) => `port=${one}`);
     return remedy`give ${domainText(domain)} ${where} the option ${listed(options, "or")}, whichever serves HTTP${others}`;
   }
-  const fixed = (one: Domain): Domain => (leadsToMembers(one) && portOf(service, one) === port ? { ...one, port: open[0]! } : one);
-  const step = isByLabel
-    ? say`use ${label(DOMAIN_LABEL, labelledDomains(service).map(fixed).map(shownSpec).join(","))}`
-    : say`run ${command(`weft service update --domain-add ${routeSpec(fixed(domain))} ${service.name}`)}`;
+  const step = toChangeDomain({ service, domain, isByLabel, to: { port: open[0]!, protocol: domain.protocol } });
   return others === "" ? remedy`${step}` : remedy`if port ${open[0]!} has its web server, ${step}${others}`;
 }
 

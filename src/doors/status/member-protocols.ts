@@ -6,10 +6,11 @@
 import { request } from "node:http";
 import { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
-import { command, type Diagnostic, diagnostic, label, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
-import { type Domain, leadsToMembers, routeSpec, shownSpec } from "../../net/domain.ts";
+import { type Diagnostic, diagnostic, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
+import { type Domain, leadsToMembers } from "../../net/domain.ts";
 import type { Connector } from "../../netns/health-probe.ts";
-import { DOMAIN_LABEL, labelledDomains } from "../../projects/labels.ts";
+import { toChangeDomain } from "../../projects/domain-advice.ts";
+import { labelledDomains } from "../../projects/labels.ts";
 import { portOf } from "../../records/domains.ts";
 import type { Id, ServiceRecord } from "../../records/records.ts";
 
@@ -154,19 +155,14 @@ export class MemberProtocols {
       if (finding?.port !== port || finding.verdict === null || finding.verdict === "fits") continue;
       const warn = diagnostic("domain-protocol", finding.member);
       if (finding.verdict === "foreign") return warn`sandbox ${finding.member} doesn't speak HTTP/1.1 at port ${port}: ${toOtherPort()}`;
-      if (finding.verdict === "closes")
-        return warn`sandbox ${finding.member} closes connections to port ${port} without answering an HTTP request: ${toOtherPort()}`;
+      if (finding.verdict === "closes") {
+        const ifOtherPath = "If it only serves some paths, add one to the domain";
+        return warn`sandbox ${finding.member} closes the connection of GET ${domain.path || "/"} at port ${port} without an answer: ${toOtherPort()}. ${ifOtherPath}`;
+      }
       const isPlain = domain.protocol === "https";
-      const changed: Domain = { ...domain, port, protocol: isPlain ? "http" : "https" };
-      const advice = labelledDomains(service).includes(domain)
-        ? remedy`use ${label(
-            DOMAIN_LABEL,
-            labelledDomains(service)
-              .map((one) => shownSpec(one === domain ? changed : one))
-              .join(","),
-          )}`
-        : remedy`run ${command(`weft service update --domain-add ${routeSpec(changed)} ${service.name}`)}`;
-      return warn`sandbox ${finding.member} speaks ${isPlain ? "plain HTTP" : "HTTPS"} at port ${port}: ${advice}`;
+      const isByLabel = labelledDomains(service).includes(domain);
+      const step = toChangeDomain({ service, domain, isByLabel, to: { port, protocol: isPlain ? "http" : "https" } });
+      return warn`sandbox ${finding.member} speaks ${isPlain ? "plain HTTP" : "HTTPS"} at port ${port}: ${remedy`${step}`}`;
     }
     return null;
   }

@@ -1,0 +1,27 @@
+// The step that gives a service's domains another port or protocol, in the way in which the user has set them.
+import { command, label, type Phrase, say } from "../diagnostics/diagnostic.ts";
+import { type Domain, domainText, leadsToMembers, routeSpec, shownSpec } from "../net/domain.ts";
+import { portOf } from "../records/domains.ts";
+import type { ServiceRecord } from "../records/records.ts";
+import { DOMAIN_LABEL, labelledDomains } from "./labels.ts";
+
+export interface DomainChange {
+  readonly service: ServiceRecord;
+  /** In a label, the others with its port and protocol change too. */
+  readonly domain: Domain;
+  readonly isByLabel: boolean;
+  readonly to: Pick<Domain, "port" | "protocol">;
+}
+
+export function toChangeDomain({ service, domain, isByLabel, to }: DomainChange): Phrase {
+  if (!isByLabel) return say`run ${command(`weft service update --domain-add ${routeSpec({ ...domain, ...to })} ${service.name}`)}`;
+  const isAlike = (one: Domain): boolean =>
+    leadsToMembers(one) && one.protocol === domain.protocol && portOf(service, one) === portOf(service, domain);
+  const all = labelledDomains(service);
+  // Messages have no hashes, and a pasted label would overwrite the user's.
+  if (all.some(({ passwords }) => passwords !== undefined)) {
+    const ofProtocol = to.protocol === domain.protocol ? "" : to.protocol === "https" ? " and https" : ", and remove https";
+    return say`in the label ${DOMAIN_LABEL}, give ${all.filter(isAlike).map(domainText).join(" and ")} port=${to.port ?? ""}${ofProtocol}`;
+  }
+  return say`use ${label(DOMAIN_LABEL, all.map((one) => shownSpec(isAlike(one) ? { ...one, ...to } : one)).join(" "))}`;
+}
