@@ -240,7 +240,10 @@ export interface CreateServiceRequest {
 
 /** Fields of a project's service that Weft sets by itself. They are stored as they are, because they come from a record or a claim. */
 export type ProjectFields = Partial<
-  Pick<ServiceRecord, "project" | "composeName" | "givenDomains" | "formerDomains" | "awaitedNetworks" | "createdAt" | "passwords" | "auth">
+  Pick<
+    ServiceRecord,
+    "project" | "composeName" | "givenDomains" | "formerDomains" | "rivals" | "awaitedNetworks" | "createdAt" | "passwords" | "auth"
+  >
 >;
 
 /** Absent fields stay as they are, or get their defaults. */

@@ -110,13 +110,8 @@ const keptNetwork = row({
 });
 export type KeptNetwork = Readonly<z.infer<typeof keptNetwork>>;
 
-const keptService = row({
-  record: serviceRecord,
-  /** From when it had no container. */
-  since: time,
-  /** The services of other projects that were already asking for one of its domains then, by `giverOf`. See rivals.ts. */
-  rivals: z.array(z.string()).exactOptional(),
-});
+/** `since`: from when it had no container. */
+const keptService = row({ record: serviceRecord, since: time });
 export type KeptService = Readonly<z.infer<typeof keptService>>;
 
 const project = row({

@@ -17,5 +17,5 @@ export function settingsOf(service: ServiceRecord): { readonly passwords: number
 /** Reports whether a project needs a record of the service, which has had no container for this long. */
 export function isWorthKeeping(service: ServiceRecord, unusedMs: number): boolean {
   const holds = service.composeName !== undefined && service.domains !== undefined && unusedMs < GRACE_MS;
-  return holds || !isMadeByLabels(service) || Object.values(settingsOf(service)).some((count) => count > 0);
+  return holds || service.rivals !== undefined || !isMadeByLabels(service) || Object.values(settingsOf(service)).some((count) => count > 0);
 }

@@ -305,6 +305,7 @@ const service = row({
   composeName: z.string().exactOptional(),
   givenDomains: z.record(z.string(), z.array(z.string())).exactOptional(),
   formerDomains: z.array(z.string()).exactOptional(),
+  rivals: z.array(z.string()).exactOptional(),
   awaitedNetworks: z.array(z.object({ name: z.string(), ipv4: address.nullable(), ipv6: address.nullable() })).exactOptional(),
 }) satisfies z.ZodType<ServiceRecord>;
 

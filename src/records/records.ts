@@ -352,6 +352,8 @@ export interface ServiceRecord {
   readonly givenDomains?: Readonly<Record<string, readonly string[]>>;
   /** Domains that labels have taken away while it had a password or a login. No other service gets them from labels. */
   readonly formerDomains?: readonly string[];
+  /** The services of other projects that have asked for one of its domains while it had them: "copy/web". See src/projects/rivals.ts. */
+  readonly rivals?: readonly string[];
   /** Of a user's service: the networks of projects that are down, to which it returns. */
   readonly awaitedNetworks?: readonly AwaitedNetwork[];
 }

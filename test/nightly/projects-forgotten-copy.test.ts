@@ -22,7 +22,7 @@ afterAll(() => lab.dispose());
 // On a shared network, production's service still exists for five minutes after `down`.
 it.each([
   ["shop", HOST_ONLY, ["restart", "up -d --force-recreate", "down", "up -d"]],
-  ["wiki", "{ name: proxy, external: true }", ["restart", "up -d --force-recreate", "stop", "start"]],
+  ["wiki", "{ name: proxy, external: true }", ["restart", "up -d --force-recreate", "stop", "start", "down", "up -d"]],
 ])("keeps the domain of %s, on the network %s, until the printed command", async (project, network, steps) => {
   const domain = `${project}.example.com`;
   const copy = `${project}-copy`;

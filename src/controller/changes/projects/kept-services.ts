@@ -6,6 +6,7 @@ import { isSamePlace } from "../../../net/domain.ts";
 import { containsAddress, parsePrefix } from "../../../net/prefix.ts";
 import { isSameService, type Kept, leftRestricted } from "../../../projects/holds.ts";
 import { isMadeByLabels, labelledDomains, PUBLISH } from "../../../projects/labels.ts";
+import type { Ask } from "../../../projects/matching.ts";
 import { rivalsOf } from "../../../projects/rivals.ts";
 import { isWorthKeeping } from "../../../projects/settings.ts";
 import { specOf } from "../../../records/published-ports.ts";
@@ -13,7 +14,7 @@ import type { AwaitedNetwork, Id, NetworkRecord, ServiceRecord } from "../../../
 import type { Context } from "../../state/context.ts";
 import { changeProject, forgetServices, keptServices, projectRows, projectsOf } from "../../state/projects.ts";
 import type { CreateServiceRequest, ServiceNetworkRequest } from "../../types.ts";
-import { factsOf, leadsCluster } from "../../views/claims.ts";
+import { factsOf, leadsCluster, liveServices } from "../../views/claims.ts";
 import { networksOf } from "../../views/membership.ts";
 import { withoutOptions } from "../../views/service-labels.ts";
 import { createService, removeService, updateService } from "../services/change.ts";
@@ -33,12 +34,24 @@ export async function keepService(context: Context, service: ServiceRecord, isSh
   const record = awaited.length === 0 ? service : { ...service, awaitedNetworks: [...(service.awaitedNetworks ?? []), ...awaited] };
   const since = new Date(Date.parse(context.clock.nowIso()) - unusedMs).toISOString();
   const rivals = service.domains === undefined ? [] : rivalsOf({ record, since }, factsOf(context).asks);
-  const isNeeded = isWorthKeeping(withoutOptions(service), unusedMs) || leftRestricted(service, []).length > 0 || rivals.length > 0;
-  const kept = isNeeded ? [{ record, since, ...(rivals.length > 0 && { rivals }) }] : [];
+  const withRivals = rivals.length === 0 ? record : { ...record, rivals };
+  const isNeeded = isWorthKeeping(withoutOptions(withRivals), unusedMs) || leftRestricted(service, []).length > 0;
+  const kept = isNeeded ? [{ record: withRivals, since }] : [];
   await changeProject(context, project, isShared && projectRows(context) !== undefined, (before) => ({
     ...before,
     services: [...before.services.filter((one) => !isSameService(one.record, service)), ...kept],
   }));
+}
+
+/** Stores in each service which other projects were refused its domains. They may be gone before the service is. */
+export async function noteRivals(context: Context, refused: readonly Ask[]): Promise<void> {
+  const asks = refused.filter(({ mayDeploy }) => mayDeploy);
+  if (asks.length === 0) return;
+  const nowMs = Date.parse(context.clock.nowIso());
+  for (const { record, unusedMs, isChangeable } of liveServices(context)) {
+    const rivals = rivalsOf({ record, since: new Date(nowMs - unusedMs).toISOString() }, asks);
+    if (isChangeable && rivals.length > (record.rivals?.length ?? 0)) await updateService(context, record.id, { fields: { rivals } });
+  }
 }
 
 export async function retireService(context: Context, id: Id): Promise<void> {
@@ -55,9 +68,9 @@ export async function forgetOutdated(context: Context): Promise<void> {
   // A service that is being retired still has its domains.
   const restricts = (record: ServiceRecord): boolean =>
     services.some(({ id }) => id === record.id) || leftRestricted(record, served).length > 0;
-  const isOutdated = ({ record, since, rivals, isShared }: Kept): boolean =>
+  const isOutdated = ({ record, since, isShared }: Kept): boolean =>
     (!isShared || leadsCluster(context)) &&
-    (!(isWorthKeeping(withoutOptions(record), nowMs - Date.parse(since)) || restricts(record) || rivals !== undefined) ||
+    (!(isWorthKeeping(withoutOptions(record), nowMs - Date.parse(since)) || restricts(record)) ||
       services.some((one) => one.id !== record.id && isSameService(one, record) && (one.cluster || !isShared)));
   await forgetServices(context, keptServices(context).filter(isOutdated));
 }
@@ -73,6 +86,7 @@ export function requestFor(kept: ServiceRecord): CreateServiceRequest {
     domains: (kept.domains ?? []).filter((domain) => !labelled.some((one) => isSamePlace(one, domain))),
     fields: {
       ...{ createdAt, ...(passwords && { passwords }), ...(auth && { auth }), ...(formerDomains && { formerDomains }) },
+      ...(kept.rivals && { rivals: kept.rivals }),
       ...{ ...(project && { project }), ...(composeName && { composeName }) },
     },
   };

@@ -29,7 +29,7 @@ import { usedByPolicies } from "../../views/label-warnings.ts";
 import { enlistRefused } from "../containers/membership.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 import { followContainers, followsLabels, publishClaims, readDomains, rememberDomains } from "./claims.ts";
-import { forgetOutdated, retireService, returns } from "./kept-services.ts";
+import { forgetOutdated, noteRivals, retireService, returns } from "./kept-services.ts";
 import { followOwners } from "./owners.ts";
 import { refusalOf, setUp, takeDomains } from "./services.ts";
 import { withdrawSpares } from "./spares.ts";
@@ -107,6 +107,7 @@ async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<voi
   if (renamed.some(({ record }) => !context.state.services.has(record.id))) projectsOf(context).nameFreed();
   for (const { from, domains } of plan.expired)
     if (isOurs(from.record.cluster)) await tidy(context, from.record.name, takeDomains(context, from.record.id, domains));
+  await tidy(context, "", noteRivals(context, [...plan.refusals.keys()]));
   await tidy(context, "", forgetOutdated(context));
   if (leads) await tidy(context, "", shareFailures(context, plan, failures));
   const whyNot = (ask: Ask): Reason | null => {

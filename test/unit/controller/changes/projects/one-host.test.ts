@@ -267,14 +267,18 @@ describe("a domain without a password", () => {
     expect(await services()).toEqual([]);
   });
 
-  it("goes to a renamed project that was tried, and removed before the old one's `down`", async () => {
+  it("isn't taken by a copy that goes down before the original, and comes up first", async () => {
     await compose.up("copy", SITE);
     await pass(1);
     await compose.down("copy");
     await compose.down("shop");
+    await compose.up("shop", SITE);
+    await restart();
+    await compose.down("shop");
     await compose.up("copy", SITE);
-    await pass(5);
-    expect(await services()).toEqual(COPY);
+    await pass(600);
+    expect(await services()).toEqual([]);
+    expect(warnings()).toContain(HAND_OVER);
   });
 
   it("goes at once to another service of the project", async () => {
