@@ -61,11 +61,15 @@ export const addressesOf = ({ server, row }: Flow): readonly string[] => (server
 /** A sandbox with `weft.egress` can't send to these, whatever the list has. */
 export const isMulticast = ({ server }: Flow): boolean => server.kind === "address" && /^(22[4-9]\.|23\d\.|255\.|ff..:)/.test(server.name);
 
-/** The name of one of this host's domains opens its ports like that of any other server. */
+/**
+ * The name of one of this host's domains opens its ports like that of any other server. A server that fails now may be such a site that is
+ * down, and the host's address would open all others.
+ */
 function withSites(row: HistoryRow__Output, { sites }: Layout): HistoryRow__Output {
   const isOpened = ({ name, protocol, first, last }: Layout["sites"][number]): boolean =>
     covers(name, row.peer) && protocol === row.protocol && first <= row.port && row.port <= last;
-  return row.hostAddress !== "" && !row.direct && sites.some(isOpened)
+  const isFailing = row.protocol === "tcp" && ["closed", "unanswered"].includes(row.result);
+  return row.hostAddress !== "" && !row.direct && (sites.some(isOpened) || isFailing)
     ? { ...row, hostAddress: "", calledAddresses: [], public: !isPrivateName(row.peer) }
     : row;
 }

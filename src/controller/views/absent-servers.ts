@@ -17,13 +17,14 @@ import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
 import { gatewaysOf, servicesAt } from "../plan/own-sites.ts";
 import { stationNetwork } from "../plan/policies.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
-import type { ApplyContext } from "../state/context.ts";
+import type { ApplyContext, ViewContext } from "../state/context.ts";
 import { stepsAt } from "./explain.ts";
 
 export type AbsenceContext = Pick<
-  ApplyContext,
-  "attached" | "clock" | "cluster" | "drivers" | "features" | "names" | "openNames" | "overShare" | "state"
->;
+  ViewContext,
+  "attached" | "cluster" | "drivers" | "features" | "names" | "openNames" | "overShare" | "state"
+> &
+  Pick<ApplyContext, "clock">;
 
 export interface WantedPort {
   readonly protocol: Protocol | "other";
@@ -107,7 +108,7 @@ function absentSite(
 }
 
 /** Reports whether another program than Weft's sites may answer at the host's port, such as the user's own proxy. No name opens that. */
-function hasServerBesidesDoor(
+export function hasServerBesidesDoor(
   context: AbsenceContext,
   address: string,
   { protocol, number }: WantedPort,

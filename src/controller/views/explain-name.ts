@@ -8,6 +8,7 @@ import { asEnforced } from "../../policy/audit.ts";
 import { allowedAs } from "../../policy/led-names.ts";
 import { coversPort } from "../../policy/listed.ts";
 import { composeReference } from "../../records/compose-references.ts";
+import { HTTPS_PORT } from "../../records/domains.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { mayLookUp, namedLists, opensName } from "../plan/allowlists.ts";
@@ -15,6 +16,7 @@ import { viewEndpoints } from "../plan/endpoints.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext, ViewContext } from "../state/context.ts";
 import type { ExplainedStep, Explanation } from "../types.ts";
+import { type AbsenceContext, hasServerBesidesDoor } from "./absent-servers.ts";
 import { type ExplainRequest, explain, explainedEnds, isStation, namedSandbox } from "./explain.ts";
 import { meaningOf } from "./listed-names.ts";
 import { findNetwork } from "./networks.ts";
@@ -72,6 +74,14 @@ function entryFor(address: string, port: ExplainRequest["port"]): string {
   return `${bracketed(address)}:${port.number}${port.protocol === "tcp" ? "" : `/${port.protocol}`}`;
 }
 
+/** An entry for the front door's port would open all of its sites, so it is only advised for another program's. */
+function adviceAtHost(context: AbsenceContext, name: string, address: string, port: ExplainRequest["port"]): string {
+  const hasOtherServer = hasServerBesidesDoor(context, address, port ?? { protocol: "tcp", number: HTTPS_PORT }, [name]);
+  return hasOtherServer
+    ? `: allow ${entryFor(address, port)} too`
+    : ", which doesn't serve it at the moment. A site of Weft's needs no further entry";
+}
+
 /** `addresses`: from `resolveExplained`. */
 export function explainResolved(context: Records, request: ExplainRequest, addresses: readonly string[]): Explanation {
   const [client, name] = [clientOf(context, request), request.to.toLowerCase()];
@@ -103,7 +113,7 @@ export function explainResolved(context: Records, request: ExplainRequest, addre
     const address = tried[0]!;
     // A loopback address leads the client to itself.
     const isHost = isHostAddress(context, all[0].network, address) && addressRange(parseAddress(address)) !== "loopback";
-    const ofHost = isHost ? `, an address of this host: allow ${entryFor(address, request.port)} too` : "";
+    const ofHost = isHost ? `, an address of this host${adviceAtHost(context, name, address, request.port)}` : "";
     return noting(all[0], `because the name leads to ${address}${ofHost}`, ({ by, isAllowed }) => !isAllowed && seemsOpen(by));
   }
   const completed = context.names.searchOf?.(client.id).map((domain) => `${name}.${domain}`) ?? [];

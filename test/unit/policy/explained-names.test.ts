@@ -1,7 +1,9 @@
 // `weft policy explain` and the verdicts of `weft connections`, for names outside. The oracle is the engine, with the controller's rules.
 import { expect, it } from "vitest";
+import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import { connects } from "../../support/engine/engine-verdict.ts";
 import { startController } from "../../support/fakes/controller.ts";
+import { MemoryNat } from "../../support/fakes/memory-nat.ts";
 
 const ZONE: Readonly<Record<string, string>> = {
   ...{ "pay.example": "93.184.0.7", "nas.example": "192.168.50.1", "rebound.example": "10.1.0.1" },
@@ -9,7 +11,7 @@ const ZONE: Readonly<Record<string, string>> = {
 const GIVEN = { name: "host.docker.internal", address: "172.17.0.1" };
 
 async function boxWith(egress: string) {
-  const bench = await startController();
+  const bench = await startController({ options: { nat: new MemoryNat() } });
   const { controller, names } = bench;
   names.outside = ({ name, family }) => (family === 4 && ZONE[name] ? [ZONE[name]] : []);
   await controller.restore();
@@ -49,8 +51,9 @@ it.each([
   expect({ engine, explained, listed }).toEqual({ engine: expected, explained: expected, listed: expected });
 });
 
-it.each(["rebound.example:80", "internet"])("with the list %s, names the entry that a domain of this host needs", async (list) => {
-  const { explain } = await boxWith(list);
+it.each(["rebound.example:80", "internet"])("with the list %s, names the entry that the user's own proxy needs", async (list) => {
+  const { bench, explain } = await boxWith(list);
+  await bench.controller.sandboxes.create({ name: "traefik", networks: [{ network: "lab" }], publish: [parsePortSpec("80:80")] });
   expect((await explain("rebound.example")).steps[0]!.by).toBe(
     "--egress, because the name leads to 10.1.0.1, an address of this host: allow 10.1.0.1:80 too",
   );

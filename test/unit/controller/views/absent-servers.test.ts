@@ -32,7 +32,9 @@ async function monitorWith(egress: string, address = HOST) {
     const drops = allowlists.refused("box").wanted.map(({ destination }) => destination);
     return { passes: connects(bench, address, port), notices, drops, absence: absence?.text };
   };
-  return { sandboxes, call };
+  const explain = (number: number): string =>
+    policies.explainResolved({ from: "box", to: SITE, port: { protocol: "tcp", number } }, [address]).steps[0]!.by;
+  return { sandboxes, call, explain };
 }
 
 const refusedAt = (destination: string) => ({ passes: false, notices: 1, drops: [destination], absence: undefined });
@@ -49,6 +51,13 @@ it.each([`${SITE}:${PORT}`, "*.example.com", "internet"])(
     });
   },
 );
+
+it("explains a site that is down without advice that would open the other sites", async () => {
+  const { explain } = await monitorWith(SITE);
+  expect(explain(PORT)).toBe(
+    `--egress, because the name leads to ${HOST}, an address of this host, which doesn't serve it at the moment. A site of Weft's needs no further entry`,
+  );
+});
 
 it("refuses a port that the list lacks", async () => {
   const { call } = await monitorWith(`${SITE}:443`);
