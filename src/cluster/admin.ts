@@ -77,7 +77,7 @@ export interface CalledHost extends Pick<NodeRow, "id" | "name" | "isShortLived"
   readonly isSelf: boolean;
   /** "192.0.2.1:7946". Null: the host can't be reached. */
   readonly place: string | null;
-  /** Whether it is known to be down or unreachable. */
+  /** Whether it is down or unreachable, or hasn't been heard since this daemon started. */
   readonly isAway: boolean;
   readonly identity: () => Identity;
 }

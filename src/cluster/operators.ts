@@ -86,7 +86,7 @@ export class Operators {
     return this.nodes().map(({ node, isSelf, state }) => {
       const [place = null] = nearFamilyFirst(placesOf(node, self), addresses);
       const { id, name, isShortLived, mayBeAbsent } = node;
-      const isAway = ["down", "unreachable"].includes(state);
+      const isAway = ["down", "unreachable", "unknown"].includes(state);
       return { id, name, isSelf, place, isAway, identity, ...(isShortLived && { isShortLived }), ...(mayBeAbsent && { mayBeAbsent }) };
     });
   }
