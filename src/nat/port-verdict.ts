@@ -136,7 +136,8 @@ function choosesClients(table: FilterTable, rule: Rule, undecided: readonly Cond
 }
 
 function isWithin(inner: string, outer: string): boolean {
-  const [small, large] = [inner, outer].map(tryParsePrefix);
+  const small = tryParsePrefix(inner);
+  const large = tryParsePrefix(outer);
   return Boolean(small && large && containsPrefix(large, small));
 }
 

@@ -109,6 +109,12 @@ describe("suggest", () => {
     expect(await suggested()).toBe("office.example:443");
   });
 
+  it("doesn't list the host's address for a site that is down, because that would open all others", async () => {
+    record(call("shop/app", "api.example", 443, { hostAddress: "172.18.0.1" }));
+    record(call("shop/app", "api.example", 443, { connections: 0, receivedBytes: 0, unanswered: 1, hostAddress: "192.168.1.2" }));
+    expect(await suggested()).toBe("api.example:443");
+  });
+
   it("lists the addresses of the host that were called, and `check` wants each", async () => {
     services[0] = service("shop/app", { extraHosts: { "host.docker.internal": "host-gateway" } });
     const calling = (client: string, address: string, more = {}): Sighting =>

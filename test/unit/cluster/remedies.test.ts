@@ -114,6 +114,7 @@ describe("a host that is down", () => {
     a = await restart(a);
     await cluster.compare();
     expect({ state: state(), warnings: read() }).toEqual({ state: expect.stringMatching(/^(down|unknown)$/), warnings: [] });
+    expect(a.host.cluster!.calledHosts().find(({ id }) => id === laptop.host.nodeId)).toMatchObject({ isAway: true, mayBeAbsent: true });
   });
 });
 
