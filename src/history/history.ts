@@ -121,7 +121,7 @@ const isKnownByName = (rows: ServiceRows, row: Row): boolean =>
   !row.isDirect &&
   rows.all().some((one) => one.calledAddresses?.includes(row.peer.name) && portKey(one) === portKey(row));
 
-/** Reports whether the row is for a port of this host that the service has called by a name. That may have been the same call. */
+/** Reports whether the service has already called this port of the host by a DNS name. Observation may have guessed that name. */
 const isKnownAsNamedHost = (rows: ServiceRows, { peer, protocol, port }: Row): boolean =>
   peer.kind === "host" && rows.all().some((one) => one.hostAddress !== undefined && one.protocol === protocol && one.port === port);
 

@@ -73,7 +73,7 @@ function formerHolder(
   // The engine reports with a delay, in which the neighbour may have returned.
   const present = namesOfHolders(context, sandbox, [address]);
   const isListed = (name: string): boolean => opensPort(context, sandbox, viewEndpoint(context, endpoint), name, wanted);
-  // Policies also refuse the addresses that nobody has.
+  // A policy drops traffic to every unused address, so its verdict only counts while a neighbour has the address.
   if (present.length > 0 && isRefusedByPolicy(context, endpoint, address, wanted)) return undefined;
   return [...former, ...present].find(isListed);
 }

@@ -16,7 +16,8 @@ import type { Id, ServiceRecord } from "../../records/records.ts";
 
 const ANSWER_MS = 3000;
 /** A new member usually listens within these tries. After them, each call of `follow` makes one. */
-const [FIRST_TRIES, TRY_MS] = [10, 300];
+const FIRST_TRIES = 10;
+const TRY_MS = 300;
 const AGAIN_MS = 10_000;
 
 export interface Asked {

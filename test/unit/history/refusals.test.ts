@@ -58,10 +58,12 @@ it.each(["db", "git-database"])(
       name: "db",
       networks: [{ network: "lab", aliases: ["git-database"] }],
     });
-    const [attach, lists] = [{ network: "lab" }, { egress: ["db:5432"] }];
+    const attach = { network: "lab" };
+    const lists = { egress: ["db:5432"] };
     await controller.containers.attach({ engine: "docker", namespacePath: "/run/docker/netns/app", name: "app", attach, lists });
     const { sandbox, endpoints } = controller.sandboxes.inspect("app");
-    const [port, address] = [endpoints[0]!.endpoint.id, ofDb[0]!.endpoint.ipv4!.split("/")[0]!];
+    const port = endpoints[0]!.endpoint.id;
+    const address = ofDb[0]!.endpoint.ipv4!.split("/")[0]!;
     await controller.allowlists.lookup(sandbox.id)!.open(name, [address], true);
     const heard: string[] = [];
     controller.allowlists.onRefusedAttempt((attempt) => heard.push(`${attempt.name}:${attempt.port}`));

@@ -45,7 +45,8 @@ it("doesn't warn of a member that is ready for TLS a moment after it listens", a
 });
 
 it("withdraws the warning about a member that took longer", async () => {
-  let [isReady, nowMs] = [false, 0];
+  let isReady = false;
+  let nowMs = 0;
   const isWarned = await lateMember(
     () => isReady,
     () => nowMs,

@@ -164,10 +164,8 @@ describe("a project from before the join", () => {
   it.each(["a down", "l join, l up app:site, a down"])("gets its domain at once, although its namesake had it until %s", async (steps) => {
     const story = await told(`a up db app:site, b up db app:site, b down, b join, b waits, ${steps}, b up db app:site`, "a");
     const own = story.at("b").on.controller.doors.servicesWithDomains();
-    expect([own.filter(({ cluster }) => !cluster).length, story.codes()]).toEqual([
-      1,
-      expect.not.arrayContaining([`b ${"labels-refused" satisfies Code}`]),
-    ]);
+    expect(own.filter(({ cluster }) => !cluster)).toHaveLength(1);
+    expect(story.codes()).not.toContain(`b ${"labels-refused" satisfies Code}`);
   });
 
   it("merges if only one side has data", async () => {
