@@ -336,6 +336,18 @@ function whyListIsCut(auth: string, following: readonly string[]): string | null
   return `a comma ends the URL in auth=, so repeat the parameter: write ${values.map((value) => `${key}=${value}`).join("&")}`;
 }
 
+/**
+ * The values of oauth2-proxy's `allowed_email_domains` look like further sites, which would have no login. A name that has its own `auth=`
+ * is meant as a site, and so is one after white space without a comma. Null: the text has no such list.
+ */
+function whyEmailDomainsAreCut(text: string): string | null {
+  const list = /[?&]allowed_email_domains=([^\s,&]*(?:,\s*[^\s,=/]+\.[^\s,=/]+(?=[\s,]|$)(?![\s,]+auth=))+)/.exec(text)?.[1];
+  if (list === undefined) return null;
+  const values = list.split(/,\s*/).map((value) => withoutSecrets(value));
+  const repeated = values.map((value) => `allowed_email_domains=${value}`).join("&");
+  return `a comma ends the URL in auth=, so ${values[1]} would be another site, without a login. If you mean that, put a space instead of the comma. Otherwise repeat the parameter: write ${repeated}`;
+}
+
 /** The domain with a comma before the restriction that has become a part of its path. Null: its path has none. */
 export function correctedPath({ name, path }: NameAndPath): string | null {
   const [, before, key, value] = OPTION_IN_PATH.exec(path) ?? [];
@@ -380,6 +392,8 @@ function readDomains(text: string, isStored: boolean): Domain[] {
     if (cut !== null) throw wrong(cut);
   }
   if (domains.length === 0) throw wrong(FORM);
+  const cut = isStored ? null : whyEmailDomainsAreCut(text);
+  if (cut !== null) throw wrong(cut);
   const checked = domains.map(checkDomain);
   const twice = isStored ? null : whyListedTwice(checked);
   if (twice !== null) throw wrong(twice);

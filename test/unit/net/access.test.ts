@@ -112,6 +112,8 @@ it.each([
   ["allowed_groups=admins,ops", "allowed_groups=admins&allowed_groups=ops"],
   ["allowed_groups=admins,dev-ops,/staff,token", "allowed_groups=admins&allowed_groups=dev-ops&allowed_groups=/staff"],
   ["allowed_emails=anna@example.com,bob@example.com", "allowed_emails=anna@example.com&allowed_emails=bob@example.com"],
+  ["allowed_email_domains=example.com,example.org", "allowed_email_domains=example.com&allowed_email_domains=example.org"],
+  ["allowed_email_domains=a.com, b.com,from=lan", "allowed_email_domains=a.com&allowed_email_domains=b.com"],
   ["allowed_groups=admins,anna:sesame", "allowed_groups=admins&allowed_groups=VALUE"],
 ])("prints the spelling that works for %s", (query, spelling) => {
   expect(() => parseDomains(CHECK + query)).toThrow(new RegExp(`: write ${spelling}$`));
@@ -122,3 +124,11 @@ it("reads options and further domains after a list of groups", () => {
   expect(parseDomains(`${CHECK}allowed_groups=admins,token,port=81`)).toMatchObject([{ passesToken: true, port: 81 }]);
   expect(parseDomains(`${CHECK}allowed_groups=admins,b.example.com`)).toMatchObject([{ name: "a.example.com" }, { name: "b.example.com" }]);
 });
+
+it.each([" b.example.com", ",b.example.com,auth=http://login.auth:4180/", ",b.example.com/api"])(
+  "reads %j after a domain of email addresses as another site",
+  (more) => {
+    const domains = parseDomains(`${CHECK}allowed_email_domains=example.com${more}`);
+    expect(domains.map(({ name }) => name)).toEqual(["a.example.com", "b.example.com"]);
+  },
+);
