@@ -12,13 +12,14 @@ import { importOf, TMPDIR } from "../support/portable/programs.ts";
 const EXAMPLES = codeOf("docs/programs.md").filter(({ language }) => language === "js");
 const OUTPUTS = { "Serve HTTP": "hello\n", "Ports at localhost": "fetch failed\nhello\n" };
 const RELEASED = codeOf("test/fixtures/released-programs.md");
+const RELEASED_OUTPUTS = { Partition: "AbortError\nup\n", Relay: "+PONG\n" };
 
 it("has no example of more than 15 lines, and none without a test", () => {
   expect(EXAMPLES.map(({ section }) => section)).toEqual(["Reach a database", ...Object.keys(OUTPUTS)]);
   for (const { text } of EXAMPLES) expect(text.trimEnd().split("\n").length).toBeLessThanOrEqual(15);
 });
 
-it.each(Object.entries({ ...OUTPUTS, Partition: "AbortError\nup\n" }))("runs %j, which ends by itself", async (heading, stdout) => {
+it.each(Object.entries({ ...OUTPUTS, ...RELEASED_OUTPUTS }))("runs %j, which ends by itself", async (heading, stdout) => {
   const folder = temporaryFolder();
   const { text } = [...EXAMPLES, ...RELEASED].find(({ section }) => section === heading)!;
   const program = join(folder, "example.mjs");
