@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { eventually } from "../daemon.ts";
 import { type Background, type Host, type Lab, must } from "../hosts.ts";
 import { unpackPartner } from "../packages/partners.ts";
+import { rulesOf } from "../topologies/nat-kinds.ts";
 
 export const ROUTER = "192.0.2.254";
 /** Another address of the router, outside the LAN. */
@@ -14,6 +15,17 @@ export const INTERNET = "198.51.100.7";
 export const ACME_DIRECTORY = `https://${ROUTER}:14000/dir`;
 
 const VALIDITY_S = 90 * 86_400;
+const HOME_ROUTER = "192.168.1.1";
+const HOME_SERVER = "192.168.1.2";
+
+/** How a machine is connected. */
+export interface Uplink {
+  /** In a /24. */
+  readonly address: string;
+  readonly gateway: string;
+  /** Gives the machine eth0, at each boot. */
+  readonly plug: (network: Host) => Promise<void>;
+}
 
 export class StockLan {
   readonly lab: Lab;
@@ -91,8 +103,8 @@ export class StockLan {
     return this.acmeLog.split("Added order").length - 1;
   }
 
-  /** Returns the address for another machine, 192.0.2.1 for the first, and a function that gives it eth0 at each boot. */
-  reserve(): { readonly address: string; readonly plug: (network: Host) => Promise<void> } {
+  /** Returns the uplink for another machine. The first gets 192.0.2.1. */
+  reserve(): Uplink {
     const number = ++this.#machines;
     const mac = `02:00:00:00:00:${number.toString(16).padStart(2, "0")}`;
     let port: string | undefined;
@@ -103,7 +115,27 @@ export class StockLan {
       await this.router.ip(`link add ${port} type veth peer name eth0 address ${mac} netns ${network.path}
         link set ${port} master switch up`);
     };
-    return { address: `192.0.2.${number}`, plug };
+    return { address: `192.0.2.${number}`, gateway: ROUTER, plug };
+  }
+
+  /** Returns the uplink for a machine behind a home router, which takes the LAN's next address, and forwards no port. */
+  async reserveBehindNat(): Promise<Uplink> {
+    const outside = this.reserve();
+    const nat = await this.lab.host(`nat${this.#machines}`);
+    await outside.plug(nat);
+    await nat.ip(`link set eth0 name out0
+      address add ${outside.address}/24 dev out0
+      link set out0 up
+      route add default via ${ROUTER}`);
+    await nat.must(["sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"]);
+    await nat.must(["nft", "-f", "-"], { input: rulesOf("keeps", HOME_SERVER) });
+    const plug = async (network: Host): Promise<void> => {
+      await nat.execute(["ip", "link", "delete", "in0"]);
+      await nat.ip(`link add in0 type veth peer name eth0 netns ${network.path}
+        address add ${HOME_ROUTER}/24 dev in0
+        link set in0 up`);
+    };
+    return { address: HOME_SERVER, gateway: HOME_ROUTER, plug };
   }
 
   /** Adds an A or AAAA record. Names without one don't resolve. */

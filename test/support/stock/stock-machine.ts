@@ -15,7 +15,7 @@ import { debianPackage } from "../packages/debian-package.ts";
 import { ServiceHost } from "../weft-host.ts";
 import { USE_CURRENT_DOCKER } from "./current-docker.ts";
 import { importImages } from "./stock-images.ts";
-import { ACME_DIRECTORY, ROUTER, type StockLan } from "./stock-lan.ts";
+import { ACME_DIRECTORY, ROUTER, type StockLan, type Uplink } from "./stock-lan.ts";
 import { DOCKER, type Suite, stockSystem } from "./stock-systems.ts";
 import { type Outcome, SystemdHost } from "./systemd-host.ts";
 
@@ -24,11 +24,11 @@ const SETTINGS = "/etc/weft/weft.json";
 const ACME_ROOT = "/etc/ssl/acme.pem";
 
 /** Writes what an installer would configure into a folder, which becomes the top layer of the machine's disk. */
-function configure(layer: string, lan: StockLan, name: string, address: string): void {
+function configure(layer: string, lan: StockLan, name: string, { address, gateway }: Uplink): void {
   const files = {
     "/etc/hostname": `${name}\n`,
     "/etc/hosts": `127.0.0.1 localhost\n::1 localhost\n127.0.1.1 ${name}\n`,
-    "/etc/systemd/network/10-eth0.network": `[Match]\nName=eth0\n[Network]\nAddress=${address}/24\nGateway=${ROUTER}\nDNS=${ROUTER}\n`,
+    "/etc/systemd/network/10-eth0.network": `[Match]\nName=eth0\n[Network]\nAddress=${address}/24\nGateway=${gateway}\nDNS=${ROUTER}\n`,
     "/etc/sudoers.d/users": "%sudo ALL=(ALL:ALL) NOPASSWD: ALL\n",
     [ACME_ROOT]: readFileSync(lan.acmeCertificate, "utf8"),
   };
@@ -74,15 +74,15 @@ export class StockMachine extends ServiceHost {
   static async boot(
     lan: StockLan,
     name: string,
-    { hasCgroupV2 = false, isLxc = false, suite = "trixie" as Suite } = {},
+    { hasCgroupV2 = false, isLxc = false, isBehindNat = false, suite = "trixie" as Suite } = {},
   ): Promise<StockMachine> {
-    const { address, plug } = lan.reserve();
+    const uplink = isBehindNat ? await lan.reserveBehindNat() : lan.reserve();
     const layer = join(lan.folder, `machine-${name}`);
-    configure(layer, lan, name, address);
-    const system = await SystemdHost.boot(lan.shared, `${layer}:${await stockSystem(suite)}`, plug, hasCgroupV2, isLxc);
+    configure(layer, lan, name, uplink);
+    const system = await SystemdHost.boot(lan.shared, `${layer}:${await stockSystem(suite)}`, uplink.plug, hasCgroupV2, isLxc);
     lan.lab.defer(() => system.end());
     await system.must("sh", "-ec", FIRST_BOOT);
-    return new StockMachine(lan, address, system, suite);
+    return new StockMachine(lan, uplink.address, system, suite);
   }
 
   execute(argv: readonly string[]): ReturnType<SystemdHost["execute"]> {

@@ -28,12 +28,12 @@ export class NewsProject {
     this.#domain = domain;
   }
 
-  /** Writes its folder, which is the same on all machines. */
-  async copyTo(machine: StockMachine): Promise<void> {
+  /** Writes its folder, which is the same on all machines. `network`: the YAML of its default network. */
+  async copyTo(machine: StockMachine, network = networkWithId(`id-of-${this.name}`)): Promise<void> {
     const { services, volumes } = parse(codeOf("docs/tutorial.md").find(isComposeFile)!.text);
     services.app.ports = [`${this.#port}:8080`];
     if (this.#domain !== null) services.app.labels = { "weft.domain": this.#domain };
-    const networks = { default: parse(networkWithId(`id-of-${this.name}`)) };
+    const networks = { default: parse(network) };
     await machine.write(`${this.name}/.env`, "PASSWORD=password\n");
     await machine.write(`${this.name}/compose.yaml`, stringify({ services, volumes, networks }));
   }
@@ -71,6 +71,16 @@ export class NewsProject {
     const refusing: string[] = [];
     for (const url of this.#urlsOf(apps)) if (!(await this.#write(apps[0]!.lan, url))) refusing.push(url);
     return refusing;
+  }
+
+  /** Keeps writing rows until `work` has ended. `expectAllRows` then demands those that were acknowledged. */
+  async writeDuring(apps: readonly StockMachine[], work: Promise<unknown>): Promise<void> {
+    let hasEnded = false;
+    void Promise.allSettled([work]).then(() => {
+      hasEnded = true;
+    });
+    while (!hasEnded) await this.#refusing(apps);
+    await work;
   }
 
   /** Fails if a row is acknowledged. */

@@ -10,7 +10,8 @@ import { debianPackage } from "../packages/debian-package.ts";
 import { earlierPackage, earlierWeft } from "../packages/earlier.ts";
 import { newKey, PUBLISH_FILES, releaseWith } from "../packages/publishing.ts";
 import { VERSION } from "../packages/release.ts";
-import { ROUTER, type StockLan } from "./stock-lan.ts";
+import { ACME_DIRECTORY, ROUTER, type StockLan } from "./stock-lan.ts";
+import { StockMachine } from "./stock-machine.ts";
 import type { SystemdHost } from "./systemd-host.ts";
 
 const SERVER = fileURLToPath(new URL("../manual/folder-server.mjs", import.meta.url));
@@ -19,7 +20,7 @@ export const DOWNLOAD = `curl -fsSL ${SITE}/install.sh`;
 /** The command of the installation page. */
 export const INSTALL = `${DOWNLOAD} | sudo sh`;
 export const EARLIER = "0.3.0";
-const COMMITS = { [EARLIER]: "16d71a77", "0.4.0": "6a45e6b1", "0.5.0": "f0f60344" } as const;
+const COMMITS = { [EARLIER]: "16d71a77", "0.4.0": "6a45e6b1", "0.5.0": "f0f60344", "0.6.0": "a0cfabe8" } as const;
 export type Earlier = keyof typeof COMMITS;
 
 /** Building a release's own package would take minutes, so this relabels the current one. 0.3.0 had no weft-acme. */
@@ -57,6 +58,17 @@ export class StockRepository {
       'mkdir -p /etc/ssl/certs && cat "$0" >> /etc/ssl/certs/ca-certificates.crt',
       host.give(this.#lan.acmeCertificate),
     );
+  }
+
+  /** Boots a machine with Docker, and installs the published Weft with the installation page's command. */
+  async bootServer(name: string, { isBehindNat = false } = {}): Promise<StockMachine> {
+    const machine = await StockMachine.boot(this.#lan, name, { hasCgroupV2: true, isBehindNat });
+    await machine.installDocker();
+    await this.introduceTo(machine.system);
+    await machine.must(INSTALL);
+    await machine.addSettings({ acme: { directory: ACME_DIRECTORY, root: "/etc/ssl/acme.pem" } });
+    await machine.must("sudo systemctl restart weft");
+    return machine;
   }
 
   async publishEarlier(version: Earlier = EARLIER): Promise<void> {

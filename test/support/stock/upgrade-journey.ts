@@ -9,10 +9,10 @@ import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { eventually } from "../daemon.ts";
 import { type Background, Host, Lab } from "../hosts.ts";
 import { VERSION } from "../packages/release.ts";
-import { ACME_DIRECTORY, INTERNET, StockLan } from "./stock-lan.ts";
-import { StockMachine } from "./stock-machine.ts";
+import { INTERNET, StockLan } from "./stock-lan.ts";
+import type { StockMachine } from "./stock-machine.ts";
 import { warningsOf } from "./stock-projects.ts";
-import { type Earlier, INSTALL, StockRepository } from "./stock-repository.ts";
+import { type Earlier, StockRepository } from "./stock-repository.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 900_000 });
 
@@ -41,16 +41,6 @@ let b: StockMachine;
 const connections = new Map<string, Background>();
 let expectMore: (() => Promise<void>) | undefined;
 const holders: Background[] = [];
-
-async function server(name: string): Promise<StockMachine> {
-  const machine = await StockMachine.boot(lan, name, { hasCgroupV2: true });
-  await machine.installDocker();
-  await repository.introduceTo(machine.system);
-  await machine.must(INSTALL);
-  await machine.addSettings({ acme: { directory: ACME_DIRECTORY, root: "/etc/ssl/acme.pem" } });
-  await machine.must("sudo systemctl restart weft");
-  return machine;
-}
 
 const inspect = (machine: StockMachine, container: string, format: string): Promise<string> =>
   machine.system.must("docker", "inspect", "--format", format, container);
@@ -122,7 +112,7 @@ export function upgradeJourney(earlier: Earlier, more?: More): Journey {
     lan = await StockLan.start(lab);
     repository = await StockRepository.start(lan);
     await repository.publishEarlier(earlier);
-    [a, b] = await Promise.all([server("a"), server("b")]);
+    [a, b] = await Promise.all([repository.bootServer("a"), repository.bootServer("b")]);
     await lan.point(SHOP, a.address);
     await lan.point(LIVE, b.address);
     await b.must(`sudo ${/weft cluster join .*/.exec(await a.must("sudo weft cluster init"))![0]}`);
