@@ -314,6 +314,35 @@ describe.each(BUILDS)("limits (%s)", (build) => {
       expect(sent("box", "allowed", datagram(443, 5000))).toBe(1);
     });
 
+    describe("after a segment of a connection that the sandbox has forgotten", () => {
+      const RESET = { source: 5432, destination: 40000, flags: RST, sequence: 7000 };
+      const afterStray = (): Engine => {
+        const engine = network(build);
+        const stray = tcp({ source: 40000, destination: 5432, flags: ACK, sequence: 1, acknowledgment: 7000 }, pattern(30));
+        expect(passes(engine, "other", "box", from("other", stray))).toBe(true);
+        return engine;
+      };
+
+      it("lets its reset out, once, and nothing after it", () => {
+        const engine = afterStray();
+        expect(passes(engine, "box", "other", to("other", tcp(RESET)))).toBe(true);
+        expect(passes(engine, "box", "other", to("other", tcp(RESET)))).toBe(false);
+        expect(passes(engine, "box", "other", to("other", segment(5432, 40000, ACK)))).toBe(false);
+      });
+
+      it.each([
+        ["another sequence number", "other", tcp({ ...RESET, sequence: 7001 })],
+        ["another port", "other", tcp({ ...RESET, destination: 40001 })],
+        ["another address", "neighbor", tcp(RESET)],
+        ["data", "other", tcp(RESET, pattern(4))],
+        ["an acknowledgement", "other", tcp({ ...RESET, flags: RST | ACK })],
+      ] as const)("drops a reset with %s, and notes no attempt", (_, host, reset) => {
+        const engine = afterStray();
+        expect(passes(engine, "box", host, to(host, reset))).toBe(false);
+        expect(engine.exports.refusalCount()).toBe(0);
+      });
+    });
+
     it("notes what was refused", () => {
       const engine = network(build);
       engine.run([

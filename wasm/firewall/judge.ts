@@ -4,7 +4,7 @@
 //
 //   sandbox ─> others    passes if it belongs to a known connection, or if the sandbox's rules allow it to begin one
 //   others ─> sandbox    the same, if the sandbox has rules about callers. Otherwise it passes, and begins a connection, except for TCP
-//                        segments other than a SYN: they may belong to one that was refused
+//                        segments other than a SYN: they may belong to one that was refused. The sandbox may only reset those (strays)
 //
 // The port says which sandbox has sent a frame, whatever addresses the frame has. Callers are known by their addresses. For a sandbox with
 // rules about callers, these are checked in each packet against what the control plane knows (sender), because a neighbour can guess the
@@ -51,6 +51,7 @@ import { isError, isIcmp, portsOf, tcpFlagsOf } from "./protocols";
 import { isErrorDue } from "./remote-callers";
 import { allow, end, isOver, mayGoOn, OF_SENDER } from "./revise";
 import { hasBorrowedSource, isFrom, isFromOutside, isTrue, mayAnswer, misleads } from "./sender";
+import { noteStray, resetsStray } from "./strays";
 
 /** Distinguish fragments that pass here from fragments that lb has translated. */
 const FRAGMENTS_HERE: u32 = 0x10000;
@@ -162,6 +163,7 @@ function mayLeave(packet: Packet, lists: u32, errors: u32, onward: u32): bool {
     drop(packet, DROP_EGRESS_DENIED);
     return false;
   }
+  if (known === null && resetsStray(packet)) return true;
   const answers = known === null && isAnswer(port, protocol);
   const isCalled = answers || (known === null && isEchoReply(packet));
   if (isCalled && !allow(port, lists & ~OF_SENDER, low, high, protocol, answers ? transport.source() : 0)) {
@@ -298,6 +300,8 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, toSender: u32, on
     connections.touch(known, false, flags);
   } else if (lists != 0 || protocol != <u32>IP_PROTOCOL_TCP || isCall) {
     connections.begin(by);
+  } else {
+    noteStray(packet, receiver);
   }
   if (lists != 0 && (packet.flags & FRAGMENT) != 0) {
     fragments.remember(domain, ip, protocol, fragments.AS_IT_IS, 0, 0, ethernet.source(packet.offset), 0);
@@ -307,7 +311,8 @@ function mayArrive(packet: Packet, receiver: u32, errors: u32, toSender: u32, on
 
 /** Drops the packet and notifies its sender where that is useful. `destination`: a port. Always reports false. */
 function refuse(packet: Packet, protocol: u32, destination: u32, errors: u32): bool {
-  if (tell(packet, errors)) refusals.note(packet, protocol, destination);
+  // A reset is the late end of a connection, and no attempt to reach somebody.
+  if (tell(packet, errors) && (tcpFlagsOf(packet) & tcp.RST) == 0) refusals.note(packet, protocol, destination);
   drop(packet, DROP_EGRESS_DENIED);
   return false;
 }
