@@ -48,10 +48,14 @@ export function membershipOf(facts: MembershipFacts): Membership {
   return dataInUse.length > 0 ? { kind: "waiting", dataInUse } : { kind: "member" };
 }
 
-/** A member that is up stays one when a new domain reaches it before the owner. */
+/**
+ * A member that is up stays one when a new domain reaches it before the owner. `share` also accepts the first domains of the services that
+ * had no container at that time.
+ */
 function domainsToCompare({ domains, isUpAsMember, sharing }: MembershipFacts): DomainsByService {
-  const isNew = ([service]: [string, unknown]): boolean => !Object.hasOwn(sharing.domains ?? {}, service);
-  return isUpAsMember ? Object.fromEntries(Object.entries(domains).filter(isNew)) : domains;
+  const counts = ([service]: [string, unknown]): boolean =>
+    Object.hasOwn(sharing.domains ?? {}, service) ? !isUpAsMember : sharing.choice !== "shared";
+  return Object.fromEntries(Object.entries(domains).filter(counts));
 }
 
 /** Reports whether this host has run the cluster's project, or its user has asked for that. `id`: empty if that has none. */

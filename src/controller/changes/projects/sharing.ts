@@ -145,7 +145,7 @@ export async function chooseSharing(context: Context, project: string, choice: N
     );
   const accepted = domainsByService(listedOf(context, project));
   await changeSharing(context, project, ({ hasClashed: _, ...before }) =>
-    choice === "shared" ? { ...before, choice, own: [], domains: { ...before.domains, ...accepted } } : { ...before, choice },
+    choice === "shared" ? { ...before, choice, own: [], domains: accepted } : { ...before, choice },
   );
   context.log("info", choice === "shared" ? "project shared with the cluster" : "project separated from the cluster", { name: project });
   book.changed();

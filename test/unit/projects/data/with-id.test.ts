@@ -278,6 +278,16 @@ describe("a copy with the same id waits", () => {
     expect(story.databases()).toBe(databases);
   });
 
+  it.each([
+    ["a new host", "a up db app:site"],
+    ["a former member", `${SITE}, b down`],
+  ])("but not on %s that has run `share` before it had containers", async (_, steps) => {
+    const story = await told(`${steps}, b share, b up db app:other`);
+    expect(story.databases()).toBe("a>a b>a");
+    await story.tell("b down");
+    await expect(story.tell("b up db app")).rejects.toThrow(SHARE);
+  });
+
   it("and `separate` holds although the id matches", async () => {
     const story = await told(`${SITE}, b separate, b down, b reboot, b up db app:site`);
     expect(story.databases()).toBe("a>a b>b");
