@@ -58,6 +58,11 @@ async function expectAllowlists(machine: StockMachine): Promise<void> {
   expect(await connects(machine, "guest", "db 5432")).toBe(false);
 }
 
+/** The spare has a warning under both versions. */
+async function expectNoOtherWarning(machine: StockMachine): Promise<void> {
+  await expect.poll(async () => (await warningsOf(machine)).filter((code) => code !== "second-copy"), SOON).toEqual([]);
+}
+
 /** Checks the rows, the owner, the domain and its certificate, the allowlists and the history. */
 async function expectEverything(): Promise<void> {
   await news.expectAllRows([a, b], home);
@@ -86,7 +91,7 @@ async function upgradeAll(): Promise<void> {
   }
   for (const machine of [a, b, home]) {
     await expect.poll(() => machine.must("weft cluster keys ls --format '{{.ForwardSecrecy}}'"), SOON).toBe("true\ntrue");
-    await expect.poll(() => warningsOf(machine), SOON).toEqual([]);
+    await expectNoOtherWarning(machine);
   }
 }
 
@@ -128,7 +133,7 @@ it(`keeps everything while one host after the other goes back to ${EARLIER}`, as
     await install(machine, `apt-get download weft=${EARLIER} weft-caddy=${EARLIER} && sudo ${downgrade} --yes`, EARLIER);
     await expectEverything();
   }
-  for (const machine of [a, b, home]) await expect.poll(() => warningsOf(machine), SOON).toEqual([]);
+  for (const machine of [a, b, home]) await expectNoOtherWarning(machine);
 });
 
 it("keeps everything through a second upgrade, and a reboot behind the NAT", async () => {

@@ -2,6 +2,7 @@
 // acknowledged. All copies of the database have the same password and administrator, so only the rows reveal a split.
 // @needs image:miniflux/miniflux image:postgres:17
 // @reads docs/tutorial.md
+import { setTimeout } from "node:timers/promises";
 import { expect } from "vitest";
 import { parse, stringify } from "yaml";
 import { codeOf, isComposeFile } from "../manual/pages.ts";
@@ -13,6 +14,8 @@ export const SOON = { timeout: 180_000, interval: 1000 };
 const LOGIN = "admin:password";
 /** The front door takes turns, so this many requests reach each app several times. */
 const VISITORS = 4;
+/** Miniflux hashes the password for each request, so a tight loop would take all of the CPU. */
+const WRITE_PERIOD_MS = 2000;
 
 export class NewsProject {
   readonly name: string;
@@ -79,7 +82,7 @@ export class NewsProject {
     void Promise.allSettled([work]).then(() => {
       hasEnded = true;
     });
-    while (!hasEnded) await this.#refusing(apps);
+    while (!hasEnded) await Promise.all([this.#refusing(apps), setTimeout(WRITE_PERIOD_MS)]);
     await work;
   }
 
