@@ -67,7 +67,8 @@ function remedyFor({ Name, Labels }: NetworkAnswer, containers: readonly ListedC
     return `run \`${stopGuests}docker compose --project-name ${shellWord(project)} stop; docker network rm ${shellWord(Name)}\``;
   }
   if (Labels?.[CREATED_LABEL] !== undefined) return "move its containers to another network, or remove them";
-  return `stop its containers, and run \`docker network rm ${shellWord(Name)}\``;
+  // Compose doesn't create an external network, so its projects couldn't start without a new one.
+  return `stop its containers, and run \`docker network rm ${shellWord(Name)}; docker network create ${shellWord(Name)}\``;
 }
 
 /** Returns the exit code, which isn't 0 while Docker needs Weft. */

@@ -15,7 +15,7 @@ it("quotes the names of networks and projects", async () => {
   const said: string[] = [];
   await checkRemoval({ stateDir: "", docker: { api: "", plugin: null } }, (line) => said.push(line));
   expect(said.slice(1, 3)).toEqual([
-    "  $spare: stop its containers, and run `docker network rm '$spare'`",
+    "  $spare: stop its containers, and run `docker network rm '$spare'; docker network create '$spare'`",
     "  my net `id`: run `docker compose --project-name 'my shop' stop; docker network rm 'my net `id`'`",
   ]);
 });
