@@ -27,6 +27,7 @@ import { type AgentOptions, managerOptions, ROWS } from "./member/options.ts";
 import { NUMBERS_SKIPPED } from "./member/store-role.ts";
 import { placesOf } from "./node-places.ts";
 import { roleWarnings } from "./operators.ts";
+import { isPortable } from "./portable-hosts.ts";
 import { type JoinRequest, signedPart } from "./protocol.ts";
 import { newHexId } from "./random-id.ts";
 import { locateRestored } from "./restored-site.ts";
@@ -323,15 +324,18 @@ export class Joining {
   /** Leaves out addresses that this host has itself: a manager at another provider may have the same private one. */
   #managersAt(named: readonly string[]): ManagerAddress[] {
     if (named.length === 0) throw invalidArgument("no manager: specify the address of one, as `weft cluster token` prints it");
-    const { clusterPort, isOwnAddress } = this.#options;
+    const { clusterPort, isOwnAddress, features = FEATURES } = this.#options;
     const all = named.map((text) => managerAt(text, clusterPort));
     const places = all.filter(
       ({ host, port }) => port !== clusterPort || tryParseAddress(host) === null || !isOwnAddress?.(canonicalAddress(host)),
     );
     if (places.length > 0) return places;
     const { host } = all[0]!;
+    const onOneMachine = isPortable({ features: namesOf(features) })
+      ? ". If the manager runs on this machine, a portable host can't join it. Connect a program or container through the manager's daemon instead, as with `weft run --network NETWORK`"
+      : "";
     throw invalidArgument(
-      `${host} is an address of this host itself: use an address at which it reaches the manager, such as its public one. If the manager has ${host} too, as behind the NAT of virtual machines, set underlayAddresses on the manager to its other address, and restart its daemon`,
+      `${host} is an address of this host itself: use an address at which it reaches the manager, such as its public one. If the manager has ${host} too, as behind the NAT of virtual machines, set underlayAddresses on the manager to its other address, and restart its daemon${onOneMachine}`,
     );
   }
 

@@ -123,7 +123,9 @@ function refuseMistaken(list: ListName, word: string): void {
     refuse("omit the allowlist to allow everything, or use internet, which allows everything except private addresses and this host's own");
   const address = tryParseAddress(target.replace(/\/.*$/, ""));
   if (HOST.includes(target.toLowerCase()) || (address !== null && LOOPBACK.some((prefix) => containsAddress(prefix, address))))
-    refuse("a sandbox can always reach itself. For programs on this host, use the host's address on the sandbox's network: its gateway");
+    refuse(
+      "a sandbox can always reach itself. For programs on this host, use the host's address on the sandbox's network: its gateway, which `weft network inspect` shows. Unless the host is portable, they must also listen on that address",
+    );
   if (address !== null) return;
   if (tryParseAddress(target.replace(/-.*$/, "")) !== null)
     refuse("write a range of addresses as subnets, such as 192.0.2.0/28 or 2001:db8::/124");

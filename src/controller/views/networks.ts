@@ -22,15 +22,20 @@ import { firewallWarnings } from "./firewalls.ts";
 import { plainWarnings } from "./plain-networks.ts";
 import { orphanedPolicies } from "./project-policies.ts";
 
+/** For the name that Compose gives a project's network. */
+const NOT_OF_CLUSTER =
+  "this host only sees its own networks, and those that span the cluster. If the project runs on another host, run `weft project convert --cluster` in its folder there";
+
 /** `reference`: see state/names.ts. */
 export function findNetwork(
-  context: Pick<ViewContext, "state"> & Partial<Pick<ViewContext, "features">>,
+  context: Pick<ViewContext, "state"> & Partial<Pick<ViewContext, "features" | "cluster">>,
   reference: string,
 ): NetworkRecord {
   const name = reference === DEFAULT_NETWORK ? DEFAULT_BRIDGE : reference;
   return resolve("network", name, context.state.networks, (exact) => networkCalled(context, exact), {
     matches: (text) => composeNetworks(context, text),
     shown: shownNetworkName,
+    elsewhere: (text) => (context.cluster?.self?.isManager === false && text.endsWith("_default") ? NOT_OF_CLUSTER : null),
   });
 }
 
