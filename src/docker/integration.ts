@@ -46,6 +46,7 @@ import { plannedDataPaths } from "./projects/data-paths.ts";
 import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
+import { anonymousVolumeWarnings } from "./sleep/anonymous-volumes.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
 import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
@@ -284,10 +285,12 @@ export class Integration {
     const { context } = this;
     const { docker, driver } = context;
     const { sleeper, lateLists } = this.descriptions;
+    const isAsleep = (id: string): boolean => sleeper.placeholderOf(id) !== undefined;
     return [
       ...this.#containerReports(),
       ...[this.kept, this.#bridge, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
-      ...otherNetworkWarnings(docker.snapshot, driver, (id) => sleeper.placeholderOf(id) !== undefined),
+      ...otherNetworkWarnings(docker.snapshot, driver, isAsleep),
+      ...anonymousVolumeWarnings(docker.snapshot?.containers ?? [], isAsleep),
       ...networkWarnings(context),
       ...(docker.snapshot?.networks ?? []).flatMap((one) => [...networkLabelWarnings(one, driver), ...networkOptionWarnings(one, driver)]),
       ...lanRangeWarnings(context),

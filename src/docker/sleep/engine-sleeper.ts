@@ -14,6 +14,7 @@ import { PROTOCOLS } from "../../net/port-spec.ts";
 import type { Id, PublishedPort, SandboxRecord, SleepMode } from "../../records/records.ts";
 import type { Bindings, Inspected } from "../mirror/answers.ts";
 import { type DockerApi, DockerRefusal } from "../mirror/api.ts";
+import { NAME_THE_VOLUME } from "./anonymous-volumes.ts";
 import { type HealthConfig, healthCommand } from "./early-health.ts";
 
 /** A container may have a stop timeout of its own. */
@@ -65,14 +66,30 @@ interface Known {
   readonly hasLoosePorts: boolean;
 }
 
+/** A container that was removed while it slept. */
+interface Removed {
+  readonly atMs: number;
+  /** 0: its user may have meant that. */
+  untilMs: number;
+  /** Its anonymous volumes with data. Null: they are unknown. */
+  readonly volumes: readonly string[] | null;
+}
+
+/** The step before a removed container is created again. */
+function volumeAdvice({ volumes }: Removed): string {
+  if (volumes === null) return `if it had an anonymous volume, first ${NAME_THE_VOLUME}. Then `;
+  if (volumes.length === 0) return "";
+  return `a new one wouldn't get its anonymous volume ${volumes.join(" and ")}, so first ${NAME_THE_VOLUME}. Then `;
+}
+
 export abstract class EngineSleeper implements Sleeper {
   readonly #options: EngineSleeperOptions;
   /** Running containers, by the engine's ids. */
   protected readonly known = new Map<string, Known>();
   /** Containers that may serve although they have a placeholder, with its id. */
   readonly #admitted = new Map<string, Id>();
-  /** Containers that were removed while they slept, by name. `untilMs` 0: their user may have meant that. */
-  readonly #removed = new Map<string, { readonly atMs: number; untilMs: number }>();
+  /** By the containers' names. */
+  readonly #removed = new Map<string, Removed>();
   readonly containers: NonNullable<Sleeper["containers"]>;
 
   constructor(options: EngineSleeperOptions) {
@@ -118,10 +135,14 @@ export abstract class EngineSleeper implements Sleeper {
     const placeholder = this.placeholderOf(container);
     if (placeholder === undefined) return;
     const atMs = Date.now();
-    this.#removed.set(placeholder.asleep!.container!.name, { atMs, untilMs: wasMissed ? atMs + REMOVED_MS.missed : 0 });
+    const untilMs = wasMissed ? atMs + REMOVED_MS.missed : 0;
+    this.#removed.set(placeholder.asleep!.container!.name, { atMs, untilMs, volumes: this.anonymousDataOf?.(container) ?? null });
     const place = await this.#options.sleep.removePlaceholder(placeholder.id);
     if (place !== null) await this.vacated?.(place);
   }
+
+  /** Returns a container's anonymous volumes with data, as they were last seen. Null: they are unknown. */
+  protected anonymousDataOf?(container: string): string[] | null;
 
   /** Called when a container has been removed while it slept. */
   protected vacated?(place: SleeperPlace): Promise<void>;
@@ -139,10 +160,10 @@ export abstract class EngineSleeper implements Sleeper {
   warnings(): Diagnostic[] {
     const { engine } = this.#options;
     for (const [name, { atMs, untilMs }] of this.#removed) if (Date.now() > Math.max(untilMs, atMs + PRUNE_MS)) this.#removed.delete(name);
-    return [...this.#removed].flatMap(([name, { untilMs }]) => {
-      if (untilMs === 0) return [];
+    return [...this.#removed].flatMap(([name, removed]) => {
+      if (removed.untilMs === 0) return [];
       const warn = diagnostic("container-not-wakeable", name);
-      return warn`container ${name} was removed while it slept: ${remedy`create it again. \`${engine} system prune\` removes stopped containers, so if you prune, ${ADD_PAUSE}`}`;
+      return warn`container ${name} was removed while it slept: ${remedy`${volumeAdvice(removed)}create it again. \`${engine} system prune\` removes stopped containers, so if you prune, ${ADD_PAUSE}`}`;
     });
   }
 

@@ -3,12 +3,14 @@ import { type Said, say } from "../../base/phrase.ts";
 import type { SleeperPlace } from "../../controller/changes/sleep/placeholders.ts";
 import type { NotReady } from "../../controller/state/members.ts";
 import { ADD_PAUSE } from "../../controller/views/sleep.ts";
-import { SERVICE_LABEL, wantsService } from "../../projects/labels.ts";
+import { DOMAIN_LABEL, SERVICE_LABEL, SLEEP, wantsService } from "../../projects/labels.ts";
 import type { Id, SandboxRecord, SleepMode } from "../../records/records.ts";
 import type { DockerContext } from "../host.ts";
 import { isRunning, nameOf, ownerAmong } from "../mirror/answers.ts";
+import { anonymousData } from "./anonymous-volumes.ts";
 import { awaitHealth, type HealthConfig } from "./early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "./engine-sleeper.ts";
+import { proxyThatDrops } from "./label-proxies.ts";
 import { Successors } from "./successors.ts";
 
 /** No client waits longer. */
@@ -19,6 +21,8 @@ function asksForService(config: HealthConfig = {}): boolean {
   const labels = config.Labels ?? {};
   return wantsService({ engine: "docker", labels }) || Boolean(labels[SERVICE_LABEL]);
 }
+
+type Answer = StateAnswer & { readonly Config?: HealthConfig & { readonly Env?: readonly string[] | null } };
 
 export interface DockerSleeperOptions extends Pick<DockerContext, "docker" | "host" | "records"> {
   /** Asks Docker for the container's state, which leads to `noted`. */
@@ -32,6 +36,8 @@ export class DockerSleeper extends EngineSleeper {
   readonly #resumed = new Set<string>();
   /** Members of services for which Docker has no result yet, and whether Weft's own run of their check has succeeded. */
   readonly #early = new Map<string, { hasPassed: boolean }>();
+  /** The names in the environments of running containers. */
+  readonly #variables = new Map<string, readonly string[]>();
 
   constructor(options: DockerSleeperOptions) {
     const { docker, host, records } = options;
@@ -45,8 +51,9 @@ export class DockerSleeper extends EngineSleeper {
   }
 
   /** Notes Docker's answer about a container. Returns why it isn't ready, instead of the `usual` one. */
-  noted(container: string, sandbox: Id, answer: StateAnswer & { readonly Config?: HealthConfig }, usual: NotReady | null): NotReady | null {
+  noted(container: string, sandbox: Id, answer: Answer, usual: NotReady | null): NotReady | null {
     const { Running, Paused, Health } = answer.State ?? {};
+    if (Running) this.#variables.set(container, answer.Config?.Env?.map((one) => one.split("=")[0]!) ?? []);
     const isMember = (): boolean => this.#options.host.sandboxes.list().some((one) => one.sandbox.id === sandbox && one.sandbox.service);
     if (Health?.Status !== "starting" || !Running) this.#early.delete(container);
     else if (!this.#early.has(container) && (this.placeholderOf(container) !== undefined || asksForService(answer.Config) || isMember()))
@@ -75,6 +82,7 @@ export class DockerSleeper extends EngineSleeper {
   /** Call this when the container has ended. */
   ended(container: string): void {
     this.#early.delete(container);
+    this.#variables.delete(container);
   }
 
   whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): Said | null {
@@ -83,6 +91,10 @@ export class DockerSleeper extends EngineSleeper {
     const running = this.#options.docker.snapshot?.containers.filter(isRunning) ?? [];
     const sharer = running.find((one) => ownerAmong(running, one)?.Id === container);
     if (sharer !== undefined) return `container ${nameOf(sharer)} uses its network, and would lose it`;
+    const listed = running.find(({ Id }) => Id === container);
+    const proxy = listed && proxyThatDrops(listed, this.#variables.get(container) ?? [], mode, running);
+    if (proxy !== undefined)
+      return `the proxy ${nameOf(proxy)} would drop its route while it sleeps, so no visitor could wake it: remove ${SLEEP}. Or replace the container's settings for that proxy, with ${DOMAIN_LABEL} or with a route to its service's name in the proxy's own file`;
     if (mode === "stop" && "com.docker.swarm.task.id" in sandbox.labels) return say`its swarm would replace it when it stops: ${ADD_PAUSE}`;
     return this.whyNoStop(container, mode);
   }
@@ -98,6 +110,11 @@ export class DockerSleeper extends EngineSleeper {
     this.ended(container);
     this.successors.forget(container);
     await super.removed(container, wasMissed);
+  }
+
+  protected override anonymousDataOf(container: string): string[] | null {
+    const listed = this.#options.docker.snapshot?.containers.find(({ Id }) => Id === container);
+    return listed === undefined ? null : anonymousData(listed);
   }
 
   protected override vacated(place: SleeperPlace): Promise<void> {

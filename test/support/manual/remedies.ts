@@ -201,6 +201,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "setting-repeated": "Remove one of them.",
   "settings-refused": "Correct [the settings](configuration.md), and restart Weft.",
   "sidecar-disconnected": "Restart them, or recreate them if that container was replaced.",
+  "sleep-anonymous-volume": "[Name the volume](sleep.md#anonymous-volumes), or add `pause`.",
   "sleep-failed": "Fix the error that it quotes. Until then, the container [stays awake](sleep.md).",
   "sleep-host-port": "Publish it without that mode.",
   "sleep-other-network": "If they call it, remove `weft.sleep`, or [convert that network](behind-a-proxy.md#keeping-your-own-proxy).",

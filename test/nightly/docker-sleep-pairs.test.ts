@@ -1,0 +1,86 @@
+// Sleep beside what else a Compose user has: a prune, a backup, and a proxy that follows Docker. The steps are those of docs/sleep.md.
+// @needs partner:docker26:newest
+// @reads docs/sleep.md
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { ROOT } from "../../src/base/paths.ts";
+import { expectRemedy, type Shown } from "../support/diagnostics.ts";
+import { serverImage } from "../support/docker/compose-project.ts";
+import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { SOON } from "../support/docker/docker-outage.ts";
+import { projectOn, statusOf } from "../support/docker/docker-user.ts";
+import { unpackPartner } from "../support/packages/partners.ts";
+import { diagnosed } from "../support/status.ts";
+
+vi.setConfig({ testTimeout: 200_000 });
+
+const DOCKER = await unpackPartner("docker26", "newest");
+const PAGE = readFileSync(join(ROOT, "docs/sleep.md"), "utf8");
+const NETWORK = "networks: { default: { driver: weft } }";
+
+let world: DockerHosts;
+let host: DockerHost;
+
+const status = (): Promise<Shown[]> => statusOf(host);
+const stateOf = (name: string): Promise<string> => host.command("inspect", "-f", "{{.State.Status}}", name);
+const commandWith = (words: string): string => PAGE.split("`").find((text) => text.startsWith("docker") && text.includes(words))!;
+const fileWith = (sleep: string, volumes = "[]"): string => `services:
+  db: { image: db, init: true, volumes: ${volumes}, labels: { weft.sleep: "${sleep}" } }
+volumes: { data: }
+${NETWORK}`;
+
+beforeAll(async () => {
+  world = await dockerHosts(1, [], DOCKER);
+  host = world.hosts[0]!;
+  await Promise.all([host.startWeft(), host.startDocker()]);
+  await serverImage(host, "db", 80, "VOLUME /data");
+  await serverImage(host, "traefik", 80);
+});
+afterAll(() => world?.end());
+
+it("names a pruned container's anonymous volume, whose rows the manual's steps keep", async () => {
+  const inFolder = await projectOn(host, "news", fileWith("10s"));
+  await inFolder("docker compose up -d && docker compose exec -T db /bin/busybox sh -c 'echo my rows > /data/rows'");
+  await expect.poll(() => diagnosed(host, "sleep-anonymous-volume"), SOON).toHaveLength(1);
+  await expect.poll(() => stateOf("news-db-1"), SOON).toBe("exited");
+  await host.command("container", "prune", "-f");
+  await expectRemedy("container-not-wakeable", status, async ({ remedy }) => {
+    const [volume] = /[0-9a-f]{64}(?= at \/data)/.exec(remedy)!;
+    await inFolder("docker compose stop");
+    await host.weft("project", "stop", "news");
+    await inFolder(commandWith("OLD").replace("OLD", volume).replace("PROJECT", "news").replace("busybox", "--entrypoint /bin/busybox db"));
+    await projectOn(host, "news", fileWith("1h", '["data:/data"]'));
+    await inFolder("docker compose up -d");
+  });
+  expect(await inFolder("docker compose exec -T db /bin/busybox cat /data/rows")).toBe("my rows");
+  expect(await diagnosed(host, "sleep-anonymous-volume")).toEqual([]);
+});
+
+it("ends that warning with pause, and then runs a command in the sleeping container by the manual's steps", async () => {
+  const inFolder = await projectOn(host, "wiki", fileWith("1h"));
+  await inFolder("docker compose up -d && docker compose exec -T db /bin/busybox sh -c 'echo my rows > /data/rows'");
+  await expectRemedy("sleep-anonymous-volume", status, async () => {
+    await projectOn(host, "wiki", fileWith("10s,pause"));
+    await inFolder("docker compose up -d");
+  });
+  await expect.poll(() => stateOf("wiki-db-1"), SOON).toBe("paused");
+  const dump = `${commandWith("unpause")} >&2 && docker compose start >&2 && docker compose exec -T db /bin/busybox cat /data/rows`;
+  expect(await inFolder(dump)).toBe("my rows");
+});
+
+it("keeps a container awake while Traefik takes its route from Docker", async () => {
+  const file = (label: string): string => `services:
+  proxy: { image: traefik, init: true }
+  app: { image: db, init: true, tmpfs: [/data], depends_on: [proxy], labels: { weft.sleep: 3s, ${label} } }
+${NETWORK}`;
+  const inFolder = await projectOn(host, "site", file('traefik.enable: "true"'));
+  await inFolder("docker compose up -d");
+  await expectRemedy("sleep-prevented", status, async ({ text }) => {
+    expect(text).toContain("the proxy site-proxy-1 would drop its route");
+    expect(await stateOf("site-app-1")).toBe("running");
+    await projectOn(host, "site", file(""));
+    await inFolder("docker compose up -d");
+  });
+  await expect.poll(() => stateOf("site-app-1"), SOON).toBe("exited");
+});
