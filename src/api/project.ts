@@ -40,6 +40,9 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster);
     return { obstacle: obstacle ?? "" };
   },
+  async CheckInterface({ network }) {
+    return await conversionsOf(projects).interfaceRules(network);
+  },
   async CheckId({ name }) {
     return projects.checkId(name);
   },

@@ -34,6 +34,7 @@ import { containerNameIn, listStored, ownExitCode } from "./mirror/files/identit
 import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
 import { Installations } from "./networks/installations.ts";
+import { interfaceRules } from "./networks/interface-rules.ts";
 import { lanRangeWarnings, learnLanRanges } from "./networks/lan-ranges.ts";
 import { masqueradeObstacle } from "./networks/masquerade.ts";
 import { bridgesOf, forgetKinds } from "./networks/network-kinds.ts";
@@ -328,6 +329,7 @@ export class Integration {
         get: (project) => records.conversions.get(project) ?? null,
         set: (project, conversion) => setConversion(records, project, conversion),
         masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
+        interfaceRules: (network) => interfaceRules(context, network),
       },
       remembersProject: (name) => bridgesOf(records, name).length > 0 || records.conversions.has(name),
       async forgetProject(name) {

@@ -32,6 +32,17 @@ export async function recordConversion(session: CliSession, project: string, con
   await session.client.call("project", "SetConversion", { name: project, conversion: message }).catch(ifOlderDaemon);
 }
 
+/** See CheckInterfaceResponse in proto/weft/v1/project.proto. */
+export interface InterfaceAnswer {
+  readonly interfaceName: string;
+  readonly chains: readonly string[];
+}
+
+/** Asks which firewall rules name the interface of this Docker network. Null: the daemon is too old to say. */
+export function checkInterface(session: CliSession, network: string): Promise<InterfaceAnswer | null> {
+  return session.client.call("project", "CheckInterface", { network }).catch(ifOlderDaemon);
+}
+
 /** See CheckProjectIdResponse in proto/weft/v1/project.proto. */
 export interface IdAnswer {
   readonly id: string;

@@ -52,6 +52,12 @@ export interface Conversion {
   readonly composeVersion: string;
 }
 
+/** See CheckInterfaceResponse in proto/weft/v1/project.proto. */
+export interface InterfaceRules {
+  readonly interfaceName: string;
+  readonly chains: string[];
+}
+
 /** What `weft project convert` tells the daemon, and asks it. */
 export interface Conversions {
   get(project: string): Conversion | null;
@@ -59,6 +65,8 @@ export interface Conversions {
   set(project: string, conversion: Conversion | null): Promise<void>;
   /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */
   masqueradeObstacle(names: ComposeNames, isForCluster: boolean): Promise<string | null>;
+  /** `network`: Docker's name. */
+  interfaceRules(network: string): Promise<InterfaceRules>;
 }
 
 /** What only the plugin of a container engine knows and does. */

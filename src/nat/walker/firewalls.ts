@@ -43,9 +43,9 @@ export function iptablesOf({ table, name }: BaseChain): string | null {
   return `${family}tables${own === LEGACY ? "-legacy" : ""}`;
 }
 
-/** "chain INPUT of the nftables table ip filter" */
-export const chainText = (chain: BaseChain): string =>
-  `chain ${chain.name} of ${chain.table.endsWith(LEGACY) ? iptablesOf(chain) : `the nftables table ${chain.table}`}`;
+/** "chain INPUT of the nftables table ip filter". `name`: of another chain in the same table. */
+export const chainText = (chain: BaseChain, name = chain.name): string =>
+  `chain ${name} of ${chain.table.endsWith(LEGACY) ? iptablesOf(chain) : `the nftables table ${chain.table}`}`;
 
 /** The chains to which the base chain jumps. Their names tell which program has written it. */
 export const targetsOf = async ({ name, rules }: BaseChain): Promise<string[]> => (await rules(name)).flatMap(({ target }) => target ?? []);
