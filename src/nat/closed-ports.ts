@@ -120,11 +120,14 @@ const portsOf = (port: HostPort, first: number): string => rangeOf(port, first).
 const programOf = ({ family, backend }: Variant): string =>
   `${family === 4 ? "iptables" : "ip6tables"}${backend === "legacy" ? "-legacy" : ""}`;
 
-/** Matches only this port's clients in FORWARD. It leaves out names that change when the network is recreated. */
+/** These change when a network is recreated, and when the front door starts or stops serving a cluster. */
+const CHANGING_INTERFACE = /^((br|ov)-[0-9a-f]{12}|br-weft-doors|weft_ingress)$/;
+
+/** Matches only this port's clients in FORWARD. */
 function matchOf(port: Publication): string {
   const { protocol, interfaceName, hostAddress } = port;
   if (!translates(port)) return `-d ${port.target} -p ${protocol} --dport ${portsOf(port, port.targetPort)}`;
-  const out = /^(?!(br|ov)-[0-9a-f]{12}$)[\w.-]+$/.test(interfaceName) ? `-o ${interfaceName} ` : "";
+  const out = /^[\w.-]+$/.test(interfaceName) && !CHANGING_INTERFACE.test(interfaceName) ? `-o ${interfaceName} ` : "";
   const address = ["0.0.0.0", "::"].includes(hostAddress) ? "" : ` --ctorigdst ${hostAddress}`;
   return `${out}-p ${protocol} -m conntrack --ctstate DNAT${address} --ctorigdstport ${portsOf(port, port.hostPort)}`;
 }

@@ -45,9 +45,13 @@ describe.each(["flags", "state"] as const)("with ufw-docker's rules by %s", (kin
   });
 
   it("names both steps if ufw has no such rule, and an interface that keeps its name", async () => {
-    expect(await advice(rules, [{ ...PORT, protocol: "udp", interfaceName: "br-weft-doors" }])).toEqual([
-      `${exempts(`-o br-weft-doors ${MATCH.replace("tcp", "udp")}`)} && ufw allow 9000/udp`,
+    expect(await advice(rules, [{ ...PORT, protocol: "udp", interfaceName: "br-weft-shop" }])).toEqual([
+      `${exempts(`-o br-weft-shop ${MATCH.replace("tcp", "udp")}`)} && ufw allow 9000/udp`,
     ]);
+  });
+
+  it.each(["br-weft-doors", "weft_ingress"])("leaves out %s, because a domain's port moves between them", async (interfaceName) => {
+    expect(await advice([...rules, allow()], [{ ...PORT, interfaceName }])).toEqual([exempts(MATCH)]);
   });
 
   it("doesn't warn of a port for the LAN, one with a rule for routed traffic, or Docker's `ports:`", async () => {
