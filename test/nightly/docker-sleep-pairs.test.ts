@@ -24,7 +24,7 @@ let host: DockerHost;
 
 const status = (): Promise<Shown[]> => statusOf(host);
 const stateOf = (name: string): Promise<string> => host.command("inspect", "-f", "{{.State.Status}}", name);
-const commandWith = (words: string): string => PAGE.split("`").find((text) => text.startsWith("docker") && text.includes(words))!;
+const commandWith = (words: string): string => PAGE.split("`").find((text) => /^(docker|timeout) /.test(text) && text.includes(words))!;
 const fileWith = (sleep: string, volumes = "[]"): string => `services:
   db: { image: db, init: true, volumes: ${volumes}, labels: { weft.sleep: "${sleep}" } }
 volumes: { data: }
@@ -67,6 +67,50 @@ it("ends that warning with pause, and then runs a command in the sleeping contai
   await expect.poll(() => stateOf("wiki-db-1"), SOON).toBe("paused");
   const dump = `${commandWith("unpause")} >&2 && docker compose start >&2 && docker compose exec -T db /bin/busybox cat /data/rows`;
   expect(await inFolder(dump)).toBe("my rows");
+});
+
+it("deploys a paused project with a health check by the manual's steps", async () => {
+  const file = (version: number): string => `services:
+  app: { image: traefik, init: true, depends_on: { db: { condition: service_healthy } }, environment: { VERSION: ${version} } }
+  db:
+    image: db
+    init: true
+    healthcheck: { test: [CMD, /bin/busybox, "true"], interval: 8s }
+    labels: { weft.sleep: "25s,pause" }
+${NETWORK}`;
+  const inFolder = await projectOn(host, "feeds", file(1));
+  await inFolder("docker compose up -d");
+  await expect.poll(() => stateOf("feeds-db-1"), SOON).toBe("paused");
+  await projectOn(host, "feeds", file(2));
+  await inFolder(`${commandWith("unpause")} && ${commandWith("unhealthy")} && docker compose up -d`);
+  expect(await stateOf("feeds-app-1")).toBe("running");
+});
+
+it("converts a proxy that only starts while a sleeping container of another project has its name", async () => {
+  const inProxy = await projectOn(
+    host,
+    "front",
+    `services:
+  proxy:
+    image: db
+    init: true
+    entrypoint: [/bin/busybox, sh, -c, "/bin/busybox ping -c 1 blog-app-1 && exec /bin/busybox sleep 3600"]
+networks: { default: { name: shared } }`,
+  );
+  const inBlog = await projectOn(
+    host,
+    "blog",
+    `services: { app: { image: traefik, init: true, networks: [default, shared], labels: { weft.sleep: 20s } } }
+networks: { default: { driver: weft }, shared: { external: true } }`,
+  );
+  await inProxy("docker compose create");
+  await inBlog("docker compose up -d");
+  await inProxy("docker compose start");
+  await expect.poll(() => stateOf("blog-app-1"), SOON).toBe("exited");
+  expect(await stateOf("front-proxy-1")).toBe("running");
+  await host.weft("project", "convert", "front", "--yes");
+  expect(await host.command("network", "inspect", "-f", "{{.Driver}}", "shared")).toBe("weft");
+  expect(await stateOf("front-proxy-1")).toBe("running");
 });
 
 it("keeps a container awake while Traefik takes its route from Docker", async () => {

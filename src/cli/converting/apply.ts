@@ -43,6 +43,8 @@ async function attempt(session: CliSession, job: Job, patience: Patience): Promi
   try {
     await recreateAndRecord(session, job);
     if (interrupted?.aborted) return ["it was interrupted"];
+    // A proxy such as nginx exits if a guest's name doesn't resolve. Guests that exit without the project are started again at the end.
+    await startGuests(job);
     // Each has the whole time, because Compose may spend it on a chain of health checks that all pass.
     const errors = await patiently(patience, (signal) => start(job, signal));
     if (job.side === "to" && errors.some((one) => HOOK_FAILURE.test(one))) return errors;

@@ -143,6 +143,14 @@ async function complete({ docker, compose, plan }: Job): Promise<void> {
   }
 }
 
+/** An earlier attempt may have started the guests that were asleep, and they would hold the network. */
+async function stopGuests({ docker, plan }: Job): Promise<void> {
+  for (const { id } of plan.guests.filter(({ isAsleep }) => isAsleep)) {
+    const guest = await docker.call<Container>("GET", `/containers/${id}/json`);
+    if (guest?.State.Running) await docker.call("POST", `/containers/${id}/stop`);
+  }
+}
+
 /** Leaves the containers stopped. It recreates nothing if nothing has changed yet, because files outside volumes would be lost. */
 export async function recreate(job: Job): Promise<void> {
   const { docker, plan, side, progress } = job;
@@ -161,6 +169,7 @@ export async function recreate(job: Job): Promise<void> {
     await job.endSleep(attached);
     // The files aren't in the wanted state yet.
     await job.compose.run(plan[side].files.filter(exists), [...job.profiles, "stop", ...services]);
+    await stopGuests(job);
     // Some may have fallen asleep meanwhile.
     await job.endSleep(attached);
   }
@@ -177,10 +186,11 @@ export async function recreate(job: Job): Promise<void> {
   await complete(job);
 }
 
-/** Starts the guests that were asleep, and returns warnings. Call this last, because a running guest keeps the project from going back. */
+/** Starts the guests that were asleep, and returns warnings. */
 export async function startGuests({ docker, plan }: Job): Promise<string[]> {
   const warnings: string[] = [];
   for (const { id, name } of plan.guests.filter(({ isAsleep }) => isAsleep)) {
+    if ((await docker.call<Container>("GET", `/containers/${id}/json`))?.State.Running) continue;
     await docker.call("POST", `/containers/${id}/start`).catch((error: Error) => {
       warnings.push(`${name} was asleep, and doesn't start: ${error.message}`);
     });

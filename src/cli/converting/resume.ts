@@ -4,7 +4,7 @@ import { deployedServices, deployLines } from "../compose/commands.ts";
 import type { Resolved } from "../compose/compose.ts";
 import { otherImage } from "../compose/differences/differences.ts";
 import { changedSecrets } from "../compose/differences/secrets.ts";
-import { replicaOf } from "../compose/docker.ts";
+import { type Container, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
 import { exists, readText } from "../compose/files.ts";
 import { invocationFor, resolveProject } from "../compose/project.ts";
 import { digestOf, type Plan, servicesOf } from "./plan.ts";
@@ -42,6 +42,16 @@ export async function requireUnchanged(request: Request, { plan, compose }: Prep
   if (change !== null) throw refusal(project, [`since the question, ${change}`], ["Run this command again."]);
 }
 
+/** Docker only refuses to remove a network in use after the project has been stopped. Guests that were asleep are stopped too. */
+function requireFreeNetworks({ project }: Request, { networks, guests }: Plan): void {
+  const wasAsleep = ({ Id }: Container): boolean => guests.some(({ id, isAsleep }) => id === Id && isAsleep);
+  const isAttached = (one: Container): boolean => networks.some(({ name }) => networksOf(one).includes(name));
+  const holders = project.others.filter((one) => one.State.Running && isAttached(one) && !wasAsleep(one)).map(nameOf);
+  if (holders.length === 0) return;
+  const advice = ["Stop them, run this command again, and then start them:", `  docker stop ${holders.map(shellWord).join(" ")}`];
+  throw refusal(project, ["its conversion was interrupted, and other containers are now using its network"], advice);
+}
+
 /** `path`: the plan's file. Null: the plan is outdated, and everything that it had stopped runs again. */
 export async function resume(request: Request, plan: Plan, path: string): Promise<Prepared | null> {
   const { project, wish } = request;
@@ -52,7 +62,10 @@ export async function resume(request: Request, plan: Plan, path: string): Promis
   const down = plan.containers.filter(({ state, replica }) => state !== "stopped" && !isUp(replica));
   const wantsMore = wish.goal === "cluster" && plan.goal !== "cluster";
   if (down.length === 0 && (change !== null || wantsMore)) return null;
-  if (change === null) return { compose, profiles, config, plan, scope: null, change: null };
+  if (change === null) {
+    requireFreeNetworks(request, plan);
+    return { compose, profiles, config, plan, scope: null, change: null };
+  }
   const known = deployedServices(
     config,
     project.containers.filter((one) => down.some(({ replica }) => replica === replicaOf(one))),
