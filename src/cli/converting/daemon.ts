@@ -54,7 +54,7 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
   const all = (await client.call("service", "List", {})).services;
   const services = all.filter((one) => one.project === project);
   const { nodeName } = await client.call("node", "Status", {});
-  const { policies = 0, owners = [], id = "" } = projects.find(({ name }) => name === project) ?? {};
+  const { policies = 0, owners = [], id = "", sharing } = projects.find(({ name }) => name === project) ?? {};
   const prefix = `${project}/`;
   return {
     withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
@@ -65,7 +65,7 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
     balancedPorts: services.flatMap(({ ports }) => ports.map(({ hostPort, protocol }) => `${hostPort}/${protocol}`)),
     policies,
     hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
-    remoteData: owners.filter((one) => usesRemoteData(one, nodeName)),
+    remoteData: sharing === "separate" ? [] : owners.filter((one) => usesRemoteData(one, nodeName)),
     ownsData: owners.some(({ host, copies }) => host === nodeName && copies.length === 0),
     clusterId: id,
     conversion: await readConversion(session, project),
@@ -103,7 +103,9 @@ export async function problems({ client }: CliSession): Promise<Diagnostic__Outp
 /** The messages of the project's problems that have appeared since. */
 export async function newProblems(session: CliSession, before: readonly Diagnostic__Output[], { compose, plan }: Job): Promise<string[]> {
   const names = [compose.invocation.name, ...[...plan.containers, ...plan.networks].map(({ name }) => name)];
-  const isOwn = ({ subject }: Diagnostic__Output): boolean => names.includes(subject.split("/")[0]!);
+  // A firewall's warning is about the host, but a new one comes from the project's new interface.
+  const isOwn = ({ code, subject }: Diagnostic__Output): boolean =>
+    names.includes(subject.split("/")[0]!) || code.startsWith("firewall-blocks");
   const isOld = (one: Diagnostic__Output): boolean => before.some(({ code, subject }) => code === one.code && subject === one.subject);
   return (await problems(session)).filter((one) => isOwn(one) && !isOld(one)).map(({ message }) => message);
 }
