@@ -192,7 +192,7 @@ describe("the removal", () => {
     const refused = await host.type("sudo apt-get purge --yes weft");
     expect(refused.code).not.toBe(0);
     expect(refused.output).toContain("shop_default: run `docker compose --project-name shop stop; docker network rm shop_default`");
-    expect(refused.output).toContain("`docker network rm spare`");
+    expect(refused.output).toContain("`docker network rm spare; docker network create spare`");
     expect(await host.must("test -x /usr/lib/weft/bin/caddy && weft status")).toMatch(/^state +serving/);
     await siteOpens();
   });
@@ -225,6 +225,7 @@ describe("the removal", () => {
     await host.must("sudo apt-get purge --yes weft");
     expect(await host.must("docker run --rm --network shop_default busybox wget -qO- http://web/")).toBe("hello");
     expect(await host.must("docker network ls --quiet --filter driver=weft")).toBe("");
+    await host.must("docker run --rm --network spare busybox true && docker network rm spare");
   });
 
   it("is also refused with another state directory, which a purge leaves and names", async () => {
@@ -234,7 +235,7 @@ describe("the removal", () => {
     await host.must("docker network create --driver weft spare");
     const refused = await host.type("sudo apt-get purge --yes weft");
     expect(refused.code).not.toBe(0);
-    expect(refused.output).toContain("`docker network rm spare`");
+    expect(refused.output).toContain("`docker network rm spare; docker network create spare`");
     await host.must("test -x /usr/lib/weft/bin/caddy && docker network rm spare");
     expect(await host.must("sudo apt-get purge --yes weft")).toContain("the state directory /srv/weft stays");
     await host.must("sudo test -f /srv/weft/store.lmdb");
