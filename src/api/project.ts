@@ -40,8 +40,8 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster);
     return { obstacle: obstacle ?? "" };
   },
-  async CheckInterface({ network }) {
-    return await conversionsOf(projects).interfaceRules(network);
+  async CheckFirewall({ network, addresses }) {
+    return await conversionsOf(projects).firewallRules(network, addresses);
   },
   async CheckId({ name }) {
     return projects.checkId(name);

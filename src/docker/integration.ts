@@ -10,6 +10,7 @@ import { ignore, type Job, job } from "../base/jobs.ts";
 import { shellWord } from "../base/shell-word.ts";
 import type { EngineAddress } from "../controller/state/leases.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
+import type { Firewalls } from "../nat/walker/firewalls.ts";
 import type { ContainerKernel } from "../netns/container-kernel.ts";
 import { DockerIpam } from "./addresses/ipam.ts";
 import { KeptAddresses } from "./addresses/kept.ts";
@@ -33,8 +34,8 @@ import type { DockerEvent } from "./mirror/api.ts";
 import { containerNameIn, listStored, ownExitCode } from "./mirror/files/identity.ts";
 import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
+import { firewallRules } from "./networks/firewall-rules.ts";
 import { Installations } from "./networks/installations.ts";
-import { interfaceRules } from "./networks/interface-rules.ts";
 import { lanRangeWarnings, learnLanRanges } from "./networks/lan-ranges.ts";
 import { masqueradeObstacle } from "./networks/masquerade.ts";
 import { bridgesOf, forgetKinds } from "./networks/network-kinds.ts";
@@ -58,6 +59,7 @@ const SETTLE_MS = { first: 20, last: 500 };
 
 export interface IntegrationOptions extends DockerContext {
   readonly kernel: ContainerKernel;
+  readonly readFirewalls: () => Promise<Firewalls>;
   readonly clusterPort: number;
   readonly lookMs: number;
 }
@@ -329,7 +331,7 @@ export class Integration {
         get: (project) => records.conversions.get(project) ?? null,
         set: (project, conversion) => setConversion(records, project, conversion),
         masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
-        interfaceRules: (network) => interfaceRules(context, network),
+        firewallRules: async (network, addresses) => firewallRules(context, await context.readFirewalls(), network, addresses),
       },
       remembersProject: (name) => bridgesOf(records, name).length > 0 || records.conversions.has(name),
       async forgetProject(name) {

@@ -38,6 +38,16 @@ it("doesn't take Docker's own rules for a user's", async () => {
   expect(await isReached()).toBe(true);
 });
 
+it("refuses while a rule names an address that Docker has chosen, and not after the advice", async () => {
+  const address = await host.command("inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", "shop-app-1");
+  const rule = `DOCKER-USER -d ${address} -p tcp --dport 80 -j ACCEPT`;
+  await host.shell(`iptables -I ${rule}`);
+  await expect(convert()).rejects.toThrow(new RegExp(`shop-app-1 may lose its address ${address}.*chain DOCKER-USER`));
+  expect(await driver()).toBe("bridge");
+  await host.shell(`iptables -D ${rule}`);
+  expect(await convert("--dry-run")).toContain("shop_default");
+});
+
 it("refuses while the rule would stop matching, and keeps it with the printed line", async () => {
   await host.shell(`iptables -I DOCKER-USER -i ${bridge} -d ${OUTSIDE_ADDRESS} -j DROP`);
   expect(await isReached()).toBe(false);

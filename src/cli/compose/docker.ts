@@ -17,6 +17,7 @@ export interface Endpoint {
   readonly GwPriority?: number;
   readonly MacAddress?: string;
   readonly IPAddress?: string;
+  readonly GlobalIPv6Address?: string;
 }
 
 /** Durations are in nanoseconds. */

@@ -16,8 +16,8 @@ import { attachedCompose } from "./attached.ts";
 import { type FileChange, fileChange } from "./change.ts";
 import { differenceRefusal } from "./difference-advice.ts";
 import { presentEdits } from "./drivers/edits.ts";
+import { requireKeptRules } from "./firewall.ts";
 import { chooseIdentity, type Identity } from "./identity.ts";
-import { requireKeptInterfaces } from "./interfaces.ts";
 import { hidingOwners } from "./owners.ts";
 import { beforeOf, digestOf, endpointsIn, type Plan } from "./plan.ts";
 import { previousSettings } from "./previous.ts";
@@ -174,7 +174,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   const found = await differences(docker, compared).catch(fail);
   if (found.length > 0) throw await differenceRefusal({ request, resolved, scope, found });
   await requireStartable(request, resolved, scope);
-  await requireKeptInterfaces(request, config, scope);
+  await requireKeptRules(request, config, scope);
   const { files } = compose.invocation;
   const unowned = wish.goal === "cluster" ? hidingOwners(files, presentEdits(facts.conversion?.edits, files)) : [];
   const keepsFiles = wish.goal === "files" || (scope.networks.length === 0 && unowned.length === 0);

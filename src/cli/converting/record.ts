@@ -32,15 +32,16 @@ export async function recordConversion(session: CliSession, project: string, con
   await session.client.call("project", "SetConversion", { name: project, conversion: message }).catch(ifOlderDaemon);
 }
 
-/** See CheckInterfaceResponse in proto/weft/v1/project.proto. */
-export interface InterfaceAnswer {
+/** See CheckFirewallResponse in proto/weft/v1/project.proto. */
+export interface FirewallAnswer {
   readonly interfaceName: string;
-  readonly chains: readonly string[];
+  readonly interfaceChains: readonly string[];
+  readonly addresses: readonly { readonly address: string; readonly chains: readonly string[] }[];
 }
 
-/** Asks which firewall rules name the interface of this Docker network. Null: the daemon is too old to say. */
-export function checkInterface(session: CliSession, network: string): Promise<InterfaceAnswer | null> {
-  return session.client.call("project", "CheckInterface", { network }).catch(ifOlderDaemon);
+/** Asks which firewall rules name the interface of this Docker network, or these addresses. Null: the daemon is too old to say. */
+export function checkFirewall(session: CliSession, network: string, addresses: string[]): Promise<FirewallAnswer | null> {
+  return session.client.call("project", "CheckFirewall", { network, addresses }).catch(ifOlderDaemon);
 }
 
 /** See CheckProjectIdResponse in proto/weft/v1/project.proto. */

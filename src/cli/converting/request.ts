@@ -4,7 +4,7 @@ import type { Project } from "../compose/project.ts";
 import type { Environment } from "../docker-programs.ts";
 import type { DaemonFacts } from "./daemon.ts";
 import type { Ask } from "./questions.ts";
-import type { IdAnswer, InterfaceAnswer } from "./record.ts";
+import type { FirewallAnswer, IdAnswer } from "./record.ts";
 import type { NetworkChange } from "./scope.ts";
 import type { Wish } from "./wish.ts";
 
@@ -18,8 +18,8 @@ export interface Request {
   readonly ask: Ask | null;
   /** Says why the network can't have `weft.ports.masquerade`. Null: it can. */
   masqueradeObstacle(network: NetworkChange): Promise<string | null>;
-  /** Asks the daemon which firewall rules name the interface of this Docker network. Null: it can't say. */
-  checkInterface(network: string): Promise<InterfaceAnswer | null>;
+  /** Asks the daemon which firewall rules name the interface of this Docker network, or these addresses. Null: it can't say. */
+  checkFirewall(network: string, addresses: string[]): Promise<FirewallAnswer | null>;
   /** Asks the daemon which id the project may get. */
   checkId(): Promise<IdAnswer>;
 }

@@ -52,10 +52,11 @@ export interface Conversion {
   readonly composeVersion: string;
 }
 
-/** See CheckInterfaceResponse in proto/weft/v1/project.proto. */
-export interface InterfaceRules {
+/** See CheckFirewallResponse in proto/weft/v1/project.proto. */
+export interface FirewallRules {
   readonly interfaceName: string;
-  readonly chains: string[];
+  readonly interfaceChains: string[];
+  readonly addresses: { readonly address: string; readonly chains: string[] }[];
 }
 
 /** What `weft project convert` tells the daemon, and asks it. */
@@ -66,7 +67,7 @@ export interface Conversions {
   /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */
   masqueradeObstacle(names: ComposeNames, isForCluster: boolean): Promise<string | null>;
   /** `network`: Docker's name. */
-  interfaceRules(network: string): Promise<InterfaceRules>;
+  firewallRules(network: string, addresses: readonly string[]): Promise<FirewallRules>;
 }
 
 /** What only the plugin of a container engine knows and does. */

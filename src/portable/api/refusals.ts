@@ -133,7 +133,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
       GetConversion: refuseConverting,
       SetConversion: refuseConverting,
       CheckMasquerade: refuseConverting,
-      CheckInterface: refuseConverting,
+      CheckFirewall: refuseConverting,
     },
     node: {
       StartSession: () => refuse("serve `weft forward`", "the forwarder needs a network namespace"),

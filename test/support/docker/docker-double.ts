@@ -81,6 +81,7 @@ export async function listen(times: { patienceMs?: number; lookMs?: number } = {
     path: join(folder, "weft.sock"),
     docker: new DockerMirror(dockerdAt(join(folder, "api.sock"), hasFiles ? () => process.pid : undefined)),
     clusterPort: 7946,
+    readFirewalls: async () => async () => [],
     log: pino({ level: "silent" }),
     kernel: NO_KERNEL,
     ...times,

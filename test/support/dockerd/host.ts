@@ -104,6 +104,7 @@ export class SimHost implements Surroundings {
       path: PLUGIN,
       docker,
       clusterPort: 7946,
+      readFirewalls: async () => async () => [],
       log,
       listen,
       kernel: kernel.callsOf(process),

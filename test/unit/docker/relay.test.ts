@@ -64,6 +64,7 @@ it("says without a daemon what it can do, and the same as the daemon", async () 
     path: join(folder, "daemon.sock"),
     docker: new DockerMirror(dockerdAt("")),
     clusterPort: 7946,
+    readFirewalls: async () => async () => [],
     log: pino({ level: "silent" }),
   });
   expect(await Promise.all(constant.map((method) => ask(`/${method}`, "", "daemon.sock")))).toEqual(answers);

@@ -45,7 +45,7 @@ it("passes a conversion and an obstacle unchanged", async () => {
       get: (project) => stored.get(project) ?? null,
       set: async (project, conversion) => void stored.set(project, conversion),
       masqueradeObstacle: async ({ project, composeName }, isForCluster) => (isForCluster ? `${project} ${composeName}` : null),
-      interfaceRules: async () => ({ interfaceName: "", chains: [] }),
+      firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [] }),
     },
   });
   const session = sessionOf(api.client);

@@ -1,16 +1,16 @@
-// Which firewall rules count as a user's rules for a bridge. test/nightly/docker-converting-firewall.test.ts has real ones.
+// Which firewall rules count as a user's rules for a bridge or a container. test/nightly/docker-converting-firewall.test.ts has real ones.
 import { expect, it } from "vitest";
-import { chainsNaming } from "../../../src/nat/named-interfaces.ts";
+import { chainsWith, forAddress, forInterface } from "../../../src/nat/users-rules.ts";
 import { firewallsOf } from "../../../src/nat/walker/firewalls.ts";
 
 const BRIDGE = "br-0123456789ab";
 
 /** `chains`: the rules by the chain's name. The first is the base chain. */
-function naming(table: string, hook: string, chains: Readonly<Record<string, string>>): Promise<string[]> {
+function naming(table: string, hook: string, chains: Readonly<Record<string, string>>, matches = forInterface(BRIDGE)): Promise<string[]> {
   const [base] = Object.keys(chains);
   const listing = `table ${table} {\n\tchain ${base} {\n\t\ttype filter hook ${hook} priority filter; policy accept;\n\t}\n}\n`;
   const list = async (what: string): Promise<string> => (what === "chains" ? listing : (chains[what.split(" ").at(-1)!] ?? ""));
-  return chainsNaming(BRIDGE, firewallsOf(list));
+  return chainsWith(matches, firewallsOf(list));
 }
 
 it.each([
@@ -41,4 +41,14 @@ it.each([
   ["a rule for all bridges, or another", "inet mine", { forward: 'iifname "br-*" drop\niifname "br-ba9876543210" drop' }],
 ])("ignores %s", async (_, table, chains) => {
   expect(await naming(table, "forward", chains)).toEqual([]);
+});
+
+it.each([
+  ["172.19.0.2", "ip daddr 172.19.0.2 tcp dport 80 accept", 1],
+  ["172.19.0.2", "ip saddr { 10.0.0.1, 172.19.0.2 } drop", 1],
+  ["fd00::2", "ip6 daddr fd00::2 accept", 1],
+  ["172.19.0.2", "ip daddr 172.19.0.20 accept", 0],
+  ["172.19.0.2", "ip saddr 172.19.0.0/16 accept", 0],
+])("looks for the address %s in `%s`", async (address, rule, count) => {
+  expect(await naming("inet mine", "forward", { forward: rule }, forAddress(address))).toHaveLength(count);
 });

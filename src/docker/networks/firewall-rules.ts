@@ -1,8 +1,9 @@
-// Says which firewall rules depend on the name of a Docker network's interface, which a recreated network doesn't keep.
+// Says which firewall rules depend on what a recreated network doesn't keep: its interface's name, and its containers' addresses.
 import { forbidden } from "../../base/errors.ts";
 import { INTERFACE_KEY } from "../../controller/changes/networks/idle-bridge.ts";
-import type { InterfaceRules } from "../../controller/state/engines.ts";
-import { chainsNaming, hostFirewalls } from "../../nat/named-interfaces.ts";
+import type { FirewallRules } from "../../controller/state/engines.ts";
+import { chainsWith, forAddress, forInterface } from "../../nat/users-rules.ts";
+import type { Firewalls } from "../../nat/walker/firewalls.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 
 /** Null: the network isn't a bridge. */
@@ -18,8 +19,19 @@ async function interfaceOf({ host, docker, records }: DockerContext, name: strin
 }
 
 /** `network`: Docker's name. */
-export async function interfaceRules(context: DockerContext, network: string): Promise<InterfaceRules> {
+export async function firewallRules(
+  context: DockerContext,
+  firewalls: Firewalls,
+  network: string,
+  addresses: readonly string[],
+): Promise<FirewallRules> {
   const interfaceName = await interfaceOf(context, network);
-  if (interfaceName === null) return { interfaceName: "", chains: [] };
-  return { interfaceName, chains: await chainsNaming(interfaceName, await hostFirewalls()) };
+  const ofAddresses = await Promise.all(
+    addresses.map(async (address) => ({ address, chains: await chainsWith(forAddress(address), firewalls) })),
+  );
+  return {
+    interfaceName: interfaceName ?? "",
+    interfaceChains: interfaceName === null ? [] : await chainsWith(forInterface(interfaceName), firewalls),
+    addresses: ofAddresses.filter(({ chains }) => chains.length > 0),
+  };
 }
