@@ -78,6 +78,8 @@ export interface OtherNames<T> {
   readonly shown?: (object: T) => string;
   /** Describes what else has this name. Null: nothing. */
   readonly elsewhere?: (reference: string) => string | null;
+  /** What to do if no name is similar. Default: list all objects. */
+  readonly advice?: string | undefined;
 }
 
 /** Throws NOT_FOUND with the most similar name, or INVALID_ARGUMENT if the reference is ambiguous. */
@@ -86,7 +88,12 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
   given: string,
   objects: ReadonlyMap<Id, T>,
   findByName: (name: string) => T | undefined,
-  { matches: matchesOf = () => [], shown = ({ name }) => name, elsewhere = () => null }: OtherNames<T> = {},
+  {
+    matches: matchesOf = () => [],
+    shown = ({ name }) => name,
+    elsewhere = () => null,
+    advice = `list all ${PLURALS[what]} with \`weft ${what} ls\``,
+  }: OtherNames<T> = {},
 ): T {
   const isOnlyName = exactName(given) !== null;
   const reference = exactName(given) ?? given;
@@ -114,7 +121,7 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
   const names = [...objects.values()].flatMap((one) => (isOnlyName ? [one.name] : [shown(one), one.name]));
   const similar = nearest(reference, names, Math.floor(reference.length / 3));
   throw notFound(
-    `${what} ${given} not found; ${similar === null ? `list all ${PLURALS[what]} with \`weft ${what} ls\`` : `did you mean ${similar}?`}`,
+    `${what} ${given} not found; ${similar === null ? advice : `did you mean ${similar}?`}`,
     similar === null ? { missing: "object" } : {},
   );
 }

@@ -35,7 +35,7 @@ export function findNetwork(
   return resolve("network", name, context.state.networks, (exact) => networkCalled(context, exact), {
     matches: (text) => composeNetworks(context, text),
     shown: shownNetworkName,
-    elsewhere: (text) => (context.cluster?.self?.isManager === false && text.endsWith("_default") ? NOT_OF_CLUSTER : null),
+    advice: context.cluster?.self?.isManager === false && name.endsWith("_default") ? NOT_OF_CLUSTER : undefined,
   });
 }
 
