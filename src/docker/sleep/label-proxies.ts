@@ -15,7 +15,8 @@ const hasKey = (labels: object, pattern: RegExp): boolean => Object.keys(labels)
 
 const PROXIES: readonly Proxy[] = [
   {
-    image: /traefik/i,
+    // traefik/whoami is an app.
+    image: /(^|[\s/])traefik[:@\s]|\straefik$/i,
     hasRoute: (labels) => hasKey(labels, /^traefik\./i) && labels["traefik.enable"] !== "false",
     // It only notices a pause when any other container starts or ends (pkg/provider/docker/config.go).
     dropsRouteIn: ["stop", "pause"],

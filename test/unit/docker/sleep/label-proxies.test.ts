@@ -27,6 +27,7 @@ it.each([
   ["Traefik is stopped", TRAEFIK, container("traefik", { State: "exited" })],
   ["Traefik is on another network", TRAEFIK, container("traefik", {}, "other")],
   ["Traefik is told to ignore it", { ...TRAEFIK, "traefik.enable": "false" }, container("traefik")],
+  ["its neighbour is only an app of Traefik's makers", TRAEFIK, container("traefik/whoami")],
   ["it has no label for Traefik", {}, container("traefik")],
   ["its labels are left over from another proxy", TRAEFIK, container("caddy")],
 ])("lets a container sleep if %s", (_, labels, proxy) => {
