@@ -14,10 +14,10 @@ const OF_KUBERNETES = /^(KUBE|cali)-/;
 const hasValue = ({ conditions }: Rule, field: Field, value: string): boolean =>
   conditions.some((one) => one.field === field && one.values.includes(value));
 
-/** Reports whether a rule is a user's for something. `isInForward`: it is in iptables' chain FORWARD. */
+/** Reports whether a user has written the rule for a certain interface or address. `isInForward`: it is in iptables' chain FORWARD. */
 export type Matcher = (rule: Rule, isInForward: boolean) => boolean;
 
-/** Before version 28, Docker also writes into FORWARD. It only drops there between the containers of one bridge. */
+/** Docker before version 28 also writes into FORWARD. Its only drop rule there names the same bridge as input and output. */
 export function forInterface(name: string): Matcher {
   return (rule, isInForward) => {
     const isIn = hasValue(rule, "in", name);

@@ -103,7 +103,7 @@ export async function problems({ client }: CliSession): Promise<Diagnostic__Outp
 /** The messages of the project's problems that have appeared since. */
 export async function newProblems(session: CliSession, before: readonly Diagnostic__Output[], { compose, plan }: Job): Promise<string[]> {
   const names = [compose.invocation.name, ...[...plan.containers, ...plan.networks].map(({ name }) => name)];
-  // A firewall's warning is about the host, but a new one comes from the project's new interface.
+  // Firewall warnings name no project. One that has just appeared is probably caused by this project's new interface.
   const isOwn = ({ code, subject }: Diagnostic__Output): boolean =>
     names.includes(subject.split("/")[0]!) || code.startsWith("firewall-blocks");
   const isOld = (one: Diagnostic__Output): boolean => before.some(({ code, subject }) => code === one.code && subject === one.subject);

@@ -42,7 +42,7 @@ export async function requireUnchanged(request: Request, { plan, compose }: Prep
   if (change !== null) throw refusal(project, [`since the question, ${change}`], ["Run this command again."]);
 }
 
-/** Docker only refuses to remove a network in use after the project has been stopped. Guests that were asleep are stopped too. */
+/** Refuses early, because removing a network in use would only fail after the project has been stopped. Sleeping guests don't count. */
 function requireFreeNetworks({ project }: Request, { networks, guests }: Plan): void {
   const wasAsleep = ({ Id }: Container): boolean => guests.some(({ id, isAsleep }) => id === Id && isAsleep);
   const isAttached = (one: Container): boolean => networks.some(({ name }) => networksOf(one).includes(name));

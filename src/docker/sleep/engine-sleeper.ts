@@ -69,7 +69,7 @@ interface Known {
 /** A container that was removed while it slept. */
 interface Removed {
   readonly atMs: number;
-  /** 0: its user may have meant that. */
+  /** When its warning ends. 0: it has none, because the user may have removed it on purpose. */
   untilMs: number;
   /** Its anonymous volumes with data. Null: they are unknown. */
   readonly volumes: readonly string[] | null;

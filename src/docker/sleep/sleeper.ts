@@ -36,7 +36,7 @@ export class DockerSleeper extends EngineSleeper {
   readonly #resumed = new Set<string>();
   /** Members of services for which Docker has no result yet, and whether Weft's own run of their check has succeeded. */
   readonly #early = new Map<string, { hasPassed: boolean }>();
-  /** The names in the environments of running containers. */
+  /** The names of each running container's environment variables. */
   readonly #variables = new Map<string, readonly string[]>();
 
   constructor(options: DockerSleeperOptions) {
