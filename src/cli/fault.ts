@@ -2,7 +2,7 @@
 //
 // A fault lasts as long as its command. The command ends with a signal, or when its standard input closes, which the system does when a
 // test is killed.
-import { hostname, userInfo } from "node:os";
+import { hostname } from "node:os";
 import type { Command } from "commander";
 import { effectText } from "../api/fault-text.ts";
 import type { AddFaultRequest } from "../api/generated/weft/v1/AddFaultRequest.ts";
@@ -10,6 +10,8 @@ import type { Fault__Output } from "../api/generated/weft/v1/Fault.ts";
 import type { PolicySelector } from "../api/generated/weft/v1/PolicySelector.ts";
 import { unavailable } from "../base/errors.ts";
 import { linkedController, onAbort } from "../base/waiting.ts";
+import { accountName } from "../system/account.ts";
+import { ownUid } from "../system/folders.ts";
 import { addCommand, addGroup, argumentWords, collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import { delayNote, type EffectFlags, effectOf, onePort, portsOf, selectorOf } from "./fault-words.ts";
@@ -25,8 +27,9 @@ async function hold(session: CliSession, flags: CommonFlags, request: AddFaultRe
   const { host, client } = session;
   const lasts = flags.for === undefined ? null : durationMs(flags.for);
   if (lasts === 0) throw new UsageError(`invalid --for "${flags.for}": use a time longer than 0, such as 30s`);
+  const user = accountName() ?? `user ${ownUid()}`;
   // A process id would mean another process on the daemon's host.
-  const by = `${userInfo().username} (${session.remote === null ? `process ${process.ppid}` : `on ${hostname()}`})`;
+  const by = `${user} (${session.remote === null ? `process ${process.ppid}` : `on ${hostname()}`})`;
   const wanted: AddFaultRequest = { ...request, ...portsOf(flags.port), durationMs: lasts ?? 0, by };
   const interrupted = host.interrupted();
   const closed = lasts === null ? host.inputClosed() : null;

@@ -1,7 +1,6 @@
 // weft forward: lets programs and browsers on this computer reach a network, and takes a service's connections. src/forward/protocol.ts
 // shows the processes.
 import { isIP } from "node:net";
-import { userInfo } from "node:os";
 import type { Command } from "commander";
 import { forbidden, WeftError } from "../base/errors.ts";
 import { printableInLine } from "../base/text-output.ts";
@@ -20,6 +19,7 @@ import { refuseAmbiguous, withoutProject } from "../forward/projects.ts";
 import { withoutNetwork } from "../forward/protocol.ts";
 import { isGranted, portsText } from "../forward/targets.ts";
 import { loginOf } from "../remote/host.ts";
+import { accountName } from "../system/account.ts";
 import { missingNewline } from "./appended.ts";
 import { addCommand, collect, integer } from "./command.ts";
 import { UsageError } from "./errors.ts";
@@ -43,15 +43,6 @@ const SITES_MAX = 20;
 
 const hostsFile = (env: CliRun["env"]): string =>
   process.platform === "win32" ? `${env.SystemRoot}\\System32\\drivers\\etc\\hosts` : "/etc/hosts";
-
-function accountName(env: CliRun["env"]): string {
-  try {
-    return env.SUDO_USER || userInfo().username;
-  } catch {
-    // The user has no entry, as in some containers.
-    return "";
-  }
-}
 
 function loginFor({ remote, options, sshOptions, host }: CliSession, request: SessionRequest): Login {
   if (remote === null) requireWholeWeft();
@@ -103,7 +94,8 @@ async function forward(session: CliSession, wanted: Wanted): Promise<void> {
   const say = (text: string): void => {
     if (!session.quiet) session.host.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${printableInLine(text)}\n`);
   };
-  const request = { user: userNameFor(accountName(session.host.env)), network, service: wanted.served[0]?.name ?? null };
+  const account = session.host.env.SUDO_USER || (accountName() ?? "");
+  const request = { user: userNameFor(account), network, service: wanted.served[0]?.name ?? null };
   const place = { host: session.remote?.name ?? "this host", sshLogin: session.remote && loginOf(session.remote) };
   const link = new Link({ ...place, login: loginFor(session, request), say, signal });
   const dialer = new Dialer(link, say);

@@ -1,9 +1,10 @@
 // Where a user's keys may be stored. On Linux and macOS, modes keep other users out of any folder. On Windows, modes mean nothing, and Node
 // can't set a file's access control list. Files inherit that of their folder, and only the user's profile is private by default.
 import { chmodSync, existsSync, realpathSync, statSync } from "node:fs";
-import { homedir, tmpdir, userInfo } from "node:os";
+import { tmpdir, userInfo } from "node:os";
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { invalidArgument } from "../base/errors.ts";
+import { homeFolder } from "./account.ts";
 import { IS_WINDOWS } from "./name.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -29,7 +30,7 @@ export function isInside(folder: string, path: string): boolean {
 /** The user's folder for the data of programs. */
 export function dataFolder(env: Environment): string {
   if (env.XDG_DATA_HOME) return env.XDG_DATA_HOME;
-  return IS_WINDOWS ? localAppData() : join(env.HOME || homedir(), ".local", "share");
+  return IS_WINDOWS ? localAppData() : join(env.HOME || homeFolder(), ".local", "share");
 }
 
 /** A folder for temporary files, in which `mkdtemp` makes a private one. */

@@ -70,6 +70,16 @@ it("removes the temporary folder of a host whose worker thread was terminated", 
   expect(readdirSync(folder)).toEqual([]);
 });
 
+it("starts for a user without an account or a home folder, as on serverless platforms", async () => {
+  const program = `
+    const os = require("node:os");
+    os.homedir = () => { throw new Error("uv_os_homedir returned ENOENT"); };
+    require(${JSON.stringify(join(ROOT, "build/library.cjs"))}).startHost().then((host) => host.close()).then(() => console.log("closed"));
+  `;
+  const { stdout } = await promisify(execFile)(process.execPath, ["-e", program], { env: { [TMPDIR]: temporaryFolder() } });
+  expect(stdout).toBe("closed\n");
+});
+
 it("keeps the folders of a host that is starting, of one that has lost its lock, and of somebody else", async () => {
   const folder = temporaryFolder();
   vi.stubEnv(TMPDIR, folder);
