@@ -5,6 +5,7 @@ import { groupBy } from "../../base/group-by.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { recreateLine, removalLine } from "../../diagnostics/recreate.ts";
+import { isAnonymous } from "../../projects/data/mounts.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import { optionsFor } from "../compose/commands.ts";
@@ -97,7 +98,7 @@ export function inPanel(refused: Refused): string[] {
   const adding =
     names.length === 0 ? [`In the panel, ${ID_ADVICE}.`] : ["In the panel, add these lines to the stack's file:", ...linesToAdd(refused)];
   const edit = wish.goal === "bridge" ? [`In the panel, ${TO_REMOVE} the stack's file.`] : adding;
-  const anonymous = project.containers.filter(({ Mounts }) => Mounts?.some(({ Name = "" }) => /^[0-9a-f]{64}$/.test(Name)));
+  const anonymous = project.containers.filter(({ Mounts }) => Mounts?.some(isAnonymous));
   const caution = `That empties the anonymous volumes of ${anonymous.map(nameOf).join(", ")}, so first move their data to named ones.`;
   return [
     ...(wish.goal === "files" ? [] : edit),

@@ -2,13 +2,13 @@
 // image has a VOLUME starts empty.
 import { ADD_PAUSE } from "../../controller/views/sleep.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { isData } from "../../projects/data/mounts.ts";
+import { isAnonymous, isData } from "../../projects/data/mounts.ts";
 import { SLEEP } from "../../projects/labels.ts";
 import { isRunning, type Listed, nameOf } from "../mirror/answers.ts";
 
 /** Returns the container's anonymous volumes with data, as "NAME at PATH". */
 export function anonymousData({ Mounts }: Listed): string[] {
-  const anonymous = (Mounts ?? []).filter((mount) => /^[0-9a-f]{64}$/.test(mount.Name ?? "") && isData(mount, () => null));
+  const anonymous = (Mounts ?? []).filter((mount) => isAnonymous(mount) && isData(mount, () => null));
   return anonymous.map(({ Name, Destination }) => `${Name} at ${Destination}`).sort();
 }
 
