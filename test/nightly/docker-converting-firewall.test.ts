@@ -77,3 +77,13 @@ it("also finds a rule for Weft's interface", async () => {
   await host.shell(`iptables -I INPUT -i br-${id.slice(0, 12)} -p tcp --dport 11434 -j ACCEPT`);
   await expect(convert("--undo")).rejects.toThrow("chain INPUT");
 });
+
+it("keeps a name that was only just added, if `weft project apply` has to go back", async () => {
+  const refusal = await host.weft("project", "apply", "--network", "shop_default", "--yes").catch((error: Error) => error.message);
+  const [, option, name] = /driver_opts: { (\S+: (\S+)) }/.exec(refusal)!;
+  const id = await host.command("network", "inspect", "-f", "{{.Id}}", "shop_default");
+  await projectOn(host, "shop", `${FILE}\nnetworks: { default: { driver: weft, driver_opts: { ${option}, weft.fdb.limit: many } } }`);
+  await expect(host.weft("project", "apply", "shop", "--yes")).rejects.toThrow("is back in its previous state");
+  expect(await host.command("network", "inspect", "-f", "{{.Id}}", "shop_default")).not.toBe(id);
+  expect(await host.shell("ip -brief link")).toContain(name);
+});

@@ -7,7 +7,7 @@ import { refusal } from "./refusal.ts";
 import type { Request } from "./request.ts";
 import { type NetworkChange, type Scope, spans } from "./scope.ts";
 
-const NAME_OPTION = "com.docker.network.bridge.name";
+export const NAME_OPTION = "com.docker.network.bridge.name";
 
 /** Returns the containers' names by the addresses that Docker has chosen for them. A fixed address stays. */
 function chosenAddresses(containers: readonly Container[], network: string): Map<string, string> {

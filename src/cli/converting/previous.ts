@@ -1,12 +1,14 @@
 // The way back if the files already have new network settings. Weft doesn't take the user's lines out. It hands Compose one more file,
 // which has the settings that the project runs with.
 import { forbidden } from "../../base/errors.ts";
+import { shortId } from "../../base/text.ts";
 import type { Resolved } from "../compose/compose.ts";
-import { driversOf, networksIn, sameDrivers } from "../compose/config.ts";
+import { driversOf, type NetworkConfig, networksIn, sameDrivers } from "../compose/config.ts";
 import { networkAsRunning, networkChanges } from "../compose/differences/networks.ts";
 import { serviceAsRunning } from "../compose/differences/waiting.ts";
-import { type Docker, serviceOf } from "../compose/docker.ts";
+import { type Docker, type Network, serviceOf } from "../compose/docker.ts";
 import type { Project } from "../compose/project.ts";
+import { NAME_OPTION } from "./firewall.ts";
 import type { Scope } from "./scope.ts";
 
 const json = JSON.stringify;
@@ -22,6 +24,12 @@ async function serviceLines(docker: Docker, { config }: Resolved, { containers }
   return lines.length === 0 ? [] : ["services:", ...lines];
 }
 
+/** The user may just have added the interface's present name to the files, for firewall rules. Those must also match after going back. */
+function withInterfaceName(live: Network, { driver_opts: options }: NetworkConfig): Network {
+  const name = `br-${shortId(live.Id)}`;
+  return options?.[NAME_OPTION] === name ? { ...live, Options: { [NAME_OPTION]: name, ...live.Options } } : live;
+}
+
 /** Returns the text of that file. Null: the files need none. Throws if this Compose couldn't go back with it. */
 export async function previousSettings(docker: Docker, project: Project, resolved: Resolved, scope: Scope): Promise<string | null> {
   const { compose, config, services } = resolved;
@@ -29,7 +37,7 @@ export async function previousSettings(docker: Docker, project: Project, resolve
     const live = project.networks.find(({ Id }) => Id === id);
     const defined = networksIn(config).get(key)!;
     return live !== undefined && (changes.length > 0 || !sameDrivers(driversOf(defined), from))
-      ? { key, from, changes, defined, live }
+      ? { key, from, changes, defined, live: withInterfaceName(live, defined) }
       : [];
   });
   // On the bridge, Weft's labels have no effect.
