@@ -1,11 +1,12 @@
 // What `weft project convert` and `apply` say at their end, if nothing has failed.
 import { shellWord } from "../../base/shell-word.ts";
+import { DOMAIN_LABEL } from "../../projects/labels.ts";
 import { dockerName, networksIn } from "../compose/config.ts";
 import { networkChanges } from "../compose/differences/networks.ts";
 import { networksOf } from "../compose/docker.ts";
 import { COPIES } from "./drivers/settings.ts";
 import { clientNotes, closingNotes, folderNotes, lastingNotes, lostSettingNotes, sharingNotes } from "./file-notes.ts";
-import { identityResult, ownerLines } from "./identity-notes.ts";
+import { identityResult } from "./identity-notes.ts";
 import type { Side } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { otherHostsLines, type Preview, strandedLines } from "./preview.ts";
@@ -39,7 +40,7 @@ export async function unchangedText(prepared: Prepared, request: Request): Promi
   );
   const lines = [
     `Project ${request.project.name} ${await whyUnchanged(prepared, request)}`,
-    ...(request.wish.goal === "cluster" ? ownerLines(prepared) : []),
+    ...(request.wish.goal === "cluster" ? identityResult(prepared, request) : []),
     ...external,
     ...folderNotes(prepared, request),
   ];
@@ -52,6 +53,12 @@ function filesLine({ change, scope, plan }: Prepared, name: string): string {
   if (scope?.networks.length === 0) return `Your own ${COPIES} in the files of project ${name} takes effect with its next deploy.`;
   const isOnlyId = plan.identity.id !== "" && !written.some(({ path }) => path.at(-1) === "driver");
   return `The files of project ${name} have ${isOnlyId ? "its id" : "the drivers of its networks"} again.`;
+}
+
+function nextStepsLine({ config }: Prepared, name: string): string {
+  const hasDomain = Object.values(config.services).some(({ labels }) => labels?.[DOMAIN_LABEL]);
+  const locking = `lock it down with \`weft policy suggest ${shellWord(name)} --write\``;
+  return hasDomain ? `Now you can ${locking}.` : `Now you can add a domain, or ${locking}.`;
 }
 
 function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: Request, { Ending }: Preview): string[] {
@@ -74,7 +81,7 @@ function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: 
     ...differences,
     `Project ${name} runs on Weft, ${works}. \`weft project convert --undo\` goes back.`,
     ...lastingNotes(prepared),
-    ...(wish.goal === "weft" ? [`Now you can add a domain, or lock it down with \`weft policy suggest ${shellWord(name)} --write\`.`] : []),
+    ...(wish.goal === "weft" ? [nextStepsLine(prepared, name)] : []),
   ];
 }
 
