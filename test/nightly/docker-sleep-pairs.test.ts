@@ -113,6 +113,18 @@ networks: { default: { driver: weft }, shared: { external: true } }`,
   expect(await stateOf("front-proxy-1")).toBe("running");
 });
 
+it("wakes a container for a proxy that calls it by the container's name", async () => {
+  const file = `services:
+  proxy: { image: traefik, init: true }
+  app: { image: traefik, init: true, container_name: my-wiki, hostname: wiki, labels: { weft.sleep: 3s } }
+${NETWORK}`;
+  const inFolder = await projectOn(host, "named", file);
+  await inFolder("docker compose up -d");
+  await expect.poll(() => stateOf("my-wiki"), SOON).toBe("exited");
+  expect(await inFolder("docker compose exec -T proxy /bin/busybox wget -qO- http://my-wiki/hostname")).toBe("wiki");
+  await inFolder("docker compose down -t 0");
+});
+
 it("keeps a container awake while Traefik takes its route from Docker", async () => {
   const file = (label: string): string => `services:
   proxy: { image: traefik, init: true }
