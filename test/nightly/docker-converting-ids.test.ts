@@ -68,3 +68,10 @@ it("reuses that id on a host that runs the project without it", async () => {
   expect(await onB("docker ps -a --format '{{.Names}}'")).toBe("news-app-1");
   await expectOneDatabase();
 });
+
+it("says that going back loses the other host's database, unless this host's copy is separate", async () => {
+  const preview = (): Promise<string> => b.weft("project", "convert", "news", "--undo", "--dry-run");
+  expect(await preview()).toContain("lose db, whose data is on");
+  await b.weft("project", "separate", "news");
+  expect(await preview()).not.toContain("lose db, whose data is on");
+});

@@ -286,6 +286,18 @@ export function convertingStories(suite: Suite): void {
       expect(await shop.must("cat compose.yaml; echo .")).toBe(`${SMALL}.`);
     });
 
+    it("and with another container on its network, running it again stops nothing, and says how to go on", async () => {
+      const shop = await small("held");
+      await interrupt(shop, "^Stopping", KILL);
+      await shop.must("docker compose start web db && docker run -d --init --name holder --network held_default busybox");
+      const refusal = await expectRefused(shop, CONVERT);
+      await expectSmallWorks(shop, "bridge");
+      await shop.must(`${commandsIn(refusal)[0]} && ${CONVERT} && docker start holder`);
+      await expectSmallWorks(shop, "weft");
+      expect(await host.must("docker exec holder wget -qO- http://db:6379/")).toBe("hello");
+      await host.must("docker rm -f holder");
+    });
+
     it("and a reboot, --undo goes back", async () => {
       const shop = await small("rebooted");
       const kept = await shop.kept();
