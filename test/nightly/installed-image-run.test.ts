@@ -1,5 +1,5 @@
 // Weft's image with a plain `docker run`, as the manual of 0.4.0 prescribed. installed-image.test.ts runs today's Compose file.
-// @needs debian-package
+// @needs debian-package caddy-package
 import { expect, it, onTestFinished } from "vitest";
 import { dockerHosts } from "../support/docker/docker-hosts.ts";
 import { imagePackage } from "../support/packages/debian-package.ts";
