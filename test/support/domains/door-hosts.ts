@@ -192,7 +192,9 @@ export class DoorHosts {
   /** Runs curl on the internet, with the URL's name leading to `address`. It trusts pebble, unless `more` names another root. */
   curl(address: string, url: string, ...more: readonly string[]): Promise<Outcome> {
     const to = ["--connect-to", `::${bracketed(address)}:`, "--noproxy", "*"];
-    return this.cluster.link.execute(["curl", "-sS", "--max-time", "30", "--cacert", this.issuer, ...to, ...more, url]);
+    const argv = ["curl", "-sS", "--max-time", "30", "--cacert", this.issuer, ...to, ...more, url];
+    // curl limits its own time, and a long download raises that limit in `more`.
+    return this.cluster.link.execute(argv, { timeoutMs: 300_000 });
   }
 
   async visit(address: string, url: string, ...more: readonly string[]): Promise<Seen> {
