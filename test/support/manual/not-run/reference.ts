@@ -5,6 +5,7 @@ export const REFERENCE: Omissions = {
   "docs/bundlers.md": { hasNoExample: true, hasNoCommands: true },
   "docs/failures.md": { hasNoExample: true, hasNoCommands: true },
   "docs/mtu.md": { hasNoExample: true, hasNoCommands: true },
+  "docs/handshake.md": { hasNoExample: true, hasNoCommands: true },
   "docs/host.md": { hasNoExample: true, hasNoCommands: true },
   "docs/fast-path.md": { hasNoExample: true, hasNoCommands: true },
   "docs/security-model.md": { hasNoExample: true, hasNoCommands: true },
