@@ -6,7 +6,7 @@ import type { StockMachine } from "../stock/stock-machine.ts";
 import { warningsOf } from "../stock/stock-projects.ts";
 import type { Suite } from "../stock/stock-systems.ts";
 import { wording } from "../wording.ts";
-import { expectRefused, type StockProject, useProjects } from "./projects.ts";
+import { commandsIn, expectRefused, type StockProject, useProjects } from "./projects.ts";
 
 const CONVERT = "weft project convert --yes";
 const UNDO = `${CONVERT} --undo`;
