@@ -135,7 +135,7 @@ async function complete({ docker, compose, plan }: Job): Promise<void> {
     const lost = lostVolume(before, now);
     if (lost !== null) throw forbidden(lost);
     if (before.sharesNamespace && !sharesNamespace(now)) throw forbidden(`${before.name} no longer shares another container's namespace`);
-    // With Docker 29 and Compose 5, a recreated container occasionally lacks its aliases.
+    // `docker network connect` without --alias, as by a script that watches containers, leaves out the service's name.
     const nameless = networksWithoutName(before, now);
     for (const network of nameless) await disconnect(docker, now.Id, network);
     for (const [network, endpoint] of Object.entries(before.endpoints))

@@ -32,7 +32,7 @@ export async function keptOf(sh: (script: string) => Promise<string>, project: s
   const text = await sh(`docker inspect $(docker ps -aq ${filter})`);
   const entries = (JSON.parse(text) as Inspected[]).map(({ Id, Name, Image, State, Config, HostConfig, Mounts, NetworkSettings }) => {
     const networks = Object.entries(NetworkSettings.Networks).map(([name, { Aliases, IPAMConfig }]) => {
-      const aliases = [...new Set(Aliases)].filter((one) => !Id.startsWith(one) && one !== Name.slice(1));
+      const aliases = [...new Set(Aliases)].filter((one) => one !== Id.slice(0, 12) && one !== Name.slice(1));
       const addresses = Object.entries(IPAMConfig ?? {}).filter(([, value]) => value);
       return [name, { aliases: aliases.sort(), addresses }];
     });
