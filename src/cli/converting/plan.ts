@@ -92,6 +92,7 @@ const firstFormat = common
 
 export type Plan = z.infer<typeof plan>;
 export type Before = z.infer<typeof before>;
+export type Guest = Plan["guests"][number];
 /** The new state of a plan, or the previous one. */
 export type Side = "to" | "from";
 
@@ -103,7 +104,7 @@ export const volumesIn = ({ Mounts }: Container): Record<string, string> =>
   Object.fromEntries((Mounts ?? []).flatMap(({ Type, Name = "", Destination }) => (Type === "volume" ? [[Destination, Name]] : [])));
 
 /** The settings that a user has given, without the addresses that Docker has chosen. */
-export function endpointsIn({ Id, NetworkSettings, State }: Container): Record<string, Endpoint> {
+function endpointsIn({ Id, NetworkSettings, State }: Container): Record<string, Endpoint> {
   const entries = Object.entries(NetworkSettings.Networks ?? {}).map(([name, endpoint]) => {
     const { Aliases, Links, IPAMConfig, DriverOpts, GwPriority, MacAddress } = endpoint;
     const aliases = Aliases?.filter((one) => one !== Id.slice(0, 12));
@@ -111,6 +112,12 @@ export function endpointsIn({ Id, NetworkSettings, State }: Container): Record<s
     return [name, { Aliases: aliases, Links, IPAMConfig, DriverOpts, GwPriority, MacAddress: State.Running ? "" : MacAddress }];
   });
   return Object.fromEntries(entries);
+}
+
+/** Records another project's container with its endpoints on `networks`. */
+export function guestOf(container: Container, networks: readonly { readonly name: string }[], isAsleep: boolean): Guest {
+  const endpoints = Object.entries(endpointsIn(container)).filter(([name]) => networks.some((network) => network.name === name));
+  return { id: container.Id, name: nameOf(container), endpoints: Object.fromEntries(endpoints), isAsleep };
 }
 
 function stateOf({ State }: Container, maySleep: boolean): Before["state"] {

@@ -19,7 +19,7 @@ import { presentEdits } from "./drivers/edits.ts";
 import { requireKeptRules } from "./firewall.ts";
 import { chooseIdentity, type Identity } from "./identity.ts";
 import { hidingOwners } from "./owners.ts";
-import { beforeOf, digestOf, endpointsIn, type Plan } from "./plan.ts";
+import { beforeOf, digestOf, guestOf, type Plan } from "./plan.ts";
 import { previousSettings } from "./previous.ts";
 import type { Conversion } from "./record.ts";
 import { attachedRefusal, byHand, heldLines, inPanel, onAllHosts, refusal } from "./refusal.ts";
@@ -119,10 +119,7 @@ async function planOf(request: Request, resolved: Resolved, scope: Scope, change
       isAsleep: isAsleep(facts.sleepers, one),
     });
   });
-  const guests = scope.guests.map((one) => {
-    const endpoints = Object.entries(endpointsIn(one)).filter(([name]) => scope.networks.some((network) => network.name === name));
-    return { id: one.Id, name: nameOf(one), endpoints: Object.fromEntries(endpoints), isAsleep: isAsleep(facts.sleepers, one) };
-  });
+  const guests = scope.guests.map((one) => guestOf(one, scope.networks, isAsleep(facts.sleepers, one)));
   const texts = change?.texts ?? {};
   // In reverse, so that COMPOSE_FILE never names a file that is gone.
   const found = Object.fromEntries(

@@ -7,11 +7,12 @@ import { changedSecrets } from "../compose/differences/secrets.ts";
 import { type Container, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
 import { exists, readText } from "../compose/files.ts";
 import { invocationFor, resolveProject } from "../compose/project.ts";
-import { digestOf, type Plan, servicesOf } from "./plan.ts";
+import { digestOf, guestOf, type Plan, servicesOf } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { lostVolume } from "./recreate.ts";
 import { refusal } from "./refusal.ts";
 import type { Request } from "./request.ts";
+import { isAsleep } from "./sleepers.ts";
 
 /** The files may be in either state of the plan. */
 function readFiles({ project, env }: Request, { to, from }: Plan): Promise<Resolved> {
@@ -52,6 +53,16 @@ function requireFreeNetworks({ project }: Request, { networks, guests }: Plan): 
   throw refusal(project, ["its conversion was interrupted, and other containers are now using its network"], advice);
 }
 
+/** Adds the containers that have joined the networks since the interruption. They only start again if they are reconnected. */
+function withNewGuests({ project, facts }: Request, plan: Plan): Plan {
+  // One that was created with a network's id can't move to its successor.
+  const canMove = (one: Container): boolean =>
+    plan.networks.some(({ id, name }) => networksOf(one).includes(name) && one.HostConfig.NetworkMode !== id);
+  const joined = project.others.filter((one) => canMove(one) && !plan.guests.some(({ id }) => id === one.Id));
+  const added = joined.map((one) => guestOf(one, plan.networks, isAsleep(facts.sleepers, one)));
+  return { ...plan, guests: [...plan.guests, ...added] };
+}
+
 /** `path`: the plan's file. Null: the plan is outdated, and everything that it had stopped runs again. */
 export async function resume(request: Request, plan: Plan, path: string): Promise<Prepared | null> {
   const { project, wish } = request;
@@ -64,7 +75,7 @@ export async function resume(request: Request, plan: Plan, path: string): Promis
   if (down.length === 0 && (change !== null || wantsMore)) return null;
   if (change === null) {
     requireFreeNetworks(request, plan);
-    return { compose, profiles, config, plan, scope: null, change: null };
+    return { compose, profiles, config, plan: withNewGuests(request, plan), scope: null, change: null };
   }
   const known = deployedServices(
     config,
