@@ -1,6 +1,5 @@
 // What `weft project convert` and `apply` say at their end, if nothing has failed.
 import { shellWord } from "../../base/shell-word.ts";
-import { DOMAIN_LABEL } from "../../projects/labels.ts";
 import { dockerName, networksIn } from "../compose/config.ts";
 import { networkChanges } from "../compose/differences/networks.ts";
 import { networksOf } from "../compose/docker.ts";
@@ -56,7 +55,7 @@ function filesLine({ change, scope, plan }: Prepared, name: string): string {
 }
 
 function nextStepsLine({ config }: Prepared, name: string): string {
-  const hasDomain = Object.values(config.services).some(({ labels }) => labels?.[DOMAIN_LABEL]);
+  const hasDomain = Object.values(config.services).some(({ labels }) => labels?.["weft.domain"]);
   const locking = `lock it down with \`weft policy suggest ${shellWord(name)} --write\``;
   return hasDomain ? `Now you can ${locking}.` : `Now you can add a domain, or ${locking}.`;
 }

@@ -2,8 +2,9 @@
 // image has a VOLUME starts empty.
 import { ADD_PAUSE } from "../../controller/views/sleep.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { isAnonymous, isData } from "../../projects/data/mounts.ts";
+import { isData } from "../../projects/data/mounts.ts";
 import { SLEEP } from "../../projects/labels.ts";
+import { isAnonymous } from "../../records/volumes.ts";
 import { isRunning, type Listed, nameOf } from "../mirror/answers.ts";
 
 /** Returns the container's anonymous volumes with data, as "NAME at PATH". */

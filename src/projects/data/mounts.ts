@@ -49,9 +49,6 @@ export function isData(mount: Mount, fileSystemOf: (mount: Mount) => string | nu
   return !NETWORK_FILE_SYSTEM.test(fileSystemOf(mount) ?? "");
 }
 
-/** Docker names an anonymous volume with a random id. */
-export const isAnonymous = ({ Name = "" }: Pick<Mount, "Name">): boolean => /^[0-9a-f]{64}$/.test(Name);
-
 /** A container, or a service that is about to get one. */
 export interface Mounted {
   readonly mounts: readonly Mount[];
