@@ -17,6 +17,8 @@ fn compile_kernel_programs(name: &str) {
     // Newer versions of clang have other defaults for -mcpu. -fno-ident leaves out clang's version.
     let status = Command::new("clang")
         .args(["--target=bpfel", "-mcpu=v1", "-O2", "-g0", "-fno-ident", "-Wall", "-Wextra", "-Werror"])
+        // C23, by the name that Debian 12's clang knows.
+        .arg("-std=gnu2x")
         .args(["-isystem/usr/include/x86_64-linux-gnu", "-isystem/usr/include/aarch64-linux-gnu"])
         .args(["-c", &source, "-o"])
         .arg(&object)

@@ -10,8 +10,8 @@ import { onPath } from "./setup.mjs";
 import { IS_WINDOWS, report, run, StepError, step } from "./steps.mjs";
 
 export const TARGET = "wasm32-unknown-unknown";
-/** smoltcp needs Rust 1.91. */
-const OLDEST_MINOR = 91;
+/** As `rust-version` in native/tcp/Cargo.toml. */
+const OLDEST_MINOR = 96;
 /** The version that comes from conda-forge, also for releases. */
 const CONDA_VERSION = "1.96.0";
 const DOWNLOADED = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "weft-rust", CONDA_VERSION, "env");

@@ -52,7 +52,7 @@ type CreateExternal = unsafe extern "C" fn(
 /// ever, but only reads a function when it compiles it. The mapping is never removed, and the file must be replaced, not overwritten.
 #[napi(catch_unwind)]
 pub fn map_text<'env>(env: &'env Env, before: String, path: String, after: String) -> napi::Result<Unknown<'env>> {
-    // Node 20 has this function, but not in the version of the API that the addon asks for.
+    // Node has this function, but not in the version of the API that the addon asks for.
     // SAFETY: the name is a C string.
     let found = unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"node_api_create_external_string_latin1".as_ptr()) };
     if found.is_null() {

@@ -48,8 +48,7 @@ pub fn load(object: &[u8], flows: u32) -> SystemResult<Loaded> {
             _ => continue,
         };
         let bytes = section.data().map_err(|error| broken(&error.to_string()))?;
-        let mut instructions: Vec<u64> =
-            bytes.chunks_exact(8).map(|one| u64::from_le_bytes(one.try_into().unwrap_or_default())).collect();
+        let mut instructions: Vec<u64> = bytes.as_chunks().0.iter().map(|one| u64::from_le_bytes(*one)).collect();
         for (offset, relocation) in section.relocations() {
             let RelocationTarget::Symbol(index) = relocation.target() else { return Err(broken("a relocation")) };
             let map = file.symbol_by_index(index).ok().and_then(|symbol| maps.get(symbol.name().ok()?));

@@ -96,7 +96,7 @@ fn advertisement(mac: [u8; 6], address: Ipv6Addr) -> Vec<u8> {
 
 /// The ICMPv6 checksum, which includes a pseudo-header with addresses, length and protocol (RFC 8200 section 8.1).
 fn checksum(packet: &[u8]) -> u16 {
-    let words = packet[8..].chunks_exact(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]])));
+    let words = packet[8..].as_chunks().0.iter().map(|pair| u32::from(u16::from_be_bytes(*pair)));
     let mut sum = words.sum::<u32>() + ADVERTISEMENT_BYTES as u32 + u32::from(ICMPV6);
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);

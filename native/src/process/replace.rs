@@ -1,5 +1,4 @@
-// Replaces Node by another program, for bin/weft.cjs. Node 20 can't do that, and `process.execve` of later versions closes the descriptors
-// that the process has inherited.
+// Replaces Node by another program, for bin/weft.cjs. Node's own `process.execve` closes the descriptors that the process has inherited.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;

@@ -56,10 +56,10 @@ pub fn has_feature(socket: RawFd, name: InterfaceName, feature: &str) -> bool {
     if !ask(socket, name, &mut strings) || !ask(socket, name, &mut features) {
         return false;
     }
-    let is_wanted = |words: &[u32]| {
+    let is_wanted = |words: &[u32; NAME_WORDS]| {
         let bytes = words.iter().flat_map(|word| word.to_ne_bytes()).take_while(|byte| *byte != 0);
         bytes.eq(feature.bytes())
     };
-    let Some(bit) = strings[3..].chunks_exact(NAME_WORDS).position(is_wanted) else { return false };
+    let Some(bit) = strings[3..].as_chunks().0.iter().position(is_wanted) else { return false };
     features.get(2 + bit / 32 * BLOCK_WORDS + ACTIVE).is_some_and(|active| active >> (bit % 32) & 1 == 1)
 }

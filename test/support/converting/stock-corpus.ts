@@ -57,7 +57,15 @@ export function convertingFiles(suite: Suite, docker: number): void {
 
   beforeAll(async () => {
     host = await serverWithWeft(lab, suite);
-    await run(["cc", "-static", "-pthread", "-o", join(host.lan.shared, "probe"), join(import.meta.dirname, "../differential/probe.c")]);
+    await run([
+      "cc",
+      "-std=gnu2x",
+      "-static",
+      "-pthread",
+      "-o",
+      join(host.lan.shared, "probe"),
+      join(import.meta.dirname, "../differential/probe.c"),
+    ]);
     // One of the files publishes port 53.
     await host.must("echo DNSStubListener=no | sudo tee -a /etc/systemd/resolved.conf && sudo systemctl restart systemd-resolved");
     await host.must(`mkdir case && sudo ip address add 2001:db8::1/64 dev eth0 nodad

@@ -84,7 +84,7 @@ export class Site {
     mkdirSync(join(root, "bin"), { recursive: true });
     cpSync(programPath("busybox"), join(root, "bin/busybox"), { dereference: true });
     for (const name of ["sh", "ip", "hostname"]) symlinkSync("busybox", join(root, "bin", name));
-    await run(["cc", "-static", "-pthread", "-o", this.probe, join(import.meta.dirname, "probe.c")]);
+    await run(["cc", "-std=gnu2x", "-static", "-pthread", "-o", this.probe, join(import.meta.dirname, "probe.c")]);
   }
 
   async #startServers(): Promise<void> {

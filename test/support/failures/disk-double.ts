@@ -18,7 +18,7 @@ export class DiskDouble {
 
   /** `folder`: for its files. The caller removes it. */
   static async make(folder: string): Promise<DiskDouble> {
-    await must(["cc", "-shared", "-fPIC", "-o", join(folder, "disk.so"), SOURCE, "-ldl"]);
+    await must(["cc", "-std=gnu2x", "-shared", "-fPIC", "-o", join(folder, "disk.so"), SOURCE, "-ldl"]);
     return new DiskDouble(folder);
   }
 

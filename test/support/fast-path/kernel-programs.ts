@@ -59,7 +59,9 @@ let module: WebAssembly.Module | undefined;
 function compiled(): WebAssembly.Module {
   const headers = HEADERS.map((folder) => `-isystem${folder}`);
   module ??= new WebAssembly.Module(
-    Uint8Array.from(execFileSync("clang", ["--target=wasm32", "-O2", "-Wall", "-Wextra", "-Werror", ...headers, "-c", SOURCE, "-o", "-"])),
+    Uint8Array.from(
+      execFileSync("clang", ["--target=wasm32", "-std=gnu2x", "-O2", "-Wall", "-Wextra", "-Werror", ...headers, "-c", SOURCE, "-o", "-"]),
+    ),
   );
   return module;
 }

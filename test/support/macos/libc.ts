@@ -10,7 +10,7 @@ export const PRELOAD: string = join(ROOT, "test/support/macos/darwin.cjs");
 /** Compiles darwin.c into the folder, and returns the library's path. */
 export function compileLibrary(folder: string): string {
   const path = join(folder, "darwin.so");
-  execFileSync("cc", ["-shared", "-fPIC", "-O1", "-o", path, join(ROOT, "test/support/macos/darwin.c"), "-ldl"]);
+  execFileSync("cc", ["-std=gnu2x", "-shared", "-fPIC", "-O1", "-o", path, join(ROOT, "test/support/macos/darwin.c"), "-ldl"]);
   return path;
 }
 

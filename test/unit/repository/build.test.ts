@@ -35,7 +35,7 @@ class Checkout {
   }
 
   /** Adds a Rust that has the target for WebAssembly once the file `target` exists, and a rustup that creates that file. */
-  addRust(version = "1.91.0"): void {
+  addRust(version = "1.96.0"): void {
     this.program("cc", "");
     this.program("rustc", `if [ $1 = --version ]; then echo rustc ${version}; else echo ${this.root}/target; fi`);
     this.program("rustup", `echo rustup $* >>calls; : >target`);
@@ -162,7 +162,7 @@ describe("the TCP module", () => {
     });
 
     it.each([
-      ["without a terminal", "1.91.0", false],
+      ["without a terminal", "1.96.0", false],
       ["if Rust is too old", "1.90.0", true],
     ])("neither asks nor adds it %s", (_, version, isTerminal) => {
       const checkout = new Checkout();
