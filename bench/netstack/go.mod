@@ -1,6 +1,6 @@
 module weft/bench/netstack
 
-go 1.24
+go 1.27.0
 
 require golang.zx2c4.com/wireguard v0.0.0-20261024220952-b3bc704ef0ee
 

@@ -1,10 +1,10 @@
 module weft/acme
 
-go 1.26.0
+go 1.27.0
 
 require (
-	github.com/go-acme/lego/v5 v5.10.3
-	github.com/miekg/dns v1.1.74
+	github.com/go-acme/lego/v5 v5.11.0
+	github.com/miekg/dns v1.1.76
 )
 
 require (
@@ -25,9 +25,9 @@ require (
 	github.com/jcmturner/rpc/v2 v2.0.3 // indirect
 	github.com/openshift/gssapi v0.0.0-20161010215902-5fb4217df13b // indirect
 	github.com/spf13/afero v1.15.0 // indirect
-	golang.org/x/crypto v0.61.0 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
-	software.sslmate.com/src/go-pkcs12 v0.7.4 // indirect
+	software.sslmate.com/src/go-pkcs12 v0.8.0 // indirect
 )

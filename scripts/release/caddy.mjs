@@ -21,8 +21,8 @@ export const CADDY = {
   sum: "h1:bhZtcRKQOq0fuLvEgCdPYvUxXyGn9kzjG4lh2332DTE=",
 };
 export const GO = {
-  version: "1.27.3",
-  sums: { amd64: "h1:r0ub+FnqzZxoWm/dSUOI9DcIqYWn/mNYGFJcv7PyBzs=", arm64: "h1:VY4gDzfxOrsM17J2qtgZgiAIsWhp7XWK1jMfE3kXV0s=" },
+  version: "1.27.5",
+  sums: { amd64: "h1:sPYjVmg/vHAi/rEghTfQ5CSKqd8QbAv6L5gH4KGPkms=", arm64: "h1:xqtd9UKflCdYzddKKf91/hK230lMTqlPHPimV/aLMlw=" },
 };
 export const BUILD_TAGS = "nobadger,nomysql,nopgx";
 export const ACME_SOURCE = "packaging/acme";
