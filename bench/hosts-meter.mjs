@@ -60,7 +60,7 @@ export async function coresWithin(hosts, ms) {
  * @param {Hosts} hosts @param {number} limit @param {number} ms
  */
 async function below(hosts, limit, ms) {
-  for (const deadline = Date.now() + CALM_MS; Date.now() < deadline; ) {
+  for (const deadline = Date.now() + CALM_MS; Date.now() < deadline;) {
     const cores = await coresWithin(hosts, ms);
     if (cores <= limit) return cores;
   }

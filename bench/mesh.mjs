@@ -126,7 +126,7 @@ async function prepareKernel() {
  * @returns {Promise<T>}
  */
 export async function soon(work) {
-  for (const deadline = Date.now() + READY_MS; ; ) {
+  for (const deadline = Date.now() + READY_MS; ;) {
     try {
       return await work();
     } catch (error) {

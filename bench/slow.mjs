@@ -36,7 +36,7 @@ function random(seed) {
 async function slowDown(pid, seed) {
   const next = random(seed);
   const between = (/** @type {readonly [number, number]} */ [least, most]) => least + next() * (most - least);
-  for (const end = now() + LASTS_MS; now() < end; ) {
+  for (const end = now() + LASTS_MS; now() < end;) {
     await wait(between(BREAK_MS));
     process.kill(pid, "SIGSTOP");
     await wait(between(PAUSE_MS)).finally(() => process.kill(pid, "SIGCONT"));

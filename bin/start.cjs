@@ -12,7 +12,7 @@ const { dirname, join } = require("path");
 const { setFlagsFromString } = require("v8");
 const { Script } = require("vm");
 
-const NEEDED = [20, 19];
+const NEEDED = [22, 19];
 /** After this time a daemon has served. */
 const SERVED_MS = 5000;
 /** V8 collects a daemon's garbage when there is so much of it, compared with what is in use. By itself it waits for up to three times as much. */

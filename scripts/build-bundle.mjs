@@ -114,7 +114,7 @@ async function bundle() {
     const modules = await rolldown({
       input: join(ROOT, entry),
       platform: "node",
-      transform: { target: "es2023" },
+      transform: { target: "es2024" },
       external: ["lmdb", /\.node$/, ...(NEVER_LOADED[file] ?? [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },

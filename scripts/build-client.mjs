@@ -35,7 +35,7 @@ function clientTypes() {
     declaredFunction("src/api/library.ts", "connect"),
     ...declarations("src/api/library.ts", INTERFACES),
     ...sourcesIn("src/api/library").flatMap((path) => matches(path, INTERFACES)),
-    // Node 20 has the symbol, but a project's `lib` may not declare it.
+    // Node has the symbol, but a project's `lib` may not declare it.
     "declare global {\n  interface SymbolConstructor {\n    readonly asyncDispose: unique symbol;\n  }\n}",
     `/** proto/weft/v1/network.proto explains them. */\nexport type ErrorCode =\n${codes.map((code) => `  | ${code}`).join("\n")};`,
     `/** What failed calls throw. The message is for people. */\nexport declare class WeftError extends Error {\n  readonly code: ErrorCode;\n  constructor(code: ErrorCode, message: string);\n}`,

@@ -158,7 +158,7 @@ const STAGES = [
   {
     key: "map",
     name: "page of the map (rolldown)",
-    inputs: ["src/map", "src/base/group-by.ts", "scripts/build-map.mjs", NPM_TOOLS],
+    inputs: ["src/map", "scripts/build-map.mjs", NPM_TOOLS],
     outputs: ["build/map.html"],
     command: ["node", "scripts/build-map.mjs"],
   },

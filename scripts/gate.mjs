@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { buildOnly, optimiseLess } from "./build.mjs";
-import { debianPackages, onPath, provide, setup } from "./setup.mjs";
+import { debianPackages, NODE_MIN, onPath, provide, setup } from "./setup.mjs";
 import { ROOT, run, StepError, step } from "./steps.mjs";
 import { provideTcpToolchain } from "./tcp-toolchain.mjs";
 import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "./tests/gate-extras.mjs";
@@ -70,10 +70,10 @@ function chooseCaddy() {
   return process.env.WEFT_TEST_CADDY === "own" ? SHIPPED_CADDY_TESTS : [];
 }
 
-async function testNewestNode() {
-  const node = await nodeProgram("latest");
+async function testOldestNode() {
+  const node = await nodeProgram(`${NODE_MIN.join(".")}.0`);
   console.log(`The library and the portable demo on Node ${(await run([node, "--version"])).trim()}`);
-  await runFiles(tally, "newest-node", libraryTests(), { env: SHORT, node, isConfined: true });
+  await runFiles(tally, "oldest-node", libraryTests(), { env: SHORT, node, isConfined: true });
 }
 
 /** Downloads wait for the network, and host tests for timers, so other work runs beside them. */
@@ -101,7 +101,7 @@ async function main() {
   // Earlier versions copy cargo's folder, so clippy must wait for them.
   await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
-  await testNewestNode();
+  await testOldestNode();
   await step("downloads for the tests", () => downloaded.then(() => "ready"));
   await runFiles(tally, "gate", files, { env: SHORT, isConfined: true });
   for (const name of ["test", "gate"]) console.log(longestFiles(reportPath(name)));

@@ -123,7 +123,7 @@ export class Lab {
       }
     };
     signal("SIGTERM");
-    for (const deadline = Date.now() + TERMINATE_MS; alive() && Date.now() < deadline; ) await wait(20);
+    for (const deadline = Date.now() + TERMINATE_MS; alive() && Date.now() < deadline;) await wait(20);
     if (alive()) signal("SIGKILL");
     while (alive()) await wait(20);
   }

@@ -7,9 +7,9 @@ import { delimiter, join } from "node:path";
 import { rootProblem } from "./namespaces.mjs";
 import { IS_WINDOWS, npmScript, ROOT, run, StepError, step } from "./steps.mjs";
 
-const NODE_MIN = [20, 19];
+export const NODE_MIN = [22, 19];
 /** What napi needs. @type {[number, number]} */
-const CARGO_MIN = [1, 88];
+const CARGO_MIN = [1, 96];
 
 // For each package, a program that proves it is installed; null: ask dpkg.
 /** @type {Record<string, string | null>} */
@@ -149,9 +149,7 @@ export function checkNode() {
   const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   const [wantMajor = 0, wantMinor = 0] = NODE_MIN;
   if (major < wantMajor || (major === wantMajor && minor < wantMinor)) {
-    throw new StepError(
-      `Node ${process.versions.node} is too old: Weft needs ${NODE_MIN.join(".")} or newer (20, 22, 24 and 26 are tested)`,
-    );
+    throw new StepError(`Node ${process.versions.node} is too old: Weft needs ${NODE_MIN.join(".")} or newer (22, 24 and 26 are tested)`);
   }
   // As src/base/cpu.ts does, which isn't built yet.
   if (process.arch === "x64" && !WebAssembly.validate(Buffer.from(WITH_SIMD, "hex"))) {

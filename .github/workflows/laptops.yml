@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [macos-latest, windows-latest]
-        node: ["20.19.0", latest]
+        node: ["22.19.0", latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:

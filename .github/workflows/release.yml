@@ -171,6 +171,6 @@ jobs:
           name: signed
       - uses: actions/setup-node@v4
         with:
-          node-version: 24 # its npm has trusted publishing
+          node-version: 26 # its npm has trusted publishing
       # Provenance needs the repository's address in the package, whose bytes must be the same wherever it is built.
       - run: npm publish --provenance=false ./assets/weft-cli-*.tgz

@@ -176,7 +176,7 @@ export function time(turn) {
   };
   let count = 4;
   // V8 recompiles the engine's functions while they run, so the first calls don't count.
-  for (let warm = 0; warm < (QUICK ? 50e6 : 150e6); ) warm += once(count);
+  for (let warm = 0; warm < (QUICK ? 50e6 : 150e6);) warm += once(count);
   while (once(count) < 1e6) count *= 2;
   return Math.min(...Array.from({ length: QUICK ? 25 : 200 }, () => once(count) / count));
 }

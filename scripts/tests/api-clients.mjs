@@ -4,8 +4,7 @@ import { makeOnce } from "../make-once.mjs";
 import { debianPackages } from "../setup.mjs";
 import { ROOT, run } from "../steps.mjs";
 
-/** Version 12 needs Node 22. */
-const TESTCONTAINERS = "testcontainers@11.9.0";
+const TESTCONTAINERS = "testcontainers@12.2.4";
 
 /** Returns the folder of the package testcontainers. */
 export async function testcontainersFolder() {

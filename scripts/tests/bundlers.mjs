@@ -4,7 +4,7 @@ import { makeOnce } from "../make-once.mjs";
 import { ROOT, run } from "../steps.mjs";
 
 const BUNDLERS = ["esbuild@0.28.2", "vite@8.4.6", "next@16.5.3", "react@19.3.1", "react-dom@19.3.1"];
-/** Version 8 needs Node 22. */
+/** The version that docs/bundlers.md describes. */
 const PRISMA = ["prisma", "@prisma/client", "@prisma/adapter-pg"].map((name) => `${name}@7.10.1`);
 const PACKAGES = [...BUNDLERS, ...PRISMA];
 

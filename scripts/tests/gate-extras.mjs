@@ -1,4 +1,4 @@
-// What the gate runs besides its own files, so that it guards what users get: the library on the newest Node, and the shipped Caddy.
+// What the gate runs besides its own files, so that it guards what users get: the library on the oldest Node, and the shipped Caddy.
 import { execFileSync } from "node:child_process";
 import { ACME_SOURCE, PATCHES } from "../release/caddy.mjs";
 import { ROOT } from "../steps.mjs";

@@ -47,7 +47,7 @@ const VARIANTS = [
     files: /^test\/(e2e|nightly)\/(datapath|flow-order|two-hosts|encrypted|esp-|service|mesh|macvlan|machines|path-mtu|replaced|crash)/,
     env: { WEFT_TEST_WORKERS: count },
   })),
-  ...[20, 22, 24, 26].map((node) => ({
+  ...[22, 24, 26].map((node) => ({
     name: `node-${node}`,
     files: /^test\/((datapath|portable|unit\/tcp)\/|unit\/(store\/store|api\/server)\.|e2e\/(run|crash|service|events|encrypted)\.)/,
     node,

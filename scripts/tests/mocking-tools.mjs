@@ -4,7 +4,7 @@ import { makeOnce } from "../make-once.mjs";
 import { ROOT, run } from "../steps.mjs";
 
 const JEST = "30.5.2";
-/** The newer ones replace sockets, and need Node 22. The older ones replace node:http. */
+/** The newer ones replace sockets. The older ones replace node:http. */
 const PACKAGES = [`jest@${JEST}`, "nock@15.0.2", "msw@3.0.13", "nock-14@npm:nock@14.0.10", "msw-2@npm:msw@2.15.0"];
 
 /** Returns a folder from which `require` finds them. */

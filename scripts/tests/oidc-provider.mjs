@@ -3,8 +3,7 @@ import { join } from "node:path";
 import { makeOnce } from "../make-once.mjs";
 import { ROOT, run } from "../steps.mjs";
 
-/** The last one for Node 20. */
-const VERSION = "8.8.1";
+const VERSION = "9.17.0";
 
 /** Returns the path of its main module. */
 export async function oidcProvider() {

@@ -22,7 +22,7 @@ import { LATEST_RELEASE, RELEASES, UNRELEASED } from "./releases.mjs";
 import { otherRuntimes } from "./runtimes.mjs";
 import { socketIoFolder } from "./socket-io.mjs";
 import { sshServer } from "./ssh-server.mjs";
-import { windowsPrograms } from "./windows.mjs";
+import { windowsSsh } from "./windows.mjs";
 
 /**
  * @typedef {object} Prerequisite
@@ -66,7 +66,7 @@ const FIXED = {
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },
   "python-grpc": { name: "gRPC for Python", seconds: 20, make: pythonGrpcFolder },
-  windows: { name: "wine and Windows' Node", seconds: 120, make: windowsPrograms },
+  "windows-ssh": { name: "a stand-in for ssh.exe", seconds: 30, make: windowsSsh },
   wine: { name: "Wine 10 and Windows' Node 24", seconds: 180, make: () => support("windows/wine-system.ts", "wineSystem") },
   "wine-packages": { name: "npm packages for Windows", seconds: 20, make: () => support("windows/checkout.ts", "windowsPackages") },
   docker: { name: "Docker", seconds: 15, make: dockerPackages },

@@ -13,7 +13,7 @@ async function installed(name, version, program) {
   return join(folder, "node_modules", name, program);
 }
 
-/** @param {number | "latest"} version a major one */
+/** @param {number | string} version a major one, or a whole one */
 export const nodeProgram = (version) => installed(`node-linux-${process.arch}`, String(version), "bin/node");
 
 /** Bun 1.3 ignores agents. */

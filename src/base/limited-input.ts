@@ -9,7 +9,7 @@ export function readUpTo(path: string, bytesMax: number): Buffer | null {
   const fd = openSync(path, "r");
   try {
     const [part, parts] = [Buffer.allocUnsafe(PART_BYTES), [] as Buffer[]];
-    for (let bytes = 0; bytes <= bytesMax; ) {
+    for (let bytes = 0; bytes <= bytesMax;) {
       const count = readSync(fd, part);
       if (count === 0) return Buffer.concat(parts);
       parts.push(Buffer.from(part.subarray(0, count)));

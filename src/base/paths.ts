@@ -42,7 +42,7 @@ export const PROTO_PATH = join(ROOT, "proto");
 export const documentPath = (name: string): string => join(ROOT, "docs", name);
 /** LMDB as one module, for separate processes. */
 export const LMDB_PATH = join(ROOT, "build", "lmdb.cjs");
-/** The workers. Tests use these compiled ones as well, because Node 20 can't start a worker from TypeScript. */
+/** The workers. Tests use these compiled ones as well. */
 export const DATAPATH_WORKER_PATH = join(ROOT, "build", "worker.cjs");
 export const STORE_WORKER_PATH = join(ROOT, "build", "store-worker.cjs");
 /** The program in the sandbox of a laptop. */

@@ -3,7 +3,7 @@
 // JavaScript's own ways leak when one of them outlives the wait, as the signal for the daemon's end does:
 //
 //   Promise.race        before Node 26, a promise keeps each race that it was part of, with its result, until it settles
-//   AbortSignal.any     on Node 20, a signal keeps an entry for each signal that was derived from it
+//   AbortSignal.any     on Node 22, a signal keeps an entry for each signal that was derived from it
 //   addEventListener    `once` only removes the listener if the signal aborts
 //
 // The caller can rarely tell how long a parameter lives, so src only uses these functions (test/unit/repository/waiting.test.ts).

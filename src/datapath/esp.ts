@@ -179,7 +179,7 @@ export class Esp {
   /** Reports the events that the engine has collected in ESP_EVENTS or UNKNOWN_SPIS. */
   takeEvents(events: Uint8Array): void {
     const view = new DataView(events.buffer, events.byteOffset, events.byteLength);
-    for (let at = 8; at + abi.ESP_EVENT_HEADER_LENGTH <= events.length; ) {
+    for (let at = 8; at + abi.ESP_EVENT_HEADER_LENGTH <= events.length;) {
       const length = view.getUint32(at + abi.ESP_EVENT_BYTES, true);
       const start = at + abi.ESP_EVENT_HEADER_LENGTH;
       const event = this.#eventAt(view, at, events.slice(start, start + length));

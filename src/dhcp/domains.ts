@@ -24,7 +24,7 @@ function readNames(option: Buffer): string[][] {
   const names: string[][] = [];
   /** The rest of a name, by the offset at which it starts. A pointer can only lead there, so there are no loops. */
   const suffixes = new Map<number, readonly string[]>();
-  for (let at = 0; at < option.length; ) {
+  for (let at = 0; at < option.length;) {
     const [starts, labels]: [number[], string[]] = [[], []];
     for (; option[at]! > 0 && option[at]! <= LABEL_BYTES_MAX; at += 1 + option[at]!) {
       starts.push(at);

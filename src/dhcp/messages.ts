@@ -96,7 +96,7 @@ const text = (address: number): string => [24, 16, 8, 0].map((shift) => (address
 /** Each is a prefix length, the bytes of the destination that it covers, and a router (RFC 3442). A damaged option counts as none. */
 function readRoutes(option: Buffer): DhcpRoute[] {
   const routes: DhcpRoute[] = [];
-  for (let at = 0; at < option.length && routes.length < ROUTES_MAX; ) {
+  for (let at = 0; at < option.length && routes.length < ROUTES_MAX;) {
     const length = option[at]!;
     const routerAt = at + 1 + Math.ceil(length / 8);
     if (length > 32 || routerAt + 4 > option.length) return [];

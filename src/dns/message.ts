@@ -108,7 +108,7 @@ export function putU32(bytes: Uint8Array, at: number, value: number): void {
 /** Reads the name at `at`. It is uncompressed, because the first name of a message has nothing to point to. */
 export function readName(bytes: Uint8Array, at: number): { text: string; end: number } | null {
   let text = "";
-  for (let next = at; ; ) {
+  for (let next = at; ;) {
     const length = bytes[next];
     if (length === undefined || length > LABEL_BYTES_MAX || next + 1 + length - at > NAME_BYTES_MAX) return null;
     next += 1;
@@ -122,7 +122,7 @@ export function readName(bytes: Uint8Array, at: number): { text: string; end: nu
 /** Reads a name that may end with a pointer to an earlier one, as in the data of records. Null: it is malformed. */
 export function readPointedName(bytes: Uint8Array, at: number): string | null {
   const labels: Uint8Array[] = [];
-  for (let [next, limit] = [at, at]; labels.length < NAME_BYTES_MAX; ) {
+  for (let [next, limit] = [at, at]; labels.length < NAME_BYTES_MAX;) {
     const length = bytes[next];
     if (length === undefined) return null;
     if (length >= POINTER) {
@@ -148,7 +148,7 @@ function character(byte: number): string {
 
 /** Returns the position after the name at `at`, or -1 if the name exceeds the message. */
 export function skipName(bytes: Uint8Array, at: number): number {
-  for (let next = at; next < bytes.length; ) {
+  for (let next = at; next < bytes.length;) {
     const length = bytes[next]!;
     if (length >= POINTER) return next + 2;
     if (length === 0) return next + 1;
@@ -255,7 +255,7 @@ export class LengthReader {
   /** Returns the messages that this chunk completes. */
   push(chunk: Uint8Array): Buffer[] {
     const messages: Buffer[] = [];
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#message === null) {
         this.#length = (this.#length << 8) | chunk[at++]!;
         this.#lengthBytes++;

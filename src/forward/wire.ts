@@ -184,7 +184,7 @@ export class Wire<Received, Sent> extends EventEmitter<{ message: [Received]; cl
   }
 
   #read(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length && !this.#isClosed; ) {
+    for (let at = 0; at < bytes.length && !this.#isClosed;) {
       const [frame, part] = [this.#frame, bytes.subarray(at, at + this.#missing)];
       at += part.length;
       this.#missing -= part.length;

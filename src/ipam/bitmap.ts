@@ -60,7 +60,7 @@ export class SparseBitmap {
 
   /** Returns the lowest free number in [from, to], or null. */
   nextFree(from: bigint, to: bigint): bigint | null {
-    for (let index = from; index <= to; ) {
+    for (let index = from; index <= to;) {
       const key = index >> CHUNK_SHIFT;
       const chunk = this.#chunks.get(key);
       if (chunk === undefined) return index;

@@ -123,7 +123,7 @@ export function chooseDefaultSubnet(
 function firstFree(base: Prefix, length: number, reserved: PrefixSet<Taken>): Prefix | null {
   const hostBits = BigInt(addressBits(base.family) - length);
   const count = 1n << BigInt(length - base.length);
-  for (let n = 0n; n < count; ) {
+  for (let n = 0n; n < count;) {
     const candidate = subPrefix(base, length, n);
     const hit = reserved.overlapping(candidate)?.prefix;
     if (hit === undefined) return candidate;

@@ -96,7 +96,7 @@ export function answerDhcpv6(message: Buffer, packet: Packet, lease: Lease, noti
 /** Returns null if the last option is truncated. */
 function readOptions(field: Buffer): readonly Option[] | null {
   const options: Option[] = [];
-  for (let at = 0; at < field.length; ) {
+  for (let at = 0; at < field.length;) {
     const end = at + 4 > field.length ? Number.POSITIVE_INFINITY : at + 4 + field.readUInt16BE(at + 2);
     if (end > field.length) return null;
     options.push({ code: field.readUInt16BE(at), data: field.subarray(at + 4, end) });

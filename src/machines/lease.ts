@@ -88,7 +88,7 @@ export function compressedNames(names: readonly Uint8Array[], roomBytes: number)
   for (const [count, name] of names.entries()) {
     const parts: Uint8Array[] = [];
     let at = 0;
-    for (let end = bytes.length; name[at] !== 0; ) {
+    for (let end = bytes.length; name[at] !== 0;) {
       const rest = Buffer.from(name.subarray(at)).toString("latin1");
       const pointer = known.get(rest);
       if (pointer !== undefined) {

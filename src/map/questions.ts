@@ -1,6 +1,5 @@
 // What users ask of the calls in a summary: what the internet has reached, what is new, and what was refused and would allow it.
 
-import { groupBy } from "../base/group-by.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { someOf } from "../base/text.ts";
 import { INNER_PORTS } from "../net/inner-ports.ts";
@@ -36,9 +35,9 @@ export const groupOf = ({ kind, label, name }: Party): string => (kind === "serv
 
 /** The calls by their servers' names. Many names of one domain, as at a CDN, share an entry. */
 export function byServer(calls: readonly Call[]): [text: string, calls: Call[]][] {
-  const domains = [...groupBy(calls, ({ to }) => groupOf(to))].sort(([a], [b]) => byName(a, b));
+  const domains = [...Map.groupBy(calls, ({ to }) => groupOf(to))].sort(([a], [b]) => byName(a, b));
   return domains.flatMap(([domain, own]) => {
-    const names = groupBy(own, ({ to }) => to.name);
+    const names = Map.groupBy(own, ({ to }) => to.name);
     return names.size > 3 ? [[`${domain} (${names.size} names)`, own] as [string, Call[]]] : [...names];
   });
 }

@@ -1,6 +1,5 @@
 // Says which calls tell a user most, because a card or a list only has room for a few. A feed reader has hundreds of servers on port 443,
 // and a torrent client hundreds of addresses. So a call counts for more, the fewer calls like it its client makes.
-import { groupBy } from "../base/group-by.ts";
 import type { Call } from "./call.ts";
 import { isAddress, isPublicAddress } from "./parties.ts";
 
@@ -16,7 +15,7 @@ const portOf = ({ protocol, port }: Call): string => `${protocol} ${port}`;
 /** The calls to a swarm, except for the few with a port of their own, and the few that have caused a notice. */
 function swarmOf(calls: readonly Call[]): Call[] {
   if (new Set(calls.map(({ to }) => to)).size <= SWARM_MIN) return [];
-  const alone = [...groupBy(calls, portOf).values()].flatMap((same) => (same.length === 1 ? same : []));
+  const alone = [...Map.groupBy(calls, portOf).values()].flatMap((same) => (same.length === 1 ? same : []));
   const noticed = calls.filter(({ row }) => row?.noticedAt);
   const exceptions = [alone, noticed].flatMap((some) => (some.length <= EXCEPTIONS_MAX ? some : []));
   return calls.filter((call) => !exceptions.includes(call));
@@ -25,10 +24,10 @@ function swarmOf(calls: readonly Call[]): Call[] {
 /** Sets `alike` and `isInSwarm`. Peers of a swarm come and go, so it only fails if all of them do. */
 export function compareWithOthers(calls: readonly Call[]): void {
   const clientOf = ({ from, state }: Call): string => `${from.name}\n${state === "refused"}`;
-  for (const same of groupBy(calls, (call) => `${clientOf(call)} ${portOf(call)} ${isAddress(call.to)}`).values())
+  for (const same of Map.groupBy(calls, (call) => `${clientOf(call)} ${portOf(call)} ${isAddress(call.to)}`).values())
     for (const call of same) call.alike = same.length;
   const bare = calls.filter(({ to }) => isPublicAddress(to));
-  for (const swarm of Array.from(groupBy(bare, clientOf).values(), swarmOf)) {
+  for (const swarm of Array.from(Map.groupBy(bare, clientOf).values(), swarmOf)) {
     // The peers that work may have given way in the history, and share its row for the internet.
     const shared = calls.filter(({ from, row }) => from === swarm[0]?.from && row?.peerKind === "internet");
     const works = [...swarm, ...shared].some(({ state, hasWorked }) => state !== "failed" && hasWorked);

@@ -1,5 +1,4 @@
 // Sums up connections, drops and the history by project and service, for the page and for `weft connections --by-project`.
-import { groupBy } from "../base/group-by.ts";
 import type { Call, State } from "./call.ts";
 import { allowlistsOf, isSidecar, Parties, type Party } from "./parties.ts";
 import { compareWithOthers } from "./ranking.ts";
@@ -119,7 +118,7 @@ export function summarise(traffic: Traffic, before: readonly Call[] = []): Summa
 function withoutOldLookups(calls: readonly Call[]): Call[] {
   const lastMs = ({ row, drops, seenMs }: Call): number =>
     Math.max(Date.parse(row?.lastAt ?? "") || 0, seenMs, ...drops.map((one) => one.lastMs));
-  const byServer = groupBy(calls, ({ to }) => to);
+  const byServer = Map.groupBy(calls, ({ to }) => to);
   const isOld = (call: Call): boolean =>
     byServer.get(call.to)!.some((one) => one !== call && one.from === call.from && lastMs(one) >= lastMs(call));
   return calls.filter((call) => call.protocol !== "lookup" || !isOld(call));
@@ -131,9 +130,9 @@ function projectsOf({ isCluster }: Traffic, { all }: Parties, calls: readonly Ca
   const isShown = (one: Party): boolean => isCluster || talking.has(one) || one.ends.some(({ host }) => host === "");
   const services = [...all.values()].filter((one) => one.project !== "" && isShown(one));
   services.sort((a, b) => byName(a.project, b.project) || byName(a.label, b.label));
-  const [byClient, byServer] = [groupBy(calls, ({ from }) => from.project), groupBy(calls, ({ to }) => to.project)];
+  const [byClient, byServer] = [Map.groupBy(calls, ({ from }) => from.project), Map.groupBy(calls, ({ to }) => to.project)];
   return Array.from(
-    groupBy(services, ({ project }) => project),
+    Map.groupBy(services, ({ project }) => project),
     ([name, services]) => ({
       name,
       services,

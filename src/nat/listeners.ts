@@ -62,7 +62,7 @@ async function readListeners(file: string, protocol: Protocol, process = "self")
   const page = Buffer.alloc(PAGE_BYTES);
   let text = "";
   try {
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const chunk = page.toString("latin1", 0, (await list.read(page, 0, PAGE_BYTES, null)).bytesRead);
       text += chunk;
       isLast = endsListeners(chunk, protocol);
@@ -85,7 +85,7 @@ export function listeningAt(pid: number, protocol: "tcp" | "udp"): Listening[] |
     let list: number | undefined;
     try {
       list = openSync(`/proc/${pid}/net/${file}`, "r");
-      for (let text = ""; ; ) {
+      for (let text = ""; ;) {
         const chunk = page.toString("latin1", 0, readSync(list, page, 0, PAGE_BYTES, null));
         text += chunk;
         if (endsListeners(chunk, protocol)) return listenersIn(text, protocol);

@@ -56,7 +56,7 @@ export function optionsOf(message: Buffer): Map<number, Buffer> | null {
 
 /** Stops at a truncated option. If an option occurs several times, its parts are joined (RFC 3396). */
 function readOptions(field: Buffer, options: Map<number, Buffer>): void {
-  for (let at = 0; at < field.length && field[at] !== OPTION.END; ) {
+  for (let at = 0; at < field.length && field[at] !== OPTION.END;) {
     const code = field[at++]!;
     if (code === OPTION.PAD) continue;
     const end = at + 1 + (field[at] ?? field.length);

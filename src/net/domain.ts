@@ -15,7 +15,6 @@
 import { domainToASCII, domainToUnicode } from "node:url";
 import { isDeepStrictEqual } from "node:util";
 import { invalidArgument } from "../base/errors.ts";
-import { groupBy } from "../base/group-by.ts";
 import { memo } from "../base/memo.ts";
 import { nearest } from "../base/nearest.ts";
 import { type Access, accessWords, checkAccess, hasAccess, isRestricted, OPTION_OF, RESTRICTIONS, type Restriction } from "./access.ts";
@@ -132,7 +131,7 @@ export const hasLaterOptions = (domain: Domain): boolean => isRestricted(domain)
 export const hasRequestOptions = (domain: Domain): boolean => Boolean(domain.passesToken || domain.passesPreflights || domain.isPlain);
 
 /** Hosts with hundreds of domains look each up several times. Lists of domains never change. */
-const byName = memo((domains: readonly Pick<Domain, "name">[]) => groupBy(domains, ({ name }) => name));
+const byName = memo((domains: readonly Pick<Domain, "name">[]) => Map.groupBy(domains, ({ name }) => name));
 const named = <T extends Pick<Domain, "name">>(domains: readonly T[], name: string): readonly T[] =>
   (byName(domains).get(name) ?? []) as T[];
 

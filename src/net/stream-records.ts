@@ -34,7 +34,7 @@ export interface StreamRecord {
 /** `records` has only whole records, and no acknowledgement. */
 export function* recordsIn(records: Uint8Array): Generator<StreamRecord> {
   const bytes = Buffer.from(records.buffer, records.byteOffset, records.length);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + RECORD_HEADER_BYTES + bytes.readUInt16BE(at);
     yield { datagrams: bytes.subarray(at + RECORD_HEADER_BYTES, end), segment: bytes.readUInt16BE(at + 2) };
     at = end;

@@ -43,7 +43,7 @@ export async function withTerminal<T>({ input }: TerminalOptions, program: (slav
   // considers the terminal closed after its first read, and loses the rest (libuv, POLLHUP after a partial read). It doesn't wait for
   // output of programs that remain in the background.
   const showTheRest = async (): Promise<void> => {
-    for (const end = shownBytes + UNREAD_BYTES; shownBytes < end && native().terminalHasOutput(master); ) {
+    for (const end = shownBytes + UNREAD_BYTES; shownBytes < end && native().terminalHasOutput(master);) {
       if (relay.isPaused()) await once(process.stdout, "drain");
       await turn();
     }

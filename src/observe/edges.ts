@@ -302,7 +302,7 @@ export class Edges {
     if (group.calling.size > EDGES_MAX) group.calling.clear();
     if (!seen.isInbound && seen.protocol === UDP && group.edges.size > KEPT_EDGES) group.calling.add(seen.localPort);
     // An answer most likely belongs to the latest attempt.
-    for (let answered = seen.connections + seen.resets; answered > 0 && edge.pending.length > 0; ) {
+    for (let answered = seen.connections + seen.resets; answered > 0 && edge.pending.length > 0;) {
       const latest = edge.pending.at(-1)!;
       const count = Math.min(answered, latest.count);
       [answered, latest.count] = [answered - count, latest.count - count];

@@ -4,7 +4,6 @@
 // claim. It stays until their engine lists its containers without them, so an engine that doesn't answer removes nothing. That only applies
 // to Compose: other containers have no name that lasts, so their claim ends when they stop.
 
-import { groupBy } from "../base/group-by.ts";
 import { compareText } from "../base/text.ts";
 import { domainText } from "../net/domain.ts";
 import type { ComposeNames } from "../records/projects.ts";
@@ -60,7 +59,8 @@ const LISTS = "docker";
 const sorted = (texts: Iterable<string>): string[] => [...new Set(texts)].sort();
 const keyOf = ({ composeName = "" }: Pick<ServiceClaim, "composeName">): string => composeName;
 
-const byProject = <T extends { readonly project: string }>(all: readonly T[]): Map<string, T[]> => groupBy(all, ({ project }) => project);
+const byProject = <T extends { readonly project: string }>(all: readonly T[]): Map<string, T[]> =>
+  Map.groupBy(all, ({ project }) => project);
 
 /** `before`: the last claims, by project. */
 export function claimsOf(containers: Containers, before: ReadonlyMap<string, Claim>): Map<string, Claim> {

@@ -152,7 +152,7 @@ export class Instance {
     const address = this.#functions.address() >>> 0;
     const output = Buffer.from(this.#bytes.buffer, address, length);
     const frames: Frame[] = [];
-    for (let start = 0; start < length; ) {
+    for (let start = 0; start < length;) {
       const frame: Frame = takeBuffer(14 + output.readUInt16BE(start));
       const segmentBytes = output.readUInt16BE(start + 2);
       if (segmentBytes !== 0) frame.segmentBytes = segmentBytes;

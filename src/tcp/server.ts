@@ -17,14 +17,12 @@ import { endsOf, Socket } from "./socket.ts";
 import type { TcpListenOptions, TcpServer, TcpSocketOptions } from "./types.ts";
 
 export const DEFAULT_BACKLOG = 511;
-/** For `maxConnections`. Later versions of Node admit nobody. */
-const ZERO_IS_UNLIMITED = Number.parseInt(process.versions.node, 10) < 21;
 
 export type AcceptSettings = Omit<TcpListenOptions, "port" | "host" | "ipv6Only" | "backlog" | "signal">;
 
 /** Reports whether another connection may join `count` of them. */
 export function hasRoom(count: number, maxConnections: number | undefined): boolean {
-  return count < (maxConnections ?? Infinity) || (maxConnections === 0 && ZERO_IS_UNLIMITED);
+  return count < (maxConnections ?? Infinity);
 }
 
 export class Server extends EventEmitter implements TcpServer {

@@ -36,7 +36,7 @@ export const serverOptions = ({ authority, certificate, key }: Identity) =>
     secureOptions: constants.SSL_OP_NO_TICKET,
   }) as const;
 
-/** Node 20's types lack this method of a TLS socket, and so does Deno. */
+/** Deno lacks this method of a TLS socket. */
 interface ServerSocket {
   setKeyCert?(context: SecureContext): void;
 }

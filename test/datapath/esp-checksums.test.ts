@@ -1,6 +1,6 @@
 // Checksums of frames inside ESP, which two Wefts leave unfinished. Whatever version the peer has, sandboxes get the same frames, and a peer
 // that hasn't said that it understands unfinished checksums gets none. The cipher is node:crypto's.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import * as abi from "../../wasm/shared/abi.ts";
@@ -208,13 +208,13 @@ describe.each(BUILDS)("checksums inside ESP (%s)", (build) => {
     { minLength: 1, maxLength: 40 },
   );
 
-  it("change nothing of what sandboxes get, with any traffic", () => {
+  it("change nothing of what sandboxes get, with any traffic", async () => {
     const [a, b] = [new Host(build, 0), new Host(build, 1)];
     const [oldA, oldB] = [new Host(build, 0, false), new Host(build, 1, false)];
     greet(a, b);
     greet(oldA, oldB);
     const sequences = [1, 1, 1, 1];
-    fc.assert(
+    await fc.assert(
       fc.property(traffic, (plan) => {
         const inputs = plan.map(({ flow, size, segments, isPushed, checksum, isGap, tos }, i) => {
           const isSuper = size > 1 && segments > 1;

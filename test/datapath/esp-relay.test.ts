@@ -172,7 +172,7 @@ describe.each(BUILDS)("a relay (%s)", (build) => {
     const two = [esp(SPI, 100, 1), esp(SPI, 100, 2)];
     relay.run([from(LAPTOP, ...two)]);
     const records: [direction: number, bytes: Uint8Array][] = [];
-    for (let record = CAPTURE_RING; record < CAPTURE_RING + relay.exports.captureLength(); ) {
+    for (let record = CAPTURE_RING; record < CAPTURE_RING + relay.exports.captureLength();) {
       const start = record + abi.CAPTURE_DATAGRAM_HEADER_LENGTH;
       const length = relay.view.getUint32(record + abi.CAPTURE_LENGTH, true);
       records.push([relay.view.getUint16(record + abi.CAPTURE_DIRECTION, true), relay.bytes.slice(start, start + length)]);

@@ -86,7 +86,7 @@ function events(
 ): { kind: number; spi: number; bytes: Uint8Array; sender: string; port: number }[] {
   const out: { kind: number; spi: number; bytes: Uint8Array; sender: string; port: number }[] = [];
   const end = region + engine.view.getUint32(region, true);
-  for (let at = region + 8; at < end; ) {
+  for (let at = region + 8; at < end;) {
     const length = engine.view.getUint32(at + abi.ESP_EVENT_BYTES, true);
     const start = at + abi.ESP_EVENT_HEADER_LENGTH;
     out.push({

@@ -2,7 +2,7 @@
 //
 //   ports 1, 2   sandboxes with limits, 10.0.0.1 and 10.0.0.2
 //   port 9       the gateway, behind which all other addresses are
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { RULE_ENTRY_LENGTH, RULE_LENGTH_GROUP, RULE_LIST_CALLERS, RULE_PORT_GROUPS } from "../../wasm/shared/abi.ts";
 import { ARGUMENTS } from "../../wasm/shared/layout.ts";
@@ -77,7 +77,7 @@ describe.each(BUILDS)("groups of addresses (%s)", (build) => {
     expect(set(1, RULE_PORT_GROUPS)).toBe(0);
   });
 
-  it("decide as a plain model does, through changes", () => {
+  it("decide as a plain model does, through changes", async () => {
     const group = fc.nat(3);
     const address = fc.nat(5);
     const change = fc.oneof(
@@ -87,7 +87,7 @@ describe.each(BUILDS)("groups of addresses (%s)", (build) => {
         ...{ port: fc.integer({ min: 1, max: 2 }), first: fc.integer({ min: 1, max: 3 }) },
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 30 }), (changes) => {
         const engine = network(build);
         for (const port of [1, 2]) engine.limit(port);

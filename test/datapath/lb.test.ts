@@ -396,7 +396,7 @@ describe.each(BUILDS)("lb (%s)", (build) => {
       const tried = (source: number): number[] => {
         const reset = tcp({ source: 80, destination: source, flags: RST | ACK, acknowledgment: 8 });
         const got: number[] = [];
-        for (let port = member(engine, family, tcp({ source, destination: 80, flags: SYN, sequence: 7 })); port !== 1; ) {
+        for (let port = member(engine, family, tcp({ source, destination: 80, flags: SYN, sequence: 7 })); port !== 1;) {
           got.push(port);
           port = engine.run([{ port, frame: ethernet({ source: mac(port), destination: mac(1) }, packet(family, port, 1, reset)) }])[0]!
             .port;

@@ -1,6 +1,6 @@
 // TCP between two Wefts, whose super-frames aren't cut into VXLAN datagrams. The underlay between them is a list of datagrams here: it joins
 // and separates them as NICs do, and loses some. What a sandbox gets is compared with what was sent, byte by byte.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as abi from "../../wasm/shared/abi.ts";
 import { CAPTURE_DATAGRAM_HEADER_LENGTH } from "../../wasm/shared/abi.ts";
@@ -210,12 +210,12 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     return bytes;
   }
 
-  it("arrive as they were sent, however the kernel joins their datagrams, and but for those that are lost", () => {
+  it("arrive as they were sent, however the kernel joins their datagrams, and but for those that are lost", async () => {
     const [a, b] = agreed(build);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(frames, { minLength: 1, maxLength: 3 }),
-        fc.infiniteStream(fc.nat(99)),
+        fc.iterator(fc.nat(99), { minLength: Infinity }),
         fc.constantFrom(0, 0, 5, 30),
         (plans, dice, lossPercent) => {
           const roll = (): number => dice.next().value ?? 0;
@@ -353,9 +353,9 @@ describe.each(BUILDS)("whole frames (%s)", (build) => {
     expect(a.engine.drops()).toEqual({ agreement: 1, "path-mtu-unproven": 1, "path-mtu-learned": 1 });
   });
 
-  it("survive any damage to their datagrams", () => {
+  it("survive any damage to their datagrams", async () => {
     const [a, b] = agreed(build);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(63), fc.nat(40), fc.nat(255)), { minLength: 1, maxLength: 8 }),
         fc.nat(1480),

@@ -75,7 +75,7 @@ it("leaves a gateway in the zone that the administrator has chosen, and Weft's o
 
 it("takes a gateway out of the zone with its network, and with a purge", async () => {
   await host.command("network", "rm", "open");
-  await expect.poll(inZone, SOON).not.toContain("br-open");
+  await expect.poll(() => inZone(), SOON).not.toContain("br-open");
   await create("last");
   expect(await inZone()).toContain("br-last");
   await host.killWeft();

@@ -198,7 +198,7 @@ it("names the sidecars that a restart has left in the old namespace", async () =
   const keys = 'entrypoint: [/bin/busybox, sleep, "999"], stop_signal: SIGKILL, ports: ["8080:3000"]';
   project = new ComposeProject(host, "home", file(keys).replace("networks:", `${side}\nnetworks:`));
   await project.run("up", "-d");
-  await expect.poll(byPort, SOON).toBe("wiki");
+  await expect.poll(() => byPort(), SOON).toBe("wiki");
   expect(await diagnosed(host, "sidecar-disconnected")).toEqual([]);
   await host.command("restart", "app");
   await expectRemedy("sidecar-disconnected", diagnostics, async ({ steps }) => {
@@ -206,7 +206,7 @@ it("names the sidecars that a restart has left in the old namespace", async () =
     expect(steps.map(({ text }) => text)).toEqual(["docker restart side"]);
     await host.command("restart", "side");
   });
-  await expect.poll(byPort, SOON).toBe("wiki");
+  await expect.poll(() => byPort(), SOON).toBe("wiki");
 }, 120_000);
 
 it("wakes a paused container by its own port", async () => {

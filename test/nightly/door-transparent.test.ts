@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { debianArchitecture } from "../../scripts/package.mjs";
 import { caddyFor } from "../../scripts/release/caddy.mjs";
@@ -77,22 +77,21 @@ const PATHS = [
 ];
 const UPLOADS = [[], ["-H", "Transfer-Encoding: chunked"], ["-H", "Expect: 100-continue"], ["-H", "Content-Encoding: gzip"]];
 
-const CASES: Case[] = fc
-  .sample(
-    fc.record({
-      method: fc.constantFrom("GET", "GET", "OPTIONS", "POST", "PUT", "PATCH", "DELETE", "PROPFIND", "MKCOL", "REPORT"),
-      headers: fc.subarray(REQUEST_HEADERS),
-      upload: fc.option(fc.record({ bytes: fc.constantFrom(0, 1, 70_000, 5_000_000), flags: fc.constantFrom(...UPLOADS) }), { freq: 2 }),
-      answer: fc.record({
-        status: fc.constantFrom(200, 201, 207, 302, 401, 404, 418, 500, 502, 503, 504),
-        headers: fc.subarray(RESPONSE_HEADERS).map((all) => all.flat()),
-        bytes: fc.constantFrom(3, 600, 70_000, 5_000_000),
-        form: fc.constantFrom("length", "chunks", "trailers", "gzip", "range"),
-      }),
+const SAMPLED = await fc.sample(
+  fc.record({
+    method: fc.constantFrom("GET", "GET", "OPTIONS", "POST", "PUT", "PATCH", "DELETE", "PROPFIND", "MKCOL", "REPORT"),
+    headers: fc.subarray(REQUEST_HEADERS),
+    upload: fc.option(fc.record({ bytes: fc.constantFrom(0, 1, 70_000, 5_000_000), flags: fc.constantFrom(...UPLOADS) }), { freq: 2 }),
+    answer: fc.record({
+      status: fc.constantFrom(200, 201, 207, 302, 401, 404, 418, 500, 502, 503, 504),
+      headers: fc.subarray(RESPONSE_HEADERS).map((all) => all.flat()),
+      bytes: fc.constantFrom(3, 600, 70_000, 5_000_000),
+      form: fc.constantFrom("length", "chunks", "trailers", "gzip", "range"),
     }),
-    { seed: Number(process.env.WEFT_SEED ?? 1), numRuns: 3 * PATHS.length },
-  )
-  .map((one, at) => ({ ...one, path: PATHS[at % PATHS.length]! }));
+  }),
+  { seed: Number(process.env.WEFT_SEED ?? 1), numRuns: 3 * PATHS.length },
+);
+const CASES: Case[] = SAMPLED.map((one, at) => ({ ...one, path: PATHS[at % PATHS.length]! }));
 const PLAIN: Case = { method: "GET", path: "/", headers: [], upload: null, answer: {} };
 
 const lab = new Lab();

@@ -77,7 +77,7 @@ test(`for ${SECONDS} s, every ${TURN_MS} ms`, { timeout: 60_000 + SECONDS * 3000
   })();
   let turn = 0;
   const rotation = (async () => {
-    for (const until = Date.now() + SECONDS * 1000; Date.now() < until; ) {
+    for (const until = Date.now() + SECONDS * 1000; Date.now() < until;) {
       const next = Date.now() + TURN_MS;
       await turnTo(++turn);
       await new Promise((resolve) => setTimeout(resolve, next - Date.now()));

@@ -47,7 +47,7 @@ it("says when --serve or a label names no service", async () => {
 it("takes the names of the Compose file, and follows the project through `down` and `up`", async () => {
   host.machine.serve([process.execPath, APP, "laptop", "4000", "127.0.0.1"], "app");
   host.machine.serve([WEFT, "forward", "shop_default", "db.shop_default:5432", "--serve", "site:3000:4000"], "forward");
-  await expect.poll(output, SOON).toContain("new connections to site:3000 come to localhost:4000");
+  await expect.poll(() => output(), SOON).toContain("new connections to site:3000 come to localhost:4000");
   expect(output()).toMatch(
     /^Connected to shop_default .*\n +(shop-)?site +http:\/\/(shop-)?site.shop-default.localhost:9480\n +admin +http:\/\/admin.shop-default.localhost:9480\n/,
   );
@@ -57,7 +57,7 @@ it("takes the names of the Compose file, and follows the project through `down` 
   expect(await fromDb("site:3000/hostname")).toBe("laptop");
 
   await project.run("down");
-  await expect.poll(output, SOON).toContain("waiting on this host: network shop_default not found");
+  await expect.poll(() => output(), SOON).toContain("waiting on this host: network shop_default not found");
   await project.run("up", "-d");
   await expect.poll(answers, SOON).toEqual(["postgres", "admin", "admin"]);
   await expect.poll(() => fromDb("site:3000/hostname"), SOON).toBe("laptop");

@@ -8,6 +8,7 @@ import { DhcpServer, hostOnLan, LAN } from "../support/topologies/lan.ts";
 
 const VLAN_PEER = fileURLToPath(new URL("../support/topologies/vlan-peer.py", import.meta.url));
 const SOON = { timeout: 30_000, interval: 200 };
+const IN_ORDER = { concurrent: false };
 
 describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
   const lab = new Lab();
@@ -31,7 +32,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
   afterEach(() => daemon?.law());
   afterAll(() => lab.dispose());
 
-  test.sequential("the server chooses the address, and knows the name", async ({ expect }) => {
+  test("the server chooses the address, and knows the name", IN_ORDER, async ({ expect }) => {
     const address = server.leases()["my-web"]!;
     expect(await addressesIn("my_web")).toEqual([`${address}/24`]);
     expect(await router.must(["dig", "+short", "@127.0.0.1", "my-web"])).toBe(`${address}\n`);
@@ -40,7 +41,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     expect((await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", address, "twin"])).stderr).toContain("already in use");
   });
 
-  test.sequential("the lease is renewed, also by the next daemon", async ({ expect }) => {
+  test("the lease is renewed, also by the next daemon", IN_ORDER, async ({ expect }) => {
     const address = server.leases()["my-web"]!;
     await expect.poll(() => server.count("ACK", address), SOON).toBeGreaterThan(1);
     await daemon.killWeft();
@@ -50,7 +51,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     expect([server.count("OFFER", address), await addressesIn("my_web")]).toEqual([1, [`${address}/24`]]);
   });
 
-  test.sequential("the sandbox and its name get another address if the server refuses the old one", async ({ expect }) => {
+  test("the sandbox and its name get another address if the server refuses the old one", IN_ORDER, async ({ expect }) => {
     const before = server.leases()["my-web"]!;
     await server.start("10.70.0.130,10.70.0.130", 6);
     await expect.poll(() => addressesIn("my_web"), SOON).toEqual(["10.70.0.130/24"]);
@@ -60,14 +61,14 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await daemon.must("sandbox", "create", "--network", "lan", "--ip", before, "heir");
   });
 
-  test.sequential("without a free address, nothing is created", async ({ expect }) => {
+  test("without a free address, nothing is created", { ...IN_ORDER, timeout: 180_000 }, async ({ expect }) => {
     const before = await daemon.state();
     const { stderr } = await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", "dhcp", "late"]);
     expect(stderr).toMatch(/no DHCP server on eth0 has given late an address/);
     expect(await daemon.state()).toBe(before);
-  }, 180_000);
+  });
 
-  test.sequential("the address is given back when the sandbox leaves the network", async ({ expect }) => {
+  test("the address is given back when the sandbox leaves the network", IN_ORDER, async ({ expect }) => {
     await daemon.must("network", "disconnect", "lan", "my_web");
     await expect.poll(() => server.leases(), SOON).toEqual({});
     await daemon.must("network", "connect", "--ip", "dhcp", "lan", "my_web");
@@ -76,7 +77,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await daemon.must("rm", "my_web");
   });
 
-  test.sequential("weft.dhcp needs no subnet, and serves many sandboxes of a VLAN at once", async ({ expect }) => {
+  test("weft.dhcp needs no subnet, and serves many sandboxes of a VLAN at once", IN_ORDER, async ({ expect }) => {
     await lab.background(router, ["/usr/bin/python3", VLAN_PEER, "lan0", "v100=100"]).until(/ready/);
     await router.ip("address add 10.71.0.1/24 dev v100\nlink set v100 up");
     await server.start("10.71.0.100,10.71.0.200");
@@ -93,7 +94,7 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     await expect.poll(() => Object.keys(server.leases()).filter((name) => name.startsWith("desk")), SOON).toEqual([]);
   });
 
-  test.sequential("addresses of the host and of a neighbour are declined", async ({ expect }) => {
+  test("addresses of the host and of a neighbour are declined", IN_ORDER, async ({ expect }) => {
     await router.ip("address add 10.70.0.10/24 dev lan0");
     await server.start("10.70.0.9,10.70.0.10");
     expect((await daemon.cli(["sandbox", "create", "--network", "lan", "--ip", "dhcp", "taker"])).stderr).toContain(
@@ -102,24 +103,26 @@ describe.concurrent.each(["macvlan", "ipvlan"])("on %s", (driver) => {
     expect([server.count("DECLINE", "10.70.0.9"), server.count("DECLINE", "10.70.0.10")]).not.toContain(0);
   });
 
-  test.sequential("a /32 reaches its router, and classless routes follow the server, except into the sandbox's other networks", async ({
-    expect,
-  }) => {
-    const start = (...options: string[]): Promise<void> =>
-      server.start("10.70.0.140,10.70.0.140", 6, "1h", ["1,255.255.255.255", ...options]);
-    await start("3", "121,0.0.0.0/0,10.70.0.1,10.72.0.0/16,10.70.0.10,10.73.0.0/25,10.70.0.10");
-    await daemon.must("network", "create", "--internal", "--subnet", "10.73.0.0/24", "back");
-    await daemon.must("sandbox", "create", "--network", "lan,ip=dhcp", "--network", "back", "hosted");
-    const hosted = await daemon.enter("hosted");
-    const routes = async (): Promise<string[]> => ((await hosted.must(["ip", "route"])).match(/^\S+ via \S+/gm) ?? []).sort();
-    expect(await routes()).toEqual(["10.72.0.0/16 via 10.70.0.10", "default via 10.70.0.1"]);
-    expect(await hosted.reaches("10.70.0.1")).toBe(true);
-    await daemon.killWeft().then(() => daemon.start());
-    await start("3,10.70.0.10", "121,10.74.0.0/16,10.70.0.1");
-    await expect.poll(routes, SOON).toEqual(["10.74.0.0/16 via 10.70.0.1", "default via 10.70.0.10"]);
-  });
+  test(
+    "a /32 reaches its router, and classless routes follow the server, except into the sandbox's other networks",
+    IN_ORDER,
+    async ({ expect }) => {
+      const start = (...options: string[]): Promise<void> =>
+        server.start("10.70.0.140,10.70.0.140", 6, "1h", ["1,255.255.255.255", ...options]);
+      await start("3", "121,0.0.0.0/0,10.70.0.1,10.72.0.0/16,10.70.0.10,10.73.0.0/25,10.70.0.10");
+      await daemon.must("network", "create", "--internal", "--subnet", "10.73.0.0/24", "back");
+      await daemon.must("sandbox", "create", "--network", "lan,ip=dhcp", "--network", "back", "hosted");
+      const hosted = await daemon.enter("hosted");
+      const routes = async (): Promise<string[]> => ((await hosted.must(["ip", "route"])).match(/^\S+ via \S+/gm) ?? []).sort();
+      expect(await routes()).toEqual(["10.72.0.0/16 via 10.70.0.10", "default via 10.70.0.1"]);
+      expect(await hosted.reaches("10.70.0.1")).toBe(true);
+      await daemon.killWeft().then(() => daemon.start());
+      await start("3,10.70.0.10", "121,10.74.0.0/16,10.70.0.1");
+      await expect.poll(routes, SOON).toEqual(["10.74.0.0/16 via 10.70.0.1", "default via 10.70.0.10"]);
+    },
+  );
 
-  test.sequential("other networks refuse it", async ({ expect }) => {
+  test("other networks refuse it", IN_ORDER, async ({ expect }) => {
     await daemon.must("network", "create", "shop");
     expect((await daemon.cli(["sandbox", "create", "--network", "shop", "--ip", "dhcp", "x"])).stderr).toMatch(/shop has no DHCP server/);
   });

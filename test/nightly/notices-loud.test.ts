@@ -1,7 +1,6 @@
 // A real problem reaches its owner. Ten are planted at once, and each must be named in a notice within the released delays and limits, be
 // on the map's first screen, and end by its advice. The shop's database is on a second host. Each step continues where the last one ended.
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { groupBy } from "../../src/base/group-by.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import {
   type Advice,
@@ -62,7 +61,7 @@ async function atOnce<One extends Problem>(
       await Promise.allSettled([turn]);
     }
   };
-  await Promise.all(Array.from(groupBy(all, ({ project }) => project).values(), inTurn));
+  await Promise.all(Array.from(Map.groupBy(all, ({ project }) => project).values(), inTurn));
   return turns;
 }
 

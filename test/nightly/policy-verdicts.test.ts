@@ -2,7 +2,7 @@
 // test/property/policies.test.ts.
 // @needs policy-oracle
 import { execFileSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { policyOracle } from "../../scripts/tests/go-programs.mjs";
 import { clusterPolicyCase, clusterWorldOf } from "../support/policies/cluster-policy-cases.ts";
@@ -24,15 +24,15 @@ describe.each([
   { of: "Kubernetes clusters", all: clusterPolicyCase, world: clusterWorldOf, file: "cluster-policies.json", forEngine: 10 },
 ])("policies of $of", ({ all, world, file, forEngine }) => {
   it("are answered as they were recorded", async () => {
-    const cases = fc.sample(all, { numRuns: RECORDED, seed: SEED });
+    const cases = await fc.sample(all, { numRuns: RECORDED, seed: SEED });
     const answers = answersTo(cases);
     const lines = cases.map((one, at) => JSON.stringify({ ...one, answers: answers[at] }));
     await expect(`[\n${lines.join(",\n")}\n]\n`).toMatchFileSnapshot(`../vectors/${file}`);
   });
 
-  it("mean the same to Weft, a hundred thousand times", () => {
+  it("mean the same to Weft, a hundred thousand times", async () => {
     const seed = Date.now() % 2 ** 31;
-    const cases = fc.sample(all, { numRuns: CASES, seed });
+    const cases = await fc.sample(all, { numRuns: CASES, seed });
     const answers = answersTo(cases);
     let packets = 0;
     for (const [at, one] of cases.entries()) {

@@ -26,7 +26,7 @@ function stat(path: string): { readonly name: string; field(number: number): num
   }
 }
 
-/** The nice values that aren't 0, by the names of the threads. The engine's thread only has its name from Node 22 on. */
+/** The nice values that aren't 0, by the names of the threads. */
 function niceValues({ pid }: Pick<Daemon, "pid">): Record<string, number> {
   const threads = readdirSync(`/proc/${pid}/task`).flatMap((id) => {
     const found = stat(`/proc/${pid}/task/${id}`);

@@ -1,6 +1,6 @@
 // How the engine gives connections to the members of a service: each its share, and none to another member without need. The table of flows
 // is compared with a plain Map while members come, go and drain, and time passes.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import { FLOW_DATAGRAM_S, FLOW_ENDED_S, FLOW_UNANSWERED_S } from "../../wasm/shared/limits.ts";
@@ -272,8 +272,8 @@ const commands = [
 ];
 
 describe.each(BUILDS)("flows (%s)", (build) => {
-  it("stay with their members, as in a Map", () => {
-    fc.assert(
+  it("stay with their members, as in a Map", async () => {
+    await fc.assert(
       fc.property(fc.commands(commands, { maxCommands: 120, size: "+1" }), (sequence) => {
         const weights = new Map(PORTS.map((port) => [port, 1]));
         const engine = network(build, weights);

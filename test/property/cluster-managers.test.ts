@@ -1,6 +1,6 @@
 // Any number of managers serve one store, which tells them late of each other's changes. Whatever hosts do through them in whatever order,
 // no address is given twice, what is refused leaves nothing behind, and all managers and copies end with the same rows.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
 import { Manager } from "../../src/cluster/manager/manager.ts";
@@ -145,7 +145,7 @@ async function perform({ kind, network, pick }: Step, manager: Manager, node: No
 it("several managers agree, and give no address twice", { timeout: 300_000 }, async () => {
   const plans = fc.array(fc.array(step, { maxLength: 12 }), { minLength: HOSTS, maxLength: HOSTS });
   await fc.assert(
-    fc.asyncProperty(plans, fc.infiniteStream(fc.nat(3)), async (plans, dice) => {
+    fc.property(plans, fc.iterator(fc.nat(3), { minLength: Infinity }), async (plans, dice) => {
       const cluster = await TestCluster.found(NETWORKS, { isStoreShared: true });
       const store = () => lateView(cluster.options.store, () => dice.next().value as number);
       const others = await Promise.all(Array.from({ length: MANAGERS }, () => Manager.open({ ...cluster.options, store: store() })));

@@ -1,6 +1,6 @@
 // The desired state doesn't depend on the order of changes: whatever owners declare, withdraw and fail to declare, single changes lead to
 // the same state, the same refusals and the same engine tables as one change by all owners.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type {
   AssociationDeclaration,
@@ -173,10 +173,10 @@ function after(owners: ReadonlyMap<string, Declaration>, owner: string, declared
 const change = (owner: string, declared: Declaration | null): ReadonlyMap<string, Declaration | null> => new Map([[owner, declared]]);
 
 describe("the desired state", () => {
-  it("is the same after single changes as after one change by all owners", () => {
+  it("is the same after single changes as after one change by all owners", async () => {
     let accepted = 0;
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 40 }), (steps) => {
         let owners: ReadonlyMap<string, Declaration> = new Map();
         const desired = new DesiredState();
@@ -210,8 +210,8 @@ describe("the desired state", () => {
     expect(refused).toBeGreaterThan(1000);
   });
 
-  it("leads to the same tables by patches as all at once", () => {
-    fc.assert(
+  it("leads to the same tables by patches as all at once", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 20 }), (steps) => {
         const rows = new EngineRows();
         rows.hostPorts.setUnderlays([{ ...underlayPort("underlay/10.9.0.1", "10.9.0.1"), errors: "path-errors/10.9.0.1" }]);

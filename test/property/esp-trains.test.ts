@@ -1,6 +1,6 @@
 // The TCP segments of a train from an encrypted network are merged without a look at most of their headers (wasm/offload/merge-train.ts).
 // The sandbox must get the same bytes as from an engine with a capture (of no port), which makes no trains and so checks each segment.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { VIP_MAC } from "../../src/datapath/declarations.ts";
 import { PORT_LENGTH } from "../../wasm/shared/abi.ts";
@@ -130,9 +130,9 @@ describe.each(BUILDS)("trains from an encrypted network (%s)", (build) => {
     expect(first).toEqual({ ...Object.fromEntries(ODDS.map((odd) => [odd, 6])), nothing: 12, push: 7, length: 7 });
   });
 
-  it("arrive as if each segment had been alone", () => {
+  it("arrive as if each segment had been alone", async () => {
     const send = comparison(build);
-    fc.assert(
+    await fc.assert(
       fc.property(trains, (batch) => void send(batch)),
       { numRuns: RUNS },
     );

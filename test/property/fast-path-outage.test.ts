@@ -1,6 +1,6 @@
 // What the kernel forwards while the engine is away (native/bpf/outage.h, src/datapath/fast-path/stations.ts). The engine is the oracle:
 // whatever the tables have been, it would have sent each of these frames to the same port, with the same bytes.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Declaration } from "../../src/datapath/declarations.ts";
 import { ACK, arpRequest, checksumFault, ethernet, icmp, ipv4, neighborSolicitation, SYN } from "../support/engine/packet-builder.ts";
@@ -116,7 +116,7 @@ it("the engine would have forwarded every frame that the kernel forwards without
   const traffic = fc.array(frames(ODDITIES), { maxLength: 40, size: "max" });
   const history = fc.array(fc.tuple(tables, traffic), { minLength: 1, maxLength: 3 });
   let bridged = 0;
-  const property = fc.asyncProperty(flows, history, traffic, async (all, before, during) => {
+  const property = fc.property(flows, history, traffic, async (all, before, during) => {
     const host = new OutageHost(engine);
     for (const [one, sent] of before) {
       await host.declare(declarationOf(one));

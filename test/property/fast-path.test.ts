@@ -21,29 +21,29 @@ const [FIN, RST] = [1, 4];
 describe.each(BUILDS)("known flows (%s)", (build) => {
   it(
     "leave as if the engine had seen each frame",
-    () => {
-      expectNoDifference(new Hosts(build, new KernelPrograms()));
+    async () => {
+      await expectNoDifference(new Hosts(build, new KernelPrograms()));
     },
     TIMEOUT_MS,
   );
 
-  it("with a reused verdict leave as if the engine had seen each frame", { timeout: 2 * TIMEOUT_MS }, () => {
-    expectNoDifferenceOfReuse(new Hosts(build, new KernelPrograms()));
+  it("with a reused verdict leave as if the engine had seen each frame", { timeout: 2 * TIMEOUT_MS }, async () => {
+    await expectNoDifferenceOfReuse(new Hosts(build, new KernelPrograms()));
   });
 
   it(
     "to and from services leave as if the engine had seen each frame",
-    () => {
-      expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()));
+    async () => {
+      await expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()));
     },
     TIMEOUT_MS,
   );
 
   it(
     "of the routing mesh leave as if the engine had seen each frame",
-    () => {
+    async () => {
       // Few of these stories have a connection that lasts.
-      expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()), meshStories, Math.max(RUNS, 120));
+      await expectNoDifferenceOfServices(new Hosts(build, new KernelPrograms()), meshStories, Math.max(RUNS, 120));
     },
     TIMEOUT_MS,
   );

@@ -3,7 +3,7 @@
 //
 // The engine may remove an entry up to 17 seconds after it has expired, because it checks each one every 16 seconds. The model then copies
 // what the engine did.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FDB_AGE_S, FDB_ENTRY_LENGTH, FDB_FLAG_STATIC, FDB_FLAGS, FDB_KEY, FDB_PORT, FDB_VTEP } from "../../wasm/shared/abi.ts";
 import { DOMAINS } from "../../wasm/shared/layout.ts";
@@ -161,8 +161,8 @@ const commands = [
 describe.each(BUILDS)("FDB (%s)", (build) => {
   const engine = new Engine(build, SLOTS);
 
-  it("agrees with a Map whatever happens", () => {
-    fc.assert(
+  it("agrees with a Map whatever happens", async () => {
+    await fc.assert(
       fc.property(fc.commands(commands, { maxCommands: 300, size: "max" }), (sequence) => {
         engine.reset(SLOTS);
         for (const d of [0, 1] as const) {

@@ -5,7 +5,7 @@
 //
 // The comparison allows two differences: identifications that were all equal may count up by one for each segment, and an unfinished
 // checksum equals the finished one.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Batch, datagrams, vxlan } from "../support/engine/batch.ts";
 import { ACK, concat, cut, ECE, expand, FIN, frame, PSH, pattern, type Segment, vnetHeader } from "../support/engine/oracle.ts";
@@ -43,10 +43,10 @@ const superFrames = fc
   }));
 
 describe.each(BUILDS)("GSO and GRO (%s)", (target) => {
-  it("carries super-frames through the tunnel byte for byte", () => {
+  it("carries super-frames through the tunnel byte for byte", async () => {
     const sender = new Batch(target);
     const receiver = new Batch(target);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(superFrames, { minLength: 1, maxLength: 4 }), (frames) => {
         for (const [i, { segment, size }] of frames.entries()) {
           const own = { ...segment, sourceMac: 2, destinationMac: 0x20, sourcePort: 1000 + i };
@@ -140,9 +140,9 @@ describe.each(BUILDS)("GSO and GRO (%s)", (target) => {
     return found;
   };
 
-  it("delivers each flow's frames unchanged and in order between sandboxes", () => {
+  it("delivers each flow's frames unchanged and in order between sandboxes", async () => {
     const engine = new Batch(target);
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (plan) => {
         const sent = traffic(plan, { sourceMac: 2, destinationMac: 3 }, true);
         for (const one of sent) engine.fromTap(2, one.bytes, one.vnet);
@@ -157,13 +157,13 @@ describe.each(BUILDS)("GSO and GRO (%s)", (target) => {
     );
   });
 
-  it("delivers each flow's frames unchanged and in order from a VTEP", () => {
+  it("delivers each flow's frames unchanged and in order from a VTEP", async () => {
     const engine = new Batch(target);
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.nat(), (plan, together) => {
         const sent = traffic(plan, { sourceMac: 0x20, destinationMac: 2 }, false);
         // Adjacent datagrams of the same length may share a buffer, as with UDP_GRO.
-        for (let i = 0; i < sent.length; ) {
+        for (let i = 0; i < sent.length;) {
           const first = sent[i]!.bytes.length;
           let end = i + 1;
           while (together % 2 === 0 && end < sent.length && sent[end]!.bytes.length === first) end++;
@@ -179,9 +179,9 @@ describe.each(BUILDS)("GSO and GRO (%s)", (target) => {
     );
   });
 
-  it("sends each flow's frames to a VTEP unchanged and in order", () => {
+  it("sends each flow's frames to a VTEP unchanged and in order", async () => {
     const engine = new Batch(target);
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (plan) => {
         const sent = traffic(plan, { sourceMac: 2, destinationMac: 0x20 }, true);
         for (const one of sent) engine.fromTap(2, one.bytes, one.vnet);

@@ -1,7 +1,7 @@
 // The replay window compared with a set of bigints: for datagrams in any order, and after any number of wraps of the window and of 2^32,
 // the engine must accept what the model accepts. For extended sequence numbers, the upper half must be right for every datagram within 2^31
 // of the window. A window may begin after any number, as after a restart; all earlier ones count as received.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { REPLAY_WINDOW } from "../../wasm/shared/limits.ts";
 import { BUILDS, instantiateTesting } from "../support/engine/wasm.ts";
@@ -36,8 +36,8 @@ const steps = fc.array(
 describe.each(BUILDS)("the replay window (%s)", (build) => {
   const { exports: engine } = instantiateTesting<Testing>(build);
 
-  it("takes each number of the window once, and none behind it or up to where it began", () => {
-    fc.assert(
+  it("takes each number of the window once, and none behind it or up to where it began", async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.constant(0n), starts), starts, steps, (begin, start, moves) => {
         engine.replayStart(begin);
         const seen = new Set<bigint>();
@@ -56,9 +56,9 @@ describe.each(BUILDS)("the replay window (%s)", (build) => {
     );
   });
 
-  it("guesses the upper half of an extended number", () => {
+  it("guesses the upper half of an extended number", async () => {
     const near = fc.bigInt(-WINDOW + 1n, 2n ** 31n);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(starts, fc.bigInt(2n ** 32n - 9000n, 2n ** 32n + 9000n)), near, (newest, distance) => {
         const sequence = newest + distance;
         if (sequence <= 0n) return;

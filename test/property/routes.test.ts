@@ -1,5 +1,5 @@
 // The host's routes to ranges, with random networks, hosts that come and go, and other programs. A plain map stands for the kernel's table.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { changesBetween, directPairs, type KernelRoute } from "../../src/routes/changes.ts";
 import { LAST_METRIC, pairsOf, RANGE_METRIC, rangeRoutesOf, routesOf } from "../../src/routes/range-routes.ts";
@@ -49,8 +49,8 @@ function change(kernel: Map<string, KernelRoute>, wanted: ReturnType<typeof rout
   return add.length + remove.length;
 }
 
-it("are those that are wanted, whatever was there, and those of others stay", () => {
-  fc.assert(
+it("are those that are wanted, whatever was there, and those of others stay", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 6 }), (steps) => {
       const kernel = new Map<string, KernelRoute>();
       for (const { network, neighbors, stages, foreign, lost } of steps) {

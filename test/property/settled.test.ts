@@ -1,6 +1,6 @@
 // After each step of any story, each daemon has declared what a fresh computation gives: to the data path, and to the host's firewall.
 // At the end, a restarted daemon declares the same. A change that isn't announced to all that depend on it leaves a difference.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { sampleRuns } from "../support/sample.ts";
 import { DIRECTED_STORIES } from "../support/stories/directed-stories.ts";
@@ -19,7 +19,7 @@ it.each([
   { where: "in a cluster", roles: ["manager", "worker"] as const, stories: clusterStories, numRuns: Math.ceil(RUNS / 3) },
 ])("declarations follow random stories $where", { timeout: TIMEOUT_MS }, async ({ roles, stories, numRuns }) => {
   const effective = new Set<string>();
-  const property = fc.asyncProperty(stories, (story) =>
+  const property = fc.property(stories, (story) =>
     Stage.play(roles, async (stage) => {
       for (const change of await tell(stage, story)) effective.add(change);
     }),

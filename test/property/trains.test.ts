@@ -1,7 +1,7 @@
 // A train of packets with the same headers crosses the graph as one, and each of them must leave as if it had been alone. Captures and traces
 // see each packet by itself, so an engine with a capture (of no port) is the model: both get the same random trains, to members of a service, to
 // sandboxes, to nobody.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { gatewayMac } from "../../src/datapath/declarations.ts";
 import { BACKEND_LENGTH, PORT_LENGTH } from "../../wasm/shared/abi.ts";
@@ -91,10 +91,10 @@ const counts = ({ bytes }: Engine): string[] => [
 ];
 
 describe.each(BUILDS)("trains (%s)", (build) => {
-  it("leave as if each packet had been alone", () => {
+  it("leave as if each packet had been alone", async () => {
     const [engine, model] = [host(build), host(build)];
     model.exports.captureSet(0, 64);
-    fc.assert(
+    await fc.assert(
       fc.property(trains, (batch) => {
         const all = batch.flatMap(inputs);
         const [sent, expected] = [engine.run(all), model.run(all)];

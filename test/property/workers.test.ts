@@ -1,6 +1,6 @@
 // Several workers together do what one does: stations appear, move and talk, frames come from sandboxes and from other hosts, and each
 // worker sees only its share. What is sent for each frame must be what a single engine sends that sees all of them.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { learnedMemory, ShardLearned } from "../../src/datapath/shard/shard-learned.ts";
 import { ARGUMENTS, ARGUMENTS_LENGTH } from "../../wasm/shared/layout.ts";
@@ -57,7 +57,7 @@ function inputOf({ place, source, destination }: Step): Input {
 const outcome = (sent: readonly Sent[]): string[] =>
   sent.map(({ port, destination, bytes }) => `${port} ${destination} ${Buffer.from(bytes).toString("hex")}`).sort();
 
-it("several workers send what one would", () => {
+it("several workers send what one would", async () => {
   const single = engine();
   const crowd = Array.from({ length: 8 }, engine);
   const property = fc.property(steps, fc.integer({ min: 2, max: 8 }), (run, count) => {
@@ -88,5 +88,5 @@ it("several workers send what one would", () => {
       expect(one.lawDifference()).toBe(0);
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });

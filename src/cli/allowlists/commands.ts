@@ -2,7 +2,6 @@
 import type { Command } from "commander";
 import { tryDurationMs } from "../../base/durations.ts";
 import { notFound } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import { addCommand, collect } from "../command.ts";
 import { UsageError } from "../errors.ts";
 import { usesRemoteData } from "../remote-data.ts";
@@ -92,7 +91,7 @@ const portText = (protocol: string, port: number): string => (port === 0 ? proto
 
 /** One line for each list and client. */
 function refusedNotes(flows: readonly Flow[], now: Judge): string[] {
-  const groups = groupBy(flows, (flow) => `${endText(flow.client)} is already refused by ${now.enforcedRefusal(flow)}`);
+  const groups = Map.groupBy(flows, (flow) => `${endText(flow.client)} is already refused by ${now.enforcedRefusal(flow)}`);
   return Array.from(groups, ([start, same]) => {
     const servers = same.map(
       (flow) => `${endText(flow.server)} (${isLookup(flow) ? "lookup" : portText(flow.row.protocol, flow.row.port)})`,

@@ -3,7 +3,6 @@
 //
 // Containers choose the names that they look up. So a name only becomes an entry if the parser of allowlists reads it as that same name.
 
-import { groupBy } from "../../base/group-by.ts";
 import { isUndirected } from "../../history/names.ts";
 import { bracketed } from "../../net/text.ts";
 import { allowsLookup, serviceHost } from "../../policy/led-names.ts";
@@ -110,7 +109,7 @@ function widenings(project: Project, flows: readonly Flow[]): Map<string, { wild
   // The row without a name is for peers beyond the history's limit. But it may also be for a single invalid name.
   const isCrowded = new Set(flows.flatMap(({ server }) => (server.isPublic ? server.name : []))).size > PEERS_MAX;
   return new Map(
-    Array.from(groupBy(flows, portSuffix), ([suffix, same]) => {
+    Array.from(Map.groupBy(flows, portSuffix), ([suffix, same]) => {
       const wildcards = wildcardsFor(same.filter(({ server }) => server.kind === "name").flatMap(namesOf));
       const outside = same.filter((one) => project.isOnInternet(one) && !isLookup(one));
       const peers = new Set(outside.flatMap(namesOf).map((name) => wildcards.get(name) ?? name));

@@ -1,7 +1,6 @@
 // Finds the domains whose subdomains may keep changing, as at video CDNs. `suggest` only offers their wildcards in a note: names can't tell
 // whether other customers of a provider have subdomains there too, such as buckets. The Public Suffix List lacks most such domains.
 import { getDomain } from "tldts";
-import { groupBy } from "../../base/group-by.ts";
 
 /** So many numbered names directly below a domain make a pattern, and so do more names of any form. */
 const [NUMBERED_MIN, NAMES_MIN] = [3, 10];
@@ -16,7 +15,7 @@ function domainsAbove(name: string): string[] {
 export function wildcardsFor(names: Iterable<string>): Map<string, string> {
   const all = [...new Set(names)].flatMap((name) => domainsAbove(name).map((domain, depth) => ({ name, domain, depth })));
   const found = new Map<string, string>();
-  for (const [domain, below] of [...groupBy(all, (one) => one.domain)].sort(([a], [b]) => b.length - a.length)) {
+  for (const [domain, below] of [...Map.groupBy(all, (one) => one.domain)].sort(([a], [b]) => b.length - a.length)) {
     const left = below.filter(({ name }) => !found.has(name));
     const numbered = left.filter(({ name, depth }) => depth === 0 && /^[^.]*\d/.test(name));
     if (numbered.length >= NUMBERED_MIN || left.length >= NAMES_MIN) for (const { name } of below) found.set(name, `*.${domain}`);

@@ -2,7 +2,6 @@
 // folder's default files, which may be those for development, or start a second project.
 import { basename, dirname, join, resolve } from "node:path";
 import { orNull } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { callersPath } from "../callers-files.ts";
 import type { Environment } from "../docker-programs.ts";
@@ -58,7 +57,7 @@ export interface DeployedService {
 
 /** The services of these containers. */
 export function deployedServices(config: Config, containers: readonly Container[]): DeployedService[] {
-  const replicas = groupBy(
+  const replicas = Map.groupBy(
     containers.filter((one) => serviceOf(one) in config.services),
     serviceOf,
   );
@@ -86,7 +85,7 @@ export function deployedServices(config: Config, containers: readonly Container[
  */
 export function deployLines(compose: string, services: readonly DeployedService[], isForced: boolean): string[] {
   const inOrder = services.toSorted((a, b) => a.stage - b.stage || Number(b.isUp) - Number(a.isUp));
-  return Array.from(groupBy(inOrder, ({ stage, isUp }) => `${stage} ${isUp}`).values(), (some) => {
+  return Array.from(Map.groupBy(inOrder, ({ stage, isUp }) => `${stage} ${isUp}`).values(), (some) => {
     const { stage, isUp } = some[0]!;
     // Compose doesn't notice that the container which a sidecar names is new.
     const flags = [isUp ? "-d" : "--no-start", ...(isForced || stage > 0 ? ["--force-recreate"] : []), "--no-deps"];

@@ -1,6 +1,5 @@
 // Orders services that name another's container, as with `network_mode: container:vpn`. Compose sees no dependency in that form. If it
 // recreates both at once, the sidecar may get the container that is about to be removed, and then never starts.
-import { groupBy } from "../../base/group-by.ts";
 import type { Config, ServiceConfig } from "./config.ts";
 
 /** The names after this prefix in a service's namespaces and `volumes_from`. */
@@ -24,5 +23,5 @@ export function stagesOf(config: Config, containers: readonly { readonly name: s
   // Those that name a container come first, so that a circle never puts them beside it.
   for (const name of services.filter((one) => referencesOf(config.services[one] ?? {}, "container:").length > 0)) stageOf(name);
   const inOrder = services.toSorted((a, b) => stageOf(a) - stageOf(b));
-  return [...groupBy(inOrder, stageOf).values()];
+  return [...Map.groupBy(inOrder, stageOf).values()];
 }

@@ -3,7 +3,6 @@
 import { readdirSync, statSync } from "node:fs";
 import { basename, dirname, isAbsolute, join } from "node:path";
 import { orNull } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import { callersPath } from "../callers-files.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import { absolutePath, isSamePath, readBytes } from "./files.ts";
@@ -108,7 +107,7 @@ function names(script: Script, written: string, path: string, folder: string): b
 
 /** Replaces the variables to which a script gives one plain value, as in `DC="docker compose"`. */
 function withPlainVariables(text: string): string {
-  const assigned = groupBy(text.matchAll(/^[ \t]*(?:export |Environment=)?(\w+)=["']?([^"'$`;\n]*)["']?$/gm), ([, name]) => name!);
+  const assigned = Map.groupBy(text.matchAll(/^[ \t]*(?:export |Environment=)?(\w+)=["']?([^"'$`;\n]*)["']?$/gm), ([, name]) => name!);
   return text.replaceAll(/\$\{(\w+)\}|\$(\w+)/g, (whole, braced?: string, bare?: string) => {
     const [only, ...others] = assigned.get(braced ?? bare!) ?? [];
     return only === undefined || others.length > 0 ? whole : only[2]!;

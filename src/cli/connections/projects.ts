@@ -1,6 +1,5 @@
 // `weft connections --by-project`: the map's first screen as text.
 import { notFound, unavailable } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import { printableInLine } from "../../base/text-output.ts";
 import { allowlistsOf, type Party } from "../../map/parties.ts";
 import { byServer, isFailing, isNew, isUnlisted, placeOf, portsText, remedyFor } from "../../map/questions.ts";
@@ -44,7 +43,7 @@ function documentOf(service: Party, calls: readonly Call[]): ServiceDocument {
     Service: service.label,
     Allowlists: lists,
     Audited: isAudited,
-    Clients: texts(groupBy(inbound.filter(passes), ({ from }) => from.name)),
+    Clients: texts(Map.groupBy(inbound.filter(passes), ({ from }) => from.name)),
     Calls: texts(byServer(out.filter(passes))),
     New: texts(byServer(out.filter(isNew))),
     Failing: texts(byServer(out.filter(isFailing))),
@@ -111,7 +110,7 @@ export async function listProjects(session: CliSession, names: readonly string[]
     session.printList(all, { header: [], cells: () => [], id: (one) => printableInLine(`${one.Project}/${one.Service}`) });
   else if (all.length === 0) session.print("There is no container or sandbox.\n");
   else
-    for (const [project, services] of groupBy(all, ({ Project }) => Project))
+    for (const [project, services] of Map.groupBy(all, ({ Project }) => Project))
       session.print(`${[project, ...services.flatMap((one) => linesOf(one, session.host.columns))].map(printableInLine).join("\n")}\n`);
   for (const text of traffic.gaps()) session.report(printableInLine(text));
 }

@@ -2,7 +2,6 @@
 import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
 import type { Service__Output } from "../../api/generated/weft/v1/Service.ts";
 import { hasCode } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import { someOf } from "../../base/text.ts";
 import { tryParseAuth } from "../../net/access.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
@@ -116,7 +115,7 @@ export async function refusals({ client }: CliSession, { plan }: Job): Promise<s
     const answer = await client.call("sandbox", "ListRefused", { sandbox: `name:${name}` }).catch(() => null);
     const refused = answer?.destinations.filter(({ by }) => by !== "") ?? [];
     return Array.from(
-      groupBy(refused, ({ by }) => by),
+      Map.groupBy(refused, ({ by }) => by),
       ([by, same]) => `${by} has kept ${name} from ${someOf(same.map(({ destination }) => destination))}: allow what it needs`,
     );
   });

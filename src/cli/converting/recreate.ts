@@ -3,7 +3,6 @@
 //
 // The files change while the networks are gone. So no other Compose command ever finds a driver there that differs from the network's.
 import { forbidden } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import type { Compose } from "../compose/compose.ts";
 import { type Config, scaleOf } from "../compose/config.ts";
 import { missingSecrets, needsCompose } from "../compose/differences/secrets.ts";
@@ -39,7 +38,7 @@ const TEMPORARY = /^[0-9a-f]{12}_/;
 /** The containers of the project's services, by `replicaOf`, the oldest first. */
 export async function replicas(docker: Docker, project: string): Promise<Map<string, Container[]>> {
   const all = await docker.containers(project);
-  return groupBy(
+  return Map.groupBy(
     all.filter((one) => isService(one, project)),
     replicaOf,
   );
@@ -71,7 +70,7 @@ const inStages = ({ config, plan }: Job, containers: readonly Before[]): Before[
 
 /** Runs `up` for exactly these containers. */
 function up(job: Job, containers: readonly Before[], flags: readonly string[], signal?: AbortSignal): Promise<string> {
-  const scales = [...groupBy(containers, ({ service }) => service)].flatMap(([name, { length }]) => {
+  const scales = [...Map.groupBy(containers, ({ service }) => service)].flatMap(([name, { length }]) => {
     return length === scaleOf(job.config.services[name]!) ? [] : ["--scale", `${name}=${length}`];
   });
   const offline = job.compose.isFirst ? ["--no-build"] : ["--no-build", "--pull", "never"];
@@ -215,7 +214,7 @@ export async function start(job: Job, signal: AbortSignal): Promise<string[]> {
   for (const some of inStages(job, whole)) await byCompose(some, signal);
   // It also gives up on a service whose dependency is unhealthy, although both may have run like that.
   const all = await replicas(docker, job.compose.invocation.name);
-  for (const [service, members] of groupBy(inStages(job, running).flat(), (one) => one.service)) {
+  for (const [service, members] of Map.groupBy(inStages(job, running).flat(), (one) => one.service)) {
     // Docker 29 would start a container without its network after a failed start.
     const left = members.flatMap(({ replica }) => all.get(replica)?.[0] ?? []).filter(({ State }) => !State.Running && State.Error === "");
     if (left.length === 0) continue;

@@ -1,7 +1,6 @@
 // Why a project has stayed as it is, and what the user can do instead.
 
 import { forbidden, orNull, type WeftError } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { recreateLine, removalLine } from "../../diagnostics/recreate.ts";
@@ -110,7 +109,7 @@ export function inPanel(refused: Refused): string[] {
 
 /** How to recreate and start containers of other projects. */
 export function recreatingLines(containers: readonly Container[], env: Environment): string[] {
-  return [...groupBy(containers, projectOf)].flatMap(([name, some]) => {
+  return [...Map.groupBy(containers, projectOf)].flatMap(([name, some]) => {
     if (name === "") return `  # remove ${some.map(nameOf).join(", ")}, and create it again with its volumes`;
     const options = optionsFor({ ...startedWith(some.at(-1)!), name, hasOldNames: hasOldNames(some) }, env);
     const services = wordsOf(some.map(serviceOf));

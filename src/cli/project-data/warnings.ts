@@ -1,5 +1,4 @@
 // Says where a preview may be wrong, and which labels have no effect. `compose` is always Compose's program with the project's options.
-import { groupBy } from "../../base/group-by.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import type { Network } from "../compose/docker.ts";
@@ -16,7 +15,7 @@ function remedyFor(kind: Missing["kind"], services: readonly string[], compose: 
 /** One warning for each image or container that this host lacks. */
 export function missingWarnings(services: readonly StartingService[], compose: string): string[] {
   const all = services.flatMap(({ missing }) => missing);
-  return Array.from(groupBy(all, ({ kind, name }) => `${kind} ${name}`).values(), (same) => {
+  return Array.from(Map.groupBy(all, ({ kind, name }) => `${kind} ${name}`).values(), (same) => {
     const { kind, name } = same[0]!;
     const users = [...new Set(same.map(({ service }) => service))];
     const what = `the ${kind === "container" ? "container" : "image"} ${name} isn't on this host, so its volumes are unknown`;

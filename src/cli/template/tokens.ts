@@ -89,7 +89,7 @@ function afterComment(source: string, start: number): number {
 function action(source: string, start: number, tokens: Token[]): number {
   tokens.push({ kind: "open", text: "{{" });
   let depth = 0;
-  for (let at = start; ; ) {
+  for (let at = start; ;) {
     const next = afterAction(source, at);
     if (next !== null) {
       if (depth > 0) throw fail("unclosed left paren");

@@ -35,7 +35,7 @@ export class Addresses {
 
   /** `member` returns the claiming host's row, and throws if it was removed. */
   async claim(member: () => NodeRow, claim: AddressClaim): Promise<ClaimedAddresses> {
-    for (let attempt = 0; attempt < ATTEMPTS; ) {
+    for (let attempt = 0; attempt < ATTEMPTS;) {
       if (!claim.forService) checkActive(member());
       const network = this.#ledger.replica.networks.get(claim.networkId);
       if (network === undefined) throw notFound(`network ${claim.networkId} was removed from the cluster: choose another`);

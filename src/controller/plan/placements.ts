@@ -2,7 +2,6 @@
 //
 // It is computed on demand from the containers and the rows. So a spare has no name from its Join on, before anything is stored.
 
-import { groupBy } from "../../base/group-by.ts";
 import { isAdmitted, mayDeploy } from "../../cluster/deploy.ts";
 import { OWNERS, PROJECT_IDS } from "../../cluster/features.ts";
 import { type EndpointRow, isOfHost, type NodeRow } from "../../cluster/rows.ts";
@@ -56,8 +55,8 @@ function surveyOf(context: PlacementContext): Survey {
   if (cache.survey?.key === key) return cache.survey;
   cache.survey = {
     key,
-    containers: groupBy(cluster?.self ? sharedContainers(context) : [], ({ project }) => project),
-    claims: groupBy(otherClaims(context), ({ project }) => project),
+    containers: Map.groupBy(cluster?.self ? sharedContainers(context) : [], ({ project }) => project),
+    claims: Map.groupBy(otherClaims(context), ({ project }) => project),
     rows: cluster?.projectRows?.owners() ?? new Map(),
     placements: new Map(),
   };

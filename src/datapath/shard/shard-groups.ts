@@ -34,7 +34,7 @@ export class ShardGroups {
       this.#bytes.clear();
     }
     const heard: Heard[] = [];
-    for (let at = GROUP_LOG; at < GROUP_LOG + length; ) {
+    for (let at = GROUP_LOG; at < GROUP_LOG + length;) {
       const [domain, station] = [data.getUint16(at + HEARD_DOMAIN, true), data.getUint16(at + HEARD_STATION, true)];
       const [kind, isIpv6] = [data.getUint8(at + HEARD_KIND), data.getUint8(at + HEARD_IPV6) !== 0];
       const [from, frameLength] = [at + HEARD_LENGTH, data.getUint32(at + HEARD_FRAME_LENGTH, true)];

@@ -1,7 +1,7 @@
 // The worker thread: one shard and its loop. The loop blocks in the poller and never returns to Node's event loop, so nothing here can wait
 // for a promise. It reads messages when the poller reports a wake-up.
 //
-// kernel-io.ts starts it from the build, even in tests, because Node 20 runs no TypeScript in a worker.
+// kernel-io.ts starts it from the build, even in tests.
 import { type MessagePort, workerData } from "node:worker_threads";
 import { createAead, createPoller } from "../../ports/port.ts";
 import type { WorkerStart } from "../messages.ts";

@@ -83,7 +83,7 @@ export class KeptAddresses {
       isLate = true;
     });
     try {
-      for (let vain = 0; ; ) {
+      for (let vain = 0; ;) {
         const joined = this.#joined.signal;
         const name = await this.#guess(network, family);
         try {

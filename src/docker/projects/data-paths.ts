@@ -5,7 +5,6 @@
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 import { orNull } from "../../base/errors.ts";
-import { groupBy } from "../../base/group-by.ts";
 import { memo } from "../../base/memo.ts";
 import { fileSystemAt } from "../../netns/dockerd.ts";
 import { type DataFound, dataOf, isData, type Mount, type PlannedService } from "../../projects/data/mounts.ts";
@@ -47,7 +46,7 @@ export function dataPaths(dockerd: Pick<Dockerd, "pid">, all: readonly Listed[])
     return found;
   };
   const paths = new Map<Listed, DataFound>();
-  for (const project of groupBy(all, ({ Labels }) => Labels?.[PROJECT_LABEL] ?? "").values()) {
+  for (const project of Map.groupBy(all, ({ Labels }) => Labels?.[PROJECT_LABEL] ?? "").values()) {
     const mounted = project.map((listed) => ({
       listed,
       mounts: listed.Mounts ?? [],

@@ -40,8 +40,7 @@ export interface KnownHost {
  * "foreign": a door that answers for another account.
  */
 export type Reply =
-  | { readonly kind: "door" | "early" | "foreign" | "redirect" | "refused" | "silent" }
-  | { readonly kind: "other"; readonly server: string };
+  { readonly kind: "door" | "early" | "foreign" | "redirect" | "refused" | "silent" } | { readonly kind: "other"; readonly server: string };
 
 const addressesOfHost = (host: KnownHost): readonly string[] => [...(host.public ? [host.public.address] : []), ...host.addresses];
 

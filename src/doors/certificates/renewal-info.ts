@@ -24,7 +24,7 @@ interface Element {
 /** The DER elements that follow each other in the bytes. */
 function elementsIn(bytes: Buffer): Element[] {
   const elements: Element[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const first = bytes.readUInt8(at + 1);
     const digits = first < 128 ? 0 : first - 128;
     const start = at + 2 + digits;

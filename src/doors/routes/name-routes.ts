@@ -1,6 +1,5 @@
 // The routes of a door for one name. A request passes them in order: the site that it belongs to, who may visit that, redirects, the checks
 // of its path, the service's guard, and a proxy. Each name only has the routes that it needs, because Caddy tries one after the other.
-import { groupBy } from "../../base/group-by.ts";
 import { covering, domainsOver, domainText, isPrivateName, isWildcard, redirectPlace } from "../../net/domain.ts";
 import { byPrecedence, HTTP_PORT, HTTPS_PORT } from "../../records/domains.ts";
 import type { Json } from "../../store/store.ts";
@@ -185,7 +184,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
 
 /** The routes for all names. `nothing` answers a request that none of its name's sites takes. */
 export function nameRoutes(settings: DoorSettings, shared: SharedRoutes, nothing: Route): Route[] {
-  const guards = groupBy(settings.guards, ({ name }) => name);
+  const guards = Map.groupBy(settings.guards, ({ name }) => name);
   const names = [...new Set(settings.sites.map(({ name }) => name))].sort().sort((a, b) => Number(isWildcard(a)) - Number(isWildcard(b)));
   const routeOf = (name: string): Route => {
     const routes = routesOf(covering(settings.sites, name).sort(byPrecedence), guards.get(name) ?? [], settings, shared);

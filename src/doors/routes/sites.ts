@@ -1,5 +1,4 @@
 // What the door knows of services: the domains that lead to them, with everything that a request needs to get there.
-import { groupBy } from "../../base/group-by.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { ServiceAddress } from "../../controller/types.ts";
 import { covering, type Domain, isPlainAt, leadsToMembers } from "../../net/domain.ts";
@@ -113,7 +112,7 @@ function guardsOf(services: Services, names: ReadonlySet<string>, loginOf: Login
   const domains = all.flatMap((service) => service.domains!.map((domain) => ({ name: domain.name, domain, service })));
   const guards = [...names].flatMap((name) => {
     const related = Array.from(
-      groupBy(covering(domains, name), ({ service }) => service),
+      Map.groupBy(covering(domains, name), ({ service }) => service),
       ([service, own]) => ({ ...service, domains: own.map(({ domain }) => domain) }),
     );
     return related.map((service) => {

@@ -21,7 +21,7 @@ export function noteEnd(stateDir: string, user: string): void {
 
 /** Returns when the server's process for this login started. 0: there is none. */
 function loginStart(): number {
-  for (let pid = process.ppid; pid > 1; ) {
+  for (let pid = process.ppid; pid > 1;) {
     // proc(5): pid (name) state ppid ...
     const [, name = "", parent] = /^\d+ \((.*)\) \S+ (\d+) /s.exec(readFileSync(`/proc/${pid}/stat`, "utf8")) ?? [];
     if (SERVER.test(name)) return Number(processOf(pid)?.start ?? 0);

@@ -38,8 +38,7 @@ export interface OwnSocketAddresses {
 
 /** A note to the peer on a certain path, or the request to a relay to pass on what this host sends to the peer. */
 export type Outgoing =
-  | { readonly to: "peer"; readonly place: SocketAddress; readonly note: Note }
-  | { readonly to: "relay"; readonly relay: string };
+  { readonly to: "peer"; readonly place: SocketAddress; readonly note: Note } | { readonly to: "relay"; readonly relay: string };
 
 /** How recent the traffic with the peer is, and how often its path is then tested. */
 const BUSY = { withinMs: 10_000, everyMs: 1000 };

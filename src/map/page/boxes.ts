@@ -1,5 +1,4 @@
 // The boxes of services, and of their clients and servers.
-import { groupBy } from "../../base/group-by.ts";
 import { allowlistsOf, FRONT_DOOR, membersOf, type Party } from "../parties.ts";
 import { isExposed, isNew, isReached } from "../questions.ts";
 import type { Call } from "../summary.ts";
@@ -18,7 +17,7 @@ export interface Card {
 
 /** One wire for each pair of boxes. */
 export const wiresOf = (calls: readonly Call[], from: (call: Call) => string, to: (call: Call) => string): Wire[] =>
-  Array.from(groupBy(calls, (call) => `${from(call)}\n${to(call)}`).values(), (same) => ({
+  Array.from(Map.groupBy(calls, (call) => `${from(call)}\n${to(call)}`).values(), (same) => ({
     from: from(same[0]!),
     to: to(same[0]!),
     calls: same,

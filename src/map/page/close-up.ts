@@ -1,5 +1,4 @@
 // One large card for a project, a service or a server: clients at the left, services in the middle, and servers at the right.
-import { groupBy } from "../../base/group-by.ts";
 import type { Party } from "../parties.ts";
 import { byServer, groupOf, portsText } from "../questions.ts";
 import type { Call, Summary } from "../summary.ts";
@@ -31,13 +30,13 @@ export function closeUp(summary: Summary, { title, parties, calls }: Focus, orde
     };
   };
   const clients = Array.from(
-    groupBy(inbound, ({ from }) => from.name),
+    Map.groupBy(inbound, ({ from }) => from.name),
     (one) => peerOf("from", one),
   );
   const { apart, bare } = splitBare(outbound);
   const servers = isOutside
     ? Array.from(
-        groupBy(outbound, ({ to }) => to.name),
+        Map.groupBy(outbound, ({ to }) => to.name),
         (one) => peerOf("to", one),
       )
     : [...byServer(apart).map((one) => peerOf("to", one)), ...addressesOf(parties.length === 1 ? parties[0]!.name : title, bare)];

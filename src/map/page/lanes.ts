@@ -4,7 +4,6 @@
 //   │ ●── worker      arrow, above the middle of its server's box. So lines only share a stretch if they have the same client or the
 //   │ ╰─> cache       same server, and a crossing without a dot means nothing.
 //   ╰───> db
-import { groupBy } from "../../base/group-by.ts";
 import { makeSvg } from "./dom.ts";
 
 /** How far from the middle of a box lines leave and arrive. */
@@ -27,7 +26,7 @@ export interface Link {
 /** Returns the x of each server's lane. Short lanes are nearest to the boxes, and lanes that don't meet share an x. */
 export function lanesFor(links: readonly Link[], room: DOMRect): Map<DOMRect, number> {
   const spans = Array.from(
-    groupBy(links, ({ to }) => to),
+    Map.groupBy(links, ({ to }) => to),
     ([server, same]) => {
       const rows = [server.top, ...same.map(({ from }) => from.top)];
       return { server, top: Math.min(...rows), bottom: Math.max(...rows), lane: -1 };

@@ -2,7 +2,6 @@
 //
 // Other projects appear within a card by name, so a shared proxy or DNS server causes no lines across the picture. A box keeps its row
 // for as long as it is shown, and a card has room for one more server, unless it only needs one line. So traffic rarely moves anything.
-import { groupBy } from "../../base/group-by.ts";
 import type { Party } from "../parties.ts";
 import { groupOf } from "../questions.ts";
 import type { Call, Project, Summary } from "../summary.ts";
@@ -35,7 +34,7 @@ function peersOf({ name }: Project, calls: readonly Call[]): Peer[] {
   const isOwnSite = ({ to, state }: Call): boolean => to.isOwnSite === true && state === "ok";
   const ownSites = new Set(calls.filter(isOwnSite).map(({ to }) => to)).size;
   const { apart, bare } = splitBare(calls);
-  const groups = groupBy(apart, (call) => {
+  const groups = Map.groupBy(apart, (call) => {
     if (sites > 2 && isSite(call)) return PROJECTS;
     if (ownSites > 2 && isOwnSite(call)) return OWN_SITES;
     return `${call.to.isOwnSite ? "site" : "to"} ${groupOf(call.to)}`;
@@ -159,7 +158,7 @@ function cardOf(
 /** `known` keeps its rows. Servers add up to `rowsMax` to a card. `isMeant`: picks the calls that answer the user's question. */
 export function overview(summary: Summary, known: Rows, rowsMax: number, isMeant?: (call: Call) => boolean): Card[] {
   const between = summary.calls.filter(({ from, to }) => from.project !== "" && to.project !== "" && from.project !== to.project);
-  const called = [...groupBy(between, ({ to }) => to)];
+  const called = [...Map.groupBy(between, ({ to }) => to)];
   const shared = new Set(called.flatMap(([to, calls]) => (new Set(calls.map(({ from }) => from.project)).size >= SHARED_MIN ? to : [])));
   return summary.projects.map((project) => {
     const rows = known.get(project.name) ?? [];

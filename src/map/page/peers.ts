@@ -1,5 +1,4 @@
 // Turns the calls that leave a card into boxes, the most telling first.
-import { groupBy } from "../../base/group-by.ts";
 import { isAddress } from "../parties.ts";
 import { isNew } from "../questions.ts";
 import { byRank, isNoticed, isRare } from "../ranking.ts";
@@ -22,7 +21,7 @@ export function splitBare(calls: readonly Call[]): { readonly apart: Call[]; rea
   const isPlain = (call: Call): boolean =>
     isAddress(call.to) && !call.isInSwarm && call.state === "ok" && !(isNew(call) && (isRare(call) || isNoticed(call)));
   const areMany = countServers(calls.filter(isPlain)) > APART_MAX;
-  const groups = groupBy(calls, (call) => call.isInSwarm || (areMany && isPlain(call)));
+  const groups = Map.groupBy(calls, (call) => call.isInSwarm || (areMany && isPlain(call)));
   const bare = groups.get(true) ?? [];
   return countServers(bare) > 1 ? { apart: groups.get(false) ?? [], bare } : { apart: [...calls], bare: [] };
 }

@@ -1,5 +1,4 @@
 // The items of the panel's lists: calls, domains and faults.
-import { groupBy } from "../../base/group-by.ts";
 import { INNER_PORTS } from "../../net/inner-ports.ts";
 import type { MapDomain } from "../line.ts";
 import { byServer, groupOf, isExposed, isNew, isUnlisted, portsText, remedyFor } from "../questions.ts";
@@ -104,7 +103,7 @@ const isTelling = (call: Call): boolean => isExposed(call) || isNoticed(call) ||
 function entriesOf(calls: readonly Call[]): Entry[] {
   const { apart, bare } = splitBare(calls);
   // Each refusal and failure has its own remedy.
-  const groups = groupBy(apart, (call) => (call.state === "ok" && !isExposed(call) ? "usual" : call));
+  const groups = Map.groupBy(apart, (call) => (call.state === "ok" && !isExposed(call) ? "usual" : call));
   const named = [...groups.values()].flatMap(byServer).map(([text, same]): Entry => {
     const { to } = same[0]!;
     return { server: () => linkOf(text === to.name ? text : groupOf(to), text), calls: same };
@@ -118,7 +117,7 @@ export function callRows(traffic: Traffic, calls: readonly Call[]): Row[] {
   const isNews = (call: Call): boolean => isNew(call) && !call.isInSwarm;
   const compare = (a: Call, b: Call): number =>
     Number(isExposed(b)) - Number(isExposed(a)) || Number(isNews(b)) - Number(isNews(a)) || byRank(a, b);
-  return [...groupBy(calls.toSorted(compare), ({ from }) => from).values()]
+  return [...Map.groupBy(calls.toSorted(compare), ({ from }) => from).values()]
     .flatMap(entriesOf)
     .sort((a, b) => compare(a.calls[0]!, b.calls[0]!))
     .map((entry) => ({

@@ -1,7 +1,6 @@
 // Describes this host's containers of a project for the field `data` of its claim.
 //
 // Docker's list is the only source that has mounts, and containers that haven't started. While it is unknown, the last claim counts.
-import { groupBy } from "../../base/group-by.ts";
 import type { ListedContainer } from "../claim.ts";
 import type { ClaimedData, ListedCopy, Sharing } from "../data-records.ts";
 import { copiesAskedBy, type Labels } from "../labels.ts";
@@ -61,7 +60,7 @@ function lastKnown({ before, running }: OwnContainers): readonly ListedCopy[] {
 /** A container that Docker has just created doesn't say yet which labels are the user's, so those of its predecessor count. */
 function fromList(containers: OwnContainers, listed: readonly ListedContainer[]): ListedCopy[] {
   return Array.from(
-    groupBy(listed, ({ composeName }) => composeName),
+    Map.groupBy(listed, ({ composeName }) => composeName),
     ([name, replicas]): ListedCopy | [] => {
       const labels = containers.running.get(name)?.labels;
       const hasData = replicas.some(({ dataPath }) => dataPath !== undefined);

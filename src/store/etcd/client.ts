@@ -201,7 +201,7 @@ export class EtcdClient {
     const rows: KeyValue__Output[] = [];
     const rangeEnd = endOf(prefix);
     let revision = 0;
-    for (let key = Buffer.from(prefix); ; ) {
+    for (let key = Buffer.from(prefix); ;) {
       const page = await this.#call(RANGE, { key, rangeEnd, revision, keysOnly, limit: PAGE_ROWS });
       revision ||= page.header!.revision;
       rows.push(...page.kvs);

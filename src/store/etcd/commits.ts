@@ -136,7 +136,7 @@ export class Commits {
 
   #startNext(): void {
     const waiting = new Map<string, number>();
-    for (let at = 0; at < this.#queue.length && this.#marks.length > 0; ) {
+    for (let at = 0; at < this.#queue.length && this.#marks.length > 0;) {
       const { keys, start } = this.#queue[at]!;
       const isFree = [...keys].every(([key, isWritten]) =>
         [this.#busy, waiting].every((users) => (isWritten ? !users.has(key) : users.get(key) !== WRITTEN)),

@@ -245,7 +245,7 @@ export class Mirror {
 
   #receive(events: readonly Event__Output[]): void {
     const { prefix } = this.#options;
-    for (let at = 0; at < events.length; ) {
+    for (let at = 0; at < events.length;) {
       const revision = events[at]!.kv!.modRevision;
       const changes: KeyChange[] = [];
       for (; events[at]?.kv?.modRevision === revision; at++) {

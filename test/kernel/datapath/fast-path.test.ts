@@ -83,21 +83,21 @@ describe("known flows in the kernel", () => {
     "leave as if the engine had seen each frame",
     async () => {
       await prepareVeths(namespaces.path("cables"));
-      expectNoDifference(new Hosts("release", new RealKernel()));
+      await expectNoDifference(new Hosts("release", new RealKernel()));
     },
     TIMEOUT_MS,
   );
 
   it("with a reused verdict leave as if the engine had seen each frame", { timeout: 2 * TIMEOUT_MS }, async () => {
     await prepareVeths(namespaces.path("cables"));
-    expectNoDifferenceOfReuse(new Hosts("release", new RealKernel()));
+    await expectNoDifferenceOfReuse(new Hosts("release", new RealKernel()));
   });
 
   it(
     "to and from services leave as if the engine had seen each frame",
     async () => {
       await prepareVeths(namespaces.path("cables"));
-      expectNoDifferenceOfServices(new Hosts("release", new RealKernel()));
+      await expectNoDifferenceOfServices(new Hosts("release", new RealKernel()));
     },
     TIMEOUT_MS,
   );

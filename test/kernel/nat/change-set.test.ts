@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { changeSet, reduced } from "../../../src/nat/change-set.ts";
 import { ordered } from "../../../src/nat/nft.ts";
@@ -81,7 +81,7 @@ const union = (a: NatPlan, b: NatPlan): NatPlan => ({
 const words = (commands: string | null): string[] | null => commands?.split(/[\n,{}]\s*/).sort() ?? null;
 
 describe("a change set", () => {
-  it("comes to what the whole comes to", () => {
+  it("comes to what the whole comes to", async () => {
     let changed = 0;
     const check = (from: NatPlan, to: NatPlan): void => {
       const [before, after] = [rulesOf(from, OPENED), rulesOf(to, OPENED)];
@@ -97,7 +97,7 @@ describe("a change set", () => {
       expect(made(commands)).toBe(whole);
       changed++;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(planOf, planOf, (a, b) => {
         const both = union(a, b);
         check(a, b);

@@ -532,7 +532,7 @@ describe("ports", () => {
     };
     const batches = (messages: number): number[] => {
       const found: number[] = [];
-      for (let left = messages; left > 0; ) {
+      for (let left = messages; left > 0;) {
         const batch = rig.receive(1000);
         left -= batch.length;
         found.push(batch.reduce((sum, { bytes }) => sum + bytes.length, 0));

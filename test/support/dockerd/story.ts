@@ -291,7 +291,7 @@ class Story {
     const left = async (): Promise<string[]> => (await weft.store.list("")).flatMap(({ key }) => (pattern.test(key) ? key : []));
     const isClean = async (): Promise<boolean> =>
       (await left()).length + weft.controller.warnings().length + kernel.files.opened.length === 0;
-    for (const endMs = time.nowMs + QUIET_MS; time.nowMs < endMs && !(await isClean()); ) await time.sleep(20_000);
+    for (const endMs = time.nowMs + QUIET_MS; time.nowMs < endMs && !(await isClean());) await time.sleep(20_000);
     expect(await left()).toEqual([]);
     expect([...kernel.namespaces.at(null).links.keys()]).toEqual(["lo", "eth0"]);
     expect(sentences(weft.controller.warnings())).toEqual([]);

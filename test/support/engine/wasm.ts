@@ -435,7 +435,7 @@ export class Engine {
   /** Passes on the packets whose wait for a sleeping service is over, as a worker does. */
   release(): Sent[] {
     const sent: Sent[] = [];
-    for (this.exports.heldReview(); this.exports.heldReviewed() === 0; ) this.#collect(this.exports.release(), sent, {});
+    for (this.exports.heldReview(); this.exports.heldReviewed() === 0;) this.#collect(this.exports.release(), sent, {});
     return sent;
   }
 

@@ -1,6 +1,6 @@
 // Random frames between seven sandboxes, and changes of tables between them, for hosts whose kernel forwards known flows. Each story has only
 // a few kinds of changes and oddities, so that they meet each other.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect } from "vitest";
 import { gatewayMac, VIP_MAC } from "../../../src/datapath/declarations.ts";
 import * as abi from "../../../wasm/shared/abi.ts";

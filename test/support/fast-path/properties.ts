@@ -1,5 +1,5 @@
 // Properties of the fast path that hold for its programs as WebAssembly (test/property) and in the kernel (test/kernel/datapath).
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect } from "vitest";
 import { ethernet, ipv6, pattern, udp } from "../engine/packet-builder.ts";
 import { Engine, type TapInput } from "../engine/wasm.ts";
@@ -14,21 +14,21 @@ const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);
 /** On a busy machine, a run takes up to 100 ms. */
 export const TIMEOUT_MS = 30_000 + 200 * RUNS;
 
-export function expectNoDifference(hosts: Hosts, about = stories, numRuns = RUNS): void {
-  fc.assert(
+export async function expectNoDifference(hosts: Hosts, about = stories, numRuns = RUNS): Promise<void> {
+  await fc.assert(
     fc.property(about, (story) => hosts.run(story)),
     { numRuns, seed: SEED },
   );
   expect(hosts.known).toBeGreaterThan(RUNS / 4);
 }
 
-export function expectNoDifferenceOfServices(hosts: Hosts, about = serviceStories, numRuns = RUNS): void {
-  expectNoDifference(hosts, about, numRuns);
+export async function expectNoDifferenceOfServices(hosts: Hosts, about = serviceStories, numRuns = RUNS): Promise<void> {
+  await expectNoDifference(hosts, about, numRuns);
   expect(hosts.translated).toBeGreaterThan(RUNS / 4);
 }
 
-export function expectNoDifferenceOfReuse(hosts: Hosts): void {
-  expectNoDifference(hosts, reuseStories, Math.max(RUNS, 120));
+export async function expectNoDifferenceOfReuse(hosts: Hosts): Promise<void> {
+  await expectNoDifference(hosts, reuseStories, Math.max(RUNS, 120));
   expect(hosts.reused).toBeGreaterThan(100);
 }
 

@@ -150,7 +150,7 @@ const LOOKS = /^weft (?:\w+ ){0,2}(?:ls|ps|status)\b/;
 const PATIENCE_MS = 30_000;
 
 async function type(host: PageHost, command: string, shown: Step["shown"]): ReturnType<PageHost["type"]> {
-  for (const deadline = Date.now() + PATIENCE_MS; ; ) {
+  for (const deadline = Date.now() + PATIENCE_MS; ;) {
     const outcome = await host.type(command);
     if (shown === null || !LOOKS.test(command) || Date.now() > deadline) return outcome;
     if (isShown(asShown(outcome.output), shown.output)) return outcome;

@@ -11,8 +11,8 @@ export type Manager = "npm" | "pnpm" | "yarn";
 const NPM_VERSION = "12.2.3";
 const PNPM_VERSION = "12.31.0";
 const YARN_VERSION = "4.19.0";
-/** npm 12 refuses Node 20. */
-const NODE_MAJOR = 24;
+/** npm 12 refuses the older releases of Node 22. */
+const NODE_MAJOR = 26;
 
 /** Returns the path of a program in a package. */
 async function unpacked(name: string, version: string, program: string): Promise<string> {

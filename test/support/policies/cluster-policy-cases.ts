@@ -1,5 +1,5 @@
 // The same for the policies of a Kubernetes cluster, whose pods are on one network of Weft and have named ports.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { podLabels } from "../../../src/kubernetes/labels.ts";
 import { type Kind, type KubernetesObjects, keyOf, readObject } from "../../../src/kubernetes/objects.ts";
 import { policiesOf } from "../../../src/kubernetes/policies.ts";

@@ -1,5 +1,5 @@
 // Random pods, Kubernetes' policies and packets, and what Weft says of them: by the engine's rules and by the control plane.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RuleDeclaration } from "../../../src/datapath/declarations.ts";
 import { decide, type Peer } from "../../../src/policy/decide.ts";
 import { readManifest } from "../../../src/policy/manifest.ts";

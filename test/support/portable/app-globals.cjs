@@ -20,7 +20,7 @@ async function fetchFromOtherHost(manager, worker) {
   const server = require("node:http").createServer((_, response) => response.end("hello"));
   member.listen(80, server);
   // Nothing but the calls lets the event loop turn here.
-  for (let members = []; members[0]?.state !== "serving"; ) {
+  for (let members = []; members[0]?.state !== "serving";) {
     members = (await worker.service.inspect({ service: "web" })).service.members;
   }
   const client = await worker.createProgram({ name: "client", network: "lab" });
@@ -57,7 +57,7 @@ async function serveLocalServer(host) {
   await host.service.create({ name: "db", networks: [{ network: "in" }] });
   await (await host.createProgram({ service: "db" })).serve(80, port);
   await host.service.update({ service: "db", health: { protocol: "tcp", port: 80, intervalMs: 100 } });
-  for (let members = []; !JSON.stringify(members).includes("its local server is down"); ) {
+  for (let members = []; !JSON.stringify(members).includes("its local server is down");) {
     members = (await host.service.inspect({ service: "db" })).service.members;
   }
 }

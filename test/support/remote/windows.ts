@@ -2,12 +2,13 @@
 //
 // This isn't Windows: wine provides the named pipes and sockets, and ssh.exe is windows-ssh.c, which has Linux's OpenSSH do the work. Under
 // wine, Node can't use a pipe of Linux. So its output goes to files, which `tail` follows, and its input is empty.
-// @needs windows
+// @needs wine windows-ssh
 import { dirname, join } from "node:path";
-import { windowsPrograms } from "../../../scripts/tests/windows.mjs";
+import { windowsSsh } from "../../../scripts/tests/windows.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import type { Lab } from "../hosts.ts";
 import { installClient } from "../packages/client-package.ts";
+import { wineSystem } from "../windows/wine-system.ts";
 import type { SshLaptop } from "./ssh-hosts.ts";
 
 /** Returns how Windows programs name a file of this machine. */
@@ -26,6 +27,12 @@ while wait $program; code=$?; kill -0 $program 2>/dev/null; do :; done
 wait
 exit $code`;
 
+/** Debian 12's wine is too old for Node 22. This runs its arguments with the programs of the system in $0, but with the machine's files. */
+const WITH_NEWER_WINE = `
+mount --bind "$0/etc/alternatives" /etc/alternatives
+mount --bind "$0/usr" /usr
+exec "$@"`;
+
 export interface Windows {
   /** How Windows' Node starts, for `laptop.execute`. */
   readonly node: readonly string[];
@@ -35,24 +42,23 @@ export interface Windows {
 
 /** From now on, `laptop.weft` and `laptop.background` run under wine. Other programs, such as curl, reach its ports at the laptop's loopback. */
 export async function useWindows(lab: Lab, laptop: SshLaptop): Promise<Windows> {
-  const [programs, { script }] = await Promise.all([windowsPrograms(), installClient(lab)]);
+  const [system, ssh, { script }] = await Promise.all([wineSystem(), windowsSsh(), installClient(lab)]);
   const relay = lab.background(laptop.host, [process.execPath, join(ROOT, "test/support/remote/windows-ssh.mjs")], laptop.env());
   const [, port] = await relay.until(/port (\d+)/);
-  const env = [
-    ...[
-      "env",
-      `WINEPREFIX=${join(laptop.home, "wine")}`,
-      `TMPDIR=${laptop.home}`,
-      "WINEDEBUG=-all",
-      "WINEDLLOVERRIDES=mscoree,mshtml,winemenubuilder.exe=",
-    ],
-    ...[`WINEPATH=${windowsPath(dirname(programs.ssh))}`, `TEST_SSH_PORT=${port}`],
+  const variables = [
+    `WINEPREFIX=${join(laptop.home, "wine")}`,
+    `TMPDIR=${laptop.home}`,
+    "WINEDEBUG=-all",
+    "WINEDLLOVERRIDES=mscoree,mshtml,winemenubuilder.exe=",
+    `WINEPATH=${windowsPath(dirname(ssh))}`,
+    `TEST_SSH_PORT=${port}`,
   ];
+  const env = ["unshare", "--mount", "sh", "-ec", WITH_NEWER_WINE, system.root, "env", ...variables];
   const inLaptop = (line: string) => laptop.host.must([...env, "sh", "-ec", line], { env: laptop.env(), timeoutMs: 110_000 });
   // The server stays, with the programs that it starts for itself. It ends only those of this prefix.
   lab.defer(() => inLaptop("wineserver -k; wineserver -w"));
   await inLaptop('exec </dev/null >"$HOME/wine.log" 2>&1; mkdir "$WINEPREFIX"; wineserver -p; wine wineboot --init; wine winecfg -v win10');
-  const node = [...env, "sh", "-c", FOLLOW, "sh", programs.node];
+  const node = [...env, "sh", "-c", FOLLOW, "sh", join(system.node, "node.exe")];
   laptop.program = [...node, windowsPath(script)];
   return { node, packagePath: windowsPath(dirname(dirname(script))) };
 }

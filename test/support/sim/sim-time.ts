@@ -63,7 +63,7 @@ export class SimTime {
     const last = this.#due.pop()!;
     const count = this.#due.length;
     if (count === 0) return last;
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       let child = 2 * at + 1;
       if (child + 1 < count && isBefore(this.#due[child + 1]!, this.#due[child]!)) child++;
       if (child >= count || !isBefore(this.#due[child]!, last)) {

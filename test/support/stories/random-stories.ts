@@ -1,5 +1,5 @@
 // Random stories: their steps, the objects with which they begin, and how they are told.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { WeftError } from "../../../src/base/errors.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import { random } from "../random.ts";

@@ -110,7 +110,7 @@ export class Stage {
   /** Lets time pass, and compares on the way. Returns the daemons whose declarations have changed. */
   async wait(what: string, ms: number): Promise<Daemon[]> {
     const changed = new Set<Daemon>();
-    for (const untilMs = this.world.time.nowMs + ms; this.world.time.nowMs < untilMs; ) {
+    for (const untilMs = this.world.time.nowMs + ms; this.world.time.nowMs < untilMs;) {
       await this.world.time.sleep(2 * ARRIVAL_MS);
       for (const daemon of await this.step(what)) changed.add(daemon);
     }

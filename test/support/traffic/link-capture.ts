@@ -58,7 +58,7 @@ export class LinkCapture {
    */
   async stop(): Promise<string> {
     let idle = 0;
-    for (let before = -1; idle < IDLE_MAX && !this.#tcpdump.over; ) {
+    for (let before = -1; idle < IDLE_MAX && !this.#tcpdump.over;) {
       const { captured, received } = await this.#counts();
       if (captured >= received) break;
       idle = captured === before ? idle + 1 : 0;

@@ -1,5 +1,5 @@
 // Runs for each file of unit tests. A hook in a module that files share would run only for the first of them.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll } from "vitest";
 import { removeFolders } from "../folders.ts";
 

@@ -1,5 +1,5 @@
 // A computation is told about each change of what it has read, and about no other.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { KeyedInputs, Reader, Tracked, TrackedMap } from "../../../src/base/tracked.ts";
 
@@ -40,8 +40,8 @@ const write: fc.Arbitrary<(map: Numbers) => unknown> = fc.oneof(
   fc.constant((map: Numbers) => map.clear()),
 );
 
-it.each(Object.entries(READS))("a map answers %s like a plain one, and announces each change of the answer", (_name, read) => {
-  fc.assert(
+it.each(Object.entries(READS))("a map answers %s like a plain one, and announces each change of the answer", async (_name, read) => {
+  await fc.assert(
     fc.property(fc.array(write, { minLength: 1 }), (writes) => {
       const [tracked, plain] = [new TrackedMap<number, number>(), new Map<number, number>()];
       for (const change of writes) {

@@ -1,6 +1,6 @@
 // Where one host reaches another, for each kind of place that two hosts can be in.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { render } from "../../../src/base/phrase.ts";
 import { PUBLIC, RELAY } from "../../../src/cluster/features.ts";
@@ -47,9 +47,9 @@ it.each<[from: Name, to: Name, places: string[], encrypted: string, plain: strin
   expect([true, false].map((isEncrypted) => peerAddress(self.addresses, self, other, isEncrypted))).toEqual([encrypted, plain]);
 });
 
-it("lets both hosts of each pair agree, and sends plaintext only between private addresses", () => {
+it("lets both hosts of each pair agree, and sends plaintext only between private addresses", async () => {
   const names = fc.constantFrom(...(Object.keys(HOSTS) as Name[]));
-  fc.assert(
+  await fc.assert(
     fc.property(names, names, (a, b) => {
       const [one, other] = [HOSTS[a], HOSTS[b]];
       const isPlain = peerAddress(one.addresses, one, other, false) !== null;

@@ -1,7 +1,7 @@
 // The streams of the TCP fallback: their format, their window, and when they begin and end.
 import { Duplex } from "node:stream";
 import { setImmediate as turn } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { HostStreams } from "../../../src/cluster/tcp-fallback/host-streams.ts";
 import { RecordReader } from "../../../src/cluster/tcp-fallback/record-reader.ts";
@@ -15,15 +15,15 @@ it("gives each host an address that is recognised as a stream's", () => {
   for (const other of ["100::1", "100.0.0.1", "100:0:0:10::1"]) expect(isStreamAddress(other), other).toBe(false);
 });
 
-it("finds the same records and acknowledgements wherever the chunks end", () => {
+it("finds the same records and acknowledgements wherever the chunks end", async () => {
   const parts = fc.array(fc.oneof(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.nat(1000)));
-  const property = fc.property(parts, fc.infiniteStream(fc.integer({ min: 1, max: 30 })), (sent, sizes) => {
+  const property = fc.property(parts, fc.iterator(fc.integer({ min: 1, max: 30 }), { minLength: Infinity }), (sent, sizes) => {
     const bytes = Buffer.concat(sent.map((part) => (typeof part === "number" ? encodeAcknowledgement(part) : encodeRecord(part))));
     const reader = new RecordReader();
     const received: Uint8Array[] = [];
     let acknowledged = 0;
-    for (let at = 0; at < bytes.length; ) {
-      const size: number = sizes.next().value;
+    for (let at = 0; at < bytes.length;) {
+      const size = sizes.next().value!;
       acknowledged += reader.push(bytes.subarray(at, at + size));
       at += size;
       if (size % 2 === 0 || at >= bytes.length)
@@ -32,7 +32,7 @@ it("finds the same records and acknowledgements wherever the chunks end", () => 
     expect(received).toEqual(sent.filter((part) => typeof part !== "number"));
     expect(acknowledged).toBe(sent.reduce<number>((sum, part) => sum + (typeof part === "number" ? part : 0), 0));
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
 it("frees only the chunks whose records it has handed out", () => {

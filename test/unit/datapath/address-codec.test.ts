@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import ipaddr from "ipaddr.js";
 import { describe, expect, it } from "vitest";
 import { addressBytes, addressText, addressWords, macBytes, macText, macWords } from "../../../src/datapath/address-codec.ts";
@@ -9,8 +9,8 @@ describe("MACs", () => {
     expect([...macBytes("02:42:ac:11:00:02")]).toEqual([0x02, 0x42, 0xac, 0x11, 0x00, 0x02]);
   });
 
-  it("come back as they went", () => {
-    fc.assert(
+  it("come back as they went", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 0xffff }), fc.integer({ min: 0, max: 0xffffffff }), (high, low) => {
         expect(macWords(macText(high, low))).toEqual([high, low]);
         expect(macText(high, low | 0)).toBe(macText(high, low)); // as a signed word of the engine
@@ -40,8 +40,8 @@ describe("addresses", () => {
     expect(addressText(addressWords(text))).toBe(text);
   });
 
-  it("come back as they went", () => {
-    fc.assert(
+  it("come back as they went", async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.ipV4(), fc.uint8Array({ minLength: 16, maxLength: 16 }).map(ipv6Text)), (text) => {
         const bytes = addressBytes(text);
         expect(addressWords(text)).toEqual([0, 4, 8, 12].map((at) => new DataView(bytes.buffer).getUint32(at)));

@@ -306,7 +306,7 @@ it("finds messages in a stream however it is cut", () => {
     const stream = Buffer.concat(messages.map(lengthFramed));
     const reader = new LengthReader();
     const found: Uint8Array[] = [];
-    for (let at = 0; at < stream.length; ) {
+    for (let at = 0; at < stream.length;) {
       const end = Math.min(stream.length, at + 1 + below(200));
       found.push(...reader.push(stream.subarray(at, end)));
       at = end;

@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { grantedRequest, grantLine, isUserName, publicKey, requestWords, userNameFor } from "../../../src/forward/grant.ts";
 import { commandLine } from "../../../src/remote/words.ts";
@@ -43,8 +43,8 @@ describe("a request", () => {
     expect(grantedRequest({ ...GRANT, services: [] }, "weft ssh-session a shop web", "db-1")).toMatch(/^anna may not use --serve/);
   });
 
-  it("has a valid name for every account, also with an ending", () => {
-    fc.assert(fc.property(fc.string({ unit: "binary", size: "medium" }), (account) => isUserName(`${userNameFor(account)}-laptop`)));
+  it("has a valid name for every account, also with an ending", async () => {
+    await fc.assert(fc.property(fc.string({ unit: "binary", size: "medium" }), (account) => isUserName(`${userNameFor(account)}-laptop`)));
     expect(["Anna Müller", "CORP\\ben", "1000"].map(userNameFor)).toEqual(["anna-m-ller", "corp-ben", "laptop"]);
   });
 });

@@ -91,7 +91,7 @@ describe("a connection", () => {
     const stopped = open(await rig.forward(await tcpServer((socket) => flood(socket, servers))));
     await once(stopped, "readable");
     const port = await rig.forward(await tcpServer(echo));
-    for (let before = -1; before !== servers[0]!.bytesWritten; ) {
+    for (let before = -1; before !== servers[0]!.bytesWritten;) {
       before = servers[0]!.bytesWritten;
       for (let round = 0; round < 20; round++) expect(await ask(port, "quick")).toBe("quick");
     }

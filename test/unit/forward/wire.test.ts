@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { PassThrough, Writable } from "node:stream";
 import { buffer } from "node:stream/consumers";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { WINDOW_BYTES, Wire } from "../../../src/forward/wire.ts";
 
@@ -31,7 +31,7 @@ it("reads the same however the bytes are cut", async () => {
   const step = fc.oneof(fc.record({ id: fc.integer({ min: 1, max: 3 }), bytes: fc.uint8Array() }), fc.record({ message: fc.string() }));
   const cuts = fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 });
   await fc.assert(
-    fc.asyncProperty(fc.array(step), cuts, async (steps, lengths) => {
+    fc.property(fc.array(step), cuts, async (steps, lengths) => {
       const [sender, receiver, messages] = [ends(), ends(), [] as unknown[]];
       const channels = [1, 2, 3].map((id) => sender.wire.open(id));
       for (const one of steps) "id" in one ? channels[one.id - 1]!.write(one.bytes) : sender.wire.send(one.message);

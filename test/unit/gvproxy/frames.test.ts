@@ -1,6 +1,6 @@
 // Frames in streams: whatever pieces they come in, they leave whole and with lengths of the other kind.
 import { buffer } from "node:stream/consumers";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { type Framing, firstSender, Reframe } from "../../../src/gvproxy/frames.ts";
 
@@ -13,7 +13,7 @@ const frames = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 6 });
 
 it("converts both ways", async () => {
   await fc.assert(
-    fc.asyncProperty(frames, fc.integer({ min: 1, max: 40 }), fc.boolean(), async (all, pieceBytes, isQemu) => {
+    fc.property(frames, fc.integer({ min: 1, max: 40 }), fc.boolean(), async (all, pieceBytes, isQemu) => {
       const [from, to]: [Framing, Framing] = isQemu ? ["qemu", "hyperkit"] : ["hyperkit", "qemu"];
       const bytes = written(all, from);
       const reframe = new Reframe(from, to);

@@ -1,5 +1,5 @@
 // What the history keeps, its limits, its gaps, and which rows cause a notice.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DAY_MS, History, HOST_ROWS, SERVICE_ROWS, SERVICES_MAX } from "../../../src/history/history.ts";
 import { refusedName, worded } from "../../../src/history/names.ts";
@@ -62,13 +62,13 @@ describe("rows", () => {
     (name) => expect(refusedName(name)).toBeNull(),
   );
 
-  it("never have a name that means something to a terminal, to YAML or in a header", () => {
+  it("never have a name that means something to a terminal, to YAML or in a header", async () => {
     const hostile = fc.oneof(
       fc.string({ unit: fc.constantFrom(..."ab1._-/: ,*#'\"\n\x1b\x9b\u202e") }),
       fc.constantFrom("a\x1b[2J.example", 'x", internet, "', "a,internet", "*.example", "-rf", "a\n.example", "#", "a".repeat(300)),
     );
     const kinds = fc.constantFrom("service", "name", "address", "host", "internet", "others");
-    fc.assert(
+    await fc.assert(
       fc.property(hostile, hostile, hostile, kinds, (service, name, protocol, kind) => {
         const { history } = start();
         history.add(call(service, "host", 1, { peer: { kind, name, isPublic: false }, protocol }));
@@ -200,13 +200,13 @@ describe("a full history", () => {
     expect(told.at(-1)).toBe("media/app reached pool.example on 3333/tcp");
   });
 
-  it("stays within its limit, loses no count, and falls silent if the same calls repeat", () => {
+  it("stays within its limit, loses no count, and falls silent if the same calls repeat", async () => {
     const peers = fc.oneof(
       fc.nat(300).map(peerAt),
       fc.nat(300).map((n) => `site-${n}.example`),
     );
     const ports = fc.oneof(fc.integer({ min: 440, max: 450 }), fc.integer({ min: 1, max: 65_535 }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(peers, ports), { minLength: 400, maxLength: 400 }), (calls) => {
         const { history, clock, told } = start();
         for (let day = 0; day < 5; day++, clock.ms += DAY_MS) {

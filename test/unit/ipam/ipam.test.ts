@@ -1,5 +1,5 @@
 // Address management: the bitmap and pools compared with a plain Set, tables for the choice of subnets, and the cost of large pools.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { SparseBitmap } from "../../../src/ipam/bitmap.ts";
 import { chooseDefaultSubnet } from "../../../src/ipam/default-pools.ts";
@@ -28,7 +28,7 @@ const code = (run: () => unknown): string => {
 };
 
 describe("sparse bitmap", () => {
-  it("does what a Set of numbers does", () => {
+  it("does what a Set of numbers does", async () => {
     // Numbers that are close to each other, close to the limits of chunks and words, and far away.
     const index = fc.oneof(
       fc.bigInt({ min: 0n, max: 70n }),
@@ -36,7 +36,7 @@ describe("sparse bitmap", () => {
       fc.bigInt({ min: 2n ** 64n - 40n, max: 2n ** 64n + 40n }),
     );
     const command = fc.tuple(fc.constantFrom("add", "delete", "has", "next", "count"), index, index);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 200 }), (commands) => {
         const bitmap = new SparseBitmap();
         const model = new Set<bigint>();
@@ -140,10 +140,10 @@ describe("address pool", () => {
     expect(() => pool.requestAddress(parseAddress("fd00::ffff:ffff:ffff:ffff"))).not.toThrow();
   });
 
-  it("does what a Set of addresses does", () => {
+  it("does what a Set of addresses does", async () => {
     const octet = fc.integer({ min: 0, max: 17 });
     const command = fc.tuple(fc.constantFrom("any", "one", "release"), octet);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 100 }), (commands) => {
         const pool = new AddressPool(config("10.0.0.0/28", { gateway: "10.0.0.1" }));
         const reserved = new Set([0, 15]);

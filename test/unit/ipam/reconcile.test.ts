@@ -3,7 +3,7 @@
 import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { job } from "../../../src/base/jobs.ts";
 import { SparseBitmap } from "../../../src/ipam/bitmap.ts";
@@ -20,9 +20,9 @@ import { MemoryStore } from "../../support/fakes/memory-store.ts";
 const CONFIG = { subnet: "10.0.0.0/12", ipRange: null, gateway: "10.0.0.1", auxAddresses: { a: "10.0.0.9" } };
 
 describe("bitmaps", () => {
-  it("differ by what Sets differ by", () => {
+  it("differ by what Sets differ by", async () => {
     const numbers = fc.array(fc.bigInt({ min: 0n, max: 70_000n }), { maxLength: 200 });
-    fc.assert(
+    await fc.assert(
       fc.property(numbers, numbers, (left, right) => {
         const [a, b] = [left, right].map((all) => {
           const map = new SparseBitmap();

@@ -1,5 +1,5 @@
 // The kernel gets only what differs between two shortened plans. That must be what differs between the whole plans, whichever field changes.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { changeSet, reduced } from "../../../src/nat/change-set.ts";
 import { rulesOf } from "../../../src/nat/rules.ts";
@@ -80,10 +80,10 @@ function change(before: NatPlan, now: NatPlan): string[] | null {
   return commands?.split(/[\n,{}]\s*/).sort() ?? null;
 }
 
-it.each(NAMES)("finds the same change of %s in shortened plans as in whole ones", (field) => {
+it.each(NAMES)("finds the same change of %s in shortened plans as in whole ones", async (field) => {
   // Now and then, another field changes at the same time.
   const changes = fc.subarray(NAMES, { maxLength: 1 }).chain((more) => fc.record(Object.fromEntries([field, ...more].map(valuesOf))));
-  fc.assert(
+  await fc.assert(
     fc.property(plans, changes, (before, changed) => {
       const now: NatPlan = { ...before, ...changed };
       expect(change(...reduced(before, now))).toEqual(change(before, now));

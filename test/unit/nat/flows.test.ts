@@ -1,6 +1,6 @@
 // Which tracked connections end with a change of plan, held against a model: a flow is one port of one protocol led to one
 // sandbox, and it must end exactly if that port no longer leads there.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { flowsOf, staleFlows } from "../../../src/nat/flows.ts";
 import type { NatPlan, Publication } from "../../../src/nat/types.ts";
@@ -105,7 +105,7 @@ describe("flows that end", () => {
     expect(staleFlows(plan(...all(10_000)), plan(...all(10_001)), LOCAL)).toHaveLength(2);
   });
 
-  it("are, to the port, those that lead elsewhere after any change", () => {
+  it("are, to the port, those that lead elsewhere after any change", async () => {
     const ports = fc
       .record({ hostPort: fc.integer({ min: 1, max: 12 }), count: fc.integer({ min: 1, max: 6 }), shift: fc.integer({ min: 0, max: 1 }) })
       .chain((range) => fc.constantFrom("10.1.0.2", "10.1.0.3").map((target) => ({ ...range, target })));
@@ -123,7 +123,7 @@ describe("flows that end", () => {
       const found = publications.find(({ hostPort, count }) => hostPort <= port && port < hostPort + count);
       return found === undefined ? "" : `${found.target}:${found.targetPort + port - found.hostPort}`;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(plans, plans, (before, now) => {
         const filters = staleFlows(plan(...before), plan(...now), LOCAL);
         for (let port = 1; port < 20; port++) {

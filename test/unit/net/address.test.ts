@@ -1,5 +1,5 @@
 // Addresses, prefixes and MAC addresses: tables, and random prefixes compared with arithmetic on strings of bits.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Address, addressRange, formatAddress, parseAddress, tryParseAddress } from "../../../src/net/address.ts";
 import { macFromAddress, parseMac, randomMac } from "../../../src/net/mac.ts";
@@ -136,8 +136,8 @@ describe("prefixes", () => {
     return [a, prefixOf({ family: a.family, value: a.value | (b.value % prefixSize(a)) }, b.length)] as const;
   });
 
-  it("parses what it formats", () => {
-    fc.assert(
+  it("parses what it formats", async () => {
+    await fc.assert(
       fc.property(anyAddress, anyPrefix, (address, prefix) => {
         expect(parseAddress(formatAddress(address))).toEqual(address);
         expect(parsePrefix(formatPrefix(prefix))).toEqual(prefix);
@@ -145,8 +145,8 @@ describe("prefixes", () => {
     );
   });
 
-  it("contains and overlaps as strings of bits do", () => {
-    fc.assert(
+  it("contains and overlaps as strings of bits do", async () => {
+    await fc.assert(
       fc.property(related, ([a, b]) => {
         const sameFamily = a.family === b.family;
         expect(containsPrefix(a, b)).toBe(sameFamily && prefixBits(b).startsWith(prefixBits(a)));

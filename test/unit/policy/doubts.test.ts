@@ -1,6 +1,6 @@
 // Labels that may come from a container's image grant nothing, but still close and limit it.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { closingInDoubt } from "../../../src/policy/doubts.ts";
 import { policiesOn } from "../../../src/policy/policies.ts";
@@ -27,12 +27,12 @@ type Labels = Record<string, string>;
 const from = (selector: Selector) => [{ peers: [{ kind: "sandboxes" as const, selector }], ports: [] }];
 const NO_AGENT: Selector = { expressions: [{ key: "role", operator: "NotIn", values: ["agent"] }] };
 
-it("allow a container nothing that it wouldn't have with any choice of them", () => {
-  const key = fc.constantFrom("a", "b", "c");
+it("allow a container nothing that it wouldn't have with any choice of them", async () => {
+  const key: fc.Arbitrary<string> = fc.constantFrom("a", "b", "c");
   const expression = fc.record({ key, operator: fc.constantFrom(...OPERATORS), values: fc.subarray(["1", "2"]) });
   const labels = fc.dictionary(key, fc.constantFrom("1", "2"), { maxKeys: 2 });
   const subjects = fc.array(fc.record({ labels, expressions: fc.array(expression, { maxLength: 2 }) }), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(subjects, labels, labels, (selectors, given, others) => {
       const policies = selectors.map((subject, at): PolicyRecord => ({ name: `${at}`, createdAt: "", subject, egress: from({}) }));
       const doubted = Object.entries(others).filter(([one]) => !(one in given));

@@ -2,7 +2,7 @@
 //
 // A made-up program resolves a name and connects: first observed without a list, and then with the real resolver, rules and engine.
 import packet, { type Answer, type RecordType } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, expect, it, onTestFinished } from "vitest";
 import { isIpv6 } from "../../../src/net/text.ts";
 import type { OwnLists } from "../../../src/policy/audit.ts";
@@ -28,7 +28,7 @@ const TARGETS = [
   "[2606::/16]",
 ];
 
-const CASES = fc.sample(
+const CASES = await fc.sample(
   fc.record({
     way: fc.constantFrom("plain", "CNAME", "SRV", "MX", "search", "own resolver", "address"),
     names: fc.shuffledSubarray(NAMES, { minLength: 2 }),

@@ -35,7 +35,7 @@ it("has the shipped Caddy in its tests and in the journey", () => {
   for (const file of [...SHIPPED_CADDY_TESTS, "test/e2e/journey.test.ts"]) expect(needsOf(file)).toContain("caddy-package");
 });
 
-it("runs the demo and a program's fetch on the newest Node, with what `npm test` has built", () => {
+it("runs the demo and a program's fetch on the oldest Node, with what `npm test` has built", () => {
   expect(libraryTests()).toEqual(expect.arrayContaining(["test/portable/demo.test.ts", "test/portable/programs-fetch.test.ts"]));
   expect(libraryTests().filter((file) => suiteOf(file) !== "quick")).toEqual([]);
 });

@@ -19,7 +19,7 @@ it("says that PATH has no Node", () => {
   const { status, stderr } = spawnSync(join(ROOT, "bin/weft"), ["--version"], { encoding: "utf8", env: { PATH: folder } });
   expect([status, stderr]).toEqual([
     1,
-    `weft needs Node 20.19 or newer, and there is no node in PATH=${folder}; \`sudo env "PATH=$PATH" weft ...\` has sudo keep yours\n`,
+    `weft needs Node 22.19 or newer, and there is no node in PATH=${folder}; \`sudo env "PATH=$PATH" weft ...\` has sudo keep yours\n`,
   ]);
 });
 
@@ -36,12 +36,12 @@ it("follows links to itself with the readlink of an older macOS, which lacks -f"
   expect([stdout, stderr]).toEqual([expect.stringContaining(` -- ${ROOT}/bin/start.cjs ps\n`), ""]);
 });
 
-it.each(["10.24.1", "18.20.8", "20.18.3"])("says that Node %s is too old", (version) => {
+it.each(["10.24.1", "20.20.2", "22.18.0"])("says that Node %s is too old", (version) => {
   const program = `
     Object.defineProperty(process, "versions", { value: { node: ${JSON.stringify(version)} } });
     require(${JSON.stringify(join(ROOT, "bin/start.cjs"))});`;
   const { status, stderr } = spawnSync(process.execPath, ["-e", program], { encoding: "utf8" });
-  expect([status, stderr]).toEqual([1, `weft needs Node 20.19 or newer: ${process.execPath} is ${version}\n`]);
+  expect([status, stderr]).toEqual([1, `weft needs Node 22.19 or newer: ${process.execPath} is ${version}\n`]);
 });
 
 it("leaves the root certificates to the daemon, and limits its memory", () => {

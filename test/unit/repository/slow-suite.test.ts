@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { AREAS, areasOf } from "../../../scripts/tests/areas.mjs";
 import { allJobs, selected } from "../../../scripts/tests/jobs.mjs";
@@ -29,7 +29,7 @@ describe("the choice of files", () => {
 
   it("has files in each variant of the deep run, and no name twice", () => {
     const deep = allJobs(true);
-    const variants = ["", "whole", "large", "newest", "moby", "workers-2", "workers-4", "node-20", "node-22", "node-24", "node-26"];
+    const variants = ["", "whole", "large", "newest", "moby", "workers-2", "workers-4", "node-22", "node-24", "node-26"];
     expect([...new Set(deep.map(({ variant }) => variant))]).toEqual(variants);
     expect(new Set(namesOf(deep)).size).toBe(deep.length);
   });
@@ -62,14 +62,14 @@ describe("shards", () => {
   const BUILDS = [100, 1200].map((seconds) => ({ name: `build of ${seconds} s`, seconds }));
   const job = fc.record({ name: fc.string(), seconds: fc.nat(900), prerequisites: fc.subarray(BUILDS) });
 
-  it("have each job once, in whatever order the jobs are given", () => {
+  it("have each job once, in whatever order the jobs are given", async () => {
     const divided = fc.property(fc.uniqueArray(job, { selector: ({ name }) => name }), fc.integer({ min: 1, max: 9 }), (jobs, count) => {
       const parts = shards(jobs, count);
       expect(parts).toHaveLength(count);
       expect(namesOf(parts.flat()).sort()).toEqual(namesOf(jobs).sort());
       expect(shards(jobs.toReversed(), count)).toEqual(parts);
     });
-    fc.assert(divided);
+    await fc.assert(divided);
   });
 
   it("make a long build once, and give the other jobs to the other shards", () => {

@@ -1,5 +1,5 @@
 // Join tokens: what is printed can be read again, and each mistake in copying is found and named.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { formatToken, hashSecret, newSecret, parseToken } from "../../../src/trust/token.ts";
 
@@ -17,8 +17,8 @@ describe("a token", () => {
     expect(TEXT).toBe("WEFT-1-aadq4fi4emvdcob7izgviw3cnfyho7ufrsjzviniv63l3rgl2lmq-777p37h37l47r57w6x2ph4xr6bo6xl7h");
   });
 
-  it("is read as it was written, in any case and with spaces around it", () => {
-    fc.assert(
+  it("is read as it was written, in any case and with spaces around it", async () => {
+    await fc.assert(
       fc.property(bytes(32), bytes(16), (authority, secret) => {
         const text = formatToken({ authority, secret });
         for (const given of [text, text.toUpperCase(), text.toLowerCase(), ` \t${text}\r\n`]) {

@@ -145,7 +145,7 @@ export function withSettings(
     }
     const old = source.value;
     const tree = treeOf(batch);
-    for (let left = batch; left.length > 0; ) {
+    for (let left = batch; left.length > 0;) {
       const { edits, waiting } = planned(source, treeOf(left));
       const result = applied(source.text, edits);
       for (const splice of result.splices) splices.push({ ...splice, offset: bom.length + splice.offset });

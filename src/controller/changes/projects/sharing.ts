@@ -1,7 +1,6 @@
 // Keeps what this host remembers about each project's data (src/projects/data-records.ts), and stores a user's `share` or `separate`.
 
 import { forbidden, notFound, WeftError } from "../../../base/errors.ts";
-import { groupBy } from "../../../base/group-by.ts";
 import { render } from "../../../base/phrase.ts";
 import { domainText } from "../../../net/domain.ts";
 import type { ListedContainer } from "../../../projects/claim.ts";
@@ -23,7 +22,7 @@ import { listProjects } from "../../views/projects.ts";
 /** Notes what an earlier version has run on the cluster's networks. Call this at the daemon's start, before any name is looked up. */
 export function inheritSharing(context: Context): void {
   const book = projectsOf(context);
-  const running = groupBy(sharedContainers(context), ({ project }) => project);
+  const running = Map.groupBy(sharedContainers(context), ({ project }) => project);
   for (const project of new Set([...book.claims.keys(), ...running.keys(), ...book.projects.keys()])) {
     const stored = book.claims.get(project);
     const claim = stored?.networks.some((id) => isOfCluster(context, id)) ? stored : undefined;
@@ -90,7 +89,7 @@ export async function refreshProjects(context: Context, project: string, service
 export async function followSharing(context: Context): Promise<void> {
   const book = projectsOf(context);
   for (const project of [...book.unstored]) await changeSharing(context, project, (before) => before);
-  const listed = groupBy(book.listed ?? [], ({ project }) => project);
+  const listed = Map.groupBy(book.listed ?? [], ({ project }) => project);
   for (const [project, containers] of listed) await rememberListed(context, project, containers);
   for (const project of placedProjects(context)) {
     if (placementOf(context, project).here !== null)

@@ -1,5 +1,5 @@
 // Which managers get a member of the etcd that they run, and in which order members change.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { type Phrase, render } from "../../../../src/base/phrase.ts";
 import { chosen, nextStep, type Situation, shallJoin } from "../../../../src/cluster/managed-etcd/plan.ts";
@@ -86,10 +86,10 @@ it("lets one manager join at a time", () => {
   expect(shallJoin(situation("a b", "abc"), "b")).toBe(false);
 });
 
-it("leads from any members to the wanted ones, and never below a majority", () => {
+it("leads from any members to the wanted ones, and never below a majority", async () => {
   const hosts = [..."abcdefg"];
   const some = fc.subarray(hosts);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.subarray(hosts, { minLength: 1, maxLength: 5 }), some, (begin, managers) => {
       let members = begin;
       let leader = begin[0]!;

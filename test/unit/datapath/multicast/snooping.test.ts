@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Joined } from "../../../../src/datapath/multicast/joined.ts";
 import { generalQuery, readMessage } from "../../../../src/datapath/multicast/messages.ts";
@@ -214,9 +214,9 @@ it("forgets a network that was removed, and stops asking", async () => {
   expect([keys.size, queries, groups()]).toEqual([0, 0, []]);
 });
 
-it("reads any message with a valid checksum without throwing", () => {
+it("reads any message with a valid checksum without throwing", async () => {
   const types = fc.constantFrom(0x11, 0x12, 0x16, 0x17, 0x22);
-  fc.assert(
+  await fc.assert(
     fc.property(types, fc.uint8Array({ minLength: 4, maxLength: 60 }), (type, rest) => {
       const message = Buffer.concat([Buffer.of(type, 0, 0, 0), rest]);
       expect(readMessage(frameOf(message, 0), 4)?.kind).toBe(type === 0x11 ? "query" : "report");

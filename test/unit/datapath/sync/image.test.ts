@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { applyRow, difference, type Image, imageOf as imageOfRows } from "../../../../src/datapath/sync/image.ts";
 import { DOMAIN_DELETE, DOMAIN_SET } from "../../../../src/datapath/tables/domains.ts";
@@ -75,7 +75,7 @@ describe("difference", () => {
     expect(order).toEqual([DOMAIN_SET, PORT_SET, PORT_SET, UNDERLAY_SET, VTEP_SET, MEMBER_SET, FDB_SET, NEIGHBOR_SET]);
   });
 
-  it("turns any image into any other, for an engine that does what it is told", () => {
+  it("turns any image into any other, for an engine that does what it is told", async () => {
     const small = fc.integer({ min: 1, max: 4 });
     const row = fc.oneof(
       fc.tuple(small, fc.integer({ min: 1, max: 9 })).map(([d, vni]) => domain(d, vni)),
@@ -86,7 +86,7 @@ describe("difference", () => {
       fc.tuple(small, small, small).map(([d, mac, a]) => addressRow(NEIGHBOR_SET, [d, 0x0242, mac], [0, 0, 0xffff, a])),
     );
     const image = fc.array(row, { maxLength: 20 }).map((rows) => imageOf(...rows));
-    fc.assert(
+    await fc.assert(
       fc.property(image, image, (have, want) => {
         const engine = structuredClone(have);
         for (const call of difference(have, want)) applyRow(engine, call);

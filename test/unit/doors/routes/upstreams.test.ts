@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { Backend } from "../../../../src/doors/routes/kept.ts";
 import { keptFile, keptTarget } from "../../../../src/doors/routes/kept.ts";
@@ -79,8 +79,8 @@ describe("kept connections", () => {
     expect(keptTextOf(world)).toBe(expected);
   });
 
-  it("give each member exactly its share of the slots, or leave the choice to the engine", () => {
-    fc.assert(
+  it("give each member exactly its share of the slots, or leave the choice to the engine", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 2, maxLength: 6 }), (weights) => {
         const ready = weights.map((weight, at) => ({ address: `fd00::${at + 1}`, weight }));
         const slots = keptTarget({ dial: DIAL, port: 80, ready, isAlone: false, byClient: false }).split(" ").slice(1);

@@ -1,5 +1,5 @@
 // Which addresses and credentials a door's configuration lets pass. test/support/domains/door-guards.ts tries it with Caddy.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { doorConfig } from "../../../../src/doors/routes/config.ts";
 import { credentialsOf } from "../../../../src/doors/routes/guards.ts";
@@ -31,9 +31,9 @@ it.each([
   expect(privateVisitors(words, { attached: ["10.0.0.0/24"], own: ["10.0.0.1"] })).toEqual(subnets);
 });
 
-it("recognises a user's credentials in base64, and no other user's", () => {
+it("recognises a user's credentials in base64, and no other user's", async () => {
   const user = fc.stringMatching(/^[ab.@+-]{1,7}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(user, fc.string({ maxLength: 1 }), fc.uint8Array({ maxLength: 4 }), (name, more, password) => {
       const sent = Buffer.concat([Buffer.from(`${name}${more}:`), password]);
       expect(new RegExp(`^${credentialsOf(name)}`).test(sent.toString("base64"))).toBe(more === "" || more === ":");

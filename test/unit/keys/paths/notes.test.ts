@@ -1,5 +1,5 @@
 // Notes between hosts: what one writes, the other one reads, and nothing else is taken for a note.
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { addressText } from "../../../../src/datapath/address-codec.ts";
 import { decodeNote, encodeNote, isHostId, type Note, PLACES_MAX, REFUSALS } from "../../../../src/keys/paths/notes.ts";
@@ -24,8 +24,8 @@ const note: fc.Arbitrary<Note> = fc.oneof(
 );
 
 describe("notes", () => {
-  it("are read as they were written, and fit into a dummy packet", () => {
-    fc.assert(
+  it("are read as they were written, and fit into a dummy packet", async () => {
+    await fc.assert(
       fc.property(note, (one) => {
         const bytes = encodeNote(one);
         expect(bytes.length).toBeLessThanOrEqual(200);
@@ -34,15 +34,15 @@ describe("notes", () => {
     );
   });
 
-  it("that are cut short or of a later version are ignored, whatever they contain", () => {
-    fc.assert(
+  it("that are cut short or of a later version are ignored, whatever they contain", async () => {
+    await fc.assert(
       fc.property(note, fc.nat(200), (one, cut) => {
         const bytes = encodeNote(one);
         if (one.kind === "ping" || one.kind === "places") return;
         expect(decodeNote(bytes.subarray(0, Math.min(cut, bytes.length - 1)))).toBeNull();
       }),
     );
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => bytes[0] === 87 || decodeNote(bytes) === null));
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => bytes[0] === 87 || decodeNote(bytes) === null));
     expect(decodeNote(Uint8Array.from([87, 99, 0, 0, 0, 0, 0, 0]))).toBeNull();
   });
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, expect, it } from "vitest";
 import { lastTransaction, readBucket } from "../../../../../src/docker/mirror/files/bolt.ts";
 import { boltFile } from "../../../../support/docker/bolt.ts";
@@ -15,8 +15,8 @@ const key = (minLength: number) => fc.string({ unit: fc.constantFrom("a", "b", "
 const valuesOf = (keys: readonly string[]): Map<string, Buffer> => new Map(keys.map((one) => [one, Buffer.from(one.repeat(150))]));
 const scan = (prefix: string): string[] => readBucket(path, "bucket", (find) => find(prefix).map(String));
 
-it("finds the values with a prefix, in inline buckets, deep trees and long pages", () => {
-  fc.assert(
+it("finds the values with a prefix, in inline buckets, deep trees and long pages", async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(key(1), { size: "medium" }), key(0), fc.integer({ min: 2, max: 9 }), (keys, prefix, fanOut) => {
       writeFileSync(path, boltFile("bucket", valuesOf(keys), fanOut, fanOut));
       const expected = keys.filter((one) => one.startsWith(prefix)).sort();
