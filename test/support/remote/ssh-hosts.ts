@@ -25,6 +25,9 @@ export type Account = keyof typeof ACCOUNTS;
 /** The password of all accounts. */
 export const PASSWORD = "open sesame";
 
+/** Where logins and sudo find Node. */
+const NODE = "/usr/local/bin/node";
+
 const MOUNTS = `
 mount -t overlay -o "ro,lowerdir=$1/etc:/etc" overlay /etc
 mount -t overlay -o "ro,lowerdir=$1/usr:$2/usr:/usr" overlay /usr
@@ -123,7 +126,8 @@ export class SshServer {
     write(at("etc/pam.d/sudo"), ["auth required pam_unix.so nodelay", "account required pam_permit.so", "session required pam_permit.so"]);
     for (const name of ["etc/sudoers.d", "sudoers.d"]) mkdirSync(at(name));
     link(WEFT, at("usr/bin/weft"));
-    link(process.execPath, at("usr/local/bin/node"));
+    // A link to its own path would hide the machine's Node.
+    if (process.execPath !== NODE) link(process.execPath, at(NODE));
     link(this.daemon.socket, at("run/weft/weft.sock"));
     for (const name of ["sshd", "netns"]) mkdirSync(at(`run/${name}`));
     for (const [name, { uid }] of accounts) {
