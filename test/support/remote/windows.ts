@@ -27,8 +27,14 @@ while wait $program; code=$?; kill -0 $program 2>/dev/null; do :; done
 wait
 exit $code`;
 
-/** Debian 12's wine is too old for Node 22. This runs its arguments with the programs of the system in $0, but with the machine's files. */
+/**
+ * Debian 12's wine is too old for Node 22. This runs its arguments with the programs of the system in $0, but with the machine's files.
+ * The server's socket goes to /run/user, and so into the laptop's home, because this wineserver crashes with TMPDIR.
+ */
 const WITH_NEWER_WINE = `
+unset TMPDIR
+mkdir -p "$HOME/run/user/0"
+mount --no-mtab --bind "$HOME/run" /run
 mount --bind "$0/etc/alternatives" /etc/alternatives
 mount --bind "$0/usr" /usr
 exec "$@"`;
@@ -47,7 +53,6 @@ export async function useWindows(lab: Lab, laptop: SshLaptop): Promise<Windows> 
   const [, port] = await relay.until(/port (\d+)/);
   const variables = [
     `WINEPREFIX=${join(laptop.home, "wine")}`,
-    `TMPDIR=${laptop.home}`,
     "WINEDEBUG=-all",
     "WINEDLLOVERRIDES=mscoree,mshtml,winemenubuilder.exe=",
     `WINEPATH=${windowsPath(dirname(ssh))}`,

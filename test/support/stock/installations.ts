@@ -8,6 +8,7 @@ import { caddyPackage } from "../packages/caddy-package.ts";
 import { imagePackage, npmPackage } from "../packages/debian-package.ts";
 import { ACME_DIRECTORY } from "./stock-lan.ts";
 import type { StockMachine } from "./stock-machine.ts";
+import { FOR_NODE } from "./stock-systems.ts";
 
 export interface Installation {
   readonly machine?: Parameters<typeof StockMachine.boot>[2];
@@ -50,7 +51,7 @@ export const BY_TARBALL: Installation = {
     await prepare(machine, await npmPackage(), await caddyPackage(), process.execPath);
     const npm = join(machine.lan.shared, "npm");
     if (!existsSync(npm)) cpSync(join(realpathSync(join(dirname(process.execPath), "npm")), "../.."), npm, { recursive: true });
-    await machine.install("libnftables1", "libstdc++6", "busybox-static");
+    await machine.install("libnftables1", "libstdc++6", "busybox-static", ...FOR_NODE);
     await asRoot(
       machine,
       "cd /usr/local/bin; cp ~/node .; ln -s /share/npm/bin/npm-cli.js npm; ln -s /bin/busybox ar; ln -s /bin/busybox xz",
