@@ -14,6 +14,7 @@ import { codeFor, WebProject } from "../support/packages/web-project.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
 import { warningsOf } from "../support/stock/stock-projects.ts";
+import { FOR_NODE } from "../support/stock/stock-systems.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
@@ -75,6 +76,7 @@ beforeAll(async () => {
   await buildApp(join(lan.shared, "app"));
   server = await StockMachine.boot(lan, "server");
   runner = await StockMachine.boot(lan, "runner");
+  await runner.install(...FOR_NODE);
   await server.installDocker();
   await Promise.all([server.installWeft(), pull(server, "postgres:17")]);
   await server.must("weft cluster init");
