@@ -40,7 +40,7 @@ export async function loadTools() {
   const load = async (path) => (await import(pathToFileURL(join(folder, "node_modules", path)).href)).default;
   return {
     Eleventy: await load("@11ty/eleventy/src/Eleventy.js"),
-    MarkdownIt: await load("markdown-it/index.mjs"),
+    MarkdownIt: require("markdown-it"),
     Slugger: await load("github-slugger/index.js"),
     highlighter: require("highlight.js"),
     pagefind: join(folder, "node_modules/.bin/pagefind"),
