@@ -18,7 +18,9 @@ export async function oldestCaddy() {
   const [module, version] = ["github.com/caddyserver/caddy/v2", "v2.8.0"];
   const folder = join(FOLDER, `caddy-${version}`);
   const install = ["install", "-ldflags", `-X ${module}.CustomVersion=${version}`, `${module}/cmd/caddy@${version}`];
-  if (!existsSync(join(folder, "caddy"))) await go("Caddy", install, { env: { GOBIN: folder, CGO_ENABLED: "0" } });
+  // Built with Go 1.27, it panics when it loads its configuration.
+  const env = { GOBIN: folder, CGO_ENABLED: "0", GOTOOLCHAIN: "go1.26.8" };
+  if (!existsSync(join(folder, "caddy"))) await go("Caddy", install, { env });
   return join(folder, "caddy");
 }
 
