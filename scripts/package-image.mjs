@@ -39,7 +39,10 @@ export const thisSystem = (node) => ({
   libraries: async (programs) => {
     const rules = await nftables();
     const paths = [rules, ...(await Promise.all([rules, ...programs].map(librariesOf))).flat()];
-    return new Map(paths.map((path) => [path, path]));
+    // The image has no ld.so.cache, so the loader wouldn't find a library in /usr/local/lib or /opt. It always looks beside libc.
+    const searched = dirname(paths.find((path) => basename(path) === "libc.so.6") ?? rules);
+    const isLoader = (/** @type {string} */ path) => basename(path).startsWith("ld-");
+    return new Map(paths.map((path) => [isLoader(path) ? path : join(searched, basename(path)), path]));
   },
 });
 
