@@ -13,10 +13,10 @@ import { touchedBy } from "./tests/changed.mjs";
 import { Checkout } from "./tests/checkout.mjs";
 import { allJobs, DEEP_SIZES, runsAlone, selected } from "./tests/jobs.mjs";
 import { prerequisitesOf } from "./tests/needs.mjs";
-import { prepare } from "./tests/prerequisites.mjs";
+import { nodeVersion, prepare } from "./tests/prerequisites.mjs";
 import { runQueue } from "./tests/queue.mjs";
 import { DURATIONS, Results, SLOW_FOLDER } from "./tests/results.mjs";
-import { nodeVersion, runJob } from "./tests/run-job.mjs";
+import { runJob } from "./tests/run-job.mjs";
 import { parseShard, shards } from "./tests/shards.mjs";
 import { clock, progressLine, table } from "./tests/table.mjs";
 

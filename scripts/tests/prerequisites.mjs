@@ -19,7 +19,7 @@ import { oauth2Proxy } from "./oauth2-proxy.mjs";
 import { oidcProvider } from "./oidc-provider.mjs";
 import { programClientsFolder } from "./program-clients.mjs";
 import { LATEST_RELEASE, RELEASES, UNRELEASED } from "./releases.mjs";
-import { otherRuntimes } from "./runtimes.mjs";
+import { NODE_OF_RELEASES, nodeProgram, otherRuntimes } from "./runtimes.mjs";
 import { socketIoFolder } from "./socket-io.mjs";
 import { sshServer } from "./ssh-server.mjs";
 import { windowsSsh } from "./windows.mjs";
@@ -103,6 +103,13 @@ const FIXED = {
 /** @type {Prerequisite} */
 const MOBY = { name: "the newest Docker (Go)", seconds: 600, make: buildMoby };
 
+/** @param {number} major @returns {Prerequisite} */
+export const nodeVersion = (major) => ({
+  name: `Node ${major}`,
+  seconds: 10,
+  make: () => nodeProgram(major),
+});
+
 /** @param {string} name @param {string} edition @returns {Prerequisite} */
 const partner = (name, edition) => ({
   name: `${name} (${edition})`,
@@ -116,7 +123,10 @@ const WITH_VALUE = {
   release(value) {
     const commit = value === "latest" ? LATEST_RELEASE : [...RELEASES, ...UNRELEASED].find((one) => one === value);
     if (commit === undefined) return undefined;
-    return [{ name: `Weft ${commit}`, seconds: 60, needsBuild: true, make: () => support("packages/earlier.ts", "earlierWeft", commit) }];
+    return [
+      nodeVersion(NODE_OF_RELEASES),
+      { name: `Weft ${commit}`, seconds: 60, needsBuild: true, make: () => support("packages/earlier.ts", "earlierWeft", commit) },
+    ];
   },
   /** NAME:EDITION, or NAME for the edition of WEFT_PARTNERS, if that is set. */
   partner(value, env) {

@@ -14,13 +14,6 @@ import { verdict } from "./verdict.mjs";
 
 const KINDS = /** @type {const} */ (["running", "passed", "failed"]);
 
-/** @param {number} major @returns {import("./prerequisites.mjs").Prerequisite} */
-export const nodeVersion = (major) => ({
-  name: `Node ${major}`,
-  seconds: 10,
-  make: () => nodeProgram(major),
-});
-
 /** Returns the path of a job's last log of that kind. @param {string} name @param {(typeof KINDS)[number]} kind */
 export const logOf = (name, kind) => join(SLOW_FOLDER, kind, `${name.replaceAll("/", "-")}.log`);
 

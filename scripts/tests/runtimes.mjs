@@ -3,18 +3,27 @@ import { join } from "node:path";
 import { makeOnce } from "../make-once.mjs";
 import { ROOT, run } from "../steps.mjs";
 
+const NODE = `node-linux-${process.arch}`;
 const BUN = `@oven/bun-linux-${process.arch === "arm64" ? "aarch64" : process.arch}`;
+
+/** @param {string} name of the package @param {string} version */
+const folderOf = (name, version) => join(ROOT, "build/runtimes", `${name.replace("/", "-")}-${version}`);
 
 /** Returns the program's path. @param {string} name of the package @param {string} version or a tag @param {string} program in it */
 async function installed(name, version, program) {
-  const folder = await makeOnce(join(ROOT, "build/runtimes", `${name.replace("/", "-")}-${version}`), async (made) => {
+  const folder = await makeOnce(folderOf(name, version), async (made) => {
     await run(["npm", "install", "--prefix", made, "--ignore-scripts", "--no-audit", "--no-fund", `${name}@${version}`]);
   });
   return join(folder, "node_modules", name, program);
 }
 
 /** @param {number | string} version a major one, or a whole one */
-export const nodeProgram = (version) => installed(`node-linux-${process.arch}`, String(version), "bin/node");
+export const nodeProgram = (version) => installed(NODE, String(version), "bin/node");
+
+/** Earlier versions of Weft run on this Node, because the first ones crash Node 26 when they compile the engine. */
+export const NODE_OF_RELEASES = 24;
+/** Where `nodeProgram` puts it. */
+export const NODE_OF_RELEASES_FOLDER = join(folderOf(NODE, String(NODE_OF_RELEASES)), "node_modules", NODE, "bin");
 
 /** Bun 1.3 ignores agents. */
 export const otherRuntimes = async () => ({

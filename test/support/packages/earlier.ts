@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
+import { NODE_OF_RELEASES_FOLDER } from "../../../scripts/tests/runtimes.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 
 /**
@@ -10,6 +11,9 @@ import { ROOT } from "../../../src/base/paths.ts";
  * hosts say to each other.
  */
 const FOR_NEW_KERNELS = "s/meta l4proto \\./ct protocol ./";
+
+/** For bin/weft. A machine without that folder uses its own Node. */
+const WITH_THEIR_NODE = `1a PATH='${NODE_OF_RELEASES_FOLDER}':$PATH`;
 
 /** Only the engine's own tests use these builds of it. */
 const WITHOUT_TEST_ENGINES = '/{ name: "testing\\./d';
@@ -46,7 +50,10 @@ function checkOut(commit: Commit, folder: string, isOptimised = false): void {
     run("sh", "-c", 'git archive "$0" | tar --extract --touch --directory "$1"', commit, unfinished);
     run("sed", "-i", FOR_NEW_KERNELS, join(unfinished, "src/nat/rules.ts"));
     run("sed", "-i", WITHOUT_TEST_ENGINES, join(unfinished, "scripts/build-wasm.mjs"));
-    if (!isOptimised) run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
+    if (!isOptimised) {
+      run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
+      run("sed", "-i", WITH_THEIR_NODE, join(unfinished, "bin/weft"));
+    }
     // Bundles can't find their addons if the packages are behind a symbolic link.
     run("cp", "--archive", "--link", "node_modules", unfinished);
     adoptPackages(unfinished);
