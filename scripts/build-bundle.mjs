@@ -85,6 +85,19 @@ const undiciOnDeno = {
   },
 };
 
+/** Loading undici would give the app's own `fetch` another dispatcher, and on Node 22 and 24 even replace one that the app has set. */
+const undiciWithoutGlobals = {
+  name: "undici without globals",
+  /** @param {string} code @param {string} id */
+  transform(code, id) {
+    if (id !== join(MODULES, "undici/lib/global.js")) return null;
+    const install = "setGlobalDispatcher(new Agent())";
+    if (!code.includes(install))
+      throw new StepError("undici sets its dispatcher in another way than scripts/build-bundle.mjs expects: compare them");
+    return code.replace(install, "");
+  },
+};
+
 const SERVER_FILES =
   /@grpc\/grpc-js\/build\/src\/(server|server-interceptors|orca|experimental|load-balancer-(outlier-detection|.*round-robin))\.js$/;
 
@@ -118,7 +131,7 @@ async function bundle() {
       external: ["lmdb", /\.node$/, ...(NEVER_LOADED[file] ?? [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },
-      plugins: [ownFolders, lmdbAddon, undiciOnDeno, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],
+      plugins: [ownFolders, lmdbAddon, undiciOnDeno, undiciWithoutGlobals, ...(CLIENTS.includes(file) ? [clientsOnly] : [])],
       // Does for other modules what lateModules does.
       optimization: { pifeForModuleWrappers: false },
       logLevel: "warn",

@@ -36,12 +36,6 @@ const handshakeTimeout = (host: string): Error =>
 /** Keeps each value alive for as long as its key. */
 const keptAlive = new WeakMap<object, unknown>();
 
-function loadUndici(): Promise<typeof Undici> {
-  // undici installs its own dispatcher for the app's `fetch` if there is none yet. Using any of these classes makes Node install its own.
-  new Response();
-  return import("undici");
-}
-
 /** `tlsOptions` is called for each connection. */
 function connector(dial: Dial, tlsOptions: () => ConnectionOptions): Undici.buildConnector.connector {
   async function connect({ protocol, hostname: host, port }: Undici.buildConnector.Options): Promise<Duplex> {
@@ -113,7 +107,7 @@ function globalResponse(fetched: Undici.Response): Response {
 export function fetchThrough(dial: Dial, tlsOptions: () => ConnectionOptions): typeof fetch {
   let dispatcher: Undici.Agent | undefined;
   return async (input, init) => {
-    const undici = await loadUndici();
+    const undici = await import("undici");
     dispatcher ??= new undici.Agent({ connect: connector(dial, tlsOptions) });
     const request = typeof input === "object" && input !== null && "url" in input ? input : undefined;
     const options = await optionsOf(request, init);
