@@ -1,4 +1,4 @@
-// Loads modules of test/support for scripts and benchmarks. They are TypeScript, which Node 20 can't import by itself.
+// Loads modules of test/support for scripts and benchmarks. They are TypeScript, and some builds of Node can't strip types.
 import { ROOT } from "../steps.mjs";
 
 /** Returns the modules in the order of their file names. They share what they import. @param {string[]} files */
