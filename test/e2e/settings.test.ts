@@ -149,10 +149,10 @@ test("services by name: of those who publish or expose their port", async () => 
   expect((await srv("_8080._tcp.pool")).split("\n").sort()).toEqual(["0 0 8080 s1.web.", "0 0 8080 s2.web."]);
   const script = `require("dns").promises.resolveSrv("_http._tcp.s1").then((all) => console.log(JSON.stringify(all)))`;
   const resolver = `require("dns").setServers(["127.0.0.11"]);`;
-  // Newer versions of Node add the field `type`.
-  expect(JSON.parse(await s1.must([process.execPath, "-e", resolver + script]))).toMatchObject([
-    { name: "s1.web", port: 80, priority: 0, weight: 0 },
-  ]);
+  const records: object[] = JSON.parse(await s1.must([process.execPath, "-e", resolver + script]));
+  // Older versions of Node leave out the field `type`.
+  const typed = records.map((record) => ({ type: "SRV", ...record }));
+  expect(typed).toEqual([{ type: "SRV", name: "s1.web", port: 80, priority: 0, weight: 0 }]);
   await daemon.must("sandbox", "rm", "s1", "s2");
 });
 
