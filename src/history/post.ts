@@ -44,7 +44,7 @@ function reasonFor(error: unknown, { hostname }: URL): string {
 export async function post(url: URL, message: Message, signal: AbortSignal, ownRoots: readonly string[] = []): Promise<void> {
   try {
     await send(url, message, signal).catch((error: unknown) => {
-      // The option `ca` replaces the system's roots, so Weft's need a second connection. The first has sent nothing.
+      // The option `ca` replaces the system's roots, so trying Weft's roots takes a second connection. The first has sent nothing.
       if (ownRoots.length === 0 || !UNKNOWN_AUTHORITY.test(codeOf(error))) throw error;
       return send(url, message, signal, [...ownRoots]);
     });
