@@ -63,11 +63,16 @@ export class Programs implements ProgramHost {
 
   async find(sandboxId: string): Promise<readonly ProcessId[]> {
     const found = await this.#processesOf(sandboxId);
-    return found.map(({ pid, start }) => ({ pid, start })).sort((a, b) => a.start - b.start || a.pid - b.pid);
+    return found.map(({ pid, start }) => ({ pid, start }));
   }
 
+  /**
+   * The oldest come first, so that a parent is signalled before its children. Otherwise a shell that waits for its child could end before
+   * its own signal arrives, without running its trap.
+   */
   async #processesOf(sandboxId: string): ReturnType<Native["findProcesses"]> {
-    return (await this.#native.findProcesses()).filter(({ sandbox }) => sandbox === shortId(sandboxId));
+    const all = await this.#native.findProcesses();
+    return all.filter(({ sandbox }) => sandbox === shortId(sandboxId)).sort((a, b) => a.start - b.start || a.pid - b.pid);
   }
 
   async inUse(sandboxIds: readonly string[]): Promise<ReadonlySet<string>> {
