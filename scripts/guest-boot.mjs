@@ -18,7 +18,10 @@ $B mount -t 9p -o trans=virtio,version=9p2000.L,ro,cache=loose,msize=262144 host
 for folder in proc sys dev; do $B mount -o bind /$folder /host/$folder; done
 $B mount -t tmpfs run /host/run
 $B stty -F /dev/ttyS0 raw -echo
-export PATH=/usr/sbin:/usr/bin:/sbin:/bin PYTHONDONTWRITEBYTECODE=1
+# The machine's /usr/bin may have another version of Node.
+$B mkdir /host/run/bin
+$B ln -s '${process.execPath}' /host/run/bin/node
+export PATH=/run/bin:/usr/sbin:/usr/bin:/sbin:/bin PYTHONDONTWRITEBYTECODE=1
 exec $B chroot /host /bin/sh -c 'ip link set lo up; echo @@ready; exec sh 2>/dev/null'
 `;
 
