@@ -71,6 +71,7 @@ export const PARTNERS = {
     "postfix",
     "dnsmasq-base",
     "busybox-static",
+    "libatomic1", // for Node 26
   ),
   visitors: both("curl", "libnss3-tools"),
   wireguard: both("wireguard-go", "wireguard-tools", "socat"),
