@@ -157,9 +157,11 @@ it("moves to the other server with `weft project move`", async () => {
 });
 
 it("moves back with the manual's steps, and no command of Weft", async () => {
+  for (const machine of [a, b]) await inProject(machine, "docker compose stop app");
   await inProject(b, "docker compose exec -T db pg_dump --clean -U postgres > /share/back.sql && docker compose rm -sf db");
-  await inProject(a, "docker compose down && docker compose up -d");
+  await inProject(a, "docker compose down && docker compose up -d --wait db");
   await inProject(a, "docker compose exec -T db psql -U postgres < /share/back.sql");
+  for (const machine of [a, b]) await inProject(machine, "docker compose up -d --no-deps app");
   await expectAllRows(2);
   expect([await storedOn(a), await codesOf(a)]).toEqual([expect.arrayContaining(acknowledged), ["data-moved"]]);
 });
