@@ -59,7 +59,7 @@ const spareBytes = (): number => Math.min(freemem(), (process.constrainedMemory(
 
 /** Lines such as "MainPID=7". None if systemd doesn't answer. */
 const unitProperties = (): Promise<string[]> =>
-  systemctl("show", "--property=MainPID,ActiveState", UNIT).then(
+  systemctl("show", "--property=MainPID,ActiveState,Job", UNIT).then(
     (text) => text.split("\n"),
     () => [],
   );
@@ -124,13 +124,18 @@ export class Handover {
       const unit = await unitProperties();
       if (stopping()) return;
       if (unit.includes(`MainPID=${process.pid}`)) return this.#resume(manager);
+      // A stop between two of systemd's attempts may run no command of bin/handover.
+      if (unit.includes("ActiveState=inactive") && unit.includes("Job=")) return this.#stop("the service was stopped");
       if (unit.some((line) => /^ActiveState=(de)?activating$/.test(line))) endMs = performance.now() + STAY_MS;
       // systemd makes no further attempt after some exit codes.
       else if (unit.includes("ActiveState=failed")) await systemctl("start", "--no-block", "--job-mode=fail", UNIT).catch(() => {});
-      if (performance.now() < endMs) continue;
-      this.#log.warn(`no daemon has taken over within ${STAY_MS / 1000} s`);
-      return void process.kill(process.pid, "SIGTERM");
+      if (performance.now() >= endMs) return this.#stop(`no daemon has taken over within ${STAY_MS / 1000} s`);
     }
+  }
+
+  #stop(reason: string): void {
+    this.#log.warn(reason);
+    process.kill(process.pid, "SIGTERM");
   }
 
   #resume(manager: Manager): void {

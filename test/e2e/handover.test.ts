@@ -1,6 +1,6 @@
 // The daemon's part of a restart under systemd (src/daemon/handover.ts). A script receives what systemd would.
 // test/nightly/installed-restart.test.ts has the real one.
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -70,4 +70,24 @@ it("is stopped by a successor with another state directory, and takes its stand-
   await Daemon.start(lab, host, { env });
   expect(hasEnded(pid)).toBe(true);
   await eventually("the stand-in has ended", () => hasEnded(standIn));
+});
+
+it("stops as soon as the service is stopped after a failed restart, but not while a start is pending", async () => {
+  const jobFile = join(folder, "job");
+  const askedFile = join(folder, "asked");
+  const systemctl = `#!/bin/sh
+case $* in *ActiveState,Job*) printf 'MainPID=0\\nActiveState=inactive\\nJob=%s\\n' "$(cat ${jobFile})"; echo >>${askedFile} ;; esac`;
+  writeFileSync(join(folder, "systemctl"), systemctl, { mode: 0o755 });
+  writeFileSync(jobFile, "7");
+  const own = { ...env, WEFT_HANDOVER: join(folder, "stopped"), PATH: `${folder}:${process.env.PATH}` };
+  daemon = await Daemon.start(lab, await lab.host("s"), { env: own });
+  const { pid } = daemon;
+  await askToStay();
+  writeFileSync(`${own.WEFT_HANDOVER}.failure`, "a typo");
+  await eventually("it has asked systemd again", () => existsSync(askedFile) && readFileSync(askedFile).length >= 2);
+  expect(await daemon.api.call("node", "Status", {})).toMatchObject({ pid });
+  writeFileSync(jobFile, "");
+  await eventually("the daemon has ended", () => hasEnded(pid));
+  expect(daemon.log).toContain("the service was stopped");
+  await daemon.start();
 });
