@@ -5,6 +5,7 @@ import { sample } from "../support/sample.ts";
 import { earlierVersion } from "../support/sim/earlier-hosts.ts";
 import type { SimHost } from "../support/sim/key-world.ts";
 import { Cluster, KEEPS, type Member } from "../support/sim/relay-cluster.ts";
+import { LEASE_MS } from "../support/sim/sim-streams.ts";
 
 const { Keys: ReleasedKeys } = await earlierVersion("0.6.0");
 const MOVE_S = 10;
@@ -59,6 +60,18 @@ describe.each(Object.entries(DIRECTIONS))("with UDP blocked %s", (_, block) => {
     expect(pathsOf(cluster, manager, host)).toEqual(["direct", "direct"]);
     expect(host.host.received.length - before, "none is lost on the way back").toBe(MOVE_S);
     expect(cluster.world.violations).toEqual([]);
+  });
+
+  it.each([4, 20])("a pair stops probing, and closes its stream, after a block of %i s", async (seconds) => {
+    const { cluster, manager, worker } = await settled();
+    const { world } = cluster;
+    await cluster.pass(5, [manager, worker]);
+    world.udpPasses = block(worker.host);
+    await cluster.pass(seconds, [manager, worker]);
+    expect(world.streams.isOpen(manager.host, worker.host)).toBe(true);
+    world.udpPasses = () => true;
+    await cluster.pass(MOVE_S + LEASE_MS / 1000, [manager, worker]);
+    expect(world.streams.isOpen(manager.host, worker.host)).toBe(false);
   });
 
   it("a server reaches an idle laptop, which can't know that it is needed", async () => {

@@ -50,6 +50,8 @@ export class TcpPath {
   #number: number;
   /** Rounds of this test so far. */
   #rounds = 0;
+  /** For how many rounds this test only uses UDP. */
+  #udpOnlyRounds = 1;
   /** Whether the peer hadn't answered yet when this test began. */
   #isAtStart = false;
   #roundMs = Number.NEGATIVE_INFINITY;
@@ -76,7 +78,7 @@ export class TcpPath {
 
   /** Whether the next round needs the stream. */
   needsStream({ isHeard }: Round): boolean {
-    return this.#state === "tcp" || (this.#state === "testing" && (this.#rounds > 0 || !isHeard));
+    return this.#state === "tcp" || (this.#state === "testing" && (this.#rounds >= this.#udpOnlyRounds || !isHeard));
   }
 
   /** Starts a test, unless one is running or TCP is in use. */
@@ -84,6 +86,7 @@ export class TcpPath {
     if (!this.isOver) return;
     this.#state = "testing";
     this.#rounds = 0;
+    this.#udpOnlyRounds = 1;
     this.#isAtStart = false;
     this.#roundMs = Number.NEGATIVE_INFINITY;
     this.#activeMs = nowMs;
@@ -95,7 +98,11 @@ export class TcpPath {
 
   /** Something has come through the stream, so the peer has already lost a round. */
   heardOnStream(nowMs: number): void {
-    this.test(nowMs);
+    if (this.isOver) {
+      this.test(nowMs);
+      // A ping on the stream starts a test at the peer. If this test began with one, the two hosts would never stop testing.
+      if (this.#udp.length > 0) this.#udpOnlyRounds = 2;
+    }
     if (this.#state !== "testing") return;
     this.#rounds = Math.max(this.#rounds, 1);
     // Without keys, this host's own ping couldn't be sent.

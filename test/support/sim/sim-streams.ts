@@ -2,7 +2,7 @@
 import { streamAddress } from "../../../src/net/stream-address.ts";
 import type { SimHost, World } from "./key-world.ts";
 
-const LEASE_MS = 60_000;
+export const LEASE_MS = 60_000;
 
 export class SimStreams {
   /** Whether a connection can be made, and keeps working. */
@@ -23,6 +23,10 @@ export class SimStreams {
   #between(one: SimHost, other: SimHost | undefined) {
     this.#open = this.#open.filter(({ from, to, neededMs }) => this.connects(from, to) && this.#world.nowMs - neededMs < LEASE_MS);
     return this.#open.find(({ from, to }) => (from === one && to === other) || (from === other && to === one));
+  }
+
+  isOpen(one: SimHost, other: SimHost): boolean {
+    return this.#between(one, other) !== undefined;
   }
 
   /** A host that has to ask for the connection loses what it sends in that second. */
