@@ -33,6 +33,8 @@ const otherThan = (host: StockMachine): StockMachine => (host === site.a ? site.
 const restart = (host: StockMachine): Promise<string> => sh(host, "systemctl restart weft");
 const pidOf = (host: StockMachine): Promise<string> => sh(host, "cat /var/lib/weft/lock");
 const status = (host: StockMachine): Promise<string> => sh(host, "weft status --format json || true");
+const settingsNotice = (name: string): RegExp =>
+  new RegExp(`^Weft on ${name}: an error the daemon runs with the last settings.*levle`, "m");
 
 async function errorsOf(host: StockMachine): Promise<string[]> {
   const { Diagnostics } = JSON.parse(await status(host)) as { Diagnostics: { Code: string; Severity: string; Text: string }[] };
@@ -145,6 +147,8 @@ it.each(CASES.flatMap(([name, ...rest]) => (["a", "b"] as const).map((host) => [
       await expect.poll(() => errorsOf(host), SOON).toContainEqual(expect.stringMatching(new RegExp(`^${code}: .*${cause.source}`, "s")));
       await expect.poll(async () => (await errorsOf(host)).filter((one) => !cause.test(one)), SOON).toEqual([]);
       await expect.poll(() => errorsOf(otherThan(host)), SOON).toEqual([]);
+      // Notices are posted every few seconds, and the repair may be quicker.
+      if (code === "settings-refused") await expect.poll(() => ntfy.stdout, SOON).toMatch(settingsNotice(name));
     };
     await slip.make(host);
     await survive().finally(() => slip.repair(host));
@@ -156,7 +160,7 @@ it.each(CASES.flatMap(([name, ...rest]) => (["a", "b"] as const).map((host) => [
 
 it("has told the owner about the settings of both hosts, and about the end", async () => {
   for (const name of ["a", "b"]) {
-    expect(ntfy.stdout).toMatch(new RegExp(`^Weft on ${name}: an error the daemon runs with the last settings.*levle`, "m"));
+    expect(ntfy.stdout).toMatch(settingsNotice(name));
     await expect.poll(() => ntfy.stdout, SOON).toMatch(new RegExp(`^Weft on ${name}: .* ended ended: `, "m"));
   }
 });
