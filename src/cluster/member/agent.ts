@@ -210,8 +210,11 @@ export class Agent {
       self: this.membership.self.id,
       inherits: this.#events.inherits,
       open: async () => withSealedRing(await openSharedStore(store, this.membership.self.id), this.membership.secrets.authorityKey!),
-      serve: async (opened) =>
-        this.#lendController(await Manager.open({ ...managerOptions(this.#options, this.#keys), store: opened, isStoreShared: true })),
+      serve: async (opened) => {
+        const manager = await Manager.open({ ...managerOptions(this.#options, this.#keys), store: opened, isStoreShared: true });
+        manager.replica.onChange(() => this.#comeHome());
+        return this.#lendController(manager);
+      },
       serves: () => this.session?.seekManager(this.#ownPlaces),
       ...{ copy: this.replica, clock, timers, randomBytes, log },
     });

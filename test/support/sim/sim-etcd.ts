@@ -13,6 +13,7 @@ export class SimEtcd {
   readonly #network: SimNetwork;
   readonly #prefixes = new Map<string, MemoryStore>();
   #awayUntilMs = 0;
+  readonly #stalledUntilMs = new Map<SimProcess, number>();
 
   constructor(network: SimNetwork) {
     this.#network = network;
@@ -22,13 +23,19 @@ export class SimEtcd {
     this.#awayUntilMs = this.#network.time.nowMs + forMs;
   }
 
+  /** Holds back one manager's requests and changes, as a connection does that is dead but hasn't broken yet. */
+  stall(process: SimProcess, forMs: number): void {
+    this.#stalledUntilMs.set(process, this.#network.time.nowMs + forMs);
+  }
+
   open(prefix: string, process: SimProcess): Store {
     const { time } = this.#network;
     const store = this.#prefixes.get(prefix) ?? new MemoryStore();
     this.#prefixes.set(prefix, store);
     const isAway = (): boolean => time.nowMs < this.#awayUntilMs;
+    const delayMs = (): number => this.#network.latencyMs() + Math.max(0, (this.#stalledUntilMs.get(process) ?? 0) - time.nowMs);
     const arrived = async (): Promise<MemoryStore> => {
-      await time.sleep(this.#network.latencyMs());
+      await time.sleep(delayMs());
       if (!process.survives()) await never();
       if (isAway()) throw unavailable("etcd can't be reached");
       return store;
@@ -58,7 +65,7 @@ export class SimEtcd {
         const end = store.watch(prefix, (changes: readonly Change[]) => {
           const { revision } = changes[0]!;
           waiting.push({ revision, tell: () => listener(changes) });
-          time.after(this.#network.latencyMs(), () => catchUp(revision));
+          time.after(delayMs(), () => catchUp(revision));
         });
         ends.add(end);
         return end;
