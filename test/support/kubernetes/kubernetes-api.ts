@@ -2,7 +2,7 @@
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer, type Server } from "node:https";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { type Certificate, TestAuthority } from "../certificates.ts";
@@ -75,6 +75,8 @@ export class KubernetesApi {
   readonly #folder: string;
   readonly #client: Certificate;
   readonly #server: Server;
+  /** Node's `closeAllConnections` misses those that are still in their TLS handshake. */
+  readonly #sockets = new Set<Socket>();
   readonly #watches = new Map<ServerResponse, Kind>();
   readonly #heard = new Set<() => void>();
   readonly #forbidden = new Set<Kind>();
@@ -101,6 +103,10 @@ export class KubernetesApi {
     const ca = readFileSync(this.#authority.cert);
     const options = { ca, cert: readFileSync(cert), key: readFileSync(key), requestCert: true, rejectUnauthorized: false };
     this.#server = createServer(options, (request, response) => void this.#answer(request, response));
+    this.#server.on("connection", (socket: Socket) => {
+      this.#sockets.add(socket);
+      socket.once("close", () => this.#sockets.delete(socket));
+    });
   }
 
   async listen(port: number, host = "127.0.0.1"): Promise<void> {
@@ -225,7 +231,7 @@ export class KubernetesApi {
 
   /** Closes all connections without notice. */
   cut(): void {
-    this.#server.closeAllConnections();
+    for (const socket of this.#sockets) socket.destroy();
   }
 
   /** How many watches are open. */
