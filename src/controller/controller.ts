@@ -43,6 +43,7 @@ import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings } from "./plan/peers.ts";
 import { attempt } from "./state/commit.ts";
 import { type Context, type ControllerOptions, createContext } from "./state/context.ts";
+import type { Grandfathering } from "./state/grandfathering.ts";
 import { projectsOf } from "./state/projects.ts";
 import { State } from "./state/state.ts";
 import type { Sizes } from "./types.ts";
@@ -69,6 +70,7 @@ import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { countObjects } from "./views/sandboxes.ts";
 
 export type { ControllerLog, ControllerOptions } from "./state/context.ts";
+export { type Grandfathering, openGrandfathering } from "./state/grandfathering.ts";
 export type { RestoreReport } from "./upkeep/restore.ts";
 
 type Operation = (context: Context, ...rest: never[]) => unknown;
@@ -136,6 +138,7 @@ export class CnmController {
   readonly sleep: Bound<typeof SLEEP>;
   readonly lan: Bound<typeof LAN>;
   readonly leases: ClientLeases;
+  readonly grandfathering: Grandfathering;
   readonly events: Pick<EventLog, "follow" | "kept" | "report">;
   /** Keeps this host in line with its cluster. */
   readonly clusterHost: ControllerHost;
@@ -159,6 +162,7 @@ export class CnmController {
     this.sleep = bind(context, SLEEP);
     this.lan = bind(context, LAN);
     this.leases = new ClientLeases(context, (lease) => removeLeased(context, lease));
+    this.grandfathering = context.grandfathering;
     this.clusterHost = new ControllerHost(context, (action, { id, name, labels }) =>
       this.#events.report("node", action, id, { ...labels, name }),
     );

@@ -8,7 +8,7 @@ import type { ClusterView } from "../cluster/view.ts";
 import { DOCKER_PLUGIN, openNamesPath } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import { REVIEW_RESERVATIONS_MS } from "../controller/changes/endpoints/spares.ts";
-import { type CnmController, type ControllerOptions, openController } from "../controller/controller.ts";
+import { type CnmController, type ControllerOptions, openController, openGrandfathering } from "../controller/controller.ts";
 import { RECONCILE_INTERVAL_MS } from "../controller/upkeep/pools.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
 import { LanDhcp } from "../dhcp/client.ts";
@@ -99,6 +99,7 @@ export async function startController(common: Common, subsystems: Subsystems, pa
     ipam: new IpamRegistry([new EmbeddedIpam(), new NullIpam()], parts.ipamPlugins, subsystems.cluster.pools),
     nameServers: () => hostNameServers(config.resolvConf),
     door: { listed: config.door.private },
+    grandfathering: await openGrandfathering(subsystems.store, systemClock),
     openNames: new OpenNames(isShortLived ? null : openNamesPath(resolve(config.socket)), systemClock),
     cipher: () => datapath.info().cipher,
     defaultBridge: config.bridge,

@@ -9,7 +9,7 @@ import type { DockerRecords } from "./records.ts";
 
 export type DockerHost = Pick<
   CnmController,
-  "networks" | "sandboxes" | "containers" | "engines" | "projects" | "doors" | "sleep" | "events" | "names"
+  "networks" | "sandboxes" | "containers" | "engines" | "projects" | "doors" | "sleep" | "events" | "names" | "grandfathering"
 >;
 
 export interface DockerContext {

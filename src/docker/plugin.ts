@@ -174,8 +174,6 @@ export class DockerPlugin {
     const { path, docker, clusterPort, log, readFirewalls, lookMs = LOOK_MS, kernel = containerKernel } = this.#options;
     this.#shown = host.names.shown;
     const records = await DockerRecords.open(store);
-    // On a full disk, the next start stores it.
-    await records.beginSpellingCheck().catch(() => {});
     const context = { host, docker, records, log, kernel, readFirewalls, clusterPort, lookMs, driver: basename(path, ".sock") };
     const settings = (): DockerSettings => docker.dockerd.settings();
     this.#parts = new Integration({ ...context, settings, networkName: (id) => docker.networkName(id) });

@@ -143,8 +143,6 @@ const kind = z.object({ project: z.string(), serial: z.number() });
 const conversion = z.object({ networks: z.array(z.string()), file: z.string(), edits: z.string(), composeVersion: z.string() });
 /** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
 const released = z.object({ groups: z.unknown() });
-/** When this host began to refuse misspelt allowlists. */
-const spelling = z.object({ sinceMs: z.number() });
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 const REMOVED_LISTS_MAX = 1000;
@@ -164,7 +162,6 @@ const TABLES = {
   "released/": released,
   "engine/docker": engine,
   "engine/installation": installation,
-  "engine/spelling": spelling,
 };
 type Table = keyof typeof TABLES;
 type Row<T extends Table> = Readonly<z.infer<(typeof TABLES)[T]>>;
@@ -243,16 +240,6 @@ export class DockerRecords {
 
   changeInstallation(change: Partial<Row<"engine/installation">>): Promise<void> {
     return this.set("engine/installation", "", { ...this.installation, ...change });
-  }
-
-  /** Call this when the plugin starts. Only the first call on a host counts. */
-  async beginSpellingCheck(): Promise<void> {
-    if (!this.#tables["engine/spelling"].has("")) await this.#setAtOnce("engine/spelling", "", { sinceMs: Date.now() });
-  }
-
-  /** Reports whether a container that was created then may have run with a misspelt allowlist. It must keep starting after an upgrade. */
-  predatesSpellingCheck(createdAt: string | undefined): boolean {
-    return Date.parse(createdAt ?? "") < (this.#tables["engine/spelling"].get("")?.sinceMs ?? 0);
   }
 
   /** Reports whether a record whose key starts with this, such as "network/", exists but can't be read. */

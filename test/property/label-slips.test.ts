@@ -2,6 +2,7 @@
 // Docker splits at the first "=", so a slip can also move text between the key and the value.
 import { expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
+import { NO_GRANDFATHERING } from "../../src/controller/state/grandfathering.ts";
 import { KNOWN_LABELS } from "../../src/controller/views/label-warnings.ts";
 import { containerLists } from "../../src/docker/containers/lists.ts";
 import { RESTRICTIONS } from "../../src/net/access.ts";
@@ -17,7 +18,7 @@ const SLIPS_PER_SEED = 3000;
 /** Punctuation is more likely than a letter or digit, because it changes the meaning. */
 const KEYS = [..."abcdefghijklmnopqrstuvwxyzEW0123456789", ...`,;:./=-_ #?&*'"@[]\\\n\t`.repeat(4)];
 const HASH = `$2y$05$${"a".repeat(53)}`;
-const NO_RECORDS = { keptLists: () => undefined, keepLists: async () => {}, hasDamaged: () => false, predatesSpellingCheck: () => false };
+const NO_RECORDS = { keptLists: () => undefined, keepLists: async () => {}, hasDamaged: () => false };
 
 /** Deletes, inserts, replaces or swaps a character at an offset from `first` on. */
 function slip(dice: Random, text: string, first = 0, end = text.length): string {
@@ -44,7 +45,13 @@ async function unlessRefused<T>(read: () => T | Promise<T>): Promise<T | null> {
 
 const listsOf = (line: string): Promise<OwnLists | null> =>
   unlessRefused(() =>
-    containerLists(NO_RECORDS, [], { id: "1", subject: "web", driverOptions: [], labels: labelsOf(line), createdAt: undefined }),
+    containerLists(NO_RECORDS, NO_GRANDFATHERING, [], {
+      id: "1",
+      subject: "web",
+      driverOptions: [],
+      labels: labelsOf(line),
+      createdAt: undefined,
+    }),
   );
 
 const ENTRIES = {

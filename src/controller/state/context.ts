@@ -30,6 +30,7 @@ import type { DoorHost, Sleeper } from "../types.ts";
 import { TrackedAttached } from "./attached.ts";
 import { DeclaredOwners } from "./declared.ts";
 import type { HasFeatures } from "./features.ts";
+import { type Grandfathering, NO_GRANDFATHERING } from "./grandfathering.ts";
 import { Inputs } from "./inputs.ts";
 import { AddressLeases, keptAddresses } from "./leases.ts";
 import { KeyedLocks } from "./locks.ts";
@@ -97,6 +98,8 @@ export interface ControllerOptions extends HasRights {
   readonly faults?: FaultPlan;
   /** The addresses of names that sandboxes with limits have looked up. Absent: they are lost when the process ends. */
   readonly openNames?: OpenNames;
+  /** Absent: nothing is older than a rule. */
+  readonly grandfathering?: Grandfathering;
   /** Which implementation encrypts packets. Absent: none does. */
   readonly cipher?: () => CipherInfo;
   /** An absolute path. Its folder `netns` contains the sandboxes' namespaces. */
@@ -247,6 +250,7 @@ export interface ApplyContext extends ViewContext {
 /** What changes need in addition: the store, and addresses. */
 export interface Context extends Omit<ApplyContext, keyof ControllerOptions>, Omit<ControllerOptions, "cipher" | "healthProbe" | "door"> {
   readonly door: ApplyContext["door"];
+  readonly grandfathering: Grandfathering;
   readonly state: State;
   readonly pending: PendingIds;
   readonly running: RunningPrograms;
@@ -276,6 +280,7 @@ export function createContext(
   const context: Omit<Context, "forPlan"> = {
     ...options,
     state,
+    grandfathering: options.grandfathering ?? NO_GRANDFATHERING,
     features: new Map(),
     further: { claims: new TrackedMap(), held: new TrackedMap() },
     locks: new KeyedLocks(),

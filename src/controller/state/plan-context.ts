@@ -12,6 +12,7 @@ import type { PlacedStation } from "../../policy/stations.ts";
 import type { Id, PublishedPort } from "../../records/records.ts";
 import type { Attached } from "./attached.ts";
 import type { DeclaredOwners } from "./declared.ts";
+import type { Grandfathering } from "./grandfathering.ts";
 import type { MemberWatch } from "./members.ts";
 import type { OverShare } from "./over-share.ts";
 import type { HasRights } from "./rights.ts";
@@ -40,6 +41,7 @@ export interface PlanContext extends HasRights {
   readonly state: PlanRecords;
   readonly cluster?: PlanRows;
   readonly underlay: Underlay;
+  readonly grandfathering: Grandfathering;
   readonly attached: Attached;
   readonly keys?: Pick<KeyService, "hasPeer">;
   readonly members: Pick<MemberWatch, "state">;

@@ -71,7 +71,7 @@ export class LateLists {
     else this.#otherWays.set(path, way);
     let lists: OwnLists;
     try {
-      lists = await containerLists(records, endpoints, sources);
+      lists = await containerLists(records, host.grandfathering, endpoints, sources);
       if (isClosed && hasLists(lists) && way !== undefined) throw invalidArgument(bypass(way));
     } catch (error) {
       if (!hasCode(error, "INVALID_ARGUMENT")) throw error;

@@ -10,7 +10,7 @@ import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
 import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { DockerPlugin } from "../../../src/docker/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
-import { type Bench, startController } from "../fakes/controller.ts";
+import { type Bench, startController, UPGRADED } from "../fakes/controller.ts";
 import { NO_KERNEL } from "./docker-places.ts";
 
 export let bench: Bench;
@@ -64,7 +64,7 @@ export function useDocker(isDockerd = false): void {
       response.end(JSON.stringify(answer ?? { message: "not found" }));
     });
     await new Promise<void>((done) => docker.listen(join(folder, "api.sock"), done));
-    bench = await startController();
+    bench = await startController({ options: { grandfathering: UPGRADED } });
     await start();
     await bench.controller.networks.create({ name: "shop", ipam: [{ subnet: "10.1.0.0/29" }, { subnet: "fd01::/64" }], enableIpv6: true });
   });
@@ -90,7 +90,7 @@ export async function listen(times: { patienceMs?: number; lookMs?: number } = {
 
 /** Starts a controller for the next daemon, with the store of the previous one. */
 export async function replaceController(): Promise<void> {
-  bench = await startController({ store: bench.store, namespaces: bench.namespaces });
+  bench = await startController({ store: bench.store, namespaces: bench.namespaces, options: { grandfathering: UPGRADED } });
 }
 
 export async function start(lookMs?: number): Promise<void> {

@@ -1,5 +1,5 @@
 // A controller with fakes for everything around it, a clock that stands still, and counted bytes instead of random ones.
-import { type CnmController, type ControllerOptions, openController } from "../../../src/controller/controller.ts";
+import { type CnmController, type ControllerOptions, type Grandfathering, openController } from "../../../src/controller/controller.ts";
 import { builtinDrivers, DriverRegistry } from "../../../src/drivers/registry.ts";
 import { EmbeddedIpam } from "../../../src/ipam/embedded.ts";
 import { NullIpam } from "../../../src/ipam/null.ts";
@@ -22,6 +22,9 @@ export interface Bench {
 }
 
 export const STATE_DIR = "/var/lib/weft";
+
+/** For a host that was upgraded shortly before the time at which the clock stands. */
+export const UPGRADED: Grandfathering = { predates: (_, createdAt) => Date.parse(createdAt ?? "") < Date.parse("2026-01-15T12:00:00Z") };
 
 /** `namespaces`, `store`: from an earlier controller. `datapath`: one with the same namespaces. `open`: replaces `openController`. */
 export async function startController(
