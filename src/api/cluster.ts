@@ -195,7 +195,7 @@ function hostHandlers(
       return { nodes: filtered(await cluster.countedNodes(), filters, MATCHERS).map(nodeMessage) };
     },
     async InspectNode({ node }) {
-      return { node: nodeMessage(findNode(await cluster.countedNodes(), node)) };
+      return { node: nodeMessage(findNode(await cluster.countedNodes(), node, "show")) };
     },
     async UpdateNode({ node, role, availability, labelsAdd, labelsRemove, deploy }) {
       const doorPorts = labelsAdd[DOOR_PORTS_LABEL];

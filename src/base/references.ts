@@ -1,8 +1,11 @@
-// References to networks, sandboxes, services and hosts that mean only a name: "name:web".
+// References to networks, sandboxes, services and hosts.
 //
-// A plain reference may also be the start of an id, as in Docker. So once the sandbox `db` is gone, "db" means any other one whose id
-// starts with these digits. The mark is part of the text, and no field of a request, because older daemons ignore unknown fields. They
+// A reference may be the start of an id, as in Docker. But `db` and `b` are hexadecimal too, so once the object with that name is gone, they
+// would mean any other one whose id starts with them. Whatever changes something therefore needs six digits.
+//
+// "name:web" means only a name. The mark is part of the text, and no field of a request, because older daemons ignore unknown fields. They
 // find nothing for this text, since names and ids have no colon.
+import { notFound } from "./errors.ts";
 
 const MARK = "name:";
 
@@ -12,4 +15,31 @@ export const exactName = (reference: string): string | null => (reference.starts
 /** Reports whether a filter's value selects the object with this id and these names. */
 export function refersTo(reference: string, id: string, names: readonly (string | undefined)[]): boolean {
   return names.includes(exactName(reference) ?? reference) || (reference !== "" && id.startsWith(reference));
+}
+
+/** What the caller will do with the object that a reference means. */
+export type Use = "show" | "change";
+
+const CHANGE_DIGITS_MIN = 6;
+
+/** Reports whether a reference is too short to mean an id for this use. */
+export const isShortId = (reference: string, use: Use): boolean => use === "change" && reference.length < CHANGE_DIGITS_MIN;
+
+/** The error for a reference that is no name, and only matches an id with too few digits. `what`: "sandbox". */
+export const shortIdError = (what: string, reference: string): Error =>
+  notFound(`${what} ${reference} not found; if you mean an id, give at least its first ${CHANGE_DIGITS_MIN} digits`, { missing: "object" });
+
+/** The names that an object has in the API. */
+interface Inspected {
+  readonly id: string;
+  readonly name: string;
+  readonly displayName?: string | undefined;
+  readonly project?: string | undefined;
+  readonly composeService?: string;
+}
+
+/** For callers that inspect an object, and then use it for a change. Throws NOT_FOUND if too few digits of its id have found it. */
+export function refuseShortId(what: string, reference: string, { id, name, displayName, project, composeService }: Inspected): void {
+  if ([name, displayName, project, composeService?.split("/")[1]].includes(reference)) return;
+  if (id.startsWith(reference) && isShortId(reference, "change")) throw shortIdError(what, reference);
 }

@@ -1,5 +1,6 @@
 // weft node: the hosts of the cluster. Commands, flags and fields are those of `docker node`; fields that Docker doesn't have come last.
 
+import { refuseShortId } from "../base/references.ts";
 import type { Command } from "commander";
 import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.ts";
 import type { NodeWay__Output } from "../api/generated/weft/v1/NodeWay.ts";
@@ -203,6 +204,12 @@ const nodeFacts = (node: ClusterNode__Output, nowMs: number): string =>
 const find = async (session: CliSession, node: string): Promise<ClusterNode__Output> =>
   (await session.client.call("cluster", "InspectNode", { node })).node!;
 
+async function findToChange(session: CliSession, reference: string): Promise<ClusterNode__Output> {
+  const node = await find(session, reference);
+  refuseShortId("node", reference, node);
+  return node;
+}
+
 function registerInspect(parent: Command, host: CliRun): void {
   addCommand<{ pretty?: boolean }>(parent, host, {
     usage: "inspect <node...>",
@@ -256,7 +263,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
       if (availability === "" && role === "" && (door ?? deploy) === undefined && labelAdd === undefined && labelRm.length === 0) {
         throw new UsageError("nothing to change: use --availability, --deploy, --door, --label-add, --label-rm or --role");
       }
-      if (deploy !== undefined && (await find(session, node!)).deploy === "") throw daemonIgnoresDeploy();
+      if (deploy !== undefined && (await findToChange(session, node!)).deploy === "") throw daemonIgnoresDeploy();
       const { warnings } = await session.client.call("cluster", "UpdateNode", { node: node!, ...changes });
       session.reportWarnings(warnings);
       session.print(`${node}\n`);
@@ -288,7 +295,7 @@ async function changeRole(session: CliSession, references: readonly string[], ro
   let ofCluster: readonly string[] = [];
   try {
     await session.forEach(references, async (node) => {
-      const found = await find(session, node);
+      const found = await findToChange(session, node);
       const name = node === "self" ? found.name : node;
       if (found.role === role) {
         session.print(`Node ${name} is already a ${role}.\n`);
@@ -331,7 +338,7 @@ function registerRemove(parent: Command, host: CliRun): void {
     run: (session, references, { force = false }) =>
       session.forEach(references, async (node) => {
         // First, so that a user who is asked for --force has seen them.
-        session.reportWarnings(await removalWarnings(session, (await find(session, node)).name));
+        session.reportWarnings(await removalWarnings(session, (await findToChange(session, node)).name));
         session.reportWarnings((await session.client.call("cluster", "RemoveNode", { node, force })).warnings);
         session.print(`${node}\n`);
       }),

@@ -1,4 +1,5 @@
 // weft sandbox.
+import { refuseShortId } from "../base/references.ts";
 import { statSync } from "node:fs";
 import { type Command, Option } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
@@ -232,6 +233,7 @@ function registerExec(parent: Command, host: CliRun): void {
       ]);
       const user = flags.user === undefined ? undefined : programUser(flags.user);
       const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference! });
+      refuseShortId("sandbox", reference!, sandbox!);
       if (sandbox!.machine !== null) throw new UsageError(`${sandbox!.name} is a virtual machine: log in there, for example over ssh`);
       await requireDaemonsHost(session, "exec", sandbox!.hostsPath || sandbox!.namespacePath);
       // In Docker, `exec` has the user of `run`.

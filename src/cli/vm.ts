@@ -1,4 +1,5 @@
 // weft vm: virtual machines on Weft's networks. Weft doesn't start them: it prints what QEMU and others need to know.
+import { refuseShortId } from "../base/references.ts";
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import type { SandboxEndpoint__Output } from "../api/generated/weft/v1/SandboxEndpoint.ts";
@@ -239,6 +240,7 @@ function registerRemove(parent: Command, host: CliRun): void {
     run: (session, references, { force = false }) =>
       session.forEach(references, async (reference) => {
         const { sandbox } = await session.client.call("sandbox", "Inspect", { sandbox: reference });
+        refuseShortId("sandbox", reference, sandbox!);
         requireMachine(sandbox!);
         await session.client.call("sandbox", "Remove", { sandbox: sandbox!.id, force });
         session.print(`${sandbox!.name}\n`);

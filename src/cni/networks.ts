@@ -1,5 +1,6 @@
 // The Weft network that a container joins: an existing one, or one created from the engine's configuration when first needed.
 
+import { refuseShortId } from "../base/references.ts";
 import { invalidArgument } from "../base/errors.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
@@ -36,7 +37,7 @@ export class Networks {
   find(wanted: WantedNetwork): NetworkRecord | undefined {
     const { existing, name, options } = wanted;
     const found = this.#host.networks.list().find((one) => [one.name, one.id].includes(existing ?? name));
-    if (found === undefined) return existing === undefined ? undefined : this.#host.networks.inspect(existing).network;
+    if (found === undefined) return existing === undefined ? undefined : this.#byOtherName(existing);
     const other = difference(found, wanted);
     if (other !== undefined) {
       throw invalidArgument(
@@ -45,6 +46,12 @@ export class Networks {
     }
     this.#host.engines.refuseOtherOptions(found, options);
     return found;
+  }
+
+  #byOtherName(reference: string): NetworkRecord {
+    const { network } = this.#host.networks.inspect(reference);
+    refuseShortId("network", reference, { ...network, displayName: network.composeName });
+    return network;
   }
 
   /** Containers that start together ask for the same network. */

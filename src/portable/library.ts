@@ -1,4 +1,5 @@
 // What programs import from the package weft: a portable host in their own process, with the typed API of `connect`.
+import { refuseShortId } from "../base/references.ts";
 import type { Duplex } from "node:stream";
 import { typedApi } from "../api/library/typed-api.ts";
 import type { Weft } from "../api/library.ts";
@@ -37,7 +38,9 @@ export interface Host extends Omit<Weft, "close">, AsyncDisposable {
 }
 
 async function openFrames(api: Pick<Weft, "sandbox">, { io }: PortableHost, reference: string, network?: string): Promise<Duplex> {
-  const { name, endpoints } = (await api.sandbox.inspect({ sandbox: reference })).sandbox!;
+  const sandbox = (await api.sandbox.inspect({ sandbox: reference })).sandbox!;
+  refuseShortId("sandbox", reference, sandbox);
+  const { name, endpoints } = sandbox;
   const nics = endpoints.filter((one) => one.endpoint!.card && [undefined, one.network!.name, one.network!.id].includes(network));
   const choices = endpoints.map((one) => one.network!.name).join(", ") || "none";
   if (nics.length > 1) throw invalidArgument(`sandbox ${name} has several NICs: name one of its networks, which are ${choices}`);

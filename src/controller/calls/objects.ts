@@ -179,7 +179,7 @@ export const ALLOWLISTS = {
   goneNameWarnings(context: Context, reference: string): string[] {
     const replicas = reference.includes("/") ? composeSandboxes(context, reference) : [];
     try {
-      return goneNameWarnings(context, replicas[0] ?? findShownSandbox(context, reference));
+      return goneNameWarnings(context, replicas[0] ?? findShownSandbox(context, reference, "show"));
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return [];
       throw error;
@@ -201,6 +201,6 @@ export const ALLOWLISTS = {
     const replicas = reference.includes("/") ? composeSandboxes(context, reference).map(({ id }) => id) : [];
     if (replicas.length > 1) return { wanted: refusals.ofAll(replicas), callers: refusedCallers.ofAll(replicas) };
     const gone = of(reference);
-    return gone.wanted.length + gone.callers.length > 0 ? gone : of(findShownSandbox(context, reference).id);
+    return gone.wanted.length + gone.callers.length > 0 ? gone : of(findShownSandbox(context, reference, "show").id);
   },
 };

@@ -4,7 +4,7 @@
 //   1. a name or a full id: shop-web-1
 //   2. Docker's name for a network, shop/web, or Kubernetes' NAMESPACE/POD
 //   3. shop, for its default or only network; web, for the only Compose service of that name
-//   4. the start of an id
+//   4. the start of an id, which needs six digits for a change
 //
 // "name:web" only matches a name in step 1 (base/references.ts).
 //
@@ -12,7 +12,7 @@
 
 import { ambiguous, forbidden, invalidArgument, notFound } from "../../base/errors.ts";
 import { nearest } from "../../base/nearest.ts";
-import { exactName } from "../../base/references.ts";
+import { exactName, isShortId, shortIdError, type Use } from "../../base/references.ts";
 import type { Id } from "../../records/records.ts";
 import { POLICIES, roleOf } from "../../records/roles.ts";
 
@@ -80,6 +80,8 @@ export interface OtherNames<T> {
   readonly elsewhere?: (reference: string) => string | null;
   /** What to do if no name is similar. Default: list all objects. */
   readonly advice?: string | undefined;
+  /** Default: "change". */
+  readonly use?: Use | undefined;
 }
 
 /** Throws NOT_FOUND with the most similar name, or INVALID_ARGUMENT if the reference is ambiguous. */
@@ -93,6 +95,7 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
     shown = ({ name }) => name,
     elsewhere = () => null,
     advice = `list all ${PLURALS[what]} with \`weft ${what} ls\``,
+    use = "change",
   }: OtherNames<T> = {},
 ): T {
   const isOnlyName = exactName(given) !== null;
@@ -109,15 +112,16 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
       found.map((one) => (isUnique(one) ? shown(one) : one.name)),
     );
   }
-  if (!isOnlyName && /^[0-9a-f]{1,63}$/.test(reference)) {
-    const matches = [...objects.values()].filter(({ id }) => id.startsWith(reference));
-    if (matches.length === 1) return matches[0]!;
-    if (matches.length > 1) {
-      throw invalidArgument(`${what} ${reference} is ambiguous (${matches.length} matches found based on ID prefix); use more digits`);
-    }
+  const mayBeId = !isOnlyName && /^[0-9a-f]{1,63}$/.test(reference);
+  const byId = mayBeId ? [...objects.values()].filter(({ id }) => id.startsWith(reference)) : [];
+  if (!isShortId(reference, use)) {
+    if (byId.length === 1) return byId[0]!;
+    if (byId.length > 1)
+      throw invalidArgument(`${what} ${reference} is ambiguous (${byId.length} matches found based on ID prefix); use more digits`);
   }
   const other = elsewhere(reference);
   if (other !== null) throw notFound(`${what} ${reference} not found: ${other}`);
+  if (byId.length > 0) throw shortIdError(what, reference);
   const names = [...objects.values()].flatMap((one) => (isOnlyName ? [one.name] : [shown(one), one.name]));
   const similar = nearest(reference, names, Math.floor(reference.length / 3));
   throw notFound(

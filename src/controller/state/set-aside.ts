@@ -4,7 +4,7 @@
 // so a repaired record can be used again. The administrator gets a warning for each, and can remove it (upkeep/discard.ts).
 
 import { alreadyExists } from "../../base/errors.ts";
-import { exactName } from "../../base/references.ts";
+import { exactName, isShortId } from "../../base/references.ts";
 import { shortId } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { type Prefix, parsePrefix } from "../../net/prefix.ts";
@@ -57,10 +57,9 @@ export class SetAsideRecords {
   /** `reference`: an id, a name, "name:NAME", or the start of an id. */
   find(kind: Kind, reference: string): SetAsideRecord | undefined {
     const all = this.of(kind);
-    const isPrefix = /^[0-9a-f]{4,}$/.test(reference);
     return (
       all.find(({ id, name }) => id === reference || name === (exactName(reference) ?? reference)) ??
-      (isPrefix ? all.find(({ id }) => id.startsWith(reference)) : undefined)
+      (isShortId(reference, "change") ? undefined : all.find(({ id }) => id.startsWith(reference)))
     );
   }
 

@@ -3,7 +3,7 @@
 // Each `discard` function returns null if the reference doesn't name such an object, or else what is known about the removed object.
 
 import { join } from "node:path";
-import { exactName } from "../../base/references.ts";
+import { exactName, isShortId } from "../../base/references.ts";
 import { shortId } from "../../base/text.ts";
 import { DEFAULT_IPAM } from "../../ipam/ipam.ts";
 import { canonicalAddress } from "../../net/address.ts";
@@ -136,7 +136,8 @@ export function discardPeer(context: Context, address: string, network: string |
     const networkId = id.slice(0, id.indexOf("/"));
     if (name !== canonical) return false;
     if (!network) return networkId === "all";
-    return networkId.startsWith(network) || context.state.networkByName(exactName(network) ?? network)?.id === networkId;
+    if (networkId.startsWith(network) && !isShortId(network, "change")) return true;
+    return context.state.networkByName(exactName(network) ?? network)?.id === networkId;
   });
   return found === undefined ? null : deletePeer(context, found);
 }

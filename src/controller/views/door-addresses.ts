@@ -42,7 +42,7 @@ const MORE_DOORS = "A cluster's network gets more addresses when more hosts have
 
 /** `reference` null: all networks that have, or have had, a front door. */
 export async function listDoorAddresses(context: Context, reference: string | null): Promise<DoorAddresses[]> {
-  const networks = reference === null ? listNetworks(context) : [findNetwork(context, reference)];
+  const networks = reference === null ? listNetworks(context) : [findNetwork(context, reference, "show")];
   const view = (): DoorAddresses[] =>
     networks
       .filter((network) => reference !== null || hasDoors(context, network))

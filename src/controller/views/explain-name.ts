@@ -28,7 +28,7 @@ const OWN_RESOLVER = "it asks another DNS server than Weft's, whose answers open
 type Records = ViewContext & Pick<ApplyContext, "clock">;
 
 function clientOf(context: ViewContext, request: ExplainRequest): SandboxRecord | undefined {
-  const network = request.network === undefined ? undefined : findNetwork(context, request.network);
+  const network = request.network === undefined ? undefined : findNetwork(context, request.network, "show");
   const sandbox = namedSandbox(context, network, explainedEnds(context, request)[0]);
   return sandbox && asEnforced(sandbox);
 }

@@ -61,7 +61,7 @@ export const isStation = (context: Records, name: string): boolean =>
 
 /** Returns both ends in the form in which stations have them. Throws INVALID_ARGUMENT if one is ambiguous. */
 export function explainedEnds(context: ViewContext, { from, to, network }: ExplainRequest): [from: string, to: string] {
-  const networks = network === undefined ? [...context.state.networks.values()] : [findNetwork(context, network)];
+  const networks = network === undefined ? [...context.state.networks.values()] : [findNetwork(context, network, "show")];
   const all = stationsOn(context, networks);
   const spelled = (text: string): string => {
     const [composed, pod] = [text, podReference(text)].map((name) => all.find(({ names }) => hasName(names, name)));
@@ -80,7 +80,7 @@ export function explain(context: ViewContext, request: ExplainRequest): Explanat
   const { network: reference } = request;
   const [from, to] = explainedEnds(context, request);
   if (from === "" || to === "") throw invalidArgument("specify two sandboxes, or a sandbox and an address: web db:5432");
-  const network = reference === undefined ? commonNetwork(context, from, to) : findNetwork(context, reference);
+  const network = reference === undefined ? commonNetwork(context, from, to) : findNetwork(context, reference, "show");
   const [client, server] = [from, to].map((text) => namedSandbox(context, network, text));
   const shared = client === server ? undefined : sharedForeign(client, server);
   const bypass = (name: string, isOnly: boolean): Pick<Explanation, "bypass"> => ({ bypass: { network: name, isOnly } });

@@ -53,7 +53,7 @@ function ofService(service: ServiceRecord, ofMembers: readonly number[]): Networ
 
 export function listNames(context: ViewContext, reference: string): NetworkName[] {
   const { state, cluster } = context;
-  const network = findNetwork(context, reference);
+  const network = findNetwork(context, reference, "show");
   if (!policyOf(network).resolvesNames) return [];
   const endpoints = state.endpointsOfNetwork(network.id);
   const nameOf = (service = ""): string => state.services.get(service)?.name ?? "";

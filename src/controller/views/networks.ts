@@ -1,5 +1,6 @@
 // Finds, lists and shows networks.
 
+import type { Use } from "../../base/references.ts";
 import { notFound, WeftError } from "../../base/errors.ts";
 import { someOf } from "../../base/text.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
@@ -30,11 +31,13 @@ const NOT_OF_CLUSTER =
 export function findNetwork(
   context: Pick<ViewContext, "state"> & Partial<Pick<ViewContext, "features" | "cluster">>,
   reference: string,
+  use?: Use,
 ): NetworkRecord {
   const name = reference === DEFAULT_NETWORK ? DEFAULT_BRIDGE : reference;
   return resolve("network", name, context.state.networks, (exact) => networkCalled(context, exact), {
     matches: (text) => composeNetworks(context, text),
     shown: shownNetworkName,
+    use,
     advice: context.cluster?.self?.isManager === false && name.endsWith("_default") ? NOT_OF_CLUSTER : undefined,
   });
 }
@@ -66,7 +69,7 @@ export async function withAllEndpoints<T>(
 ): Promise<T> {
   const { cluster, state } = context;
   if (!cluster?.self) return view([]);
-  return await cluster.withEndpointsOf(reference ? [findNetwork(context, reference).id] : [...state.networks.keys()], (isComplete) => {
+  return await cluster.withEndpointsOf(reference ? [findNetwork(context, reference, "show").id] : [...state.networks.keys()], (isComplete) => {
     try {
       return view(isComplete ? [] : [diagnostic("endpoints-unknown")`${INCOMPLETE}: ${remedy`run the command on a manager`}`]);
     } catch (error) {
@@ -99,7 +102,7 @@ export function unaskedWarning(
 
 export function inspectNetwork(context: ViewContext, reference: string): NetworkView {
   const { state, pending } = context;
-  const network = findNetwork(context, reference);
+  const network = findNetwork(context, reference, "show");
   if (pending.has(network.id)) throw notFound(`network ${reference} not found`);
   const endpoints = state
     .endpointsOfNetwork(network.id)

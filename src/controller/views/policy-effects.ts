@@ -62,7 +62,7 @@ export function refuseAmbiguous(context: Records, network: NetworkRecord, polici
 
 /** `reference` undefined: the policies of all networks. */
 export function listPolicies(context: ViewContext, reference?: string): ListedPolicy[] {
-  const networks = reference === undefined ? listNetworks(context) : [findNetwork(context, reference)];
+  const networks = reference === undefined ? listNetworks(context) : [findNetwork(context, reference, "show")];
   return networks.flatMap((network) => {
     if (network.policies === undefined) return [];
     const stations = stationNetwork(context, network)

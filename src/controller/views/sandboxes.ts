@@ -1,4 +1,5 @@
 // Finds, lists and shows sandboxes.
+import type { Use } from "../../base/references.ts";
 import { join } from "node:path";
 import { alreadyExists, notFound } from "../../base/errors.ts";
 import { bootId } from "../../base/lifetime.ts";
@@ -22,7 +23,7 @@ import { onOtherHosts } from "./other-hosts-sandboxes.ts";
 export const namespaceFolder = ({ stateDir }: Pick<ViewContext, "stateDir">): string => join(stateDir, "netns");
 
 /** `reference`: see state/names.ts. */
-export function findSandbox(context: Pick<ViewContext, "state" | "cluster">, reference: string): SandboxRecord {
+export function findSandbox(context: Pick<ViewContext, "state" | "cluster">, reference: string, use?: Use): SandboxRecord {
   const { state } = context;
   const asService = (name: string): string | null =>
     state.serviceByName(name) === undefined && composeServices({ state }, name).length !== 1
@@ -32,12 +33,13 @@ export function findSandbox(context: Pick<ViewContext, "state" | "cluster">, ref
   return resolve("sandbox", reference, state.sandboxes, (name) => state.sandboxByName(name), {
     matches: (text) => composeSandboxes({ state }, text),
     elsewhere: (text) => onOtherHosts(context, text) ?? asService(text),
+    use,
   });
 }
 
 /** Like `findSandbox`, without sandboxes that are being created. */
-export function findShownSandbox(context: Pick<ViewContext, "state" | "cluster" | "pending">, reference: string): SandboxRecord {
-  const sandbox = findSandbox(context, reference);
+export function findShownSandbox(context: Pick<ViewContext, "state" | "cluster" | "pending">, reference: string, use?: Use): SandboxRecord {
+  const sandbox = findSandbox(context, reference, use);
   if (context.pending.has(sandbox.id)) throw notFound(`sandbox ${reference} not found`);
   return sandbox;
 }
@@ -68,7 +70,7 @@ export function listSandboxes(context: Records): SandboxView[] {
 }
 
 export function inspectSandbox(context: Records, reference: string): SandboxView {
-  return viewSandbox(context, findShownSandbox(context, reference));
+  return viewSandbox(context, findShownSandbox(context, reference, "show"));
 }
 
 export function viewSandbox(context: Records, sandbox: SandboxRecord): SandboxView {

@@ -1,4 +1,5 @@
 // Finds, lists and shows services.
+import type { Use } from "../../base/references.ts";
 import { alreadyExists, notFound } from "../../base/errors.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
@@ -22,10 +23,11 @@ import { sleepWarnings } from "./sleep.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
 
 /** `reference`: see state/names.ts. */
-export function findService({ state, pending }: Pick<ViewContext, "state" | "pending">, reference: string): ServiceRecord {
+export function findService({ state, pending }: Pick<ViewContext, "state" | "pending">, reference: string, use?: Use): ServiceRecord {
   const service = resolve("service", reference, state.services, (name) => state.serviceByName(name), {
     matches: (text) => composeServices({ state }, text),
     shown: shownServiceName,
+    use,
   });
   if (pending.has(service.id)) throw notFound(`service ${reference} not found`);
   return service;
@@ -129,7 +131,7 @@ const shownMembers = ({ state, pending }: Pick<ViewContext, "state" | "pending">
   state.membersOfService(id).filter((sandbox) => !pending.has(sandbox.id));
 
 export async function inspectService(context: ViewContext, reference: string): Promise<ServiceView> {
-  const { id } = findService(context, reference);
+  const { id } = findService(context, reference, "show");
   const figures = await readFigures(context);
   return viewService(context, heldService(context, id, reference), figures);
 }

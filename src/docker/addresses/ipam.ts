@@ -1,6 +1,7 @@
 // The IPAM driver for Docker: Docker requests addresses of a Weft network, which are unique on all hosts. kept.ts gives each container
 // the address that it had before.
 
+import { refuseShortId } from "../../base/references.ts";
 import { forbidden, ifFound, invalidArgument, notFound } from "../../base/errors.ts";
 import { option, say } from "../../base/phrase.ts";
 import { shortId } from "../../base/text.ts";
@@ -30,6 +31,7 @@ export function findNetwork(host: DockerHost, name: string): NetworkRecord {
     const { network } = host.networks.inspect(name);
     // A project's own network mustn't stand in for a missing one that has the project's name.
     if (network.project === name && ![network.name, network.composeName].includes(name)) throw notFound(name);
+    refuseShortId("network", name, { ...network, displayName: network.composeName });
     return network;
   } catch (error) {
     ifFound(error);

@@ -1,5 +1,6 @@
 // The sandbox of a laptop's session. It starts closed, and is then opened for its grant's targets, or else for the network's subnets
 // without this host's addresses, which an overlay only has once the sandbox exists.
+import { refuseShortId } from "../../base/references.ts";
 import { randomBytes } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { ApiClient } from "../../api/client.ts";
@@ -40,6 +41,7 @@ export async function usableNetwork(client: ApiClient, reference: string, isGran
   const { driver, role } = network;
   const name = nameFor(network, reference);
   if (isGrant && name !== reference) throw notFound(`network ${reference} not found: a grant needs the network's name`);
+  refuseShortId("network", reference, network);
   if (role !== "NETWORK_ROLE_USER" || network.configOnly)
     throw forbidden(
       `sandboxes have no names on network ${name}: use one from \`weft network create\`, or a Compose network with Weft's driver`,
