@@ -68,6 +68,14 @@ function at(object: unknown, path: readonly PropertyKey[]): unknown {
   return path.reduce((value, key) => (value as Plain | undefined)?.[key as string], object);
 }
 
+const hasObject = (value: unknown): boolean => (Array.isArray(value) ? value.some(hasObject) : typeof value === "object" && value !== null);
+
+/** An object in the wrong place may hold anything, such as `notify` behind a misplaced brace, or a DNS provider's token. */
+function wrongValueText(path: string, value: unknown): string {
+  if (hasObject(value)) return Array.isArray(value) ? "a list with objects" : "an object";
+  return valueText(path, value) ?? "missing";
+}
+
 function explain(issue: z.core.$ZodIssue, input: Plain, source: string): Phrase {
   const path = issue.path.join(".");
   if (issue.code === "unrecognized_keys") {
@@ -75,7 +83,7 @@ function explain(issue: z.core.$ZodIssue, input: Plain, source: string): Phrase 
     return say`${source}: there is no setting "${key}"; ${remedy`${instead(key)}`}`;
   }
   const value = at(input, issue.path);
-  return say`${source}: setting "${path}" is ${valueText(path, value) ?? "missing"}: ${remedy`${rule(issue)}`}`;
+  return say`${source}: setting "${path}" is ${wrongValueText(path, value)}: ${remedy`${rule(issue)}`}`;
 }
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -187,7 +195,7 @@ export function loadConfig(
     if (cut < 1) throw refused(`${COMMAND_LINE}: --set ${pair}: use key=value`, COMMAND_LINE);
     const path = pair.slice(0, cut);
     if (!SETTINGS.some((setting) => setting.path === path)) {
-      throw refused(`${COMMAND_LINE}: --set ${pair}: there is no setting "${path}"; ${instead(path)}`, COMMAND_LINE);
+      throw refused(`${COMMAND_LINE}: --set: there is no setting "${path}"; ${instead(path)}`, COMMAND_LINE);
     }
     put(merged, path, TEXTS.includes(path) ? pair.slice(cut + 1) : meant(pair.slice(cut + 1)));
   }

@@ -85,7 +85,7 @@ describe("configuration", () => {
     ["a key of Docker's", { bip: "10.9.0.1/16" }, {}, 'there is no setting "bip"; "bridge.ipv4" includes the gateway\'s address'],
     ["an unknown key inside", { datapath: { spinUS: 1 } }, {}, 'there is no setting "datapath.spinUS"; did you mean "datapath.spinUs"?'],
     ["an unknown key like none", { bogus: 1 }, {}, 'weft.json: there is no setting "bogus"; weft daemon --settings lists all'],
-    ["an unknown --set", {}, { set: ["spinUs=1"] }, '--set spinUs=1: there is no setting "spinUs"; did you mean "datapath.spinUs"?'],
+    ["an unknown --set", {}, { set: ["spinUs=1"] }, '--set: there is no setting "spinUs"; did you mean "datapath.spinUs"?'],
     ["--set without a value", {}, { set: ["spinUs"] }, "--set spinUs: use key=value"],
     ["a wrong type", { vxlanPort: "x" }, {}, 'setting "vxlanPort" is "x"'],
     ["a port out of range", {}, { vxlanPort: "70000" }, 'command line: setting "vxlanPort" is 70000'],
@@ -122,6 +122,17 @@ describe("configuration", () => {
       expect(() => loadConfig(undefined, { set: [pair] })).toThrow(message);
     },
   );
+
+  it.each([
+    [{ nodeName: { notify: { url: "https://ntfy.sh/my-topic" } } }, [], '"nodeName" is an object: must be a string'],
+    [{ acme: [{ token: "my-topic" }] }, [], '"acme" is a list with objects: must be an object of settings'],
+    [{}, ['acme.directory={"token":"my-topic"}'], '"acme.directory" is an object'],
+    [{}, ["notfy.url=https://ntfy.sh/my-topic"], 'did you mean "notify.url"?'],
+  ])("doesn't print a secret in the wrong place: %j %j", (content, set, message) => {
+    const load = () => loadConfig(file(content), { set });
+    expect(load).toThrow(message);
+    expect(load).not.toThrow("my-topic");
+  });
 
   it("names a file that is not there", () => {
     expect(() => loadConfig(join(folder, "none.json"), {})).toThrow(
