@@ -1,4 +1,4 @@
-#!/usr/bin/env -S node --inspect-port=0.0.0.1 --max-semi-space-size=4 --
+#!/usr/bin/env node
 // biome-ignore-all lint/style/useNodejsImportProtocol: an old Node does not know it.
 // The command that npm, pnpm and Yarn install. It is JavaScript, because Windows has no sh, and Yarn gives every command to Node. Like
 // bin/start.cjs, any Node since version 10 can read it.
@@ -8,8 +8,7 @@
 //   with the addon   the process becomes bin/weft, which chooses namespaces and Node's flags
 //   without it       there is no rootless daemon and no gvproxy to choose, so the CLI runs right here
 //
-// The first line has the daemon's flags of bin/weft, and the shims for Windows copy them. Its dashes matter most: without them, Node would
-// obey the NODE_OPTIONS in a sandbox's `--env-file`.
+// The first line can't give Node any flags: BusyBox's env has no -S, and Yarn ignores that line.
 "use strict";
 const { existsSync, readdirSync, readFileSync, readlinkSync } = require("fs");
 const { basename, dirname, join } = require("path");
@@ -54,6 +53,17 @@ function inheritedDescriptors() {
   return inherited.map(({ fd }) => fd);
 }
 
+/** Node looks for its own --env-file in all arguments up to `--`, and obeys the file's NODE_OPTIONS. So no script may rely on that name. */
+function refuseNodesOption() {
+  const words = process.argv.slice(2);
+  const word = words.find((one) => one === "--" || /^--env-file(-if-exists)?(=|$)/.test(one));
+  if (word === undefined || word === "--") return;
+  const remedy = "write --env-from instead. If the option is meant for a program, put -- before the program's name";
+  console.error(`weft: Node takes ${word} for its own option, and obeys that file's NODE_OPTIONS: ${remedy}`);
+  process.exit(2);
+}
+
+refuseNodesOption();
 // As a link of that name, it takes the place of gvproxy.
 if (basename(process.argv[1] || "") === "gvproxy" && !process.env.WEFT_OUTSIDE) process.argv.splice(2, 0, "gvproxy");
 const addon = loadAddon();

@@ -7,6 +7,8 @@ import { ROOT, run } from "./steps.mjs";
 /** Copied as they are. A build without git has no commit.json. */
 const FILES = [
   "LICENSE",
+  "bin/start.cjs",
+  "bin/weft.cjs",
   "docs",
   "proto",
   "examples/api/vitest",
@@ -49,7 +51,7 @@ function description() {
       license,
       engines,
     },
-    bin: { weft: "bin/start.cjs" },
+    bin: { weft: "bin/weft.cjs" },
     exports: { ".": { import: entry("m"), require: entry("c") }, "./package.json": "./package.json" },
     // For tools that don't read `exports`.
     main: entry("c").default,
@@ -70,10 +72,8 @@ export async function makeClientTarball(output) {
       cpSync(join(ROOT, path), join(folder, path), { recursive: true });
     write("package.json", `${JSON.stringify(description(), null, 2)}\n`);
     write("README.md", README);
-    // bin/weft is a shell script, which Windows can't run. npm makes its own launchers from this line.
-    write("bin/start.cjs", `#!/usr/bin/env node\n${readFileSync(join(ROOT, "bin/start.cjs"), "utf8")}`);
     await run(["chmod", "-R", "u=rwX,go=rX", folder]);
-    chmodSync(join(folder, "bin/start.cjs"), 0o755);
+    chmodSync(join(folder, "bin/weft.cjs"), 0o755);
     await run(["npm", "pack", "--ignore-scripts", "--pack-destination", output, folder]);
     return `weft-cli-${version}.tgz`;
   } finally {

@@ -1,10 +1,10 @@
 // weft node: the hosts of the cluster. Commands, flags and fields are those of `docker node`; fields that Docker doesn't have come last.
 
-import { refuseShortId } from "../base/references.ts";
 import type { Command } from "commander";
 import type { ClusterNode__Output } from "../api/generated/weft/v1/ClusterNode.ts";
 import type { NodeWay__Output } from "../api/generated/weft/v1/NodeWay.ts";
 import type { PublicAddress__Output } from "../api/generated/weft/v1/PublicAddress.ts";
+import { refuseShortId } from "../base/references.ts";
 import { shortId } from "../base/text.ts";
 import { bracketed } from "../net/text.ts";
 import { DOOR_LABEL } from "../records/doors.ts";

@@ -2,7 +2,7 @@
 //
 //   -e NAME=value          sets a variable
 //   -e NAME                uses the caller's value. If the caller has none, the program doesn't get the variable
-//   --env-file FILE        has lines NAME=value and NAME, and comments that start with #. As in Docker, the value is everything after
+//   --env-from FILE        has lines NAME=value and NAME, and comments that start with #. As in Docker, the value is everything after
 //                          the first "=", including quotes and backslashes
 //
 // Files are read before -e, whatever their order on the command line. The last value of a name wins.
@@ -17,27 +17,31 @@ import { decodeText, textLines } from "../base/text-input.ts";
 import { SANDBOX_ID_VARIABLE } from "../netns/process.ts";
 import { callersPath, callersVariables } from "./callers-files.ts";
 import { collect } from "./command.ts";
+import { type EnvFromFlags, envFilesOf, envFromOption } from "./env-from.ts";
 import { UsageError } from "./errors.ts";
 import type { User } from "./user.ts";
 
-export interface EnvironmentFlags {
+export interface EnvironmentFlags extends EnvFromFlags {
   readonly env?: readonly string[];
-  readonly envFile?: readonly string[];
 }
 
 const NAME_RULE = `write NAME=value on one line; for a value with several lines, use -e NAME="$(cat FILE)"`;
 
 type Caller = Readonly<Record<string, string | undefined>>;
 
-export const environmentOptions = (command: Command): Command =>
-  command
-    .option("-e, --env <name[=value]>", "set an environment variable; without a value, copy it from your environment; repeatable", collect)
-    .option("--env-file <file>", "read environment variables from a file, one per line; repeatable", collect);
+export function environmentOptions(command: Command): Command {
+  command.option(
+    "-e, --env <name[=value]>",
+    "set an environment variable; without a value, copy it from your environment; repeatable",
+    collect,
+  );
+  return envFromOption(command, "read environment variables from a file, like Docker's --env-file; repeatable");
+}
 
 /** Returns the variables in the API's form. Throws UsageError, with Docker's messages. */
 export function environment(flags: EnvironmentFlags, own: Caller): string[] {
   const caller = callersVariables(own);
-  return [...(flags.envFile ?? []).flatMap((path) => readEnvFile(path, caller)), ...(flags.env ?? []).map((text) => given(text, caller))];
+  return [...envFilesOf(flags).flatMap((path) => readEnvFile(path, caller)), ...(flags.env ?? []).map((text) => given(text, caller))];
 }
 
 function given(text: string, caller: Caller): string {
@@ -71,7 +75,7 @@ function readEnvFile(path: string, caller: Caller): string[] {
 
 /** Returns Docker's message for a file that can't be read, and adds what to do. */
 function unreadable(path: string, { code, message }: NodeJS.ErrnoException): string {
-  const remedy = "--env-file takes a file with lines NAME=value or NAME";
+  const remedy = "--env-from takes a file with lines NAME=value or NAME";
   if (code === "ENOENT") return `open ${path}: no such file or directory: ${remedy}`;
   if (code === "ENOTDIR") return `open ${path}: not a directory: ${remedy}`;
   if (code === "EACCES") return `open ${path}: permission denied: make it readable for the user who runs weft`;

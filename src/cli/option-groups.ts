@@ -10,7 +10,7 @@ const GLOBAL_GROUP = "Global options:";
 /** For `run` and `sandbox create`. */
 export const SANDBOX_GROUPS: OptionGroups = {
   "Common options:": ["name", "network", "publish", "detach", "rm", "interactive", "tty", "env"],
-  "Program and metadata:": ["user", "env-file", "log-opt", "label"],
+  "Program and metadata:": ["user", "env-from", "log-opt", "label"],
   "Access control and rate limits:": ["egress", "ingress", "bandwidth"],
   "Services and ports:": ["service", "service-weight", "expose", "publish-all", "advertise"],
   "Addresses:": ["ip", "ip6", "mac-address", "link-local-ip", "egress-address"],

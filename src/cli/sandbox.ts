@@ -1,9 +1,10 @@
 // weft sandbox.
-import { refuseShortId } from "../base/references.ts";
+
 import { statSync } from "node:fs";
 import { type Command, Option } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { WeftError } from "../base/errors.ts";
+import { refuseShortId } from "../base/references.ts";
 import { addCommand, addGroup, collect, integer } from "./command.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
 import { sandboxDocument, sandboxRow } from "./documents.ts";

@@ -1,9 +1,10 @@
 // weft vm: virtual machines on Weft's networks. Weft doesn't start them: it prints what QEMU and others need to know.
-import { refuseShortId } from "../base/references.ts";
+
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import type { SandboxEndpoint__Output } from "../api/generated/weft/v1/SandboxEndpoint.ts";
 import { unavailable } from "../base/errors.ts";
+import { refuseShortId } from "../base/references.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { monitorWords, qemuPath } from "../net/machine-sockets.ts";
 import { bareAddress } from "../net/text.ts";

@@ -9,7 +9,11 @@ import type { NodeView } from "./admin.ts";
 const SELF = "self";
 
 /** Throws NOT_FOUND with the most similar name, or INVALID_ARGUMENT if several hosts match. */
-export function findNode<View extends Pick<NodeView, "node" | "isSelf">>(views: readonly View[], reference: string, use: Use = "change"): View {
+export function findNode<View extends Pick<NodeView, "node" | "isSelf">>(
+  views: readonly View[],
+  reference: string,
+  use: Use = "change",
+): View {
   if (reference === "") throw invalidArgument("the host's name is empty: use a name or an id from `weft node ls`");
   const tests: ((view: View) => boolean)[] = [
     ({ node }) => node.id === reference,

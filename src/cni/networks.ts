@@ -1,7 +1,7 @@
 // The Weft network that a container joins: an existing one, or one created from the engine's configuration when first needed.
 
-import { refuseShortId } from "../base/references.ts";
 import { invalidArgument } from "../base/errors.ts";
+import { refuseShortId } from "../base/references.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { exclusive, KeyedLocks } from "../controller/state/locks.ts";
 import type { CreateNetworkRequest } from "../controller/types.ts";

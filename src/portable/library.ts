@@ -1,11 +1,12 @@
 // What programs import from the package weft: a portable host in their own process, with the typed API of `connect`.
-import { refuseShortId } from "../base/references.ts";
+
 import type { Duplex } from "node:stream";
 import { typedApi } from "../api/library/typed-api.ts";
 import type { Weft } from "../api/library.ts";
 import { invalidArgument, notFound } from "../base/errors.ts";
 import { jobOwner } from "../base/jobs.ts";
 import { createLogger } from "../base/log.ts";
+import { refuseShortId } from "../base/references.ts";
 import { Teardown } from "../daemon/teardown.ts";
 import { NEUTRAL_CONTEXT } from "../tcp/context.ts";
 import { printingTcpWarning } from "./api/without-tcp.ts";

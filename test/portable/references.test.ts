@@ -91,7 +91,9 @@ describe("the start of an id", () => {
   it("doesn't choose the network or the service of a new sandbox, nor the sandbox to change", async () => {
     const api = await host();
     const network = (await api.network.create({ name: "lab", internal: true })).network!.id.slice(0, 5);
-    const [sandbox, service] = [await KINDS.sandbox!.create(api, "vm"), await KINDS.service!.create(api, "web")].map((id) => id.slice(0, 5));
+    const [sandbox, service] = [await KINDS.sandbox!.create(api, "vm"), await KINDS.service!.create(api, "web")].map((id) =>
+      id.slice(0, 5),
+    );
     for (const call of [
       () => api.sandbox.create({ name: "new", machine: {}, attachments: [{ network }] }),
       () => api.sandbox.update({ sandbox: "vm", service: service! }),

@@ -87,7 +87,7 @@ export async function openFiles(docker: Docker, options: UpOptions, env: Environ
   const { folder, files, envFiles } = invocation;
   if (files.length === 0) throw notFound(`${folder} has no Compose file: name the project's files with -f`);
   const missing = [...files, ...envFiles].find((path) => !exists(path));
-  if (missing !== undefined) throw notFound(`${missing} isn't there, or needs sudo: name the project's files with -f and --env-file`);
+  if (missing !== undefined) throw notFound(`${missing} isn't there, or needs sudo: name the project's files with -f and --env-from`);
 
   const variables = variablesIn(variableFiles(folder, envFiles), env);
   const profiles = options.profiles.length > 0 ? options.profiles.join(",") : (variables.COMPOSE_PROFILES ?? "");

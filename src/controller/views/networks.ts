@@ -1,7 +1,7 @@
 // Finds, lists and shows networks.
 
-import type { Use } from "../../base/references.ts";
 import { notFound, WeftError } from "../../base/errors.ts";
+import type { Use } from "../../base/references.ts";
 import { someOf } from "../../base/text.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
@@ -69,14 +69,17 @@ export async function withAllEndpoints<T>(
 ): Promise<T> {
   const { cluster, state } = context;
   if (!cluster?.self) return view([]);
-  return await cluster.withEndpointsOf(reference ? [findNetwork(context, reference, "show").id] : [...state.networks.keys()], (isComplete) => {
-    try {
-      return view(isComplete ? [] : [diagnostic("endpoints-unknown")`${INCOMPLETE}: ${remedy`run the command on a manager`}`]);
-    } catch (error) {
-      if (isComplete || !(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
-      throw notFound(`${error.message}. It may be on another host: ${INCOMPLETE}`);
-    }
-  });
+  return await cluster.withEndpointsOf(
+    reference ? [findNetwork(context, reference, "show").id] : [...state.networks.keys()],
+    (isComplete) => {
+      try {
+        return view(isComplete ? [] : [diagnostic("endpoints-unknown")`${INCOMPLETE}: ${remedy`run the command on a manager`}`]);
+      } catch (error) {
+        if (isComplete || !(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
+        throw notFound(`${error.message}. It may be on another host: ${INCOMPLETE}`);
+      }
+    },
+  );
 }
 
 /** After this long, a host that is up has tried the subnets or ports, and warns itself. */

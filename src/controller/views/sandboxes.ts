@@ -1,9 +1,10 @@
 // Finds, lists and shows sandboxes.
-import type { Use } from "../../base/references.ts";
+
 import { join } from "node:path";
 import { alreadyExists, notFound } from "../../base/errors.ts";
 import { bootId } from "../../base/lifetime.ts";
 import { OWN_NAMESPACE } from "../../base/paths.ts";
+import type { Use } from "../../base/references.ts";
 import { shortId } from "../../base/text.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import { bareAddress } from "../../net/text.ts";

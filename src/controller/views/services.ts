@@ -1,6 +1,7 @@
 // Finds, lists and shows services.
-import type { Use } from "../../base/references.ts";
+
 import { alreadyExists, notFound } from "../../base/errors.ts";
+import type { Use } from "../../base/references.ts";
 import { bareAddress } from "../../net/text.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { shownServiceName } from "../../records/projects.ts";

@@ -1,9 +1,9 @@
 // The IPAM driver for Docker: Docker requests addresses of a Weft network, which are unique on all hosts. kept.ts gives each container
 // the address that it had before.
 
-import { refuseShortId } from "../../base/references.ts";
 import { forbidden, ifFound, invalidArgument, notFound } from "../../base/errors.ts";
 import { option, say } from "../../base/phrase.ts";
+import { refuseShortId } from "../../base/references.ts";
 import { shortId } from "../../base/text.ts";
 import { NETWORK_OPTION } from "../../controller/views/engine-options.ts";
 import { canonicalAddress, formatAddress } from "../../net/address.ts";

@@ -1,12 +1,13 @@
 // The sandbox of a laptop's session. It starts closed, and is then opened for its grant's targets, or else for the network's subnets
 // without this host's addresses, which an overlay only has once the sandbox exists.
-import { refuseShortId } from "../../base/references.ts";
+
 import { randomBytes } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { ApiClient } from "../../api/client.ts";
 import type { Network__Output } from "../../api/generated/weft/v1/Network.ts";
 import type { Sandbox__Output } from "../../api/generated/weft/v1/Sandbox.ts";
 import { forbidden, notFound, WeftError } from "../../base/errors.ts";
+import { refuseShortId } from "../../base/references.ts";
 import { compareText } from "../../base/text.ts";
 import { addressBits, parseAddress } from "../../net/address.ts";
 import { formatPrefix, parsePrefix, prefixOf, prefixWithout } from "../../net/prefix.ts";

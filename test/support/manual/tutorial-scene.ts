@@ -45,8 +45,8 @@ async function laptop(lan: StockLan): Promise<StockMachine> {
   const machine = await StockMachine.boot(lan, "laptop");
   await machine.install("openssh-client");
   copyFileSync(join(await nodeFor(debianArchitecture()), "bin/node"), join(lan.shared, "node"));
-  const install = `cd /usr/local; tar -xf "/share/$0" -C lib; chmod +x lib/package/bin/start.cjs
-    ln -s ../lib/package/bin/start.cjs bin/weft; ln -s /share/node bin`;
+  const install = `cd /usr/local; tar -xf "/share/$0" -C lib; chmod +x lib/package/bin/weft.cjs
+    ln -s ../lib/package/bin/weft.cjs bin/weft; ln -s /share/node bin`;
   await machine.system.must("sh", "-ec", install, await makeClientTarball(lan.shared));
   return machine;
 }

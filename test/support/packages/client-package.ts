@@ -23,5 +23,5 @@ export async function installClient(lab: Lab): Promise<ClientProject> {
   writeFileSync(join(folder, "package.json"), '{ "private": true, "type": "module" }\n');
   const install = ["npm", "install", "--prefix", folder, "--cache", join(folder, ".npm"), "--offline", "--no-audit", "--no-fund", tarball];
   await must(install, { timeoutMs: 110_000 });
-  return { folder, tarball, weft: join(folder, "node_modules/.bin/weft"), script: join(folder, "node_modules/weft-cli/bin/start.cjs") };
+  return { folder, tarball, weft: join(folder, "node_modules/.bin/weft"), script: join(folder, "node_modules/weft-cli/bin/weft.cjs") };
 }

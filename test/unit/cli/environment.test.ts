@@ -45,36 +45,36 @@ describe("a file of variables", () => {
     ["A=1\nexport A=1", "line 2: variable 'export A' contains whitespaces: leave out"],
   ])("%j is refused: %s", (text, message) => {
     const path = file(text);
-    expect(() => environment({ envFile: [path] }, CALLER)).toThrow(`invalid env file (${path}): ${message}`);
+    expect(() => environment({ envFrom: [path] }, CALLER)).toThrow(`invalid env file (${path}): ${message}`);
   });
 
   it("is no place to quote in messages: a value of several lines may be a key", () => {
     const path = file("KEY=-----BEGIN PRIVATE KEY-----\nMIIEvQ\n-----END PRIVATE KEY-----\n");
     const reason = "line 3: the variable's name contains whitespaces: write NAME=value on one line; for a value with several lines, use";
-    expect(() => environment({ envFile: [path] }, CALLER)).toThrow(`invalid env file (${path}): ${reason} -e NAME="$(cat FILE)"`);
+    expect(() => environment({ envFrom: [path] }, CALLER)).toThrow(`invalid env file (${path}): ${reason} -e NAME="$(cat FILE)"`);
   });
 
   it("may be UTF-8 or UTF-16 with its byte order mark, and has to be text", () => {
-    expect(environment({ envFile: [file("\ufeffA=1")] }, CALLER)).toEqual(["A=1"]);
-    expect(environment({ envFile: [file(Buffer.from("\ufeffA=ü\r\nB=2\r\n", "utf16le"))] }, CALLER)).toEqual(["A=ü", "B=2"]);
+    expect(environment({ envFrom: [file("\ufeffA=1")] }, CALLER)).toEqual(["A=1"]);
+    expect(environment({ envFrom: [file(Buffer.from("\ufeffA=ü\r\nB=2\r\n", "utf16le"))] }, CALLER)).toEqual(["A=ü", "B=2"]);
     const latin = file(Uint8Array.of(65, 61, 49, 10, 66, 61, 255));
-    expect(() => environment({ envFile: [latin] }, CALLER)).toThrow(
+    expect(() => environment({ envFrom: [latin] }, CALLER)).toThrow(
       `invalid env file (${latin}): line 2 is not UTF-8: save the file as UTF-8`,
     );
-    expect(() => environment({ envFile: [file(Buffer.from("A=1\n", "utf16le"))] }, CALLER)).toThrow("it looks like UTF-16");
-    expect(() => environment({ envFile: [file("A=1\nB=\0secret")] }, CALLER)).toThrow(/: line 2: the variable contains a NUL byte[^:]*$/);
+    expect(() => environment({ envFrom: [file(Buffer.from("A=1\n", "utf16le"))] }, CALLER)).toThrow("it looks like UTF-16");
+    expect(() => environment({ envFrom: [file("A=1\nB=\0secret")] }, CALLER)).toThrow(/: line 2: the variable contains a NUL byte[^:]*$/);
   });
 
   // Node's own message would be "ENOENT: no such file or directory, open ...".
   it("has to be a file that is there and can be read", () => {
     const refused = (path: string): unknown => {
       try {
-        return environment({ envFile: [path] }, CALLER);
+        return environment({ envFrom: [path] }, CALLER);
       } catch (error) {
         return (error as Error).message;
       }
     };
-    const remedy = "--env-file takes a file with lines NAME=value or NAME";
+    const remedy = "--env-from takes a file with lines NAME=value or NAME";
     expect(refused(join(folder, "none"))).toBe(`open ${join(folder, "none")}: no such file or directory: ${remedy}`);
     expect(refused(join(file("A=1"), "x"))).toBe(`open ${join(folder, "some.env", "x")}: not a directory: ${remedy}`);
     expect(refused(folder)).toBe(`invalid env file (${folder}): read ${folder}: is a directory: ${remedy}`);
@@ -83,8 +83,8 @@ describe("a file of variables", () => {
 
 describe("the command line", () => {
   it("takes files first, then -e, each in its order", () => {
-    const envFile = [file("A=file\nB=file", "one"), file("B=second", "two")];
-    expect(environment({ envFile, env: ["A=flag", "LANG", "EMPTY", "UNDEFINED", "B="] }, CALLER)).toEqual(
+    const envFrom = [file("A=file\nB=file", "one"), file("B=second", "two")];
+    expect(environment({ envFrom, env: ["A=flag", "LANG", "EMPTY", "UNDEFINED", "B="] }, CALLER)).toEqual(
       "A=file B=file B=second A=flag LANG=C EMPTY= UNDEFINED B=".split(" "),
     );
   });
@@ -95,12 +95,12 @@ describe("the command line", () => {
     );
   });
 
-  it("is passed on, and shown by inspect", async () => {
+  it.each(["--env-from", "--env-file"])("is passed on from %s, and shown by inspect", async (option) => {
     const api = await serveApi();
     try {
       const weft = (...argv: string[]) => cli(argv, { socketPath: api.socketPath });
       const path = file("A=1\nB");
-      expect(await weft("sandbox", "create", "--env-file", path, "-e", "C=x y", "--env", "WEFT_SOCKET", "s")).toMatchObject({ code: 0 });
+      expect(await weft("sandbox", "create", option, path, "-e", "C=x y", "--env", "WEFT_SOCKET", "s")).toMatchObject({ code: 0 });
       const expected = ["A=1", "C=x y", `WEFT_SOCKET=${api.socketPath}`];
       expect(api.controller.requests).toMatchObject([{ environment: expected }]);
       const [{ Config }] = JSON.parse((await weft("sandbox", "inspect", "s")).stdout);

@@ -1,7 +1,7 @@
 // bin/weft.cjs, the command that package managers install: the process that the user starts is the one that does the work.
-// @needs bundle addon
+// @needs bundle addon busybox
 import { type SpawnSyncOptions, spawnSync } from "node:child_process";
-import { closeSync, copyFileSync, mkdirSync, openSync, symlinkSync, writeFileSync } from "node:fs";
+import { closeSync, copyFileSync, mkdirSync, openSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ADDON_PATH, ROOT } from "../../../src/base/paths.ts";
@@ -59,10 +59,6 @@ describe.each([
     expect(start(launcher, words).words).toEqual(words);
   });
 
-  it("gives the daemon the flags of bin/weft", () => {
-    expect(start(launcher, ["daemon"]).execArgv).toEqual(start(join(bin, "weft"), ["daemon"]).execArgv);
-  });
-
   it.each([3, 9, 40])("passes on descriptor %i, and none of its own", (number) => {
     const file = join(folder, "passed");
     writeFileSync(file, "text");
@@ -79,10 +75,25 @@ describe.each([
     expect(launched!.descriptors).toBe(direct!.descriptors);
   });
 
-  it("keeps Node away from a sandbox's --env-file", () => {
+  it("keeps Node away from a sandbox's variables, also when Yarn gives it to Node", () => {
     const file = join(folder, "app.env");
     writeFileSync(file, "NODE_OPTIONS=--require=/nonexistent\n");
-    for (const path of [file, "/nonexistent"]) expect(start(launcher, ["run", "--env-file", path]).words).toContain(path);
+    for (const words of [
+      ["run", "--env-from", file],
+      ["run", "--env-from", "/nonexistent"],
+      ["run", "--", "node", "--env-file", file],
+    ]) {
+      expect(start(launcher, words).words).toEqual(words);
+      expect(start(process.execPath, [launcher, ...words]).words).toEqual(words);
+    }
+  });
+
+  it.each(["--env-file FILE", "--env-file=FILE", "node --env-file-if-exists=FILE"])("refuses Node's own option: run %s", (text) => {
+    const file = join(folder, "plain.env");
+    writeFileSync(file, "A=1\n");
+    const words = text.split(" ").map((word) => word.replace("FILE", file));
+    const result = spawnSync(launcher, ["run", ...words], { encoding: "utf8" });
+    expect(result).toMatchObject({ status: 2, stdout: "", stderr: expect.stringContaining("write --env-from instead") });
   });
 
   it("is gvproxy under that name", () => {
@@ -98,4 +109,16 @@ it("leaves the choice of namespaces to bin/weft", () => {
   const output = (program: string): string => spawnSync(join(bin, program), ["daemon", "--rootless"], { encoding: "utf8" }).stdout;
   expect(output("weft.cjs")).toContain(`${bin}/weft daemon --rootless\n`);
   expect(output("weft.cjs")).toBe(output("weft"));
+});
+
+it("gives the daemon the flags of bin/weft, if it has the addon", () => {
+  const bin = install("flags", true);
+  expect(start(join(bin, "weft.cjs"), ["daemon"]).execArgv).toEqual(start(join(bin, "weft"), ["daemon"]).execArgv);
+});
+
+it("starts with BusyBox's env, as on Alpine", () => {
+  const launcher = join(install("alpine", false), "weft.cjs");
+  // Like the kernel, this passes the rest of the first line as one argument.
+  const [, argument] = /^#!\/usr\/bin\/env (.*)/.exec(readFileSync(launcher, "utf8"))!;
+  expect(start("busybox", ["env", argument!, launcher, "version"]).words).toEqual(["version"]);
 });

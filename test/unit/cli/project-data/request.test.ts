@@ -182,7 +182,7 @@ describe("the files", () => {
   it("are those of the options", async () => {
     bench.containers.push(startedAs("shop", bench.folder, "compose.yaml"));
     writeFileSync("live.env", "");
-    expect((await requestOf("-p", "live", "-f", "live.yaml", "--env-file", "live.env")).name).toBe("live");
+    expect((await requestOf("-p", "live", "-f", "live.yaml", "--env-from", "live.env")).name).toBe("live");
     expect(bench.firstComposeCall).toContain("--project-name live --project-directory . --file ./live.yaml --env-file ./live.env");
   });
 
