@@ -51,3 +51,15 @@ it("leaves sandboxes to `weft sandbox`", async () => {
   }
   expect((await weft(["vm", "ls"])).stdout).toMatch(/^ID\s+NAME.*\n$/);
 });
+
+it.each([
+  ["vm", "rm"],
+  ["exec", "--"],
+])("doesn't use the machine that five digits of an id have found: %s", async (first, second) => {
+  await weft(["vm", "create", "db"]);
+  const short = (await weft(["inspect", "--format", "{{.Id}}", "db"])).stdout.slice(0, 5);
+  expect((await weft(["vm", "show", "--format", "{{.Name}}", short])).stdout).toBe("db\n");
+  const { stderr } = await weft(first === "vm" ? [first, second, short] : [first, short, second, "true"]);
+  expect(stderr).toContain(`sandbox ${short} not found; if you mean an id, give at least its first 6 digits`);
+  expect((await weft(["vm", "ls", "-q"])).stdout).toContain(short);
+});
