@@ -12,6 +12,7 @@ export const RELEASES = /** @type {const} */ ([
   "6a45e6b1", // 0.4.0
   "f0f60344", // 0.5.0
   "a0cfabe8", // 0.6.0
+  "dd7f5695", // 0.7.0
 ]);
 
 /** Commits that tests build although they weren't released. */
