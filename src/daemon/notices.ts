@@ -1,6 +1,7 @@
 // Connects the setting notify.url to the history's notices, and to the urgent problems of this host.
-import { statSync, writeFileSync } from "node:fs";
+import { chmodSync, statSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
+import { orNull } from "../base/errors.ts";
 import { ignore, job } from "../base/jobs.ts";
 import { readText } from "../base/read-text.ts";
 import { printableInLine } from "../base/text-output.ts";
@@ -41,10 +42,20 @@ export function troublesOf({ monitor, accepted }: Pick<Sources, "monitor" | "acc
   });
 }
 
+/** Makes the settings unreadable for other users, because notify.url is a secret. Returns a warning if that fails. */
+function hideFromOthers(file: string): Diagnostic[] {
+  const mode = statSync(file, { throwIfNoEntry: false })?.mode ?? 0;
+  if ((mode & OTHERS_READ) === 0 || orNull(() => chmodSync(file, mode & ~OTHERS_READ)) !== null) return [];
+  const warn = diagnostic("notify-url-readable");
+  const chmod = remedy`run ${command(`sudo chmod 600 ${file}`)}, or do that for the source if the file is mounted`;
+  return [warn`all users of this host can read the secret setting notify.url in ${file}, and Weft can't change its mode: ${chmod}`];
+}
+
 /** Returns a function that lists what is wrong with the setting. */
 export async function startNotices({ config, teardown }: Common, sources: Sources): Promise<() => Diagnostic[]> {
   const { notify, file } = config;
   if (notify.url === null) return () => [];
+  if (file !== null) hideFromOthers(file);
   const [{ Notifier }, { post }, { ErrorNotices }] = await Promise.all([
     import("../history/notifier.ts"),
     import("../history/post.ts"),
@@ -64,13 +75,7 @@ export async function startNotices({ config, teardown }: Common, sources: Source
     over.abort();
     return posts.end();
   });
-  return () => {
-    const isReadable = file !== null && ((statSync(file, { throwIfNoEntry: false })?.mode ?? 0) & OTHERS_READ) !== 0;
-    if (!isReadable) return notifier.warnings();
-    const chmod = remedy`run ${command(`sudo chmod 600 ${file}`)}`;
-    const warn = diagnostic("notify-url-readable");
-    return [warn`all users of this host can read the secret setting notify.url in ${file}: ${chmod}`, ...notifier.warnings()];
-  };
+  return () => [...(file === null ? [] : hideFromOthers(file)), ...notifier.warnings()];
 }
 
 /** A start may fail for a while at boot, as when an address is still missing. */

@@ -1,6 +1,6 @@
 // The history's file and settings in a real daemon. test/e2e/docker-bridge-guard.test.ts has its refusals, and test/unit/history the rest.
 import { execFileSync } from "node:child_process";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { historyPath, writeHistory } from "../../src/history/file.ts";
@@ -47,9 +47,22 @@ it("deletes the history when it is switched off, and keeps the secret of notify.
   const status = (): Promise<string> => daemon.must("status", "--format", "json");
   const shown = [await status(), await daemon.must("daemon", "--config", file, "--settings"), daemon.log];
   expect(shown.join()).not.toContain("my-topic");
+  expect(statSync(file).mode & 0o777).toBe(0o640);
+  expect(fromStatus(await status())).not.toContainEqual(expect.objectContaining({ code: "notify-url-readable" }));
+  await daemon.sigterm();
+});
+
+it("warns if it can't hide that secret, as in a file that is mounted read-only", async () => {
+  const [source, file] = ["source.json", "mounted.json"].map((name) => join(daemon.stateDir, name)) as [string, string];
+  for (const path of [source, file]) writeFileSync(path, JSON.stringify({ "notify.url": "http://127.0.0.1:9/my-topic" }));
+  execFileSync("chmod", ["644", source]);
+  execFileSync("mount", ["--bind", "--read-only", source, file]);
+  lab.defer(() => void execFileSync("umount", [file]));
+  await daemon.start(["--config", file]);
+  const status = (): Promise<string> => daemon.must("status", "--format", "json");
   const chmod = ({ steps }: Shown): void => {
     expect(steps[0]!.text).toBe(`sudo chmod 600 ${file}`);
-    execFileSync("chmod", ["600", file]);
+    execFileSync("chmod", ["600", source]);
   };
   await expectRemedy("notify-url-readable", async () => fromStatus(await status()), chmod);
 });
