@@ -15,6 +15,7 @@ import { HostWatch } from "../host/host-watch.ts";
 import { kernelRandomBytes } from "../host/kernel-random.ts";
 import { readRtc } from "../host/rtc.ts";
 import { Keys } from "../keys/service.ts";
+import { AnchorHolder } from "../nat/anchor-holder.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { KernelNat } from "../nat/host-nat.ts";
 import { hostIptables } from "../nat/iptables.ts";
@@ -67,6 +68,8 @@ export async function openNat({ config, log, teardown }: Startup, keepsForwardin
     clock: systemClock,
     log: logTo(log),
     claim,
+    // It would keep the namespaces of a daemon without root alive, which have none of the host's interfaces.
+    anchorHolder: outside() === null ? new AnchorHolder(config.stateDir, claim.path) : undefined,
     awaitedGateway,
     outside: outer === undefined ? undefined : { process: outer, hasPasta: () => hasPasta(helper) },
     portsAreOutside: process.env.WEFT_OUTSIDE !== undefined,

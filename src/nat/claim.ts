@@ -11,16 +11,17 @@ import { DEFAULT_SOCKET } from "../config/defaults.ts";
 import type { Native } from "../ports/native.ts";
 
 export class HostClaim {
+  /** The lock file. */
+  readonly path: string;
   readonly #native: Pick<Native, "lockFile">;
   readonly #nodeName: string;
-  readonly #path: string;
   #lock: number | null = null;
   #isSigned = false;
 
   constructor(native: Pick<Native, "lockFile">, nodeName: string, folder = dirname(DEFAULT_SOCKET)) {
     this.#native = native;
     this.#nodeName = nodeName;
-    this.#path = join(folder, `rules-${statSync("/proc/self/ns/net").ino}.lock`);
+    this.path = join(folder, `rules-${statSync("/proc/self/ns/net").ino}.lock`);
   }
 
   /** Takes the host's rules and returns null, or returns which other daemon has them. */
@@ -28,8 +29,8 @@ export class HostClaim {
     while (this.#lock === null) {
       let lock: number | null;
       try {
-        mkdirSync(dirname(this.#path), { recursive: true });
-        lock = this.#native.lockFile(this.#path);
+        mkdirSync(dirname(this.path), { recursive: true });
+        lock = this.#native.lockFile(this.path);
       } catch {
         return null; // without a writable /run, other daemons can't be detected
       }
@@ -48,7 +49,7 @@ export class HostClaim {
     if (this.#isSigned) return;
     this.#isSigned = true;
     try {
-      writeFileSync(this.#path, `${this.#nodeName} (pid ${process.pid})`);
+      writeFileSync(this.path, `${this.#nodeName} (pid ${process.pid})`);
     } catch {
       // The file system is full: the lock works without a name too.
     }
@@ -57,7 +58,7 @@ export class HostClaim {
   release(): void {
     if (this.#lock === null) return;
     try {
-      unlinkSync(this.#path);
+      unlinkSync(this.path);
     } catch {
       // Another program has removed the file.
     }
@@ -67,11 +68,11 @@ export class HostClaim {
   }
 
   #isCurrent(lock: number): boolean {
-    return statSync(this.#path, { throwIfNoEntry: false })?.ino === fstatSync(lock).ino;
+    return statSync(this.path, { throwIfNoEntry: false })?.ino === fstatSync(lock).ino;
   }
 
   #owner(): string {
-    const name = readText(this.#path);
+    const name = readText(this.path);
     return name === null ? "another daemon" : `the daemon ${name || "that just started"}`;
   }
 }

@@ -7,8 +7,8 @@
 // connections going and networks closed (anchor.ts).
 //
 // Rules are set before interfaces are opened (forwarding.ts), and removed after these are closed, so the host never forwards without them.
-// A daemon that stops closes the interfaces, unless sandboxes have traffic without it: if anyone flushed the rules, the host would remain
-// an open router. Tracked connections are cut last (flows.ts), because later ones start under the new rules.
+// A daemon that stops closes the interfaces, unless sandboxes have traffic without it. Then it leaves the anchor too, in case anyone
+// flushes the rules. Tracked connections are cut last (flows.ts), because later ones start under the new rules.
 //
 // If the kernel accepts no rules (no nf_tables, no permission, no libnftables), sandboxes reach only each other and the host. Forwarding
 // remains as it is, ports are refused with the reason, and every change and audit tries again. If the record of opened interfaces can't be
@@ -64,6 +64,7 @@ export interface KernelNatOptions {
   readonly log: Log;
   /** Absent if no other daemon can have the host's rules. */
   readonly claim?: Pick<HostClaim, "take" | "release">;
+  readonly anchorHolder?: AnchorOptions["holder"];
   /** The interface of a gateway that is created when a sandbox first needs it; null: there is none. */
   readonly awaitedGateway?: string | null;
   /** Where pasta opens ports for a daemon without root. Absent: the daemon has the host's network itself. */
@@ -150,6 +151,7 @@ export class KernelNat implements HostNat {
     this.#nft = new Nft(options.native);
     this.#anchor = new Anchor({
       native: options.native,
+      holder: options.anchorHolder,
       changed: (generation) => this.#anchorChanged(generation),
       failed: (reason) => options.log("info", NO_ANCHOR, { reason }),
     });
@@ -325,7 +327,7 @@ export class KernelNat implements HostNat {
       .run(async () => {
         // If another daemon has the rules, the interfaces are open for that one.
         if (!keepsForwarding && this.#otherOwner() === null) await this.#closeInterfaces();
-        await this.#anchor.release();
+        await this.#anchor.release(keepsForwarding);
       })
       .finally(() => this.#claim?.release());
   }
@@ -516,7 +518,7 @@ export class KernelNat implements HostNat {
   async #setTable({ plan, opened }: TableInput): Promise<boolean> {
     const isAnchored = needsRules(plan) && (await this.#anchor.ensure());
     const isSet = await this.#sendTable({ plan: this.#withOthers(this.#withShut(plan)), opened, isAnchored });
-    if (isSet && isAnchored) await this.#anchor.cover(plan.networks.map(({ interfaceName }) => interfaceName));
+    if (isSet && isAnchored) await this.#anchor.cover(plan, opened);
     else await this.#anchor.release();
     return isSet;
   }

@@ -318,6 +318,17 @@ export interface AdoptedTap {
   readonly namespace: number;
 }
 
+/** See native/src/network/anchor.rs. */
+export interface AnchorRules {
+  readonly guardLabel: number;
+  readonly forwardLabel: number;
+  readonly gateways: readonly string[];
+  readonly uplinks4: readonly string[];
+  readonly uplinks6: readonly string[];
+  readonly closesIpv6: boolean;
+  readonly bridges: readonly string[];
+}
+
 export interface Native extends Observing {
   Poller: new () => Poller;
   Aead: new () => Aead;
@@ -524,10 +535,12 @@ export interface Native extends Observing {
    */
   watchNftables(table: string, onChange: (isTable: boolean) => void): void;
   /**
-   * Creates the table of src/nat/anchor.ts, or replaces its gateways; null removes it. Returns the generation of the kernel's rules before
-   * the transaction. After a failure there is no such table.
+   * Creates the table of src/nat/anchor.ts, or replaces its interfaces; null closes its socket. Returns the generation of the kernel's
+   * rules before the transaction. After a failure, the socket is closed too.
    */
-  setAnchor(rules: { guardLabel: number; forwardLabel: number; gateways: string[] } | null): Promise<number | null>;
+  setAnchor(rules: AnchorRules | null): Promise<number | null>;
+  /** The descriptor of the socket that owns that table, until the next `setAnchor`. Null: there is none. */
+  anchorSocket(): number | null;
   /**
    * Calls `onChange` after changes in the daemon's own namespace, with the sum of what has changed: 1 for interfaces and their forwarding,
    * 2 for addresses, 4 for routes and rules; all of them if notifications were lost. Lasts as long as the process, but doesn't keep it

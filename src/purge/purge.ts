@@ -28,6 +28,7 @@ import { FRONT_TABLE } from "../dns/fronts.ts";
 import { endHelpers } from "../dns/helper/processes.ts";
 import { DNS_TABLE } from "../dns/listeners.ts";
 import { HostFiles } from "../docker/image/host-files.ts";
+import { endAnchorHolder } from "../nat/anchor-holder.ts";
 import { hasGuard, NO_GUARD } from "../nat/bridge-guard.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { removeDockerChains } from "../nat/docker-chain.ts";
@@ -105,6 +106,7 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
 
   if (owner === null)
     await step("the forwarding settings that Weft changed", () => new Forwarding(stateDir).restore(links, async () => rules));
+  await step("the nftables table weft_anchor", () => endAnchorHolder(stateDir));
   for (const { namespacePath, interfaceNames } of foreign) {
     if (native.namespaceInode(namespacePath) === null) continue;
     // A kernel that refuses this has none.

@@ -16,6 +16,7 @@ import { endHelpers } from "../dns/helper/processes.ts";
 import type { NetworkAnswer } from "../docker/mirror/answers.ts";
 import { DockerApi } from "../docker/mirror/api.ts";
 import { CREATED_LABEL } from "../docker/networks/shared-networks.ts";
+import { endAnchorHolder } from "../nat/anchor-holder.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { Forwarding } from "../nat/forwarding.ts";
 import { Nft } from "../nat/nft.ts";
@@ -106,6 +107,7 @@ async function closeForwarding(stateDir: string, native: Native): Promise<void> 
   if (claim.take() !== null) return;
   try {
     await new Forwarding(stateDir).restore(await native.links(null), () => new Nft(native).listTable().catch(() => ""));
+    await endAnchorHolder(stateDir);
   } finally {
     claim.release();
   }

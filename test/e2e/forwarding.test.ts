@@ -2,7 +2,7 @@
 // without Weft.
 //
 //   out (192.0.2.2, 2001:db8::2) ── eth0 host eth1 ── far (198.51.100.2, 2001:db8:1::2)
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, expect, it } from "vitest";
@@ -208,4 +208,71 @@ it("doesn't take the administrator's switches for its own, after a stop or with 
   writeFileSync(join(daemon.stateDir, "forwarding.json"), "");
   await daemon.start();
   expect(await reaches(out, FAR)).toEqual([true, true]);
+});
+
+const hasAnchor = async (host: Host): Promise<boolean> => (await host.must(["nft", "list", "tables"])).includes("weft_anchor");
+const flush = (host: Host): Promise<string> => host.must(["nft", "flush", "ruleset"]);
+
+it.each([
+  ["with a switch for each interface", {}],
+  ["with one IPv6 switch", OLD_KERNEL],
+])("routes for nobody if the firewall is flushed while the daemon is down, on a kernel %s", async (_, env) => {
+  const world = await worldOf();
+  const { host, out } = world;
+  const { daemon, sandbox } = await start(world, { env });
+  const addresses = ["10.80.1.2", "fd00:80:1::2"];
+  for (const end of [() => daemon.killWeft(), () => daemon.sigterm()]) {
+    await soonReaches(sandbox, FAR);
+    await end();
+    await flush(host);
+    const found = await Promise.all([reaches(out, FAR), reaches(out, addresses), reaches(sandbox, FAR)]);
+    expect(found.flat()).toEqual(Array(6).fill(false));
+    await daemon.start();
+  }
+  await soonReaches(sandbox, FAR);
+  expect(await reaches(out, FAR)).toEqual([false, false]);
+
+  // The control: only the anchor has kept the host from routing.
+  await daemon.killWeft();
+  await flush(host);
+  rmSync(join(daemon.stateDir, "anchor-holder"));
+  await soonReaches(out, FAR);
+});
+
+it("forwards other programs' traffic after such a flush, and a saved ruleset still loads", async () => {
+  const world = await worldOf();
+  const { host, out } = world;
+  await set(host, "net.ipv4.ip_forward=1");
+  const { daemon } = await start(world, { env: OLD_KERNEL });
+  await host.ip("link add lan type bridge\nlink set lan up");
+  await expect.poll(() => host.must(["nft", "list", "ruleset"])).toMatch(/weft_anchor[\s\S]*"lan" \. "lan"/);
+  const saved = await host.must(["nft", "list", "ruleset"]);
+  await daemon.killWeft();
+  await host.must(["nft", "-f", "-"], { input: `flush ruleset\n${saved}` });
+  await flush(host);
+  expect(await reaches(out, FAR)).toEqual([true, false]);
+  await host.must(["nft", "-f", "-"], {
+    input: `table inet mine { chain c { type nat hook prerouting priority 0; ip6 daddr 2001:db8:9::9 dnat ip6 to ${FAR[1]}; }; }`,
+  });
+  expect(await reaches(out, ["2001:db8:9::9"])).toEqual([true]);
+});
+
+it("leaves no anchor when it closes the interfaces, after a purge, or to a daemon that doesn't know the holder", async () => {
+  const world = await worldOf();
+  const { host } = world;
+  const { daemon } = await start(world, { args: ENDS_WITH_DAEMON });
+  await daemon.sigterm();
+  expect(await hasAnchor(host)).toBe(false);
+
+  await daemon.start();
+  await daemon.killWeft();
+  expect(await hasAnchor(host)).toBe(true);
+  const claim = `/run/weft/rules-${statSync(host.path).ino}.lock`;
+  writeFileSync(claim, "an older daemon (pid 1)");
+  await eventually("the holder ends", async () => !(await hasAnchor(host)));
+
+  await daemon.start();
+  await daemon.killWeft();
+  await host.must([WEFT, "daemon", "--purge", "-y", "--state-dir", daemon.stateDir, "--socket", daemon.socket], { timeoutMs: 100_000 });
+  expect(await hasAnchor(host)).toBe(false);
 });

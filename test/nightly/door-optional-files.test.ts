@@ -117,7 +117,7 @@ describe("the daemon and the sites", () => {
   const NAMES = `
     boot reserve observe docker-group history.gz history.gz.new store.lmdb-closed logs traps certificates clerk trial dns-helpers ended-grants
     cni-missed cni-away api.sock.flows api.sock.flows.limits api.sock.flows.waiting api.sock.flows.groups api.sock.names
-    resolv.conf acme-root.pem plugins`
+    resolv.conf acme-root.pem plugins anchor-holder`
     .trim()
     .split(/\s+/);
   const inState = (name: string): string => join(door.daemon.stateDir, name);

@@ -112,7 +112,7 @@ for what in ("flush set inet weft weft_bridges", "delete table inet weft", "flus
   await daemon.law();
 });
 
-it("loads a ruleset that was saved while the daemon runs, and leaves nothing that blocks after a kill", async () => {
+it("loads a ruleset that was saved while the daemon runs, and keeps one anchor after a kill", async () => {
   const { lab, host, outside, daemon } = routed;
   await echo(lab, await daemon.enter("a"), 80);
   const saved = await host.must(["nft", "list", "ruleset"]);
@@ -121,7 +121,7 @@ it("loads a ruleset that was saved while the daemon runs, and leaves nothing tha
   expect(await ask(outside, HOST4, 8080)).toBe(OUTSIDE4);
   expect(await host.must(["nft", "list", "tables"])).not.toMatch(/weft_anchor$/m);
   await daemon.killWeft();
-  expect((await host.must(["nft", "list", "tables"])).match(/weft.*/g)).toEqual(["weft"]);
+  expect((await host.must(["nft", "list", "tables"])).match(/weft.*/g)?.sort()).toEqual(["weft", "weft_anchor "]);
 });
 
 it("leads UDP flows to their sandbox that began while the rules were missing", async () => {

@@ -23,6 +23,10 @@
 //   weft-shim dns STATE_DIR OUTAGE_S
 //
 // answers the DNS queries of sandboxes, with the daemon or without it (dns/mod.rs).
+//
+//   weft-shim anchor PID_FILE CLAIM_FILE CLAIM
+//
+// keeps the firewall rules that no flush removes while the daemon is down (anchor.rs).
 
 #[path = "../../fault.rs"]
 mod fault;
@@ -43,6 +47,7 @@ mod terminal;
 #[path = "../../process/view.rs"]
 mod view;
 
+mod anchor;
 mod dns;
 mod guard;
 mod log;
@@ -101,6 +106,10 @@ fn main() -> ExitCode {
     if words.first().is_some_and(|word| word == "dns") {
         close_inherited(dns::SOCKETS_FD + 1);
         return dns::run(&words[1..]).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
+    if words.first().is_some_and(|word| word == "anchor") {
+        close_inherited(anchor::SOCKET_FD + 1);
+        return anchor::run(&words[1..]).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     let Some(order) = read_order(words) else {
         eprintln!("weft-shim: only `weft run -d` and `weft exec -d` start this program");

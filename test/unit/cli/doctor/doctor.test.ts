@@ -147,11 +147,13 @@ it.each([
 });
 
 it.each([
-  ["flush ruleset\n", ["invocation:nftables.service"], [expect.stringContaining("routes for everyone")]],
-  ["table inet filter; delete table inet filter\n", ["invocation:nftables.service"], []],
-  ["flush ruleset\n", [], null],
-])("says whether a reload of nftables removes Weft's rules: %j with the units %j", async (text, units, expected) => {
-  const on = examined({ files: { "/etc/nftables.conf": text }, folders: { "/run/systemd/units": units } });
+  ["flush ruleset\n", ["invocation:nftables.service"], "5.10.0", [expect.stringContaining("routes for everyone")]],
+  ["flush ruleset\n", ["invocation:nftables.service"], "5.12.0", null],
+  ["table inet filter; delete table inet filter\n", ["invocation:nftables.service"], "5.10.0", []],
+  ["flush ruleset\n", [], "5.10.0", null],
+])("says whether a reload of nftables removes Weft's rules: %j with the units %j on Linux %s", async (text, units, linux, expected) => {
+  const files = { "/etc/nftables.conf": text, "/proc/sys/kernel/osrelease": linux };
+  const on = examined({ files, folders: { "/run/systemd/units": units } });
   expect(await found("firewall reloads", on)).toEqual(expected);
 });
 
