@@ -40,8 +40,11 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster);
     return { obstacle: obstacle ?? "" };
   },
-  async CheckFirewall({ network, addresses }) {
-    return await conversionsOf(projects).firewallRules(network, addresses);
+  async CheckFirewall(request) {
+    return await conversionsOf(projects).firewallRules(request);
+  },
+  async CheckPorts(request) {
+    return { closing: await conversionsOf(projects).closingPorts(request) };
   },
   async CheckId({ name }) {
     return projects.checkId(name);

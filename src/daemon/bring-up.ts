@@ -31,8 +31,9 @@ import { Faults } from "../faults/faults.ts";
 import { ForeignFaults } from "../faults/foreign-faults.ts";
 import { thisMachine } from "../host/this-machine.ts";
 import type { PodHost } from "../kubernetes/node.ts";
+import { hostInspector } from "../nat/inspector.ts";
+import { hostIptables } from "../nat/iptables.ts";
 import { Nft } from "../nat/nft.ts";
-import { hostFirewalls } from "../nat/users-rules.ts";
 import { Observer } from "../observe/observer.ts";
 import { isTurnedOn, turnObservation } from "../observe/switch.ts";
 import { native } from "../ports/native.ts";
@@ -268,7 +269,7 @@ async function listenForDocker({ config, log, teardown, inherited }: Startup, do
     inheritedFd: inherited.docker,
     docker,
     clusterPort: config.cluster.port,
-    readFirewalls: () => hostFirewalls(new Nft(native())),
+    firewalls: hostInspector(new Nft(native()), hostIptables, config.docker.firewall),
     log,
   });
   teardown.push("Docker's plugin", () => opened.close());

@@ -10,7 +10,7 @@ import { ignore, type Job, job } from "../base/jobs.ts";
 import { shellWord } from "../base/shell-word.ts";
 import type { EngineAddress } from "../controller/state/leases.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
-import type { Firewalls } from "../nat/walker/firewalls.ts";
+import type { FirewallInspector } from "../nat/inspector.ts";
 import type { ContainerKernel } from "../netns/container-kernel.ts";
 import { DockerIpam } from "./addresses/ipam.ts";
 import { KeptAddresses } from "./addresses/kept.ts";
@@ -26,6 +26,7 @@ import { RestartLoops } from "./containers/restart-loops.ts";
 import { announceRestricted } from "./containers/restricted-domains.ts";
 import { removeStaleEndpoints } from "./containers/stale-endpoints.ts";
 import { DockerDriver } from "./driver.ts";
+import { closingPorts, firewallRules } from "./firewall/checks.ts";
 import { GatewayBridge } from "./gateway/bridge.ts";
 import { Gateways } from "./gateway/gateways.ts";
 import { awaitsLabels } from "./gateway/phases.ts";
@@ -34,7 +35,6 @@ import type { DockerEvent } from "./mirror/api.ts";
 import { containerNameIn, listStored, ownExitCode } from "./mirror/files/identity.ts";
 import type { Snapshot } from "./mirror/mirror.ts";
 import { ClaimedNetworks } from "./networks/claimed-networks.ts";
-import { firewallRules } from "./networks/firewall-rules.ts";
 import { Installations } from "./networks/installations.ts";
 import { lanRangeWarnings, learnLanRanges } from "./networks/lan-ranges.ts";
 import { masqueradeObstacle } from "./networks/masquerade.ts";
@@ -59,7 +59,7 @@ const SETTLE_MS = { first: 20, last: 500 };
 
 export interface IntegrationOptions extends DockerContext {
   readonly kernel: ContainerKernel;
-  readonly readFirewalls: () => Promise<Firewalls>;
+  readonly firewalls: FirewallInspector;
   readonly clusterPort: number;
   readonly lookMs: number;
 }
@@ -331,7 +331,8 @@ export class Integration {
         get: (project) => records.conversions.get(project) ?? null,
         set: (project, conversion) => setConversion(records, project, conversion),
         masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
-        firewallRules: async (network, addresses) => firewallRules(context, await context.readFirewalls(), network, addresses),
+        firewallRules: (question) => firewallRules(context, context.firewalls, question),
+        closingPorts: (question) => closingPorts(context, context.firewalls, question),
       },
       remembersProject: (name) => bridgesOf(records, name).length > 0 || records.conversions.has(name),
       async forgetProject(name) {

@@ -12,7 +12,7 @@ import { JsonServer, type JsonServerOptions, readMessage } from "../base/json-se
 import type { Logger } from "../base/log.ts";
 import { phraseOf, renderForDocker } from "../base/phrase.ts";
 import { INTERRUPTED, STILL_STARTING } from "../diagnostics/sentences.ts";
-import type { Firewalls } from "../nat/walker/firewalls.ts";
+import type { FirewallInspector } from "../nat/inspector.ts";
 import { type ContainerKernel, containerKernel } from "../netns/container-kernel.ts";
 import type { EngineNames } from "../records/engine-names.ts";
 import type { Store } from "../store/store.ts";
@@ -35,8 +35,7 @@ export interface DockerPluginOptions {
   /** The port that the hosts of Weft's cluster use to talk to each other. */
   readonly clusterPort: number;
   readonly log: Logger;
-  /** Reads the host's firewalls as they are now. */
-  readonly readFirewalls: () => Promise<Firewalls>;
+  readonly firewalls: FirewallInspector;
   /** How long requests wait for `serve`. Docker itself would wait forever. */
   readonly patienceMs?: number;
   /** The time between two searches for changes that Docker didn't report. */
@@ -171,10 +170,10 @@ export class DockerPlugin {
 
   /** `store` only contains what the plugin stores. */
   async serve(host: DockerHost, store: Store): Promise<void> {
-    const { path, docker, clusterPort, log, readFirewalls, lookMs = LOOK_MS, kernel = containerKernel } = this.#options;
+    const { path, docker, clusterPort, log, firewalls, lookMs = LOOK_MS, kernel = containerKernel } = this.#options;
     this.#shown = host.names.shown;
     const records = await DockerRecords.open(store);
-    const context = { host, docker, records, log, kernel, readFirewalls, clusterPort, lookMs, driver: basename(path, ".sock") };
+    const context = { host, docker, records, log, kernel, firewalls, clusterPort, lookMs, driver: basename(path, ".sock") };
     const settings = (): DockerSettings => docker.dockerd.settings();
     this.#parts = new Integration({ ...context, settings, networkName: (id) => docker.networkName(id) });
     this.#served(this.#parts);

@@ -31,6 +31,7 @@ function packetOf({ entrance, exit, gateways }: Traffic, subnet: string): Packet
     destinationType: oneOf("unicast"),
     sourcePort: UNNAMED,
     port: UNNAMED,
+    originalPort: UNNAMED,
   };
 }
 

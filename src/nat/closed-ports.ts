@@ -116,15 +116,16 @@ async function openedByChance(client: Client): Promise<Diagnostic | null> {
 }
 
 const rangeOf = ({ count }: HostPort, first: number): string => formatRange({ first, last: first + count - 1 });
-const portsOf = (port: HostPort, first: number): string => rangeOf(port, first).replace("-", ":");
-const programOf = ({ family, backend }: Variant): string =>
+/** As iptables and ufw write a range. */
+export const portsOf = (port: HostPort, first: number): string => rangeOf(port, first).replace("-", ":");
+export const programOf = ({ family, backend }: Variant): string =>
   `${family === 4 ? "iptables" : "ip6tables"}${backend === "legacy" ? "-legacy" : ""}`;
 
 /** These change when a network is recreated, and when the front door starts or stops serving a cluster. */
 const CHANGING_INTERFACE = /^((br|ov)-[0-9a-f]{12}|br-weft-doors|weft_ingress)$/;
 
 /** Matches only this port's clients in FORWARD. */
-function matchOf(port: Publication): string {
+export function matchOf(port: Publication): string {
   const { protocol, interfaceName, hostAddress } = port;
   if (!translates(port)) return `-d ${port.target} -p ${protocol} --dport ${portsOf(port, port.targetPort)}`;
   const out = /^[\w.-]+$/.test(interfaceName) && !CHANGING_INTERFACE.test(interfaceName) ? `-o ${interfaceName} ` : "";
@@ -144,7 +145,7 @@ function opening(port: Publication, variant: Variant, table: FilterTable, verdic
 }
 
 /** Takes the port's clients past this rule of DOCKER-USER. */
-function exemption(port: Publication, variant: Variant, table: FilterTable, userRule: number): string {
+export function exemption(port: Publication, variant: Variant, table: FilterTable, userRule: number): string {
   const rule = `${matchOf(port)} -j RETURN`;
   if (!hasUfwDocker(table)) return `${programOf(variant)} -I ${USER_CHAIN} ${userRule} ${rule}`;
   const six = variant.family === 4 ? "" : "6";

@@ -62,6 +62,13 @@ export interface DockerChainOptions {
   readonly warn?: (message: string, reason: string) => void;
 }
 
+/** A table, with what Weft's chains in it depend on. */
+export interface Survey {
+  readonly variant: Variant;
+  readonly table: FilterTable;
+  readonly options: LayoutOptions;
+}
+
 export class DockerChain {
   readonly #options: DockerChainOptions;
   /** The tables that filter forwarded packets, and all legacy ones. Null: they have to be read. */
@@ -124,13 +131,7 @@ export class DockerChain {
     [this.#plan, this.#isWaiting] = [plan, false];
     let isChanged = false;
     for (const [variant, known] of tables) {
-      const ipv4 = variant.family === 4 ? undefined : [...tables].find(([one]) => one.family === 4 && one.backend === variant.backend)?.[1];
-      const options: LayoutOptions = {
-        isUfwOn,
-        ipv4: this.#onNftables.has(4) ? undefined : ipv4,
-        isDockerOnNftables: this.#onNftables.has(variant.family),
-        isDockerFirewallOff: hasBridgeRules(known) && this.#options.isDockerFirewallOff?.(variant.family) === true,
-      };
+      const options = this.#optionsFor(variant, tables, isUfwOn);
       const layoutFor = (table: FilterTable): Layout => {
         const whole = layoutOf(isWanted ? plan : NO_PLAN, variant.family, table, options);
         const isRefused = this.#refused.has(variant) && this.#refused.get(variant) === textOf(whole);
@@ -169,6 +170,24 @@ export class DockerChain {
       isChanged = true;
     }
     return isChanged;
+  }
+
+  /** Reads the tables as they are now, and changes nothing. */
+  async survey(): Promise<Survey[]> {
+    const tables = await this.#read();
+    this.#onNftables = await this.#readBackends(tables);
+    const readable = [...tables].filter(([, table]) => table.has("FORWARD"));
+    return readable.map(([variant, table]) => ({ variant, table, options: this.#optionsFor(variant, tables, isUfwEnabled()) }));
+  }
+
+  #optionsFor(variant: Variant, tables: ReadonlyMap<Variant, FilterTable>, isUfwOn: boolean): LayoutOptions {
+    const ipv4 = variant.family === 4 ? undefined : [...tables].find(([one]) => one.family === 4 && one.backend === variant.backend)?.[1];
+    return {
+      isUfwOn,
+      ipv4: this.#onNftables.has(4) ? undefined : ipv4,
+      isDockerOnNftables: this.#onNftables.has(variant.family),
+      isDockerFirewallOff: hasBridgeRules(tables.get(variant)!) && this.#options.isDockerFirewallOff?.(variant.family) === true,
+    };
   }
 
   #isSettled(variant: Variant, table: FilterTable): boolean {

@@ -7,7 +7,7 @@ import type { FilterTable } from "./iptables.ts";
 import type { Nft } from "./nft.ts";
 
 /** The first of Docker's own chains, from version 28 on and before. */
-const ENTRANCES = ["DOCKER-FORWARD", "DOCKER-ISOLATION-STAGE-1"];
+export const ENTRANCES = ["DOCKER-FORWARD", "DOCKER-ISOLATION-STAGE-1"];
 
 export const forwardOf = (table: FilterTable): readonly string[] => table.get("FORWARD")?.rules ?? [];
 

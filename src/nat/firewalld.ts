@@ -28,6 +28,19 @@ async function isRunning(nft: Pick<Nft, "list">, iptables: Iptables): Promise<bo
   return iptables.hasLegacy(4) && (await iptables.read({ family: 4, backend: "legacy" })).has("FORWARD_direct");
 }
 
+export interface ZoneMember {
+  readonly zone: string;
+  /** An interface's name, or a subnet. */
+  readonly member: string;
+}
+
+/** Returns those of these interfaces and subnets that are in another zone than Docker's. */
+export async function zonesOf(members: readonly string[], nft: Pick<Nft, "list">, iptables: Iptables): Promise<ZoneMember[]> {
+  if (!(await isRunning(nft, iptables))) return [];
+  const zones = await Promise.all(members.map((one) => call(one.includes("/") ? "getZoneOfSource" : "getZoneOfInterface", one)));
+  return zones.flatMap(([zone = ZONE], at) => (zone === ZONE ? [] : { zone, member: members[at]! }));
+}
+
 export class DockerZone {
   /** Whether firewalld had `StrictForwardPorts=yes` when the zone was last checked. */
   isStrict = false;

@@ -4,12 +4,12 @@
 // The chains are followed for a new connection from a gateway's interface to an outside address, and on routed networks also for one from
 // another host (blocked-traffic.ts). iptables is also asked about each published port (closed-ports.ts). Nothing is changed here: the
 // warning contains the command that opens the firewall, in the language of the program that configured it.
-import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { type Drop, dropOf } from "./blocked-traffic.ts";
+import { defaultInterfaces } from "./callers.ts";
 import { difference } from "./change-set.ts";
 import { closedPorts, closedProxiedPorts } from "./closed-ports.ts";
 import type { FilterTable, Variant } from "./iptables.ts";
@@ -31,12 +31,6 @@ const FRESH_MS = 1000;
 const DOOR_GATEWAY = "br-weft-doors";
 const RENAMED =
   ". A network that is recreated, as by docker compose down and up, needs new rules, unless it is a bridge with the driver option com.docker.network.bridge.name";
-
-/** The interfaces with a default route for IPv4. */
-async function defaultInterfaces(): Promise<string[]> {
-  const routes = await readFile("/proc/net/route", "utf8").catch(() => "");
-  return Array.from(routes.matchAll(/^(\S+)\t0{8}\t(?:\S+\t){5}0{8}\t/gm), ([, name]) => name!);
-}
 
 /** What blocks networks. The rules are read again only after the kernel's rules or the networks have changed. */
 export class ForeignRules {

@@ -88,6 +88,10 @@ function isFewPorts(range: string): boolean {
   return last - first < NAMED_PORTS_MAX;
 }
 
+/** Reports whether the rule is about certain ports, rather than about a wide range. */
+export const namesFewPorts = (rule: Rule): boolean =>
+  namesPort(rule) && rule.conditions.some((one) => isPort(one) && one.values.every(isFewPorts));
+
 const isAboutPort = ({ conditions }: Rule): boolean =>
   conditions.some((one) =>
     isPort(one) ? one.values.every(isFewPorts) : one.field === "out" && !one.isNegated && !one.values[0]!.endsWith("*"),

@@ -2,7 +2,7 @@
 // packets arrive or not.
 //
 // Only a definite drop counts. So a closed port may be missed, but an open one is never reported.
-import type { Protocol } from "../net/port-spec.ts";
+import { formatRange, type Protocol } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
 import { chainText, type Firewalls, iptablesOf, isForFamily, targetsOf } from "./walker/firewalls.ts";
 import { addressIs, firstPacket, numberIs, oneOf, type Packet } from "./walker/packet.ts";
@@ -14,6 +14,8 @@ export interface Datagram {
   readonly from?: string;
   readonly to: string;
   readonly port: number;
+  /** For the command: how many ports it opens, beginning with `port`. Default: 1. */
+  readonly count?: number;
   /** Default: UDP. */
   readonly protocol?: Protocol;
   /** The address or subnet for which the command opens the port. Default: all. */
@@ -48,8 +50,11 @@ export async function shutPort(datagram: Datagram, firewalls: Firewalls): Promis
   return null;
 }
 
-async function opening({ to, port, protocol = "udp", only }: Datagram, chain: BaseChain): Promise<string> {
+/** The command that lets the datagram pass this chain of the input hook. */
+export async function opening({ to, port: first, count = 1, protocol = "udp", only }: Datagram, chain: BaseChain): Promise<string> {
   const { table, name } = chain;
+  const range = formatRange({ first, last: first + count - 1 });
+  const port = iptablesOf(chain) === null ? range : range.replace("-", ":");
   const [ip, family] = isIpv6(to) ? ["ip6", "ipv6"] : ["ip", "ipv4"];
   const iptables = iptablesOf(chain);
   const rich = `--add-rich-rule='rule family=${family} source address=${only} port port=${port} protocol=${protocol} accept'`;

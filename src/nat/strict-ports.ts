@@ -2,7 +2,7 @@
 // own forward ports has that port number. Docker's `ports:` are meant to be closed then, so only Weft's own ports get a warning.
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { addressRange, parseAddress } from "../net/address.ts";
-import { formatRange } from "../net/port-spec.ts";
+import { formatPorts, formatRange } from "../net/port-spec.ts";
 import { translates } from "./rules.ts";
 import type { Blocked, Publication } from "./types.ts";
 import type { List } from "./walker/firewalls.ts";
@@ -38,11 +38,16 @@ export async function strictlyClosed(publications: readonly Publication[], list:
   return [...found.values()].slice(0, REPORTED_MAX);
 }
 
-function warningOf({ protocol, hostPort, target, targetPort, count }: Publication): Diagnostic {
+/** The command that opens the port. Its address doesn't matter, because Docker or Weft translates first. */
+export function forwardPortCommand({ protocol, hostPort, target, targetPort, count }: Publication): string {
   const range = (first: number): string => formatRange({ first, last: first + count - 1 });
   const option = `--add-forward-port=port=${range(hostPort)}:proto=${protocol}:toport=${range(targetPort)}:toaddr=${target}`;
-  const advice = remedy`open it to other machines with ${command(`firewall-cmd ${option} && firewall-cmd --permanent ${option}`)}`;
-  const object = `${range(hostPort)}/${protocol}`;
+  return `firewall-cmd ${option} && firewall-cmd --permanent ${option}`;
+}
+
+function warningOf(port: Publication): Diagnostic {
+  const advice = remedy`open it to other machines with ${command(forwardPortCommand(port))}`;
+  const object = formatPorts({ protocol: port.protocol, first: port.hostPort, last: port.hostPort + port.count - 1 });
   const warn = diagnostic("firewall-blocks-port", "", { object });
   return warn`firewalld blocks the published port ${object} because of StrictForwardPorts: ${advice}`;
 }

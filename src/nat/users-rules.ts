@@ -1,9 +1,7 @@
 // Finds the firewall rules that users have written for a network's interface, or for a container's address. A new network changes both.
 import { isIpv6 } from "../net/text.ts";
-import { hostIptables } from "./iptables.ts";
 import { CHAINS } from "./iptables-rules.ts";
-import type { Nft } from "./nft.ts";
-import { chainText, type Firewalls, firewallsOf, iptablesOf, readLegacyTables } from "./walker/firewalls.ts";
+import { chainText, type Firewalls, iptablesOf } from "./walker/firewalls.ts";
 import type { BaseChain, Field, Rule } from "./walker/rule.ts";
 
 /** Docker writes its rules again for each new network, also through firewalld. */
@@ -50,9 +48,4 @@ export async function chainsWith(matches: Matcher, firewalls: Firewalls): Promis
   const bases = [...(await firewalls("input")), ...(await firewalls("forward"))].filter(({ table }) => !OF_DOCKER.tables.test(table));
   const found = await Promise.all(bases.map((base) => chainsBelow(base, matches)));
   return [...new Set(found.flat())];
-}
-
-/** The firewalls of this host, as they are now. */
-export async function hostFirewalls(nft: Pick<Nft, "list">): Promise<Firewalls> {
-  return firewallsOf((what) => nft.list(what), await readLegacyTables(hostIptables));
 }

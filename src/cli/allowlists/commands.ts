@@ -58,6 +58,8 @@ function registerSuggest(parent: Command, host: CliRun): void {
       const { suggested, skipped, warnings, steps } = suggestion;
       if (suggested.length === 0)
         throw notFound([`there is nothing to suggest for project ${name}: ${[...skipped, ...warnings].join("; ")}`, ...steps].join("\n"));
+      const { requireOpenPorts } = await import("./ports.ts");
+      await requireOpenPorts(session, project, suggestion, labels && destination === null);
       const Services = suggested.map(({ service, entries, added, notes }) => ({
         Name: service.name,
         Egress: entries,

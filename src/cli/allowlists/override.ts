@@ -77,7 +77,7 @@ function movingSteps({ layout }: Project, { name, project, pools, internal, ipv6
   ];
 }
 
-const GATEWAY_EFFECTS = "`docker ps` then no longer shows that network's ports, and the host's firewall applies to them";
+const GATEWAY_EFFECTS = "`docker ps` then no longer shows that network's ports";
 
 /** Returns the network that needs `weft.gateway` for the service's list to hold, with a note. `network` undefined: Weft can't set it. */
 function gatewayFor(placed: Placed): { readonly network?: Network; readonly notes: string[] } {

@@ -18,7 +18,7 @@ import { planPath, readPlan } from "./plan.ts";
 import { prepare } from "./prepare.ts";
 import { previewOf, previewText } from "./preview.ts";
 import { terminalOf } from "./questions.ts";
-import { checkFirewall, checkId, masqueradeObstacle, recordConversion } from "./record.ts";
+import { checkFirewall, checkId, checkPorts, masqueradeObstacle, recordConversion } from "./record.ts";
 import type { Job } from "./recreate.ts";
 import type { Request } from "./request.ts";
 import { doneLines, unchangedText } from "./results.ts";
@@ -58,7 +58,8 @@ async function requestFor(session: CliSession, order: Order, docker: Docker, pro
     env,
     ask: order.mustAsk ? terminalOf(session) : null,
     masqueradeObstacle: ({ name, to }) => masqueradeObstacle(session, { project: project.name, name, isForCluster: to.ipam === "weft" }),
-    checkFirewall: (network, addresses) => checkFirewall(session, network, addresses),
+    checkFirewall: (question) => checkFirewall(session, question),
+    checkPorts: (question) => checkPorts(session, question),
     checkId: () => checkId(session, project.name),
   };
 }

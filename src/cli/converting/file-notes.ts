@@ -92,10 +92,11 @@ export function fileNotes(prepared: Prepared, request: Request): string[] {
 }
 
 /** Names the changes that may close published ports. */
-export function closingNotes({ scope }: Prepared): string[] {
-  return (scope?.networks ?? []).flatMap(({ name, portChanges }) =>
+export function closingNotes({ scope, portNotes = [] }: Prepared): string[] {
+  const ofSettings = (scope?.networks ?? []).flatMap(({ name, portChanges }) =>
     portChanges.map((one) => `Published ports on ${name} may close with this change, so Weft doesn't check them (${one}).`),
   );
+  return [...ofSettings, ...portNotes];
 }
 
 /** Names the networks whose containers will see other clients than on the bridge. */

@@ -14,6 +14,7 @@ import { compareVersions } from "../compose/versions.ts";
 import { UsageError } from "../errors.ts";
 import { attachedCompose } from "./attached.ts";
 import { type FileChange, fileChange } from "./change.ts";
+import { requireOpenPorts } from "./closing-ports.ts";
 import { differenceRefusal } from "./difference-advice.ts";
 import { presentEdits } from "./drivers/edits.ts";
 import { requireKeptRules } from "./firewall.ts";
@@ -37,6 +38,8 @@ export interface Prepared {
   readonly scope: Scope | null;
   /** Null: likewise, or the files stay as they are. */
   readonly change: FileChange | null;
+  /** About the ports that the user's firewall rules close. Absent: the plan is that of an interrupted run. */
+  readonly portNotes?: readonly string[];
 }
 
 const AFTER_COMPOSE_ERROR = "Correct the files, or run this command as the user who starts the project, with the same variables.";
@@ -172,6 +175,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   if (found.length > 0) throw await differenceRefusal({ request, resolved, scope, found });
   await requireStartable(request, resolved, scope);
   await requireKeptRules(request, config, scope);
+  const portNotes = await requireOpenPorts(request, config, scope);
   const { files } = compose.invocation;
   const unowned = wish.goal === "cluster" ? hidingOwners(files, presentEdits(facts.conversion?.edits, files)) : [];
   const keepsFiles = wish.goal === "files" || (scope.networks.length === 0 && unowned.length === 0);
@@ -181,5 +185,5 @@ export async function prepare(request: Request): Promise<Prepared> {
     Object.keys(change?.texts ?? {}).map((path) => dirname(realPath(path))),
   );
   const plan = await planOf(request, resolved, scope, change, identity).catch(fail);
-  return { compose, profiles, config: change?.config ?? config, plan, scope, change };
+  return { compose, profiles, config: change?.config ?? config, plan, scope, change, portNotes };
 }

@@ -1,5 +1,9 @@
 // What converting tells the daemon, and asks it about a network's options and the project's id. After an upgrade, the daemon may still be
 // of a version that has none of these calls. It then remembers nothing.
+import type { CheckFirewallRequest } from "../../api/generated/weft/v1/CheckFirewallRequest.ts";
+import type { CheckFirewallResponse__Output } from "../../api/generated/weft/v1/CheckFirewallResponse.ts";
+import type { CheckPortsRequest } from "../../api/generated/weft/v1/CheckPortsRequest.ts";
+import type { ClosingPorts__Output } from "../../api/generated/weft/v1/ClosingPorts.ts";
 import { WeftError } from "../../base/errors.ts";
 import type { CliSession } from "../session.ts";
 
@@ -32,16 +36,14 @@ export async function recordConversion(session: CliSession, project: string, con
   await session.client.call("project", "SetConversion", { name: project, conversion: message }).catch(ifOlderDaemon);
 }
 
-/** See CheckFirewallResponse in proto/weft/v1/project.proto. */
-export interface FirewallAnswer {
-  readonly interfaceName: string;
-  readonly interfaceChains: readonly string[];
-  readonly addresses: readonly { readonly address: string; readonly chains: readonly string[] }[];
+/** Asks which firewall rules depend on what a network loses. Null: the daemon is too old to say. */
+export function checkFirewall(session: CliSession, request: CheckFirewallRequest): Promise<CheckFirewallResponse__Output | null> {
+  return session.client.call("project", "CheckFirewall", request).catch(ifOlderDaemon);
 }
 
-/** Asks which firewall rules name the interface of this Docker network, or these addresses. Null: the daemon is too old to say. */
-export function checkFirewall(session: CliSession, network: string, addresses: string[]): Promise<FirewallAnswer | null> {
-  return session.client.call("project", "CheckFirewall", { network, addresses }).catch(ifOlderDaemon);
+/** Asks which published ports the firewall would close. A daemon that is too old names none. */
+export async function checkPorts(session: CliSession, request: CheckPortsRequest): Promise<ClosingPorts__Output[]> {
+  return (await session.client.call("project", "CheckPorts", request).catch(ifOlderDaemon))?.closing ?? [];
 }
 
 /** See CheckProjectIdResponse in proto/weft/v1/project.proto. */

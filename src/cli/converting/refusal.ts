@@ -171,7 +171,7 @@ export function attachedRefusal(refused: Refused, { pid, unit, isCertain }: Atta
   );
 }
 
-export function refusal({ name }: Project, reasons: readonly string[], advice: readonly string[]): WeftError {
+export function refusal({ name }: Pick<Project, "name">, reasons: readonly string[], advice: readonly string[]): WeftError {
   const why = reasons.length === 1 ? [`, because ${reasons[0]}.`] : [", because:", ...reasons.map((one) => `  ${one}`)];
   return forbidden([`project ${name} stays as it is${why[0]}`, ...why.slice(1), ...advice].join("\n"));
 }

@@ -1,10 +1,14 @@
 // What a plan is made from.
+import type { CheckFirewallRequest } from "../../api/generated/weft/v1/CheckFirewallRequest.ts";
+import type { CheckFirewallResponse__Output } from "../../api/generated/weft/v1/CheckFirewallResponse.ts";
+import type { CheckPortsRequest } from "../../api/generated/weft/v1/CheckPortsRequest.ts";
+import type { ClosingPorts__Output } from "../../api/generated/weft/v1/ClosingPorts.ts";
 import type { Docker } from "../compose/docker.ts";
 import type { Project } from "../compose/project.ts";
 import type { Environment } from "../docker-programs.ts";
 import type { DaemonFacts } from "./daemon.ts";
 import type { Ask } from "./questions.ts";
-import type { FirewallAnswer, IdAnswer } from "./record.ts";
+import type { IdAnswer } from "./record.ts";
 import type { NetworkChange } from "./scope.ts";
 import type { Wish } from "./wish.ts";
 
@@ -18,8 +22,10 @@ export interface Request {
   readonly ask: Ask | null;
   /** Says why the network can't have `weft.ports.masquerade`. Null: it can. */
   masqueradeObstacle(network: NetworkChange): Promise<string | null>;
-  /** Asks the daemon which firewall rules name the interface of this Docker network, or these addresses. Null: it can't say. */
-  checkFirewall(network: string, addresses: string[]): Promise<FirewallAnswer | null>;
+  /** Asks the daemon which firewall rules depend on what a network loses. Null: it can't say. */
+  checkFirewall(request: CheckFirewallRequest): Promise<CheckFirewallResponse__Output | null>;
+  /** Asks the daemon which published ports the firewall would close to other machines. */
+  checkPorts(request: CheckPortsRequest): Promise<ClosingPorts__Output[]>;
   /** Asks the daemon which id the project may get. */
   checkId(): Promise<IdAnswer>;
 }

@@ -52,11 +52,45 @@ export interface Conversion {
   readonly composeVersion: string;
 }
 
+/** See CheckFirewallRequest in proto/weft/v1/project.proto. */
+export interface FirewallQuestion {
+  readonly network: string;
+  readonly addresses: readonly string[];
+  readonly subnets: readonly string[];
+}
+
 /** See CheckFirewallResponse in proto/weft/v1/project.proto. */
 export interface FirewallRules {
   readonly interfaceName: string;
   readonly interfaceChains: string[];
   readonly addresses: { readonly address: string; readonly chains: string[] }[];
+  readonly zones: { readonly zone: string; readonly member: string }[];
+}
+
+/** See PlannedNetwork in proto/weft/v1/project.proto. */
+export interface PlannedNetwork {
+  readonly name: string;
+  readonly driver: string;
+  readonly options: Readonly<Record<string, string>>;
+  readonly internal: boolean;
+  readonly ipv4: boolean;
+  readonly ipv6: boolean;
+  readonly spansHosts: boolean;
+  readonly subnets: readonly string[];
+}
+
+/** See CheckPortsRequest in proto/weft/v1/project.proto. */
+export interface PortsQuestion {
+  readonly networks: readonly PlannedNetwork[];
+  readonly services: readonly { readonly name: string; readonly ingress: string }[];
+}
+
+/** See ClosingPorts in proto/weft/v1/project.proto. */
+export interface ClosingPorts {
+  readonly container: string;
+  readonly ports: string;
+  readonly firewall: string;
+  readonly commands: string[];
 }
 
 /** What `weft project convert` tells the daemon, and asks it. */
@@ -66,8 +100,8 @@ export interface Conversions {
   set(project: string, conversion: Conversion | null): Promise<void>;
   /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */
   masqueradeObstacle(names: ComposeNames, isForCluster: boolean): Promise<string | null>;
-  /** `network`: Docker's name. */
-  firewallRules(network: string, addresses: readonly string[]): Promise<FirewallRules>;
+  firewallRules(question: FirewallQuestion): Promise<FirewallRules>;
+  closingPorts(question: PortsQuestion): Promise<ClosingPorts[]>;
 }
 
 /** What only the plugin of a container engine knows and does. */

@@ -1,4 +1,5 @@
 // Shows which containers have no fast path because they might misuse a veth (plan/veths.ts), and which can misuse one all the same.
+import { SERVES_HOST } from "../../base/platform.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { recreateCommand } from "../../diagnostics/recreate.ts";
@@ -114,5 +115,8 @@ function withoutDockersVeth(context: ViewContext, sandbox: SandboxRecord): Phras
     composeNamesOf(sandbox) === null
       ? say`recreate network ${name} with ${gateway}, and then its containers`
       : say`give network ${name} ${gateway}, and run ${recreateCommand([name])}`;
-  return say`${steps}. \`docker ps\` then no longer shows that network's ports, and the host's firewall applies to them, so open them there first`;
+  // `weft project apply` checks the firewall itself.
+  const isChecked = composeNamesOf(sandbox) !== null && !SERVES_HOST;
+  const firewall = isChecked ? "" : ", and the host's firewall applies to them, so open them there first";
+  return say`${steps}. \`docker ps\` then no longer shows that network's ports${firewall}`;
 }

@@ -1,37 +1,83 @@
-// Says which firewall rules depend on what a recreated network doesn't keep: its interface's name, and its containers' addresses.
+// Says what recreating Docker's networks would do to the host's firewall: which of its rules would stop applying, because they depend on
+// an interface's name or on addresses, and which published ports it would close.
 import { forbidden } from "../../base/errors.ts";
 import { INTERFACE_KEY } from "../../controller/changes/networks/idle-bridge.ts";
-import type { FirewallRules } from "../../controller/state/engines.ts";
+import type { ClosingPorts, FirewallQuestion, FirewallRules, PortsQuestion } from "../../controller/state/engines.ts";
+import type { FirewallInspector } from "../../nat/inspector.ts";
 import { chainsWith, forAddress, forInterface } from "../../nat/users-rules.ts";
-import type { Firewalls } from "../../nat/walker/firewalls.ts";
+import { formatPorts } from "../../net/port-spec.ts";
+import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type DockerContext, networkOf } from "../host.ts";
+import type { NetworkAnswer } from "../mirror/answers.ts";
+import { type NetworkState, plannedState, portMoves } from "./port-moves.ts";
+
+const unanswered =
+  (what: string) =>
+  ({ message }: Error): never => {
+    throw forbidden(`cannot ask Docker for ${what} (${message}): start Docker`);
+  };
+
+const networkCalled = ({ docker }: DockerContext, name: string): Promise<NetworkAnswer | null> =>
+  docker.network(encodeURIComponent(name)).catch(unanswered(`network ${name}`));
 
 /** Null: the network isn't a bridge. */
-async function interfaceOf({ host, docker, records }: DockerContext, name: string): Promise<string | null> {
-  const network = await docker.network(encodeURIComponent(name)).catch(({ message }: Error) => {
-    throw forbidden(`cannot ask Docker for network ${name} (${message}): start Docker`);
-  });
-  if (network === null) return null;
+function interfaceOf({ host, records }: DockerContext, network: NetworkAnswer): string | null {
   if (network.Driver === "bridge") return network.Options?.[INTERFACE_KEY] || `br-${network.Id.slice(0, 12)}`;
   const own = records.networks.get(network.Id);
   const record = own?.isOwn ? networkOf(host, own.network) : undefined;
   return record?.driver === "bridge" ? String(record.driverState.interfaceName) : null;
 }
 
-/** `network`: Docker's name. */
 export async function firewallRules(
   context: DockerContext,
-  firewalls: Firewalls,
-  network: string,
-  addresses: readonly string[],
+  inspector: FirewallInspector,
+  { network: name, addresses, subnets }: FirewallQuestion,
 ): Promise<FirewallRules> {
-  const interfaceName = await interfaceOf(context, network);
+  const network = await networkCalled(context, name);
+  const interfaceName = network && interfaceOf(context, network);
+  const firewalls = await inspector.read();
   const ofAddresses = await Promise.all(
     addresses.map(async (address) => ({ address, chains: await chainsWith(forAddress(address), firewalls) })),
   );
+  const zones = await inspector.zonesOf([...(interfaceName === null ? [] : [interfaceName]), ...subnets]).catch(({ message }: Error) => {
+    throw forbidden(`cannot ask firewalld for the zone of network ${name} (${message}): run \`systemctl restart firewalld\``);
+  });
   return {
     interfaceName: interfaceName ?? "",
     interfaceChains: interfaceName === null ? [] : await chainsWith(forInterface(interfaceName), firewalls),
     addresses: ofAddresses.filter(({ chains }) => chains.length > 0),
+    zones,
   };
+}
+
+function stateOf(context: DockerContext, network: NetworkAnswer): NetworkState {
+  const interfaceName = interfaceOf(context, network);
+  const planned = plannedState({
+    name: network.Name,
+    driver: network.Driver,
+    options: { ...network.Options },
+    internal: network.Internal ?? false,
+    ipv4: network.EnableIPv4 ?? true,
+    ipv6: network.EnableIPv6 ?? false,
+    spansHosts: interfaceName === null,
+    subnets: (network.IPAM?.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []),
+  });
+  return { ...planned, interfaceName: interfaceName ?? planned.interfaceName };
+}
+
+export async function closingPorts(context: DockerContext, inspector: FirewallInspector, question: PortsQuestion): Promise<ClosingPorts[]> {
+  const dockerd = { settings: context.settings(), version: context.records.version };
+  const planned = question.networks.map(plannedState);
+  const { containers } = await context.docker.read().catch(unanswered("its containers"));
+  const moves = containers.map(async ({ Id, Labels }) => {
+    const service = question.services.find(({ name }) => name === `${Labels?.[PROJECT_LABEL]}/${Labels?.[COMPOSE_SERVICE_LABEL]}`);
+    const container = service && (await context.docker.inspect(Id).catch(unanswered(`a container of ${service.name}`)));
+    if (!container) return [];
+    const networks = await Promise.all(Object.keys(container.NetworkSettings?.Networks ?? {}).map((name) => networkCalled(context, name)));
+    const before = networks.flatMap((one) => (one === null ? [] : stateOf(context, one)));
+    const after = before.map((one) => planned.find(({ name }) => name === one.name) ?? one);
+    return portMoves(container, { before, after, ingress: service.ingress }, dockerd);
+  });
+  const found = await inspector.closings((await Promise.all(moves)).flat());
+  return found.map((one) => ({ container: one.container, ports: formatPorts(one), firewall: one.firewall, commands: [...one.commands] }));
 }

@@ -18,7 +18,7 @@ export const FIELDS = [
   { field: "state", nft: "ct state|ct status", iptables: "--ctstate|--state" },
   { field: "direction", nft: null, iptables: "--ctdir" },
   { field: "originalDestination", nft: null, iptables: "--ctorigdst" },
-  { field: "originalPort", nft: null, iptables: "--ctorigdstport" },
+  { field: "originalPort", nft: "ct original proto-dst", iptables: "--ctorigdstport" },
 ] as const;
 export type Field = (typeof FIELDS)[number]["field"];
 

@@ -134,6 +134,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
       SetConversion: refuseConverting,
       CheckMasquerade: refuseConverting,
       CheckFirewall: refuseConverting,
+      CheckPorts: refuseConverting,
     },
     node: {
       StartSession: () => refuse("serve `weft forward`", "the forwarder needs a network namespace"),

@@ -1,4 +1,5 @@
 // Docker as Weft sees it: its requests to the plugin, and its API, which answers what a test has put into `known`.
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, request, type Server, type ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
@@ -11,6 +12,7 @@ import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { DockerPlugin } from "../../../src/docker/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController, UPGRADED } from "../fakes/controller.ts";
+import { NO_FIREWALLS } from "../fakes/no-firewalls.ts";
 import { NO_KERNEL } from "./docker-places.ts";
 
 export let bench: Bench;
@@ -81,7 +83,7 @@ export async function listen(times: { patienceMs?: number; lookMs?: number } = {
     path: join(folder, "weft.sock"),
     docker: new DockerMirror(dockerdAt(join(folder, "api.sock"), hasFiles ? () => process.pid : undefined)),
     clusterPort: 7946,
-    readFirewalls: async () => async () => [],
+    firewalls: NO_FIREWALLS,
     log: pino({ level: "silent" }),
     kernel: NO_KERNEL,
     ...times,

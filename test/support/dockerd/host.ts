@@ -1,4 +1,5 @@
 // A host with the simulated dockerd, and Weft's real plugin, mirror and controller, on a virtual clock. Either daemon may crash at any time.
+
 import pino from "pino";
 import { systemTimers } from "../../../src/base/clock.ts";
 import type { JsonServerOptions } from "../../../src/base/json-server.ts";
@@ -11,6 +12,7 @@ import { DEFAULT_SETTINGS } from "../../../src/docker/mirror/settings.ts";
 import { DockerPlugin } from "../../../src/docker/plugin.ts";
 import { partOf } from "../../../src/store/part.ts";
 import { type Bench, startController } from "../fakes/controller.ts";
+import { NO_FIREWALLS } from "../fakes/no-firewalls.ts";
 import { type Random, random } from "../random.ts";
 import { SimProcess, SimStore } from "../sim/sim-process.ts";
 import { SimTime } from "../sim/sim-time.ts";
@@ -104,7 +106,7 @@ export class SimHost implements Surroundings {
       path: PLUGIN,
       docker,
       clusterPort: 7946,
-      readFirewalls: async () => async () => [],
+      firewalls: NO_FIREWALLS,
       log,
       listen,
       kernel: kernel.callsOf(process),

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Node, parse, parseDocument } from "yaml";
-import type { LayoutNetwork, LayoutService } from "../../../src/controller/state/engines.ts";
+import type { ClosingPorts, Conversions, LayoutNetwork, LayoutService, PortsQuestion } from "../../../src/controller/state/engines.ts";
 import type { Sighting } from "../../../src/history/types.ts";
 import type { ComposeStart } from "../../../src/records/compose-start.ts";
 import { type CliResult, cli } from "../../support/cli.ts";
@@ -17,6 +17,7 @@ let api: ServedApi;
 let services: LayoutService[];
 let networks: LayoutNetwork[];
 let start: ComposeStart;
+let closingPorts: (question: PortsQuestion) => Promise<ClosingPorts[]>;
 
 beforeEach(async () => {
   api = await serveApi();
@@ -24,7 +25,15 @@ beforeEach(async () => {
   networks = [network("shop_default", "default"), network("proxy", "")];
   start = { folder: "", files: [], envFiles: [] };
   const layoutOfProject = async () => ({ services, networks, start, hostAddresses: ["192.168.1.2", "2001:db8::2"] });
-  api.controller.engines.addPlugin({ hostWarnings: () => [], layoutOfProject });
+  closingPorts = async () => [];
+  const conversions: Conversions = {
+    get: () => null,
+    set: async () => {},
+    masqueradeObstacle: async () => null,
+    firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [], zones: [] }),
+    closingPorts: (question) => closingPorts(question),
+  };
+  api.controller.engines.addPlugin({ hostWarnings: () => [], layoutOfProject, conversions });
   for (const { name } of services) api.history.present(name, true);
 });
 afterEach(() => api.close());
@@ -451,7 +460,7 @@ describe("suggest --write", () => {
     it("adds weft.gateway to the network's options, says what else that does, and passes its own check", async () => {
       const { text, stdout } = await write(WITH_OPTIONS);
       expect(parse(text).networks.default).toEqual({ driver: "weft", driver_opts: { ...OPTIONS, ...GATEWAY } });
-      expect(stdout).toMatch(/gets weft.gateway.*docker ps.*firewall.*`weft project convert shop`/s);
+      expect(stdout).toMatch(/gets weft.gateway.*docker ps.*`weft project convert shop`/s);
       expect((await weft("check shop -f -", text)).stderr).not.toContain(wording("src/cli/allowlists/bypasses.ts", "it has NET_ADMIN"));
       expect(await write(text)).toMatchObject({ text });
     });
@@ -476,6 +485,21 @@ describe("suggest --write", () => {
       const { text, stdout } = await write("");
       expect(text).not.toContain("weft.gateway");
       expect(stdout).toContain("its NET_ADMIN can bypass the list until you recreate network shop_default");
+    });
+
+    it("refuses a suggestion that would close a port, unless the command that applies it does so", async () => {
+      const closing = { container: "shop-app-1", ports: "8080/tcp", firewall: "ufw", commands: ["ufw allow 8080/tcp"] };
+      closingPorts = async ({ networks, services }) =>
+        networks[0]?.options["weft.gateway"] === "true" && services[0]?.name === "shop/app" ? [closing] : [];
+      const vpn = { netAdmin: true, hasPorts: true, addresses: ["172.18.0.2"] };
+      const refusal = /ufw would close port 8080\/tcp of shop-app-1 to other machines.*\n {2}ufw allow 8080\/tcp\n/s;
+      services[0] = service("shop/app", vpn);
+      expect((await write("")).stdout).toContain("To apply it, run `weft project convert shop`");
+      expect(await weft("suggest shop --labels")).toMatchObject({ stdout: "", stderr: expect.stringMatching(refusal) });
+      services[0] = service("shop/app", { ...vpn, composeVersion: "1.29.2" });
+      expect(await write("")).toMatchObject({ text: "", stderr: expect.stringMatching(refusal) });
+      closingPorts = async () => [];
+      expect((await write("")).stdout).toContain("docker-compose");
     });
 
     it("leaves the network alone if the container has no ports", async () => {

@@ -1,5 +1,6 @@
 // The program of Docker's managed plugin, between a client as Docker's and daemons that come and go.
 // @needs addon
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -12,6 +13,7 @@ import { ROOT } from "../../../src/base/paths.ts";
 import { dockerdAt } from "../../../src/docker/mirror/dockerd.ts";
 import { DockerMirror } from "../../../src/docker/mirror/mirror.ts";
 import { DockerPlugin } from "../../../src/docker/plugin.ts";
+import { NO_FIREWALLS } from "../../support/fakes/no-firewalls.ts";
 
 const PLUGIN = join(ROOT, "build/docker-plugin");
 
@@ -64,7 +66,7 @@ it("says without a daemon what it can do, and the same as the daemon", async () 
     path: join(folder, "daemon.sock"),
     docker: new DockerMirror(dockerdAt("")),
     clusterPort: 7946,
-    readFirewalls: async () => async () => [],
+    firewalls: NO_FIREWALLS,
     log: pino({ level: "silent" }),
   });
   expect(await Promise.all(constant.map((method) => ask(`/${method}`, "", "daemon.sock")))).toEqual(answers);

@@ -45,7 +45,8 @@ it("passes a conversion and an obstacle unchanged", async () => {
       get: (project) => stored.get(project) ?? null,
       set: async (project, conversion) => void stored.set(project, conversion),
       masqueradeObstacle: async ({ project, composeName }, isForCluster) => (isForCluster ? `${project} ${composeName}` : null),
-      firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [] }),
+      firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [], zones: [] }),
+      closingPorts: async () => [],
     },
   });
   const session = sessionOf(api.client);
