@@ -54,8 +54,10 @@ const portOf = ({ protocol, family, hostAddress, hostPort, targetPort }: PortMov
 
 /** DOCKER-USER may close ports to all but a few addresses. Its rules for private ones are usually meant for containers. */
 function publicSources({ surveys }: HostRules): string[] {
-  const conditions = surveys.flatMap(({ table }) => rulesIn(table.get(USER_CHAIN)).flatMap((rule) => rule.conditions));
-  const sources = conditions.flatMap(({ option, value }) => (option === "-s" && tryParsePrefix(value) !== null ? value : []));
+  const sources = surveys
+    .flatMap(({ table }) => rulesIn(table.get(USER_CHAIN)))
+    .flatMap(({ conditions, target }) => conditions.filter(({ isNegated }) => isNegated !== ["RETURN", "ACCEPT"].includes(target)))
+    .flatMap(({ option, value }) => (option === "-s" && tryParsePrefix(value) !== null ? value : []));
   return [...new Set(sources)].filter((one) => !isPrivateAddress(bareAddress(one)));
 }
 
@@ -124,5 +126,5 @@ export async function closings(rules: HostRules, entrances: readonly Entrance[],
       commands: isDeliberate ? [] : await openings(rules, port, caller, stop),
     });
   }
-  return found;
+  return found.sort((a, b) => a.first - b.first);
 }

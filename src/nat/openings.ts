@@ -12,8 +12,13 @@ import { opening } from "./shut-port.ts";
 import { forwardPortCommand } from "./strict-ports.ts";
 import type { BaseChain } from "./walker/rule.ts";
 
-const inInput = ({ protocol, hostPort, count }: PlannedPort, { destination }: Caller, chain: BaseChain): Promise<string> =>
-  opening({ to: destination, port: hostPort, count, protocol }, chain);
+/** ufw appends a new rule, so an earlier one that denies the client would still win. */
+const ufwVerb = ({ path }: Stop): string => (/ufw6?-user-/.test(path.at(-1)?.chain ?? "") ? "prepend allow" : "allow");
+
+async function inInput({ protocol, hostPort, count }: PlannedPort, { destination }: Caller, chain: BaseChain, stop: Stop): Promise<string> {
+  const command = await opening({ to: destination, port: hostPort, count, protocol }, chain);
+  return command.replace(/^ufw allow/, `ufw ${ufwVerb(stop)}`);
+}
 
 function withRules(survey: Survey, chain: string, rules: readonly string[]): Survey {
   return { ...survey, table: new Map(survey.table).set(chain, { policy: survey.table.get(chain)?.policy ?? "ACCEPT", rules }) };
@@ -32,16 +37,19 @@ async function inIptables(survey: Survey, addsChains: boolean, port: PlannedPort
     const further = await inIptables(withRules(survey, USER_CHAIN, []), addsChains, port, way, caller);
     return [exemption(publication, variant, table, inUserChain.at + 1), ...further];
   }
-  if ((await stopIn(withRules(survey, "INPUT", ["-j ACCEPT"]))) === null) return [await inInput(port, caller, chainIn(survey, "INPUT"))];
+  if ((await stopIn(withRules(survey, "INPUT", ["-j ACCEPT"]))) === null)
+    return [await inInput(port, caller, chainIn(survey, "INPUT"), stop)];
   const isByUfw = hasUfw(table) && (stop.path[0]?.rule.target ?? "ufw").startsWith("ufw");
-  if (isByUfw) return [`ufw route allow to ${way.subnet ?? "any"} port ${portsOf(port, port.targetPort)} proto ${port.protocol}`];
+  if (isByUfw)
+    return [`ufw route ${ufwVerb(stop)} to ${way.subnet ?? "any"} port ${portsOf(port, port.targetPort)} proto ${port.protocol}`];
   return [`${programOf(variant)} -I FORWARD ${matchOf(publication)} -j ACCEPT`];
 }
 
 /** `stop`: where the client would be dropped. */
-export async function openings({ surveys, addsChains }: HostRules, port: PlannedPort, caller: Caller, { chain }: Stop): Promise<string[]> {
+export async function openings({ surveys, addsChains }: HostRules, port: PlannedPort, caller: Caller, stop: Stop): Promise<string[]> {
+  const { chain } = stop;
   const { way, protocol, hostPort, count } = port;
-  if (way.kind === "socket") return [await inInput(port, caller, chain)];
+  if (way.kind === "socket") return [await inInput(port, caller, chain, stop)];
   const survey = surveys.find((one) => tableNameOf(one) === chain.table);
   if (survey !== undefined) return await inIptables(survey, addsChains, port, way, caller);
   if (chain.table === "inet firewalld") return [forwardPortCommand(publicationOf(port, way))];

@@ -58,7 +58,8 @@ export const stopOf = (chains: readonly BaseChain[], port: PlannedPort, caller: 
 
 /** Reports whether the client is stopped on purpose: a rule denies this very port, or opens it to other clients only. */
 export async function isDeliberate({ chain, path }: Stop, port: PlannedPort, caller: Caller): Promise<boolean> {
-  if (path.some(({ rule }) => namesFewPorts(rule))) return true;
+  // A jump doesn't count: ufw has some for Samba's ports, which only keep them out of its log.
+  if (path.length > 0 && namesFewPorts(path.at(-1)!.rule)) return true;
   const packet = packetOf(port, caller);
   const { source: _, ...rest } = packet;
   const anyone: Packet = { ...rest, in: (name) => (name === "lo" ? false : null) };

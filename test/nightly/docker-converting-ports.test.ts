@@ -82,12 +82,18 @@ describe("with ufw", () => {
     expect(await project("apply", "--network", "shop_default", "--dry-run")).toContain("shop_default");
   });
 
-  it("names a port that the user's own rule closes", async () => {
+  it("puts its rule before one that denies all ports", async () => {
     await project("convert", "--undo");
     await expect.poll(reach, SOON).toEqual([true, true]);
     await write(IPV6, GATEWAY);
+    await shell(host, `ufw deny to ${HOST_ADDRESS}`);
     await shell(host, (await refused("convert")).join("\n"));
-    await shell(host, `ufw delete allow 8080/tcp; ufw allow from ${OUTSIDE_ADDRESS} to any port 8080 proto tcp`);
+    expect(await project("convert", "--dry-run")).toContain("shop_default");
+    await shell(host, `ufw delete deny to ${HOST_ADDRESS}; ufw delete allow 8080/tcp`);
+  });
+
+  it("names a port that the user's own rule closes", async () => {
+    await shell(host, `ufw allow from ${OUTSIDE_ADDRESS} to any port 8080 proto tcp`);
     expect(await project("convert")).toMatch(/Port 8080\/tcp of shop-app-1 closes to the machines that your rule in ufw excludes/);
     expect(await reach()).toEqual([true, false]);
   });
@@ -138,7 +144,7 @@ describe("with firewalld", () => {
     expect(await project("apply", "--new-subnet", "--dry-run")).toContain("shop_default");
   });
 
-  it("refuses to give up IPv6 forwarding, which only docker-proxy could replace", async () => {
+  it("refuses to go back while it closes docker-proxy, which then serves IPv6", async () => {
     await host.stopDocker();
     await host.startDocker("--ip6tables=false");
     await (await write("driver: weft"))("docker compose up -d");

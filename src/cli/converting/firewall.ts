@@ -45,16 +45,17 @@ const ADDRESS_ADVICE = [
 function zoneAdvice(network: NetworkChange, members: readonly ZoneMember__Output[]): string[] {
   const keptSubnets = keptSubnetsOf(network);
   const commands = members.flatMap(({ zone, member }) => {
-    const change = (option: string): string => `  firewall-cmd --permanent --zone=${zone} ${option}`;
+    // A reload would drop the zone's other runtime rules, and keep its interfaces.
+    const change = (option: string): string =>
+      `  firewall-cmd --zone=${zone} ${option} && firewall-cmd --permanent --zone=${zone} ${option}`;
     if (member.includes("/")) return change(`--remove-source=${member}`);
     return [...keptSubnets.map((subnet) => change(`--add-source=${subnet}`)), change(`--remove-interface=${member}`)];
   });
-  const lines = [...commands, "  firewall-cmd --reload"];
   if (keptSubnets.length > 0 && members.every(({ member }) => !member.includes("/")))
-    return ["To give the zone the network's subnet instead, run this as root, and then this command again:", ...lines];
+    return ["To give the zone the network's subnet instead, run this as root, and then this command again:", ...commands];
   return [
     "Run this as root, and then this command again:",
-    ...lines,
+    ...commands,
     `Then use --add-source for the network's new subnet, which \`docker network inspect ${network.name}\` shows.`,
   ];
 }

@@ -201,7 +201,7 @@ async function nftables({ daemon: answers, host }: Examined): Promise<Finding[] 
 /** From this version on, a table can belong to a process (src/nat/anchor.ts). */
 const OWNED_TABLES = 5_012_000;
 
-/** Weft turns forwarding on, and only its rules limit that. The process that keeps some of them through a flush ends with Weft's container. */
+/** Weft turns forwarding on, and only its rules limit that. What keeps them through a flush can't outlive Weft's container. */
 async function firewallReloads({ host }: Examined): Promise<Finding[] | null> {
   if (!SERVES_HOST && kernelVersion(host.read("/proc/sys/kernel/osrelease") ?? "") >= OWNED_TABLES) return null;
   if (!host.names("/run/systemd/units").includes("invocation:nftables.service")) return null;

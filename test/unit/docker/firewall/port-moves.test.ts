@@ -1,8 +1,8 @@
 // Which ports the host's firewalls would close if a container's network changed. nightly/docker-converting-ports.test.ts has real ones.
 import { describe, expect, it } from "vitest";
+import { type NetworkState, plannedState, portMoves } from "../../../../src/docker/firewall/port-moves.ts";
 import type { Bindings, Inspected } from "../../../../src/docker/mirror/answers.ts";
 import { DEFAULT_SETTINGS, type DockerSettings } from "../../../../src/docker/mirror/settings.ts";
-import { type NetworkState, plannedState, portMoves } from "../../../../src/docker/networks/port-moves.ts";
 import type { Entrance } from "../../../../src/nat/callers.ts";
 import { closings } from "../../../../src/nat/closings.ts";
 import { parseFilter } from "../../../../src/nat/iptables.ts";
@@ -113,6 +113,12 @@ describe("with ufw", () => {
     ],
     ["a rule that limits the port", { rules: withUfw(allow("-s 192.168.1.0/24"), allow(`-s 192.168.1.0/24 ${PORT}`)) }, DELIBERATE],
     ["a rule that denies the port", { rules: withUfw(`ufw-user-input ${PORT} -j DROP`) }, DELIBERATE],
+    [
+      "ufw's own rule against logging a port, as for Samba",
+      { rules: withUfw(`INPUT ${PORT} -j ufw-skip-to-policy-input`, "ufw-skip-to-policy-input -j DROP") },
+      ALLOW,
+    ],
+    ["a rule that denies a whole interface", { rules: withUfw("ufw-user-input -i eth0 -j DROP") }, ["ufw prepend allow 8080/tcp"]],
     ["ufw-docker, which has only admitted the LAN", { rules: withUfw(...UFW_DOCKER.state) }, ALLOW],
     ["ufw-docker on a public server", { rules: withUfw(...UFW_DOCKER.state), entrances: [{ ...LAN, cidr: "203.0.113.5/24" }] }, []],
     ["DOCKER-USER with one client", { rules: withUfw("DOCKER-USER ! -s 203.0.113.7/32 -i eth0 -j DROP") }, ALLOW],
