@@ -1,5 +1,5 @@
 // The commands that open a port before its network is recreated. They name neither the container's address nor a generated interface,
-// because both change. test/nightly/docker-converting-ports.test.ts runs them.
+// because both change.
 import { formatRange } from "../net/port-spec.ts";
 import type { Caller } from "./callers.ts";
 import { exemption, matchOf, portsOf, programOf } from "./closed-ports.ts";

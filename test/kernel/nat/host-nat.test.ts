@@ -248,7 +248,7 @@ it.each([
   let refusals = 1;
   native.setAnchor = async (rules) => {
     if (refusals-- > 0) throw Object.assign(new Error("refused"), { code });
-    if (rules !== null) covered.push(rules.gateways);
+    if (rules !== null) covered.push([...rules.gateways]);
     return null;
   };
   await apply("br-a");
