@@ -6,6 +6,7 @@ import type { Server as NetServer } from "node:net";
 import tls from "node:tls";
 import { promisify } from "node:util";
 import { acceptHttp2, isHttp2Server } from "./http2.ts";
+import { keepBody } from "./request-bodies.ts";
 import { type AcceptSettings, hasRoom, type Server } from "./server.ts";
 import { acceptTls } from "./tls.ts";
 
@@ -24,6 +25,7 @@ class Served {
     this.#server = server;
     this.#closeOwn = server.close.bind(server);
     this.#replaceState();
+    this.#replaceEmit();
     this.#replaceClosing();
   }
 
@@ -107,14 +109,19 @@ class Served {
   }
 
   /** The server's own `close` ends its idle connections and timers. It emits "close" at once, so that is held back. */
-  #replaceClosing(): void {
+  #replaceEmit(): void {
     const server = this.#server;
     const emit: (event: string, ...args: unknown[]) => boolean = server.emit.bind(server);
     server.emit = (event: string, ...args: unknown[]): boolean => {
+      keepBody(args[0]);
       if (event !== "close") return emit(event, ...args);
       this.#owesClose = this.#listeners.size > 0;
       return !this.#owesClose && emit(event, ...args);
     };
+  }
+
+  #replaceClosing(): void {
+    const server = this.#server;
     server.close = (callback) => {
       const open = this.#open();
       if (open.length === 0) return this.#closeOwn(callback);

@@ -95,6 +95,59 @@ describe("one of Node's servers", () => {
     expect(events).toEqual(["response", "close"]);
   });
 
+  describe.each([
+    { protocol: "HTTP", event: "request", header: "" },
+    { protocol: "HTTP", event: "checkContinue", header: "Expect: 100-continue\r\n" },
+    { protocol: "HTTPS", event: "request", header: "" },
+  ])("keeps the body of a paused request that it answers early ($protocol, $event)", ({ protocol, event, header }) => {
+    const isSecure = protocol === "HTTPS";
+    const REQUEST = `POST / HTTP/1.1\r\nHost: db\r\n${header}Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n3\r\ntwo\r\n0\r\n\r\n`;
+
+    function bodyAt(server: http.Server): Promise<string> {
+      return new Promise((resolve) => {
+        server.on(event, (request: http.IncomingMessage, response: http.ServerResponse) => {
+          let body = "";
+          request.on("data", (chunk) => {
+            body += chunk;
+          });
+          request.pause();
+          response.end(() => setImmediate(() => request.resume()));
+          request.on("end", () => resolve(body));
+        });
+      });
+    }
+
+    it("as on a port of the machine", async () => {
+      const server = isSecure ? https.createServer(identity) : http.createServer();
+      await once(server.listen(0, "127.0.0.1"), "listening");
+      const place = { host: "127.0.0.1", port: (server.address() as net.AddressInfo).port };
+      const client = isSecure ? tls.connect({ ...place, servername: "db", ca }) : net.connect(place);
+      onTestFinished(() => void server.close().closeAllConnections());
+      client.on("error", () => {}).write(REQUEST);
+      expect(await bodyAt(server)).toBe("onetwo");
+    });
+
+    it("on a program's port", async () => {
+      const { app, db } = lab();
+      const server = isSecure ? https.createServer(identity) : http.createServer();
+      db.listen(80, server);
+      const client = isSecure ? app.connectTls({ host: "db", port: 80, ca }) : app.connect(80, "db");
+      client.write(REQUEST);
+      expect(await bodyAt(server)).toBe("onetwo");
+    });
+  });
+
+  it("discards the body of a request that it answers without reading", async () => {
+    const { app, db } = lab();
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    db.listen(
+      80,
+      http.createServer((request, response) => request.on("end", resolve) && response.end()),
+    );
+    app.connect(80, "db").write("POST / HTTP/1.1\r\nHost: db\r\nContent-Length: 3\r\n\r\none");
+    await ended;
+  });
+
   it("counts its connections, and drops those beyond maxConnections", async () => {
     const { app, db } = lab();
     const server = net.createServer();
