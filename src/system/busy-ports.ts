@@ -69,19 +69,49 @@ export async function wouldSharePort(addresses: readonly string[], port: number)
   return (await Promise.all(addresses.map((address) => isBusy(address, port)))).includes(true);
 }
 
-/**
- * Call this after listening on an address. If that stands for all, a server that starts later could still take the clients of localhost.
- * So this listens there too, with a server from `create`. Null: there is no need, or no way.
- */
-export async function holdLoopback(address: string, port: number, create: () => Server): Promise<Server | null> {
-  const host = LOOPBACK.get(address);
-  if (IS_LINUX || host === undefined) return null;
-  const server = create().on("error", () => {});
-  try {
-    await once(server.listen({ host, port, exclusive: true }), "listening");
-    return server;
-  } catch {
-    // macOS lets only root listen on one address at a port below 1024. Other programs of the user can't either.
-    return null;
+/** Returns the addresses at which a later server could take clients. No server chooses a link-local one, and a Mac has a dozen. */
+export function addressesAtRisk(): string[] {
+  return IS_LINUX ? [] : nicAddresses().filter((address) => !/^fe80:/i.test(address));
+}
+
+/** A port that listens on all addresses would lose the clients of one address to a later server there. So this listens on each, too. */
+export class PortGuard {
+  readonly #address: string;
+  readonly #port: number;
+  readonly #create: () => Server;
+  /** By address. */
+  readonly #servers = new Map<string, Server>();
+
+  /** `address`: where the port listens. */
+  constructor(address: string, port: number, create: () => Server) {
+    this.#address = address;
+    this.#port = port;
+    this.#create = create;
+  }
+
+  /** Listens on those of the addresses that the port stands for, and on no others. Wait for one call before the next. */
+  async follow(addresses: readonly string[]): Promise<void> {
+    const wanted = LOOPBACK.has(this.#address) ? addresses.filter((one) => isIPv6(one) === isIPv6(this.#address)) : [];
+    for (const [host, server] of this.#servers) {
+      if (wanted.includes(host)) continue;
+      server.close();
+      this.#servers.delete(host);
+    }
+    for (const host of wanted) if (!this.#servers.has(host)) await this.#listen(host);
+  }
+
+  close(): void {
+    for (const server of this.#servers.values()) server.close();
+    this.#servers.clear();
+  }
+
+  async #listen(host: string): Promise<void> {
+    const server = this.#create().on("error", () => {});
+    try {
+      await once(server.listen({ host, port: this.#port, exclusive: true }), "listening");
+      this.#servers.set(host, server);
+    } catch {
+      // macOS lets only root listen on one address at a port below 1024. Other programs of the user can't either.
+    }
   }
 }

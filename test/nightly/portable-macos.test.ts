@@ -32,6 +32,10 @@ it("refuses to publish the port of a server on one NIC", async () => {
   expect(await scenario("publishBeside", "192.168.77.2", "")).toContain("address already in use");
 });
 
+it("keeps a later server on one NIC away from a published port", async () => {
+  expect(await scenario("listenBeside", "192.168.77.2")).toEqual({ during: expect.stringContaining("EADDRINUSE"), after: "ok" });
+});
+
 it("follows the DNS servers of a split VPN, unless the user names a file", async () => {
   const found = await scenario("splitDns", DNS_REPORT);
   await must("rm", DNS_REPORT);

@@ -1,13 +1,13 @@
 // The listening sockets of a portable host's published ports, one for each address and port. Changes happen one at a time.
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
-import { addressInUse, exhausted, forbidden, unavailable } from "../../base/errors.ts";
+import { addressInUse, exhausted, forbidden, orNull, unavailable } from "../../base/errors.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { someOf } from "../../base/text.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { HostPort } from "../../nat/types.ts";
 import { ANYWHERE, bracketed, isIpv6 } from "../../net/text.ts";
-import { holdLoopback, wouldSharePort } from "../../system/busy-ports.ts";
+import { addressesAtRisk, PortGuard, wouldSharePort } from "../../system/busy-ports.ts";
 import type { Place } from "../../tcp/errors.ts";
 import type { Budget } from "../relay/flows.ts";
 
@@ -34,8 +34,8 @@ export class Listeners {
   readonly #budget: Budget;
   readonly #accepted: (client: Socket, place: Place) => void;
   readonly #changes = new SerialQueue();
-  /** By `placeText`. A place has no server if the machine has no IPv6. */
-  readonly #open = new Map<string, { readonly place: Place; readonly servers: readonly Server[] }>();
+  /** By `placeText`. A server doesn't listen if the machine lacks its IP version. */
+  readonly #open = new Map<string, { readonly place: Place; readonly server: Server; readonly guard: PortGuard }>();
   /** The published ports that couldn't be opened, with the reasons. */
   readonly #closed = new Map<string, { readonly place: Place; readonly error: Error }>();
   #isOver = false;
@@ -68,10 +68,12 @@ export class Listeners {
     });
   }
 
-  /** Opens the ports that couldn't be opened, if they are free now. */
+  /** Opens the ports that couldn't be opened, if they are free now, and guards the open ones at the machine's new addresses. */
   retry(): Promise<void> {
     return this.#changes.run(async () => {
       for (const { place } of [...this.#closed.values()]) await this.#try(place);
+      const addresses = this.#open.size === 0 ? null : orNull(addressesAtRisk);
+      if (addresses !== null) for (const { guard } of this.#open.values()) await guard.follow(addresses);
     });
   }
 
@@ -104,25 +106,25 @@ export class Listeners {
       throw exhausted(`failed to bind host port ${placeText(place)}/tcp: a portable host listens on at most ${most} ports: publish fewer`);
     if (await wouldSharePort([address], port)) throw explain(place, { code: "EADDRINUSE" });
     const create = (): Server => createServer({ allowHalfOpen: true, pauseOnConnect: true }, (client) => this.#accepted(client, place));
-    const servers: Server[] = [];
+    // A client that can't be accepted only concerns that client.
+    const server = create().on("error", () => {});
     try {
-      const server = create();
       await once(server.listen({ host: address, port, ipv6Only: isIpv6(address), exclusive: true }), "listening");
-      // A client that can't be accepted only concerns that client.
-      servers.push(server.on("error", () => {}));
-      const onLoopback = await holdLoopback(address, port, create);
-      if (onLoopback !== null) servers.push(onLoopback);
     } catch (error) {
       const lacksIpv6 = address === "::" && (error as NodeJS.ErrnoException).code === "EAFNOSUPPORT";
       if (!lacksIpv6) throw explain(place, error as Error);
     }
-    this.#open.set(placeText(place), { place, servers });
+    const guard = new PortGuard(address, port, create);
+    this.#open.set(placeText(place), { place, server, guard });
     this.#budget.used++;
+    await guard.follow(orNull(addressesAtRisk) ?? []);
   }
 
   /** The port is free at once. Its connections stay. */
   #release(key: string): void {
-    for (const server of this.#open.get(key)!.servers) server.close();
+    const { server, guard } = this.#open.get(key)!;
+    server.close();
+    guard.close();
     this.#open.delete(key);
     this.#budget.used--;
   }

@@ -4,6 +4,7 @@ const { once } = require("node:events");
 const { createSocket } = require("node:dgram");
 const { writeFileSync } = require("node:fs");
 const net = require("node:net");
+const os = require("node:os");
 const { join } = require("node:path");
 const { setTimeout: pause } = require("node:timers/promises");
 const dnsPacket = require("dns-packet");
@@ -36,7 +37,7 @@ const publish = (host, hostAddress, hostPortFirst) =>
     name: "vm",
     machine: {},
     attachments: [{ network: "lab" }],
-    publish: [{ hostAddress, hostPortFirst, portFirst: 80 }],
+    publish: [{ hostAddress: hostAddress || undefined, hostPortFirst, portFirst: 80 }],
   });
 
 const SCENARIOS = {
@@ -54,6 +55,23 @@ const SCENARIOS = {
       const during = await outcomeOf(listen(place));
       await host.sandbox.remove({ sandbox: "vm", force: true });
       return { during, after: await outcomeOf(listen(place)) };
+    }),
+
+  /** Gives a NIC one more address while a port is published. Waits until the host listens there, and then starts a server. */
+  listenAtNewAddress: (address) =>
+    withHost(async (host) => {
+      const { sandbox } = await publish(host, "", 0);
+      const port = sandbox.ports[0].hostPort;
+      const before = os.networkInterfaces();
+      os.networkInterfaces = () => ({ ...before, en9: [{ address, cidr: `${address}/32`, family: "IPv4", internal: false }] });
+      const { listen: listenNow } = net.Server.prototype;
+      await new Promise((resolve) => {
+        net.Server.prototype.listen = function (options) {
+          if (options.host === address) this.once("listening", resolve);
+          return listenNow.call(this, options);
+        };
+      });
+      return await outcomeOf(listen({ host: address, port }));
     }),
 
   /** Lets a program forward the port of a server. */

@@ -39,6 +39,10 @@ describe("a published port", () => {
   it.each(["127.0.0.1", "::1"])("keeps a later server away from %s, until it is withdrawn", async (server) => {
     expect(await scenario(["listenBeside", server])).toEqual({ during: expect.stringContaining("EADDRINUSE"), after: "ok" });
   });
+
+  it("keeps a later server away from an address that a NIC has got since", async () => {
+    expect(await scenario(["listenAtNewAddress", "127.0.0.9"])).toContain("EADDRINUSE");
+  });
 });
 
 it("doesn't let a program forward the port of a server for all addresses", async () => {
