@@ -139,6 +139,60 @@ describe("a forwarded port", () => {
   });
 });
 
+describe("a client whose target can't be reached yet", () => {
+  const BETWEEN = { from: [{ name: "app" }], to: [{ name: "db" }], both: true };
+  /** Long enough to count as waiting. */
+  const WAITS_MS = 400;
+
+  /** The server answers "done" to each complete request. */
+  async function recorded() {
+    const requests: string[] = [];
+    const answer = async (socket: Socket): Promise<void> => {
+      requests.push(String(await readAll(socket)).slice(0, 20));
+      socket.end("done");
+    };
+    return { ...(await path((socket) => void answer(socket.on("error", () => {})))), requests };
+  }
+
+  it.each([
+    { address: "127.0.0.1", bytes: 10 },
+    { address: "::1", bytes: 10 },
+    { address: "127.0.0.1", bytes: 2e6 },
+  ])("delivers nothing after it has given up, with $bytes bytes from $address", async ({ address, bytes }) => {
+    const { api, local, port, requests } = await recorded();
+    // Names and MAC addresses are known from here on, so both clients send their SYNs at once.
+    await answerOf(localClient(port), "first");
+    const accepted = vi.fn();
+    local.server.on("connection", accepted);
+    const cut = await api.fault.add({ ...BETWEEN, cut: true });
+    const client = localClient(port, address);
+    client.write("x".repeat(bytes));
+    // This one only half-closes. It repeats its SYN right after the first one would.
+    const later = answerOf(localClient(port, address), "later");
+    await wait(WAITS_MS);
+    client.destroy();
+    await wait(WAITS_MS);
+    await cut.heal();
+    expect(await later).toBe("done");
+    expect(requests).toEqual(["first", "later"]);
+    expect(accepted).toHaveBeenCalledOnce();
+  });
+
+  it("gets its answer over a slow path if it only half-closes", async () => {
+    const { api, port } = await recorded();
+    await api.fault.add({ ...BETWEEN, delayMs: WAITS_MS });
+    expect(await answerOf(localClient(port))).toBe("done");
+  });
+
+  it("delivers what it has sent over a slow path if it never waited for an answer", async () => {
+    const { api, app, requests } = await recorded();
+    await api.fault.add({ ...BETWEEN, delayMs: WAITS_MS });
+    const client = localClient(await app.forward("db:7", { allowOtherUsers: true }));
+    client.write("note", () => client.destroy());
+    await expect.poll(() => requests, { timeout: 20_000 }).toEqual(["note"]);
+  });
+});
+
 describe("a served port", () => {
   it("resets clients while the local server is down, and ends with its signal", async () => {
     const { app, db } = await twoPrograms();
@@ -188,6 +242,7 @@ it("refuses invalid arguments", async () => {
   await refuses(app.forward("db:7", 7 as never), /^invalid options 7/);
   await refuses(app.forward("db:7", { host: "0.0.0.0" } as never), /^unknown option host/);
   await refuses(app.forward("db:7", { port: 65536 }), /^invalid port 65536/);
+  await refuses(app.forward("db:7", { allowOtherUsers: "false" as never }), /^invalid allowOtherUsers 'false'/);
   await refuses(app.forward("db:7", { signal: {} as never }), /^invalid signal/);
   await refuses(app.forward("db:7", { onError: 1 as never }), /^invalid onError/);
 });

@@ -5,6 +5,7 @@ import { addressInUse, forbidden } from "../../base/errors.ts";
 import { LOOPBACK_ADDRESSES, listenOnLoopback } from "../../base/loopback.ts";
 import { wouldSharePort } from "../../system/busy-ports.ts";
 import { IS_MACOS } from "../../system/name.ts";
+import { watchWaiting } from "../../system/waiting-clients.ts";
 import { reset, splice } from "../splice.ts";
 import type { Dialer } from "./dialer.ts";
 import { AIRPLAY_PORTS, otherPort, type PortPair } from "./specs.ts";
@@ -54,9 +55,13 @@ export async function listenLocally(wanted: number, create: () => Server, advice
 /** Opens the pair's local port, whose connections go to its target. */
 export function forwardPort(dialer: Dialer, pair: PortPair): Promise<Listening> {
   const accept = async (socket: Socket): Promise<void> => {
+    // The client is also read while the link is down, because it may give up meanwhile.
+    const { sent, stopWatching } = watchWaiting(socket);
     const connection = await dialer.dial(pair);
-    if (typeof connection === "string") reset(socket);
-    else splice(socket, connection.channel);
+    if (typeof connection === "string") return reset(socket);
+    splice(socket, connection.channel, sent);
+    await connection.failure;
+    stopWatching();
   };
   const create = (): Server => createServer({ allowHalfOpen: true, noDelay: true, pauseOnConnect: true }, (socket) => void accept(socket));
   return listenLocally(pair.local, create, `choose another, as in ${otherPort(pair)}`);

@@ -25,13 +25,15 @@ export interface DialOptions extends SocketOptions {
 export interface RelayOptions {
   /** Closes the port, and resets its connections. */
   readonly signal?: AbortSignal | undefined;
-  /** Gets the reason if a client is reset because the target can't be reached. By default, each error code causes one process warning. */
+  /** Gets the reason if a client is refused, or its target can't be reached. By default, each error code causes one process warning. */
   readonly onError?: ((error: NodeJS.ErrnoException) => void) | undefined;
 }
 
 export interface ForwardOptions extends RelayOptions {
   /** The local port. The default is a free one. */
   readonly port?: number | undefined;
+  /** Admits every user of the machine. By default, Linux only admits this process's user. Other systems always admit all. */
+  readonly allowOtherUsers?: boolean | undefined;
 }
 
 /** A sandbox whose sockets are in this process. */
@@ -50,7 +52,7 @@ export interface Program extends AsyncDisposable {
   socket(options?: SocketOptions): TcpSocket;
   /** Passes the connections to a port to a function, or to a server of node:http, node:https, node:tls or node:net. */
   listen(port: number | TcpListenOptions, handler?: NetServer | ((socket: TcpSocket) => void)): TcpServer;
-  /** Opens a port of localhost that leads to a target such as "db:5432", and returns its number. Every local user can connect to it. */
+  /** Opens a port of localhost that leads to a target such as "db:5432", and returns its number. */
   forward(target: string, options?: ForwardOptions): Promise<number>;
   /** Passes the connections to a port on to a server at localhost, given as 3000 or as "127.0.0.1:3000". Returns the program's port. */
   serve(port: number, server: number | string, options?: RelayOptions): Promise<number>;

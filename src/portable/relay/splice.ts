@@ -1,6 +1,7 @@
 // Joins a connection of the host with one of a sandbox. Each direction ends separately and goes as fast as its reader. If one connection
 // fails, the other is reset, so that a truncated stream never looks complete.
 import type { Socket } from "node:net";
+import type { Readable } from "node:stream";
 import type { TcpSocket } from "../../tcp/types.ts";
 
 /** A machine that is switched off ends no connection, which would keep its socket for ever. */
@@ -14,20 +15,20 @@ export function reset(socket: Socket | TcpSocket): void {
   else socket.resetAndDestroy();
 }
 
-function pass(from: Socket | TcpSocket, to: Socket | TcpSocket): void {
+function pass(from: Socket | TcpSocket, to: Socket | TcpSocket, sent: Readable = from): void {
   const closed = (): void => {
     if (!from.readableEnded || !from.writableFinished) reset(to);
   };
   from.on("error", () => {}); // "close" follows
   from.setNoDelay(true);
   from.setKeepAlive(true, KEEP_ALIVE_MS);
-  from.pipe(to);
+  sent.pipe(to);
   if (from.destroyed) closed();
   else from.once("close", closed);
 }
 
-/** Both must allow half-open connections. */
-export function splice(outside: Socket, inside: TcpSocket): void {
-  pass(outside, inside);
+/** Both must allow half-open connections. `sent`: the outside's data, if that is already being read. */
+export function splice(outside: Socket, inside: TcpSocket, sent?: Readable): void {
+  pass(outside, inside, sent);
   pass(inside, outside);
 }

@@ -40,6 +40,10 @@ export class ForwardRig {
   /** What the next logins throw. */
   readonly failures: Error[] = [];
   logins = 0;
+  /** Logins wait for this. */
+  hostAnswers: Promise<void> = Promise.resolve();
+  /** Lookups wait for this, and so their connections aren't open yet. */
+  targetAnswers: Promise<void> = Promise.resolve();
   /** Settles when the link gives up. */
   kept!: Promise<void>;
   readonly #stopped = new AbortController();
@@ -51,7 +55,13 @@ export class ForwardRig {
   private constructor(grant: Pick<Hello, "targets" | "subnets">) {
     this.#grant = grant;
     const say = (text: string): void => void this.said.push(text);
-    this.#link = new Link({ host: "db-1", sshLogin: "db-1", login: () => this.#login(), say, signal: this.#stopped.signal });
+    this.#link = new Link({
+      host: "db-1",
+      sshLogin: "db-1",
+      login: () => this.hostAnswers.then(() => this.#login()),
+      say,
+      signal: this.#stopped.signal,
+    });
     this.#dialer = new Dialer(this.#link, say);
   }
 
@@ -76,8 +86,11 @@ export class ForwardRig {
       ...{ user: "anna", sandbox: "anna-3f2a", network: "shop", zone: "docker-3f2a", names: this.names },
       ...{ service: null, servedByOther: null, takesAddresses: false, ...this.#grant },
     };
-    const lookup = (name: string): Promise<string[]> =>
-      findName(this.names, "docker-3f2a", name) ? Promise.resolve(["127.0.0.1"]) : Promise.reject(new DialError("no-name"));
+    const lookup = async (name: string): Promise<string[]> => {
+      await this.targetAnswers;
+      if (!findName(this.names, "docker-3f2a", name)) throw new DialError("no-name");
+      return ["127.0.0.1"];
+    };
     const ask = (() => Promise.resolve(this.names)) as Ask;
     const ended = runForwarder(stdin, stdout, { hello, ask, lookup, signal: new AbortController().signal }).then(() => 0);
     return Promise.resolve({ child: { stdin, stdout, kill() {} }, ended, release() {} } as unknown as RemoteWeft);

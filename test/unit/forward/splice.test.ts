@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { Readable } from "node:stream";
 import { buffer, text } from "node:stream/consumers";
+import { setTimeout as wait } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { SshError } from "../../../src/remote/errors.ts";
 import { ForwardRig, tcpServer } from "../../support/remote/forward-rig.ts";
@@ -27,6 +28,29 @@ function flood(socket: Socket, all: Socket[]): void {
     },
   }).pipe(socket);
 }
+
+describe.each(["hostAnswers", "targetAnswers"] as const)("until %s", (what) => {
+  /** Long enough to count as waiting. */
+  const WAITS_MS = 500;
+
+  it("a client that gives up delivers nothing, and one that half-closes gets its answer", async () => {
+    const rig = await ForwardRig.start();
+    const requests: string[] = [];
+    const port = await rig.forward(await tcpServer((socket) => echo(socket.on("data", (chunk) => requests.push(String(chunk))))));
+    const { promise, resolve } = Promise.withResolvers<void>();
+    rig[what] = promise;
+    if (what === "hostAnswers") rig.cut();
+    const impatient = open(port);
+    impatient.write("abandoned");
+    const patient = ask(port, "patient");
+    await wait(WAITS_MS);
+    impatient.destroy();
+    await wait(WAITS_MS);
+    resolve();
+    expect([await patient, await ask(port, "later")]).toEqual(["patient", "later"]);
+    expect(requests).toEqual(["patient", "later"]);
+  });
+});
 
 describe("a connection", () => {
   it("carries more than all windows in both directions at once, unchanged", async () => {

@@ -59,8 +59,10 @@ export function checkOptions(options: ForwardOptions, known: readonly (keyof For
   if (typeof options !== "object" || options === null) throw invalidArgument(`invalid options ${shown(options)}: ${remedy}`);
   const unknown = Object.keys(options).find((key) => !known.includes(key as keyof ForwardOptions));
   if (unknown !== undefined) throw invalidArgument(`unknown option ${unknown}: ${remedy}`);
-  const { port, signal, onError } = options;
+  const { port, allowOtherUsers, signal, onError } = options;
   if (port !== undefined) checkOwnPort(port);
+  if (allowOtherUsers !== undefined && typeof allowOtherUsers !== "boolean")
+    throw invalidArgument(`invalid allowOtherUsers ${shown(allowOtherUsers)}: use true or false`);
   if (signal !== undefined && typeof signal?.addEventListener !== "function")
     throw invalidArgument(`invalid signal ${shown(signal)}: use the signal of an AbortController`);
   if (onError !== undefined && typeof onError !== "function") throw invalidArgument(`invalid onError ${shown(onError)}: use a function`);

@@ -10,12 +10,14 @@ import type { Socket } from "node:net";
 import { systemTimers } from "../../../base/clock.ts";
 import { addressInUse, forbidden } from "../../../base/errors.ts";
 import { linkedController, onAbort } from "../../../base/waiting.ts";
+import { watchWaiting } from "../../../system/waiting-clients.ts";
 import { abortError } from "../../../tcp/errors.ts";
 import type { TcpSocket } from "../../../tcp/types.ts";
 import type { ForwardOptions, Program, RelayOptions } from "../../library/program.ts";
 import { reset, splice } from "../../relay/splice.ts";
-import { checkOptions, checkOwnPort, parseLocalServer, parseTarget } from "./arguments.ts";
+import { checkOptions, checkOwnPort, parseLocalServer, parseTarget, type Target } from "./arguments.ts";
 import { connectLocally, type LocalServer, listenLocally } from "./localhost.ts";
+import { whyStranger } from "./own-user.ts";
 
 type Report = (error: NodeJS.ErrnoException) => void;
 
@@ -59,16 +61,14 @@ export class Forwarding {
   /** As in `Program`. */
   async forward(text: string, options: ForwardOptions = {}): Promise<number> {
     const target = parseTarget(text);
-    checkOptions(options, ["port", "signal", "onError"]);
-    const { port = 0, signal, onError = warnOnce(`forward("${text}")`) } = options;
+    checkOptions(options, ["port", "allowOtherUsers", "signal", "onError"]);
+    const { port = 0, allowOtherUsers = false, signal, onError = warnOnce(`forward("${text}")`) } = options;
     this.#checkOpen(signal);
+    const report = (error: Error): void => {
+      if (!this.#closed.signal.aborted) process.nextTick(onError, error);
+    };
     const local = await listenLocally(port, (client) => {
-      const inside = this.#program.connect({ ...target, allowHalfOpen: true });
-      const failed = (error: Error): void => {
-        if (!this.#closed.signal.aborted) process.nextTick(onError, error);
-      };
-      inside.once("error", failed).once("connect", () => inside.off("error", failed));
-      splice(client, inside);
+      void this.#passToTarget(client, target, allowOtherUsers, report);
       resetOnAbort(client, signal);
     });
     this.#atEnd(signal, local.close);
@@ -129,6 +129,18 @@ export class Forwarding {
   /** Closes the ports. Their connections end with the program's sockets, so written data can still arrive. */
   close(): void {
     this.#closed.abort();
+  }
+
+  async #passToTarget(client: Socket, target: Target, allowOtherUsers: boolean, report: Report): Promise<void> {
+    client.on("error", () => {}); // "close" follows
+    const { sent, stopWatching } = watchWaiting(client);
+    const refusal = allowOtherUsers ? null : await whyStranger(client);
+    if (client.destroyed) return;
+    if (refusal !== null) report(refusal);
+    if (refusal !== null || this.#closed.signal.aborted) return reset(client);
+    const inside = this.#program.connect({ ...target, allowHalfOpen: true });
+    inside.once("error", report).once("connect", () => inside.off("error", report));
+    splice(client, inside.once("connect", stopWatching), sent);
   }
 
   #atEnd(signal: AbortSignal | undefined, close: () => void): void {
