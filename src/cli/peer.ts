@@ -46,6 +46,12 @@ interface AddFlags {
   readonly peerId?: string;
 }
 
+/** The API takes an empty name for all networks, so an unset variable must not get there. */
+function networkName(text: string): string {
+  if (text === "") throw new UsageError("--network is empty: name a network, or leave out the option to mean all overlay networks");
+  return text;
+}
+
 async function add(session: CliSession, address: string, flags: AddFlags): Promise<void> {
   if (flags.keyFile !== undefined && flags.saFile !== undefined) throw new UsageError("use --key-file or --sa-file, not both");
   const read = async (flag: string, path: string | undefined): Promise<Buffer> =>
@@ -87,7 +93,7 @@ function registerAdd(peer: Command, host: CliRun): void {
     ],
     run: (session, [address], flags) => add(session, address!, flags),
   })
-    .option("--network <network>", "add it only to this network (default: all overlay networks)")
+    .option("--network <network>", "add it only to this network (default: all overlay networks)", networkName)
     .option("--port <port>", "UDP port on which it receives VXLAN (default: the same as this host)", integer("--port", 1, 65535))
     .option("--key-file <file>", "the pair's key file, from `weft cluster keys new --handshake`; - for stdin")
     .option("--sa-file <file>", "file with security associations as JSON, see docs/peers.md; - for stdin")
@@ -109,7 +115,7 @@ function registerRemove(peer: Command, host: CliRun): void {
     },
   })
     .alias("remove")
-    .option("--network <network>", "network that was given to `weft peer add`");
+    .option("--network <network>", "network that was given to `weft peer add`", networkName);
 }
 
 function registerList(peer: Command, host: CliRun): void {

@@ -569,6 +569,12 @@ describe("other commands", () => {
     expect(await weft(["peer", "add", "--port", "0", "192.0.2.3"])).toMatchObject({ code: 2 });
   });
 
+  it.each(["add", "rm"])("peer %s takes an empty --network for a mistake, and not for all networks", async (command) => {
+    const stderr = expect.stringContaining("--network is empty: name a network, or leave out the option");
+    expect(await weft(["peer", command, "--network", "", "192.0.2.3"])).toMatchObject({ code: 2, stderr });
+    expect(api.controller.requests).toEqual([]);
+  });
+
   it("status, version, info", async () => {
     expect((await weft(["status"])).stdout).toMatch(/^state {9}serving, process \d+, up /);
     expect((await weft(["status", "--format", "{{.State}} {{.NodeName}}"])).stdout).toBe("serving node-a\n");
