@@ -40,6 +40,7 @@ import type { PortSpec__Output } from "./generated/weft/v1/PortSpec.ts";
 import type { ProcessId__Output } from "./generated/weft/v1/ProcessId.ts";
 import type { Program } from "./generated/weft/v1/Program.ts";
 import type { Sandbox } from "./generated/weft/v1/Sandbox.ts";
+import { unsetAmong } from "./unset.ts";
 
 /** Leaves out empty fields, for requests whose fields are optional. */
 export function present<T extends Record<string, unknown>>(fields: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
@@ -193,6 +194,7 @@ export function sandboxMessage(
     environment: [...record.environment],
     egress: [...(record.egress ?? [])],
     ingress: [...(record.ingress ?? [])],
+    unset: unsetAmong({ egress: record.egress, ingress: record.ingress }),
     engine: record.engine ?? "",
     containerId: record.container?.id ?? "",
     logPath: sandboxLogPath(stateDir, record.id),

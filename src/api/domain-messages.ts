@@ -2,6 +2,7 @@
 import type { Domain } from "../net/domain.ts";
 import type { ServiceDomain } from "../records/records.ts";
 import type { Domain__Output } from "./generated/weft/v1/Domain.ts";
+import { unsetAmong } from "./unset.ts";
 
 /** The controller checks it. */
 export const domainOf = (message: Domain__Output): Domain => ({
@@ -38,6 +39,7 @@ export const domainRequest = (domain: Domain): Domain__Output => ({
   token: domain.passesToken ?? false,
   preflight: domain.passesPreflights ?? false,
   loginService: "",
+  unset: [],
 });
 
 /** For an answer, without the hashes of passwords. */
@@ -45,4 +47,5 @@ export const domainMessage = (domain: ServiceDomain): Domain__Output => ({
   ...domainRequest(domain),
   passwords: Object.fromEntries(Object.keys(domain.passwords ?? {}).map((user) => [user, ""])),
   loginService: domain.login?.service ?? "",
+  unset: unsetAmong({ from: domain.from, passwords: domain.passwords, auth: domain.auth }),
 });

@@ -99,6 +99,9 @@ export function networkHandlers(controller: Controller): AllHandlers["network"] 
       return { networks: removed.map(networkMessage) };
     },
     async Expose(request) {
+      if (request.all && request.from.length > 0) throw invalidArgument("from and all can't be combined: set one of them");
+      if (!request.all && request.from.length === 0)
+        throw invalidArgument("from has no clients: list them, set all to admit everybody, or call Hide to admit nobody");
       const { network, routes, warnings } = await controller.networks.expose(request.network, request.from);
       return { network: networkMessage(network), routes: [...routes], warnings: messagesOf(warnings, controller.names) };
     },

@@ -33,14 +33,24 @@ export const selectorOf = (message: PolicySelector__Output | null): Selector => 
     : {}),
 });
 
+/** A selector that is empty by accident, as from an unset variable, must not select everything. `field` names it in errors. */
+function checkedSelector(policy: string, field: string, message: PolicySelector__Output | null): Selector {
+  const selector = selectorOf(message);
+  if (Object.keys(selector).length === 0 && !message?.all)
+    throw invalidArgument(`policy ${policy}: the selector in ${field} is empty: specify a name or labels, or set all to select everything`);
+  if (selector.expressions?.some(({ key }) => key === ""))
+    throw invalidArgument(`policy ${policy}: a condition in ${field} has an empty key: specify the label's key`);
+  return selector;
+}
+
 function peerOf(policy: string, { sandboxes, networks, prefix, except }: PolicyPeer__Output): PolicyPeer {
   if (prefix !== "") return { kind: "prefix", prefix, except };
   if (sandboxes === null && networks === null)
     throw invalidArgument(`policy ${policy}: empty peer: specify sandboxes, networks or a prefix`);
   return {
     kind: "sandboxes",
-    selector: withComposeLabels(selectorOf(sandboxes)),
-    ...(networks === null ? {} : { networks: selectorOf(networks) }),
+    selector: sandboxes === null ? {} : withComposeLabels(checkedSelector(policy, "sandboxes", sandboxes)),
+    ...(networks === null ? {} : { networks: checkedSelector(policy, "networks", networks) }),
   };
 }
 
@@ -49,16 +59,16 @@ export const portsOf = ({ protocol, first, last }: PolicyPorts__Output): PolicyP
   ...{ first, last },
 });
 
-const rulesOf = (policy: string, rules: readonly PolicyRule__Output[]): PolicyRule[] =>
-  rules.map(({ peers, ports }) => ({
-    peers: peers.map((peer) => peerOf(policy, peer)),
-    ports: ports.map(portsOf),
-  }));
+function ruleOf(policy: string, { peers, allPeers, ports }: PolicyRule__Output): PolicyRule {
+  if (peers.length === 0 && !allPeers)
+    throw invalidArgument(`policy ${policy}: a rule has no peers: remove the rule to allow nobody, or set all_peers to allow everybody`);
+  return { peers: peers.map((peer) => peerOf(policy, peer)), ports: ports.map(portsOf) };
+}
 
 const policyOf = ({ name, subject, ingress, egress }: Policy__Output): NewPolicy => ({
-  ...{ name, subject: withComposeLabels(selectorOf(subject)) },
-  ...(ingress && { ingress: rulesOf(name, ingress.rules) }),
-  ...(egress && { egress: rulesOf(name, egress.rules) }),
+  ...{ name, subject: withComposeLabels(checkedSelector(name, "subject", subject)) },
+  ...(ingress && { ingress: ingress.rules.map((rule) => ruleOf(name, rule)) }),
+  ...(egress && { egress: egress.rules.map((rule) => ruleOf(name, rule)) }),
 });
 
 /** For a container with `network_mode: service:vpn`, returns vpn's container, whose lists apply. Otherwise it returns `name`. */

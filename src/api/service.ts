@@ -30,6 +30,7 @@ import type { Sleep__Output } from "./generated/weft/v1/Sleep.ts";
 import type { UpdateServiceRequest__Output } from "./generated/weft/v1/UpdateServiceRequest.ts";
 import { filtered, hasLabel, inNaturalOrder, type Matchers, matching } from "./lists.ts";
 import type { AllHandlers } from "./server.ts";
+import { unsetAmong } from "./unset.ts";
 import { messagesOf, warningFields } from "./warnings.ts";
 
 const MATCHERS: Matchers<ServiceSummary | ServiceView> = {
@@ -135,6 +136,7 @@ function serviceMessage(
     domains: (record.domains ?? []).map(domainMessage),
     passwordUsers: Object.keys(passwordsOf(record)).sort(),
     auth: record.auth === undefined ? "" : authText(record.auth),
+    unset: unsetAmong({ auth: record.auth }),
     sleep: record.sleep === undefined ? null : { ...record.sleep, wakeBy: [...record.sleep.wakeBy] },
   };
 }
@@ -159,12 +161,19 @@ const sleepRequest = ({ afterMs, way, wakeTimeoutMs, wakeBy }: Sleep__Output): S
 
 const networkRequest = ({ network, ipv4, ipv6 }: ServiceNetworkRequest__Output) => ({ network, ...present({ ipv4, ipv6 }) });
 
-const domainChanges = ({ domainAdd, domainRemove, passwordAdd, passwordRemove, auth }: UpdateServiceRequest__Output): DomainChanges => ({
+const domainChanges = ({
+  domainAdd,
+  domainRemove,
+  passwordAdd,
+  passwordRemove,
+  auth,
+  noAuth,
+}: UpdateServiceRequest__Output): DomainChanges => ({
   ...(domainAdd.length > 0 && { domainAdd: domainAdd.map(domainOf) }),
   ...(domainRemove.length > 0 && { domainRemove: domainRemove.map(domainOf) }),
   ...(Object.keys(passwordAdd).length > 0 && { passwordAdd }),
   ...(passwordRemove.length > 0 && { passwordRemove }),
-  ...(typeof auth === "string" && { auth: auth || null }),
+  ...((typeof auth === "string" || noAuth) && { auth: auth || null }),
 });
 
 export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "reconciler">): AllHandlers["service"] {
@@ -221,6 +230,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
       if (noHealth && health !== null) throw invalidArgument("health and no_health can't be combined: set one of them");
       const { sleep, noSleep } = request;
       if (noSleep && sleep !== null) throw invalidArgument("sleep and no_sleep can't be combined: set one of them");
+      if (request.noAuth && request.auth) throw invalidArgument("auth and no_auth can't be combined: set one of them");
       const changes: UpdateServiceRequest = {
         ...{ networkAdd: request.networkAdd.map(networkRequest), networkRemove, aliasAdd, aliasRemove, labelRemove },
         ...{ publishAdd: request.publishAdd.map(portSpec), publishRemove: request.publishRemove.map(portSpec) },

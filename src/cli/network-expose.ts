@@ -15,7 +15,7 @@ export function registerExpose(parent: Command, host: CliRun): void {
       "weft network hide shop                           # undoes both",
     ],
     async run(session, [reference], { from = [] }) {
-      const response = await session.client.call("network", "Expose", { network: reference!, from });
+      const response = await session.client.call("network", "Expose", { network: reference!, from, all: from.length === 0 });
       const { network, routes, warnings } = response;
       session.reportWarnings(warnings);
       if (session.format !== "table")

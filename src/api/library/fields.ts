@@ -16,22 +16,43 @@ const NUMBER = /^(double|float|[su]?int|s?fixed)/;
 
 /** The objects of responses, with the fields that they came with. */
 const received = new WeakMap<object, readonly string[]>();
+/** The fields `unset` of responses. */
+const unsetLists = new WeakSet<object>();
+/** The lists and maps that these name, with their names. */
+const unsetFields = new WeakMap<object, string>();
 
-const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
+export const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
 function shown(value: unknown): string {
   if (Array.isArray(value)) return "a list";
   if (isObject(value)) return "an object";
   if (typeof value === "function") return "a function";
   return typeof value === "string" ? JSON.stringify(value) : String(value);
 }
-const refused = (why: string): WeftError => invalidArgument(`invalid request: ${why}`);
+export const refused = (why: string): WeftError => invalidArgument(`invalid request: ${why}`);
 
 /** Notes the objects in a response, and returns it. */
 export function remember<T>(response: T): T {
   if (!isObject(response) || response instanceof Uint8Array) return response;
   if (!Array.isArray(response)) received.set(response, Object.keys(response));
+  if (Array.isArray(response.unset)) rememberUnset(response, response.unset);
   for (const value of Object.values(response)) remember(value);
   return response;
+}
+
+function rememberUnset(message: Readonly<Record<string, unknown>>, unset: readonly string[]): void {
+  unsetLists.add(unset);
+  for (const key of unset) if (isObject(message[key])) unsetFields.set(message[key], key);
+}
+
+/**
+ * Reports whether an empty field is that of a response, and not one that the program has emptied. A response lists such fields in `unset`.
+ * A list or a map must also be the response's own, unless the whole object is a copy, as from JSON.
+ */
+export function cameUnset(message: Readonly<Record<string, unknown>>, key: string): boolean {
+  const { unset, [key]: value } = message;
+  if (isObject(value) && unsetFields.get(value) === key) return true;
+  const isListed = Array.isArray(unset) && unset.includes(key);
+  return isListed && (!isObject(value) || !unsetLists.has(unset));
 }
 
 /** A response also has a property for each oneof, which names the field that is set. */

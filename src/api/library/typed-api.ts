@@ -2,6 +2,7 @@
 import type { ApiClient } from "../client.ts";
 import type { CallOptions, Services } from "../generated/library.ts";
 import { requestTypeOf, SERVICES } from "../proto.ts";
+import { withoutOpenings } from "./empty-values.ts";
 import { type Events, withFollow } from "./events.ts";
 import { type Faults, withHandles } from "./faults.ts";
 import { checkRequest, remember } from "./fields.ts";
@@ -13,16 +14,21 @@ interface Client extends Pick<ApiClient, "closed" | "isRemote"> {
   stream(service: keyof Services, method: never, request: never, signal?: AbortSignal): AsyncIterable<unknown>;
 }
 
+/** Returns the request to send. Throws INVALID_ARGUMENT. */
+function prepared(path: string, request: object): never {
+  const name = requestTypeOf(path);
+  checkRequest(name, request);
+  return withoutOpenings(name, request) as never;
+}
+
 function methodsOf(client: Client, service: keyof Services): object {
   const methods = Object.entries(SERVICES[service]).map(([name, { path, responseStream }]) => {
     const key = name.replace(/^./, (letter) => letter.toLowerCase());
     async function call(request = {}, { signal }: CallOptions = {}): Promise<unknown> {
-      checkRequest(requestTypeOf(path), request);
-      return remember(await client.call(service, name as never, request as never, { signal }));
+      return remember(await client.call(service, name as never, prepared(path, request), { signal }));
     }
     async function* stream(request = {}, { signal }: CallOptions = {}): AsyncGenerator<unknown> {
-      checkRequest(requestTypeOf(path), request);
-      for await (const response of client.stream(service, name as never, request as never, signal)) yield remember(response);
+      for await (const response of client.stream(service, name as never, prepared(path, request), signal)) yield remember(response);
     }
     return [key, responseStream ? stream : call];
   });

@@ -78,7 +78,7 @@ export function machineCases(daemon: () => Promise<Api>): void {
     expect(await a.ask(b.address, 8, "?")).toBe("refused");
     await expect.poll(async () => (await api.sandbox.listRefused({ sandbox: "a" })).destinations).toMatchObject([{ count: "1" }]);
     await api.sandbox.update({ sandbox: "a", noEgress: true });
-    const ingress = { rules: [{ ports: [{ protocol: "udp", first: 8, last: 8 }] }] };
+    const ingress = { rules: [{ allPeers: true, ports: [{ protocol: "udp", first: 8, last: 8 }] }] };
     await api.policy.apply({ network, policies: [{ name: "only-8", subject: { name: "b" }, ingress }] });
     expect(await a.ask(b.address, 8, "?")).toBe("here");
     expect(await a.ask(b.address, 7, "?", BRIEFLY_MS)).not.toBe("here");
