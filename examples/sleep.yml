@@ -1,4 +1,4 @@
-# A site and its cache, which only run while they are in use.
+# A site that only runs while it is in use. Its cache stays awake, and keeps the network in use.
 # Run `docker compose -f sleep.yml up -d`, and visit port 8080.
 services:
   app:
@@ -12,8 +12,6 @@ services:
   cache:
     image: redis
     restart: unless-stopped
-    labels:
-      weft.sleep: 30m
 networks:
   default:
     driver: weft

@@ -4,16 +4,20 @@
 import { existsSync } from "node:fs";
 import type { Said } from "../base/phrase.ts";
 import type { CnmController } from "../controller/controller.ts";
+import type { Listed } from "../docker/mirror/answers.ts";
 import { DockerApi, ifUnknown } from "../docker/mirror/api.ts";
+import { anonymousData } from "../docker/sleep/anonymous-volumes.ts";
 import { awaitHealth, type HealthConfig } from "../docker/sleep/early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "../docker/sleep/engine-sleeper.ts";
 import { isPod } from "../projects/labels.ts";
 import type { Id, SandboxRecord, SleepMode } from "../records/records.ts";
+import { hasAttachedClient } from "./podman-attached.ts";
 import { applyPodmanLabels } from "./podman-labels.ts";
 
 /** What only podman's own description of a container has. */
 interface PodmanAnswer extends StateAnswer {
   readonly Pod?: string;
+  readonly State?: NonNullable<StateAnswer["State"]> & { readonly ConmonPid?: number };
   readonly Config?: HealthConfig & { readonly Labels?: Readonly<Record<string, string>> | null };
 }
 
@@ -32,6 +36,8 @@ export class PodmanSleeper extends EngineSleeper {
   readonly #notReady = new Map<Id, { readonly text: string; readonly way?: SleepMode }>();
   /** The sandboxes of containers that were started again, and whether they still wait for their HEALTHCHECK. */
   readonly #isChecking = new Map<Id, boolean>();
+  /** The pids of the monitors of running containers, by their sandboxes. */
+  readonly #conmons = new Map<Id, number>();
 
   /** `socket`: of podman's API. */
   constructor(socket: string, host: PodmanHost) {
@@ -56,13 +62,16 @@ export class PodmanSleeper extends EngineSleeper {
     await applyPodmanLabels(this.#api, this.#host.containers, sandbox, () => this.prepare(sandbox)).catch(ifUnknown);
   }
 
-  /** Call this from time to time. Forgets containers that have ended. */
+  /** Call this from time to time. Forgets containers that have ended, and wakes those that an earlier version shouldn't have stopped. */
   async review(): Promise<void> {
     const running = new Set(this.#host.containers.list().map(({ id }) => id));
-    for (const id of this.#notReady.keys()) if (!running.has(id)) this.#notReady.delete(id);
-    for (const id of this.#isChecking.keys()) if (!running.has(id)) this.#isChecking.delete(id);
+    for (const noted of [this.#notReady, this.#isChecking, this.#conmons])
+      for (const id of noted.keys()) if (!running.has(id)) noted.delete(id);
     for (const [container, { sandbox }] of this.known) if (!running.has(sandbox)) this.known.delete(container);
-    await this.findRemoved();
+    if (this.placeholders().length === 0 || this.#absence() !== null) return;
+    const all = await this.#api.get<Listed[]>("/containers/json?all=true");
+    await this.findRemoved(all);
+    for (const one of all) if (anonymousData(one).length > 0) this.wakeUncalled(one.Id);
   }
 
   close(): void {
@@ -84,10 +93,16 @@ export class PodmanSleeper extends EngineSleeper {
     await this.asked(() => this.learn(this.idOf(sandbox)).catch(isForeign));
   }
 
+  protected isAttached(container: string): boolean {
+    const conmon = this.#conmons.get(this.known.get(container)?.sandbox ?? "");
+    return conmon !== undefined && hasAttachedClient(conmon);
+  }
+
   protected async learn(container: string): Promise<void> {
     const answer = await this.#api.get<PodmanAnswer>(`/v4.0.0/libpod/containers/${container}/json`);
     const { id } = this.#host.containers.list().find((one) => one.container!.id === container) ?? {};
     if (id === undefined) return;
+    if (answer.State?.ConmonPid) this.#conmons.set(id, answer.State.ConmonPid);
     // The interfaces of a pod belong to its infra container, which runs none of its programs.
     if (answer.Pod) this.#notReady.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
     else if (answer.Config?.Labels?.PODMAN_SYSTEMD_UNIT !== undefined)

@@ -268,6 +268,8 @@ export interface WakeCall {
 export interface Sleeper {
   /** Why the member can't sleep in this way, with a remedy. Null: it can. */
   whyNoSleep(sandbox: SandboxRecord, mode: SleepMode): Said | null;
+  /** Names a network that a prune could remove if the member stopped. `isStopping` tells the other members that are about to stop. */
+  keptNetwork?(sandbox: SandboxRecord, isStopping: (other: Id) => boolean): string | undefined;
   /** Finds out what `whyNoSleep` and `ports` need, just before the member falls asleep. */
   prepare?(sandbox: SandboxRecord): Promise<void>;
   /** Names a user's command that runs in the member, such as a dump. Null: there is none. */
@@ -277,6 +279,8 @@ export interface Sleeper {
   sleep(sandbox: SandboxRecord, mode: SleepMode): Promise<void>;
   /** Returns the member's new process, if it has one. UNAVAILABLE: a later attempt may succeed. */
   wake(sandbox: SandboxRecord, mode: SleepMode): Promise<ProcessId | null>;
+  /** Reports whether a stopped member can still be started. If not, the sleeper's own warning says why. Absent: it can. */
+  canWake?(sandbox: SandboxRecord): boolean;
   /** Called when a stopped member has started well. */
   confirm?(sandbox: SandboxRecord): void;
   /** Prepares another attempt after a stopped member has failed to start. Reports whether there can be one. Absent: there can. */

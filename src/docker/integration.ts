@@ -48,7 +48,6 @@ import { plannedDataPaths } from "./projects/data-paths.ts";
 import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
-import { anonymousVolumeWarnings } from "./sleep/anonymous-volumes.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
 import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
@@ -201,6 +200,7 @@ export class Integration {
   #happened(event: DockerEvent): void {
     const { Type, Action, Actor } = event;
     this.descriptions.happened(event);
+    this.descriptions.sleeper.attachments.happened(event).catch(this.#failed);
     this.#dropped.happened(event);
     this.comparison.cause();
     if (Type === "container" && Action === "create") this.context.host.projects.noteListed(null);
@@ -218,6 +218,8 @@ export class Integration {
       if (version !== undefined) records.setVersion(version).catch(ignore);
       this.gateways.review(true).catch(this.#failed);
       this.comparison.watch(true);
+      // If this fails, it is repeated before a container falls asleep.
+      this.descriptions.sleeper.attachments.catchUp(true).catch(ignore);
     }
     if (!isDeepStrictEqual(snapshot.networks, before?.networks)) this.#reviews.cause();
     this.#dropped.review();
@@ -274,6 +276,8 @@ export class Integration {
     await deleteUnlisted(context, this.driver, snapshot, older.endpoints);
     await releaseUnlisted(context, snapshot, older.leases);
     await descriptions.sleeper.successors.review();
+    const latest = completeLists(context);
+    if (latest !== null) descriptions.sleeper.wakeEndangered(latest);
   }
 
   #containerReports(): Diagnostic[] {
@@ -293,7 +297,6 @@ export class Integration {
       ...this.#containerReports(),
       ...[this.kept, this.#bridge, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
       ...otherNetworkWarnings(docker.snapshot, driver, isAsleep),
-      ...anonymousVolumeWarnings(docker.snapshot?.containers ?? [], isAsleep),
       ...networkWarnings(context),
       ...(docker.snapshot?.networks ?? []).flatMap((one) => [...networkLabelWarnings(one, driver), ...networkOptionWarnings(one, driver)]),
       ...lanRangeWarnings(context),

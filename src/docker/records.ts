@@ -134,6 +134,8 @@ const connections = z.object({
   byHand: z.array(z.string()),
 });
 export type Connections = Readonly<z.infer<typeof connections>>;
+/** By Docker's id of a container: its last event "attach", and the processes that may have caused it (sleep/attachments.ts). */
+const attachment = z.object({ timeNano: z.number(), clients: z.array(z.object({ pid: z.number(), start: z.number() })) });
 const engine = z.object({ version: z.string() });
 /** See networks/installations.ts. The networks and containers, by Docker's ids, are those that it may list again. */
 const installation = z.object({ id: z.string().nullable(), networks: z.record(z.string(), network), containers: z.array(z.string()) });
@@ -157,6 +159,7 @@ const TABLES = {
   "created/": created,
   "failed/": failedStart,
   "connections/": connections,
+  "attachment/": attachment,
   "kind/": kind,
   "conversion/": conversion,
   "released/": released,
@@ -179,6 +182,7 @@ export class DockerRecords {
   readonly created: ReadonlyMap<string, Row<"created/">> = this.#tables["created/"];
   readonly failedStarts: ReadonlyMap<string, FailedStart> = this.#tables["failed/"];
   readonly connections: ReadonlyMap<string, Connections> = this.#tables["connections/"];
+  readonly attachments: ReadonlyMap<string, Row<"attachment/">> = this.#tables["attachment/"];
   readonly kinds: ReadonlyMap<string, Row<"kind/">> = this.#tables["kind/"];
   readonly conversions: ReadonlyMap<string, Row<"conversion/">> = this.#tables["conversion/"];
 
@@ -294,6 +298,10 @@ export class DockerRecords {
     return this.#setAtOnce("connections/", container, record);
   }
 
+  setAttachment(container: string, record: Row<"attachment/"> | null): Promise<void> {
+    return this.#setAtOnce("attachment/", container, record);
+  }
+
   /** Changes the memory first, so that no other request restores an endpoint while it is being removed. */
   setEndpoint(id: string, record: DockerEndpoint | null): Promise<void> {
     return this.#setAtOnce("endpoint/", id, record);
@@ -316,6 +324,7 @@ export class DockerRecords {
   /** The newest allowlists stay: a backup of Docker's data may bring their containers back, without the `driver_opts` that set them. */
   async forgetContainers(existing: ReadonlySet<string>): Promise<void> {
     const removed = (table: Table): string[] => [...this.#tables[table].keys()].filter((id) => !existing.has(id));
+    await Promise.all(removed("attachment/").map((id) => this.setAttachment(id, null)));
     await Promise.all(removed("given/").map((id) => this.set("given/", id, null)));
     await Promise.all(removed("connections/").map((id) => this.set("connections/", id, null)));
     for (const id of removed("lists/").slice(0, -REMOVED_LISTS_MAX)) await this.set("lists/", id, null);

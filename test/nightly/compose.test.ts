@@ -22,6 +22,7 @@ services:
     restart: unless-stopped
     hostname: postgres
     labels: { weft.sleep: 2s }
+  neighbour: { image: neighbour }
 networks:
   default: { driver: weft }
 `;
@@ -38,7 +39,7 @@ beforeAll(async () => {
   await Promise.all([host.startWeft(), host.startDocker()]);
   // With the default interval, Docker's first check comes after 30 s.
   const check = 'HEALTHCHECK CMD ["/bin/busybox", "wget", "-qO-", "127.0.0.1:5432/hostname"]';
-  await Promise.all([serverImage(host, "wiki", 3000), serverImage(host, "postgres", 5432, check)]);
+  await Promise.all([serverImage(host, "wiki", 3000), serverImage(host, "postgres", 5432, check), serverImage(host, "neighbour", 80)]);
   project = new ComposeProject(host, "shop", file("3s"));
   await project.run("up", "-d");
 });
@@ -99,6 +100,6 @@ it("keeps all that after `down` and `up` with other labels, and names a misspelt
 });
 
 it("wakes a neighbour that is called by its name, without waiting for Docker's health check", async () => {
-  await expect.poll(running, { ...SOON, timeout: 20_000 }).toBe("wiki");
+  await expect.poll(running, { ...SOON, timeout: 20_000 }).toBe("neighbour wiki");
   expect(await host.command("exec", await app(), "/bin/busybox", "wget", "-qO-", "db:5432/hostname")).toBe("postgres");
 });

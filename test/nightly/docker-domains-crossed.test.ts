@@ -114,7 +114,9 @@ const ON_A_WORKER: Readonly<Record<string, Row>> = {
 async function cross(row: Row, host: DockerHost, door: DockerHost): Promise<void> {
   const name = `site${++projects}`;
   const web = { image: "site", labels: { "weft.domain": `${name}.internal,port=80`, ...row.labels }, ...row.web };
-  const file = { services: { web }, networks: { default: { driver: "weft", ...row.network } } };
+  // The last running container on a network stays awake.
+  const neighbours = row.steps?.includes(asleep) ? { neighbour: { image: "site" } } : {};
+  const file = { services: { web, ...neighbours }, networks: { default: { driver: "weft", ...row.network } } };
   const project = new ComposeProject(host, name, JSON.stringify(file));
   onTestFinished(async () => void (await project.run("down", "-t", "0")), 60_000);
   await project.run("up", "-d", "--scale", `web=${row.replicas ?? 1}`);

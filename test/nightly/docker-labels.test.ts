@@ -34,9 +34,12 @@ beforeAll(async () => {
 afterEach(async () => void (await project?.run("down", "-t", "0")), 60_000);
 afterAll(() => world?.end());
 
+/** The last running container on a network stays awake. */
+const NEIGHBOUR = "neighbour: { image: plain, restart: unless-stopped }";
 const file = (keys: string, network = "", image = "plain"): string => `
 services:
   app: { image: ${image}, container_name: app, hostname: wiki, restart: unless-stopped, ${keys} }
+  ${keys.includes(SLEEPY) ? NEIGHBOUR : ""}
 networks:
   default: { driver: weft, ${network} }
 `;
@@ -264,6 +267,7 @@ it("keeps a sleeper down after `weft stop`, until it is started", async () => {
 it("says that a prune has removed a sleeper, until it runs again", async () => {
   await up(`labels: { ${SLEEPY} }`);
   await becomes("exited");
+  await project!.run("stop", "neighbour");
   await host.command("system", "prune", "-f");
   await expect.poll(status, SOON).toContain("container app was removed while it slept");
   await expect.poll(() => host.weft("network", "ls", "--format", "{{.Name}}"), SOON).not.toContain("docker-");

@@ -240,6 +240,7 @@ describe("with commands", { timeout: 120_000 }, () => {
   it("creates a sleeping container again after a prune", async () => {
     const setup = { container: [label("weft.sleep", "2s"), label("weft.wake-by", "all")] };
     await up("docker", setup);
+    await shell(`docker run -d --network ${NETWORK} plain`);
     await expect.poll(() => host.command("inspect", "-f", "{{.State.Status}}", "app"), SOON).toBe("exited");
     await host.command("container", "prune", "-f");
     await expectRemedy("container-not-wakeable", status, () => up("docker", setup));

@@ -11,7 +11,6 @@ import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docke
 import { SOON } from "../support/docker/docker-outage.ts";
 import { projectOn, statusOf } from "../support/docker/docker-user.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
-import { diagnosed } from "../support/status.ts";
 
 vi.setConfig({ testTimeout: 200_000 });
 
@@ -27,8 +26,16 @@ const stateOf = (name: string): Promise<string> => host.command("inspect", "-f",
 const commandWith = (words: string): string => PAGE.split("`").find((text) => /^(docker|timeout) /.test(text) && text.includes(words))!;
 const fileWith = (sleep: string, volumes = "[]"): string => `services:
   db: { image: db, init: true, volumes: ${volumes}, labels: { weft.sleep: "${sleep}" } }
+  app: { image: traefik, init: true }
 volumes: { data: }
 ${NETWORK}`;
+
+/** Resolves when a new container on the project's network has fallen asleep, which takes longer than the project's idle time. */
+async function outlastIdleTime(project: string): Promise<void> {
+  const id = await host.command("run", "-d", "--network", `${project}_default`, "--label", "weft.sleep=3s", "traefik");
+  await expect.poll(() => stateOf(id), SOON).toBe("exited");
+  await host.command("rm", id);
+}
 
 beforeAll(async () => {
   world = await dockerHosts(1, [], DOCKER);
@@ -39,28 +46,25 @@ beforeAll(async () => {
 });
 afterAll(() => world?.end());
 
-it("names a pruned container's anonymous volume, whose rows the manual's steps keep", async () => {
-  const inFolder = await projectOn(host, "news", fileWith("10s"));
+it("keeps a database with an anonymous volume awake, so that a prune leaves its rows, until the volume has a name", async () => {
+  const inFolder = await projectOn(host, "news", fileWith("1s"));
   await inFolder("docker compose up -d && docker compose exec -T db /bin/busybox sh -c 'echo my rows > /data/rows'");
-  await expect.poll(() => diagnosed(host, "sleep-anonymous-volume"), SOON).toHaveLength(1);
-  await expect.poll(() => stateOf("news-db-1"), SOON).toBe("exited");
-  await host.command("container", "prune", "-f");
-  await expectRemedy("container-not-wakeable", status, async ({ remedy }) => {
-    const [volume] = /[0-9a-f]{64}(?= at \/data)/.exec(remedy)!;
-    await inFolder("docker compose stop");
-    await host.weft("project", "stop", "news");
-    await inFolder(commandWith("OLD").replace("OLD", volume).replace("PROJECT", "news").replace("busybox", "--entrypoint /bin/busybox db"));
-    await projectOn(host, "news", fileWith("1h", '["data:/data"]'));
+  await expectRemedy("sleep-prevented", status, async ({ text }) => {
+    expect(text).toContain("wouldn't get its anonymous volume at /data");
+    await outlastIdleTime("news");
+    await inFolder("docker system prune -f && docker compose up -d");
+    expect(await inFolder("docker compose exec -T db /bin/busybox cat /data/rows")).toBe("my rows");
+    await projectOn(host, "news", fileWith("1s", '["data:/data"]'));
     await inFolder("docker compose up -d");
   });
-  expect(await inFolder("docker compose exec -T db /bin/busybox cat /data/rows")).toBe("my rows");
-  expect(await diagnosed(host, "sleep-anonymous-volume")).toEqual([]);
+  await expect.poll(() => stateOf("news-db-1"), SOON).toBe("exited");
+  await inFolder("docker compose down -t 0");
 });
 
-it("ends that warning with pause, and then runs a command in the sleeping container by the manual's steps", async () => {
+it("pauses such a database, and then runs a command in it by the manual's steps", async () => {
   const inFolder = await projectOn(host, "wiki", fileWith("1h"));
   await inFolder("docker compose up -d && docker compose exec -T db /bin/busybox sh -c 'echo my rows > /data/rows'");
-  await expectRemedy("sleep-anonymous-volume", status, async () => {
+  await expectRemedy("sleep-prevented", status, async () => {
     await projectOn(host, "wiki", fileWith("10s,pause"));
     await inFolder("docker compose up -d");
   });
@@ -100,7 +104,9 @@ networks: { default: { name: shared } }`,
   const inBlog = await projectOn(
     host,
     "blog",
-    `services: { app: { image: traefik, init: true, networks: [default, shared], labels: { weft.sleep: 20s } } }
+    `services:
+  app: { image: traefik, init: true, networks: [default, shared], labels: { weft.sleep: 20s } }
+  neighbour: { image: traefik, init: true }
 networks: { default: { driver: weft }, shared: { external: true } }`,
   );
   await inProxy("docker compose create");

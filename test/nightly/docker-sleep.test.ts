@@ -43,6 +43,8 @@ beforeAll(async () => {
   await host.weft("cluster", "init");
   await host.weft("network", "create", "-d", "overlay", "--docker", "shop");
   await host.weft("service", "create", "--network", "shop", "--sleep", "10m", "-p", "8080:80", "wiki");
+  // The last running container on a network stays awake.
+  await host.command("run", "-d", "--network", "shop", "--stop-signal", "SIGKILL", "weft-oracle:busybox", "/bin/busybox", "sleep", "3600");
   mkdirSync(join(host.disk, "wiki/disk"), { recursive: true });
   writeFileSync(join(host.disk, "wiki/sleep.yml"), FILE);
   await compose("up", "-d");

@@ -251,12 +251,13 @@ networks: { default: { driver: weft, ipam: { driver: weft } }, back: { internal:
 });
 
 it("keeps a sleeping database down for its backup", async () => {
-  const file = `services: { db: { image: server, hostname: db, stop_signal: SIGKILL, volumes: [/data], labels: { weft.sleep: 4s },
+  const file = `services: { db: { image: server, hostname: db, stop_signal: SIGKILL, volumes: ["data:/data"], labels: { weft.sleep: 4s },
   healthcheck: { test: [CMD, /bin/busybox, sleep, "2"], interval: 10ms } } }
+volumes: { data: }
 networks: { default: { driver: weft } }`;
   const on = await projectOn(b, "books", file);
+  await on("docker compose create && docker run -d --name reader --network books_default server");
   expect(await on("docker compose up -d; docker exec books-db-1 /bin/busybox sleep 12 && echo dumped")).toContain("dumped");
-  await on("docker run -d --name reader --network books_default server");
   await expectRemedy(
     "sleep-outlasts-stop",
     () => statusOf(b),

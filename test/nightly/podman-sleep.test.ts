@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
+import { killServed } from "../support/containers/engine-hosts.ts";
 import { type PodmanHost, type PodmanHosts, podmanHosts, ROOTFS } from "../support/containers/podman-hosts.ts";
 import { list, WEFT } from "../support/containers/podman-steps.ts";
 import { EDITION } from "../support/packages/partners.ts";
@@ -127,6 +128,29 @@ it("leaves a container awake that podman would remove", async () => {
   await sleepAfter("1s");
   await expect.poll(warnings, SOON).toContain("member brief stays awake: podman would remove it when it stops");
   expect([await members(), await visit()]).toEqual(["brief serving", "brief"]);
+});
+
+/** Starts a container with these options and a service of its own, which sleeps after a second. */
+const startSleepy = (name: string, ...options: string[]): Promise<string> =>
+  host.start(name, ["--network", "shop", "--stop-signal", "KILL", "--label", "weft.sleep=1s", ...options]);
+const warningsOf = (service: string): Promise<string> =>
+  host.weft("service", "inspect", "--format", "{{.Warnings}}", service).catch(String);
+const stateOf = async (name: string): Promise<string> => (await host.podman("inspect", "--format", "{{.State.Status}}", name)).trim();
+
+it("leaves a container with an anonymous volume awake", async () => {
+  await startSleepy("rows", "--volume", "/data");
+  await expect.poll(() => warningsOf("rows"), SOON).toContain("wouldn't get its anonymous volume at /data");
+  await host.podman("rm", "-f", "-v", "rows");
+});
+
+it("leaves a container awake until its attached client has gone", async () => {
+  await startSleepy("watched", "--label", "weft.sleep=1h");
+  const client = host.machine.serve(["podman", "attach", "--no-stdin", "watched"], "attach");
+  await expect.poll(() => warningsOf("watched"), SOON).toContain("a command in the foreground is attached to it");
+  await host.weft("service", "update", "--sleep", "1s", "watched");
+  killServed(client);
+  await expect.poll(() => stateOf("watched"), SOON).toBe("exited");
+  await host.podman("rm", "watched");
 });
 
 it("makes a service of a container's labels, and wakes it by its own port", async () => {

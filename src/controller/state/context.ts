@@ -195,7 +195,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;
   readonly machines?: Pick<MachineHost, "folder" | "userOf" | "hasPrograms">;
-  readonly members: Pick<MemberWatch, "state" | "since" | "failure" | "sleep" | "generation" | "canCheck">;
+  readonly members: Pick<MemberWatch, "state" | "since" | "failure" | "sleep" | "isFallingAsleep" | "generation" | "canCheck">;
   readonly leases: Pick<AddressLeases, "asked">;
   readonly nameServers?: () => readonly string[];
   readonly egress?: boolean;
@@ -210,7 +210,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
   /** By the kind of members: "program", or a container engine. */
   readonly sleepers: ReadonlyMap<
     string,
-    Pick<Sleeper, "whyNoSleep"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }
+    Pick<Sleeper, "whyNoSleep" | "keptNetwork"> & { readonly containers?: Pick<NonNullable<Sleeper["containers"]>, "pidOf" | "hostPorts"> }
   >;
 }
 

@@ -185,6 +185,11 @@ export class MemberWatch {
     return member.pendingSleep.since;
   }
 
+  /** Reports whether the member's pending sleep is final. */
+  isFallingAsleep(id: Id): boolean {
+    return this.#members.get(id)?.pendingSleep?.isFinal === true;
+  }
+
   /** Lets a member that is about to sleep serve again, unless that is too late and `isForced` isn't set. Reports whether it does. */
   cancelSleep(id: Id, isForced = false): boolean {
     const member = this.#members.get(id);

@@ -28,10 +28,25 @@ export const kindOf = ({ machine, engine, asleep }: SandboxRecord): string =>
 export const modeOf = ({ machine }: SandboxRecord, { way: mode }: SleepSettings): SleepMode => (machine === undefined ? mode : "pause");
 
 /** Why the member can't sleep; null: it can. */
-export function whyNoSleep(context: ViewContext, sandbox: SandboxRecord, settings: SleepSettings): Said | null {
+function whyNoSleep(context: ViewContext, sandbox: SandboxRecord, settings: SleepSettings): Said | null {
   const [sleeper, mode] = [context.sleepers.get(kindOf(sandbox)), modeOf(sandbox, settings)];
   if (sleeper === undefined) return `the daemon has no connection to ${kindOf(sandbox)}`;
   return sleeper.whyNoSleep(sandbox, mode) ?? (mode === "stop" ? whyNoLending(context, sandbox) : null);
+}
+
+/** Says why the member stays awake; null: it may sleep. Being the last one on a network is no mistake of the user's, so that is a note. */
+export function staysAwake(context: ViewContext, sandbox: SandboxRecord, settings: SleepSettings): Diagnostic | null {
+  const { state, members, sleepers } = context;
+  const { name } = sandbox;
+  const reason = whyNoSleep(context, sandbox, settings);
+  if (reason !== null) return diagnostic("sleep-prevented", name)`member ${name} stays awake: ${reason}`;
+  if (modeOf(sandbox, settings) === "pause") return null;
+  const isStopping = (other: Id): boolean =>
+    members.isFallingAsleep(other) && state.services.get(state.sandboxes.get(other)?.service?.id ?? "")?.sleep?.way !== "pause";
+  const network = sleepers.get(kindOf(sandbox))?.keptNetwork?.(sandbox, isStopping);
+  if (network === undefined) return null;
+  const note = diagnostic("sleep-keeps-network", name);
+  return note`member ${name} stays awake as the last running container on network ${network}, which a prune would otherwise remove: ${remedy`to let it sleep, run another container there, or ${ADD_PAUSE}`}`;
 }
 
 /** The ports that a container would lose when it stops. */
@@ -70,8 +85,7 @@ export function sleepWarnings(context: ViewContext, service: ServiceRecord, memb
     .map(({ hostPort }) => warn`port ${hostPort} has mode=host, so it is closed while the members sleep: ${advice}`);
   const awake = members.flatMap((sandbox) => {
     const isAwake = context.members.state(sandbox, health) === "serving" && laptopOf(sandbox) === null;
-    const reason = isAwake ? whyNoSleep(context, sandbox, sleep) : null;
-    return reason === null ? [] : diagnostic("sleep-prevented", sandbox.name)`member ${sandbox.name} stays awake: ${reason}`;
+    return (isAwake ? staysAwake(context, sandbox, sleep) : null) ?? [];
   });
   return [...closing, ...awake];
 }
@@ -107,7 +121,7 @@ export function memberState({ state, members }: ViewContext, sandbox: SandboxRec
 
 /** Without a manager, other hosts wouldn't learn that the member sleeps, and would still send it connections. */
 export function maySleep(context: ViewContext, { sandbox, settings, isShared }: SleepyMember): boolean {
-  return settings !== null && (!isShared || context.cluster?.isConnected === true) && whyNoSleep(context, sandbox, settings) === null;
+  return settings !== null && (!isShared || context.cluster?.isConnected === true) && staysAwake(context, sandbox, settings) === null;
 }
 
 /** The service with this VIP, if its members sleep. */

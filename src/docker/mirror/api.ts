@@ -13,6 +13,7 @@ export interface DockerEvent {
   readonly Type?: string;
   readonly Action: string;
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
+  readonly timeNano?: number;
 }
 
 /** Docker answered, but refused the request. */

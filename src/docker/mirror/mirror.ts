@@ -16,7 +16,8 @@ import { DataRoot } from "./files/data-root.ts";
 
 /** The events after which a list may differ. */
 const OF_LISTS = ["create", "start", "die", "destroy", "rename", "connect", "disconnect"];
-const EVENTS = filters({ type: ["container", "network"], event: [...OF_LISTS, "kill", "prune", "health_status", "pause", "unpause"] });
+const OTHERS = ["attach", "kill", "stop", "prune", "health_status", "pause", "unpause"];
+const EVENTS = filters({ type: ["container", "network"], event: [...OF_LISTS, ...OTHERS] });
 /** With more outdated containers than this, all are listed. */
 const FILTER_MAX = 50;
 /** After the end of its events, a stopping Docker may still wait for its containers. */

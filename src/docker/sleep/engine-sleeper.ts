@@ -12,9 +12,9 @@ import { portsAt } from "../../nat/listeners.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { PROTOCOLS } from "../../net/port-spec.ts";
 import type { Id, PublishedPort, SandboxRecord, SleepMode } from "../../records/records.ts";
-import type { Bindings, Inspected } from "../mirror/answers.ts";
+import type { Bindings, Inspected, Listed } from "../mirror/answers.ts";
 import { type DockerApi, DockerRefusal } from "../mirror/api.ts";
-import { NAME_THE_VOLUME } from "./anonymous-volumes.ts";
+import { anonymousData } from "./anonymous-volumes.ts";
 import { type HealthConfig, healthCommand } from "./early-health.ts";
 
 /** A container may have a stop timeout of its own. */
@@ -22,7 +22,7 @@ const ACTION_MS = 120_000;
 export const WAKING: NotReady = { state: "starting", reason: "it is waking" };
 
 /** What is used of the engine's description of a container. */
-export type StateAnswer = Pick<Inspected, "State" | "HostConfig" | "NetworkSettings">;
+export type StateAnswer = Pick<Inspected, "State" | "HostConfig" | "NetworkSettings"> & Pick<Listed, "Mounts">;
 
 const listed = (bindings: Bindings | undefined) =>
   Object.entries(bindings ?? {}).flatMap(([port, all]) => (all ?? []).map((one) => ({ port, ...one })));
@@ -53,15 +53,12 @@ export interface EngineSleeperOptions {
   readonly absence: () => string | null;
 }
 
-interface Listed {
-  readonly Id: string;
-  readonly Names?: readonly string[] | null;
-}
-
 interface Known {
   readonly sandbox: Id;
   readonly pid: number;
   readonly isRemovedAtEnd: boolean;
+  /** The paths of its anonymous volumes with data. */
+  readonly anonymous: readonly string[];
   readonly published: readonly PublishedPort[];
   readonly hasLoosePorts: boolean;
 }
@@ -71,15 +68,6 @@ interface Removed {
   readonly atMs: number;
   /** When its warning ends. 0: it has none, because the user may have removed it on purpose. */
   untilMs: number;
-  /** Its anonymous volumes with data. Null: they are unknown. */
-  readonly volumes: readonly string[] | null;
-}
-
-/** The step before a removed container is created again. */
-function volumeAdvice({ volumes }: Removed): string {
-  if (volumes === null) return `if it had an anonymous volume, first ${NAME_THE_VOLUME}. Then `;
-  if (volumes.length === 0) return "";
-  return `a new one wouldn't get its anonymous volume ${volumes.join(" and ")}, so first ${NAME_THE_VOLUME}. Then `;
 }
 
 export abstract class EngineSleeper implements Sleeper {
@@ -113,12 +101,16 @@ export abstract class EngineSleeper implements Sleeper {
   /** Asks the engine for the container's state, and passes it to `note`. */
   protected abstract learn(container: string): Promise<void>;
 
+  /** Reports whether a client is attached to the container, which would exit when that stops. */
+  protected abstract isAttached(container: string): boolean;
+
   /** Reports whether the container is waking, so that it must not serve yet. */
   protected note(container: string, sandbox: Id, answer: StateAnswer): boolean {
     const { State = {}, HostConfig } = answer;
     const ports = { published: publishedIn(answer), hasLoosePorts: hasLoosePorts(answer) };
+    const losses = { isRemovedAtEnd: HostConfig?.AutoRemove === true, anonymous: anonymousData(answer) };
     if (State.Running === false && !State.Paused) this.known.delete(container);
-    else this.known.set(container, { sandbox, pid: State.Pid ?? 0, isRemovedAtEnd: HostConfig?.AutoRemove === true, ...ports });
+    else this.known.set(container, { sandbox, pid: State.Pid ?? 0, ...losses, ...ports });
     const placeholder = this.placeholderOf(container);
     return placeholder !== undefined && this.#admitted.get(container) !== placeholder.id;
   }
@@ -136,13 +128,10 @@ export abstract class EngineSleeper implements Sleeper {
     if (placeholder === undefined) return;
     const atMs = Date.now();
     const untilMs = wasMissed ? atMs + REMOVED_MS.missed : 0;
-    this.#removed.set(placeholder.asleep!.container!.name, { atMs, untilMs, volumes: this.anonymousDataOf?.(container) ?? null });
+    this.#removed.set(placeholder.asleep!.container!.name, { atMs, untilMs });
     const place = await this.#options.sleep.removePlaceholder(placeholder.id);
     if (place !== null) await this.vacated?.(place);
   }
-
-  /** Returns a container's anonymous volumes with data, as they were last seen. Null: they are unknown. */
-  protected anonymousDataOf?(container: string): string[] | null;
 
   /** Called when a container has been removed while it slept. */
   protected vacated?(place: SleeperPlace): Promise<void>;
@@ -163,28 +152,32 @@ export abstract class EngineSleeper implements Sleeper {
     return [...this.#removed].flatMap(([name, removed]) => {
       if (removed.untilMs === 0) return [];
       const warn = diagnostic("container-not-wakeable", name);
-      return warn`container ${name} was removed while it slept: ${remedy`${volumeAdvice(removed)}create it again. \`${engine} system prune\` removes stopped containers, so if you prune, ${ADD_PAUSE}`}`;
+      return warn`container ${name} was removed while it slept: ${remedy`create it again. \`${engine} system prune\` removes stopped containers, so if you prune, ${ADD_PAUSE}`}`;
     });
   }
 
   /** Call this from time to time. Finds sleeping containers that were removed while the engine's events weren't followed. */
-  async findRemoved(listed?: readonly Listed[]): Promise<void> {
-    const { api, absence } = this.#options;
-    const sleeping = this.#placeholders().map((placeholder) => this.idOf(placeholder));
-    if (sleeping.length === 0 || absence() !== null) return;
-    const all = listed ?? (await api.get<Listed[]>("/containers/json?all=true"));
+  async findRemoved(all: readonly Listed[]): Promise<void> {
+    const sleeping = this.placeholders().map((placeholder) => this.idOf(placeholder));
+    if (sleeping.length === 0 || this.#options.absence() !== null) return;
     const present = new Set(all.map(({ Id }) => Id));
     for (const container of sleeping) if (!present.has(container)) await this.removed(container, true);
     // It may have been created again meanwhile, also on another kind of network.
     for (const name of all.flatMap(({ Names }) => Names ?? [])) this.replaced(name.replace(/^\//, ""));
   }
 
-  #placeholders(): SandboxRecord[] {
+  /** Wakes a container that mustn't stay stopped, although no client has called. */
+  protected wakeUncalled(container: string): void {
+    const placeholder = this.placeholderOf(container);
+    if (placeholder !== undefined) void this.#options.sleep.wake(placeholder.id, { by: "Weft", ports: [] });
+  }
+
+  protected placeholders(): SandboxRecord[] {
     return this.#options.sleep.placeholders().filter(({ asleep }) => asleep!.container!.engine === this.#options.engine);
   }
 
   placeholderOf(container: string): SandboxRecord | undefined {
-    return this.#placeholders().find(({ asleep }) => asleep!.container!.id === container);
+    return this.placeholders().find(({ asleep }) => asleep!.container!.id === container);
   }
 
   protected find({ id, asleep, container }: SandboxRecord): string | undefined {
@@ -199,9 +192,13 @@ export abstract class EngineSleeper implements Sleeper {
 
   /** The reasons that all engines have. */
   protected whyNoStop(container: string, mode: SleepMode): Said | null {
-    const [known, { name }] = [this.known.get(container), this.#options.api];
+    const [known, { name }, { engine }] = [this.known.get(container), this.#options.api, this.#options];
     if (mode === "pause" || known === undefined) return null;
     if (known.isRemovedAtEnd) return say`${name} would remove it when it stops: run it without --rm, or ${ADD_PAUSE}`;
+    if (known.anonymous.length > 0)
+      return say`\`${engine} system prune\` would remove it while it sleeps, and a new container wouldn't get its anonymous volume at ${known.anonymous.join(" and ")}: ${remedy`mount a named volume there, which starts empty, or ${ADD_PAUSE}`}`;
+    if (this.isAttached(container))
+      return say`a command in the foreground is attached to it, and would exit when it stops: ${remedy`start the container in the background instead, or ${ADD_PAUSE}`}`;
     if (!known.hasLoosePorts || known.published.length === 0) return null;
     return say`${name} would assign different host ports when it restarts: specify the host port, as in 8080:80, or ${ADD_PAUSE}`;
   }

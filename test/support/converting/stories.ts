@@ -604,8 +604,9 @@ configs: { conf: { content: "mode=\${MODE}" } }`;
   it("starts the containers that sleep when it goes back, but none that its user has stopped", async () => {
     const file = `services:
   web: { image: nginx, ports: ["8080:80"], labels: { weft.sleep: "5s,pause" } }
-  db: { image: redis, volumes: ["/data"], labels: { weft.sleep: 5s } }
+  db: { image: redis, volumes: ["data:/data"], labels: { weft.sleep: 5s } }
   idle: { image: nginx, labels: { weft.sleep: 1h } }
+volumes: { data: }
 networks:
   default: { driver: weft }
 `;
@@ -613,6 +614,7 @@ networks:
     // Its first network is its own, so it can be reconnected.
     const guest = `services:
   app: { image: nginx, networks: [a, nap], labels: { weft.sleep: 5s } }
+  neighbour: { image: nginx, networks: [a] }
 networks:
   a: { driver: weft }
   nap: { external: true, name: nap_default }

@@ -54,6 +54,7 @@ export function useDocker(isDockerd = false): void {
     created.clear();
     events = null;
     docker = createServer(async ({ url = "" }, response) => {
+      if (url.includes("&until=")) return void response.end();
       if (url.startsWith("/events?")) {
         events = response;
         return response.flushHeaders();

@@ -18,7 +18,7 @@ import { featureState } from "../../state/features.ts";
 import type { StopRequest, WakeCall } from "../../types.ts";
 import { findSandbox } from "../../views/sandboxes.ts";
 import { serviceOf } from "../../views/services.ts";
-import { modeOf, portsToLend, type WakeTarget, whyNoSleep } from "../../views/sleep.ts";
+import { modeOf, portsToLend, staysAwake, type WakeTarget } from "../../views/sleep.ts";
 import { signalNumber, stopSandbox } from "../sandboxes/stop.ts";
 import { whileHeld } from "../sandboxes/transient.ts";
 import { joinFor } from "../services/return-paths.ts";
@@ -46,9 +46,11 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
     if (sandbox === undefined || settings === undefined) return;
     const mode = modeOf(sandbox, settings);
     await sleeperOf(context, sandbox).prepare?.(sandbox);
-    if (whyNoSleep(context, sandbox, settings) !== null) return;
+    if (staysAwake(context, sandbox, settings) !== null) return;
     if (mode === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
     const ports = (await portsOf(context, sandbox)).slice(0, ASLEEP_PORTS_MAX);
+    // A neighbour may have fallen asleep in the meantime. Nothing is awaited between this check and the commit.
+    if (staysAwake(context, sandbox, settings) !== null) return;
     const since = context.members.commitSleep(id);
     if (since === null) return;
     const asleep = { way: mode, since, ports };

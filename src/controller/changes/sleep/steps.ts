@@ -128,8 +128,10 @@ export function warnWhileLate(context: Context, sandbox: SandboxRecord, awake: I
 export async function sleepOn(context: Context, sandbox: SandboxRecord, what: Phrase): Promise<boolean> {
   const { wokenBy: _, ...asleep } = sandbox.asleep!;
   if (asleep.way !== "stop" || serviceOf(context, sandbox)?.sleep === undefined) return false;
-  if ((await sleeperOf(context, sandbox).reset?.(sandbox)) === false) return false;
-  warn(context, "wake-failed", sandbox, say`${what}. The next client starts it again`);
+  const sleeper = sleeperOf(context, sandbox);
+  if ((await sleeper.reset?.(sandbox)) === false) return false;
+  if (sleeper.canWake?.(sandbox) === false) context.warnings.delete(sleepWarning(sandbox.id));
+  else warn(context, "wake-failed", sandbox, say`${what}. The next client starts it again`);
   const end = context.members.failedToWake(sandbox.id, render(what));
   systemTimers.after(RETRY_MS, () => void (end() && settleRest(context)));
   await store(context, sandbox, asleep);

@@ -70,7 +70,7 @@ export const SERVING: Setups = {
         const running = async (): Promise<string> => (await a.must("docker ps --format '{{.Names}}'")).trim();
         await expect.poll(() => a.lan.visit("https://db.example.com/", "--interface", INTERNET), WAITING).toMatch(/ 403$/);
         await sleepAfter("10s");
-        await expect.poll(running, WAITING).toBe("");
+        await expect.poll(running, WAITING).toBe("tools-db-1");
         expect(await a.lan.visit("https://db.example.com/", "--max-time", "40")).toBe("hello 200");
         expect((await a.must("docker exec tools-admin-1 wget -qO- db:5432")).trim()).toBe("hello");
         await sleepAfter("10m");

@@ -56,6 +56,29 @@ it("pauses a member that it couldn't start again", async () => {
   expect((await expectRemedy("sleep-prevented", ofWiki, pause)).remedy).toContain("add pause to the service's sleep setting");
 });
 
+it("stops only one of two members that keep a network in use, if both fall asleep at once", async () => {
+  const second = (await controller.sandboxes.create({ name: "wiki-2", service: "wiki" })).sandbox.id;
+  await controller.sandboxes.programStarted(second, { process: PROCESS, supervisor: null });
+  const stopped: string[] = [];
+  controller.sleep.attach("program", {
+    whyNoSleep: () => null,
+    keptNetwork: ({ id }, isStopping) => {
+      const other = id === member ? second : member;
+      return isStopping(other) || stopped.includes(other) ? "shop" : undefined;
+    },
+    ports: async () => [],
+    sleep: async ({ id }) => void stopped.push(id),
+    wake: async () => PROCESS,
+    release: async () => {},
+  });
+  for (const id of [member, second]) await controller.sleep.beginSleep(id);
+  await Promise.all([member, second].map((id) => controller.sleep.fallAsleep(id)));
+  expect(stopped).toEqual([member]);
+  expect((await ofWiki()).filter(({ code }) => code === "sleep-keeps-network")).toMatchObject([
+    { severity: "note", subject: { name: "wiki-2" } },
+  ]);
+});
+
 it("says why a member didn't fall asleep, until it does", async () => {
   program.failure = notFound("its weft-shim has exited");
   await fallAsleep();
