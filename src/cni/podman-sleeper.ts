@@ -10,6 +10,7 @@ import { anonymousData } from "../docker/sleep/anonymous-volumes.ts";
 import { awaitHealth, type HealthConfig } from "../docker/sleep/early-health.ts";
 import { EngineSleeper, type StateAnswer, WAKING } from "../docker/sleep/engine-sleeper.ts";
 import { isPod } from "../projects/labels.ts";
+import { missingUnits } from "../projects/time-units.ts";
 import type { Id, SandboxRecord, SleepMode } from "../records/records.ts";
 import { hasAttachedClient } from "./podman-attached.ts";
 import { applyPodmanLabels } from "./podman-labels.ts";
@@ -17,11 +18,12 @@ import { applyPodmanLabels } from "./podman-labels.ts";
 /** What only podman's own description of a container has. */
 interface PodmanAnswer extends StateAnswer {
   readonly Pod?: string;
+  readonly Created?: string;
   readonly State?: NonNullable<StateAnswer["State"]> & { readonly ConmonPid?: number };
   readonly Config?: HealthConfig & { readonly Labels?: Readonly<Record<string, string>> | null };
 }
 
-type PodmanHost = Pick<CnmController, "containers" | "sleep">;
+type PodmanHost = Pick<CnmController, "containers" | "sleep" | "grandfathering">;
 
 /** podman's later results aren't followed, so a member whose check still fails by then serves as after its first start. */
 const CHECK_MS = 600_000;
@@ -33,7 +35,7 @@ export class PodmanSleeper extends EngineSleeper {
   readonly #api: DockerApi;
   readonly #absence: () => string | null;
   /** Why containers can't sleep, by their sandboxes. `way`: they can in the other one. */
-  readonly #notReady = new Map<Id, { readonly text: string; readonly way?: SleepMode }>();
+  readonly #notReady = new Map<Id, { readonly text: Said; readonly way?: SleepMode }>();
   /** The sandboxes of containers that were started again, and whether they still wait for their HEALTHCHECK. */
   readonly #isChecking = new Map<Id, boolean>();
   /** The pids of the monitors of running containers, by their sandboxes. */
@@ -103,8 +105,11 @@ export class PodmanSleeper extends EngineSleeper {
     const { id } = this.#host.containers.list().find((one) => one.container!.id === container) ?? {};
     if (id === undefined) return;
     if (answer.State?.ConmonPid) this.#conmons.set(id, answer.State.ConmonPid);
+    // podman shows no labels before a container starts, so only its sleep can be refused.
+    const [withoutUnit] = this.#host.grandfathering.predates("0.8.0", answer.Created) ? [] : missingUnits(answer.Config?.Labels ?? {});
     // The interfaces of a pod belong to its infra container, which runs none of its programs.
     if (answer.Pod) this.#notReady.set(id, { text: "it is a pod, and Weft only puts single containers to sleep" });
+    else if (withoutUnit !== undefined) this.#notReady.set(id, { text: withoutUnit });
     else if (answer.Config?.Labels?.PODMAN_SYSTEMD_UNIT !== undefined)
       this.#notReady.set(id, {
         text: "only systemd may stop and start it: add pause to the service's sleep setting, as in 10m,pause",

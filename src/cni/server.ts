@@ -25,7 +25,7 @@ const REQUEST_MAX_BYTES = 64 * 1024 * 1024;
 export interface CniServerOptions {
   /** The API's socket. */
   readonly socket: string;
-  readonly host: NetworkHost & Pick<CnmController, "containers" | "sleep">;
+  readonly host: NetworkHost & Pick<CnmController, "containers" | "sleep" | "grandfathering">;
   /** The socket of podman's API. */
   readonly podman: string;
   readonly log: Logger;

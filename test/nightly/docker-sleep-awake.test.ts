@@ -124,3 +124,9 @@ it("says how to get a container back whose network was pruned while its project 
   });
   await expect.poll(() => visit(host, "db", "web"), SOON).toBe("web");
 });
+
+it("refuses a new container whose time has no unit", async () => {
+  const inFolder = await project("bare", { web: "10" });
+  await expect(inFolder("docker compose up -d")).rejects.toThrow('service bare/web: the time "10" in the label weft.sleep needs a unit');
+  await (await project("bare", { web: "10s" }))("docker compose up -d");
+});

@@ -153,6 +153,12 @@ it("leaves a container awake until its attached client has gone", async () => {
   await host.podman("rm", "watched");
 });
 
+it("leaves a container awake whose time has no unit", async () => {
+  await startSleepy("bare", "--label", "weft.sleep=1");
+  await expect.poll(() => warningsOf("bare"), SOON).toContain('member bare stays awake: the time "1" in the label weft.sleep needs a unit');
+  await host.podman("rm", "-f", "bare");
+});
+
 it("makes a service of a container's labels, and wakes it by its own port", async () => {
   const labels = ["--label", "weft.sleep=4s", "--label", "weft.wake-by=all"];
   await host.start("own", ["--network", "shop", "--hostname", "own", "--stop-signal", "KILL", "-p", "8080:80", ...labels], SERVER);

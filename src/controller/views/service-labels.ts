@@ -29,7 +29,8 @@ const TAKEN_LABEL = "weft.settings-from-labels";
 /** Each group is changed by itself, so that a port in use doesn't keep a service awake. */
 export const OPTION_GROUPS: readonly (readonly OptionLabel[])[] = [[HEALTH], [SLEEP, WAKE_BY, WAKE_TIMEOUT], [PUBLISH], [AFFINITY]];
 
-function takenTexts({ labels }: ServiceRecord): OptionTexts {
+/** The texts that the service has last taken from labels. */
+export function takenTexts({ labels }: ServiceRecord): OptionTexts {
   try {
     return readOptions(JSON.parse(labels[TAKEN_LABEL] ?? "{}")).texts;
   } catch {

@@ -7,6 +7,8 @@ import { formatAddress, parseAddress } from "../../net/address.ts";
 import { isOwnAddress } from "../../net/own-addresses.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";
+import type { Labels } from "../../projects/labels.ts";
+import { missingUnits } from "../../projects/time-units.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { laptopOf } from "../../records/laptops.ts";
 import { NO_PORT } from "../../records/published-ports.ts";
@@ -19,6 +21,7 @@ import { publishLabel } from "../plan/publications.ts";
 import { returnNetworks } from "../plan/return-routes.ts";
 import { wakersOf } from "../plan/wakers.ts";
 import type { ViewContext } from "../state/context.ts";
+import { takenTexts } from "./service-labels.ts";
 
 /** The key of the sandbox's Sleeper. */
 export const kindOf = ({ machine, engine, asleep }: SandboxRecord): string =>
@@ -87,7 +90,12 @@ export function sleepWarnings(context: ViewContext, service: ServiceRecord, memb
     const isAwake = context.members.state(sandbox, health) === "serving" && laptopOf(sandbox) === null;
     return (isAwake ? staysAwake(context, sandbox, sleep) : null) ?? [];
   });
-  return [...closing, ...awake];
+  // A stopped container's labels are only known from its service.
+  const labels: Labels = Object.assign({}, takenTexts(service), ...members.map((sandbox) => sandbox.labels));
+  const withoutUnit = missingUnits(labels).map(
+    (mistake) => diagnostic("sleep-unit-missing", name)`Weft refuses new containers of service ${name}, because ${mistake}`,
+  );
+  return [...closing, ...awake, ...withoutUnit];
 }
 
 export interface SleepyMember {

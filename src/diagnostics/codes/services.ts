@@ -19,6 +19,7 @@ export const SERVICES = {
   "sleep-host-port": ["warning", "service", "A port with mode=host is closed while the members sleep."],
   "sleep-other-network": ["warning", "sandbox", "Containers on one of Docker's own networks can't wake a sleeping neighbour."],
   "sleep-keeps-network": ["note", "sandbox", "The last running container on a network stays awake, so that no prune removes the network."],
+  "sleep-unit-missing": ["warning", "service", "The time in an older container's label has no unit, which new containers need."],
   "sleep-prevented": ["warning", "sandbox", "A member can't sleep in the way that its service asks for, and stays awake."],
   "sleep-failed": ["error", "sandbox", "Weft couldn't stop or pause an idle member, or can't tell whether it is idle."],
   "sleep-port-taken": ["error", "sandbox", "Another program has taken a published port of a sleeping container."],

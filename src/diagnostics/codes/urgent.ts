@@ -62,6 +62,7 @@ const KEEP_A_SITE_DOWN = [
   "ports-docker-proxy",
   "service-ports-unreachable",
   "sleep-host-port",
+  "sleep-unit-missing",
   "vm-wrong-mac",
 ] as const;
 

@@ -5,10 +5,11 @@
 // with the second description, because the container can't serve before it runs. Until it is a member, it is *provisional*: what closes
 // the service's members closes it too, and its refused packets are dropped silently, so that TCP repeats them.
 import { systemTimers, within } from "../../base/clock.ts";
-import { orNull } from "../../base/errors.ts";
+import { invalidArgument, orNull } from "../../base/errors.ts";
 import { shortId } from "../../base/text.ts";
 import type { ContainerDescription } from "../../controller/changes/containers/description.ts";
-import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsService } from "../../projects/labels.ts";
+import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsOptions, wantsService } from "../../projects/labels.ts";
+import { missingUnits } from "../../projects/time-units.ts";
 import type { ExtraHost, Id } from "../../records/records.ts";
 import type { DockerContext } from "../host.ts";
 import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } from "../labels.ts";
@@ -16,7 +17,7 @@ import { DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
 import { readIdentity, type StoredPlace } from "../mirror/files/identity.ts";
 import { serviceNames } from "../networks/swarm.ts";
 import { extraHosts } from "./extra-hosts.ts";
-import { type ListSources, listSources } from "./lists.ts";
+import { type ListSources, listSources, refusedFor } from "./lists.ts";
 
 /** Docker's API writes "/web" in some places. */
 export const bare = (name: string): string => name.replace(/^\//, "");
@@ -62,9 +63,12 @@ export interface Identity extends ListSources {
   readonly places: readonly StoredPlace[];
 }
 
-/** Identifies a container that joins Docker's network `networkId`, which is Weft's `network`. Null: Docker's files can't be read. */
+/**
+ * Identifies a container that joins Docker's network `networkId`, which is Weft's `network`. Null: Docker's files can't be read. Throws
+ * INVALID_ARGUMENT for a new container whose labels have a time without a unit.
+ */
 export async function identify(
-  { docker, records, settings }: DockerContext,
+  { host, docker, records, settings }: DockerContext,
   namespacePath: string,
   networkId: string,
   network: Id,
@@ -87,10 +91,14 @@ export async function identify(
   };
   const sorted = await sortLabels({ get }, records, id, container, other);
   if (!isServiceKnown) return null;
+  const sources = listSources(id, container, sorted);
+  const [withoutUnit] = wantsOptions({ engine: "docker", labels: sorted.labels }) ? missingUnits(sorted.labels) : [];
+  if (withoutUnit !== undefined && !host.grandfathering.predates("0.8.0", sorted.createdAt))
+    refusedFor(sources, invalidArgument(withoutUnit));
   const hosts = extraHosts(container.HostConfig.ExtraHosts, settings, stored.bridgeGateways);
   const whole = beforeService(descriptionOf({ id, container, sorted, hosts, network, aliases }));
   const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
   const description = { ...whole, labels, ...(!isComplete && { isProvisional: true as const }) };
-  return { ...listSources(id, container, sorted), description, places: stored.places };
+  return { ...sources, description, places: stored.places };
 }

@@ -203,6 +203,30 @@ describe("a misspelt allowlist", () => {
   });
 });
 
+describe("a time without a unit", () => {
+  const [OLD, NEW] = [{ Created: "2026-01-02T03:04:05Z" }, { Created: "2999-01-02T03:04:05Z" }];
+
+  it.each([
+    ["weft.sleep", "10", "10s"],
+    ["weft.sleep", " 1.5,pause", "1.5s,pause"],
+    ["weft.wake-timeout", "45", "45s"],
+  ])("in %s=%s keeps a new container from starting, until it is %s", async (key, value, advised) => {
+    create({ [key]: value }, {}, ID, NEW);
+    expect((await joinShop()).Err).toContain(`in the label ${key} needs a unit: write --label ${key}=${advised} for seconds`);
+    expect(container()).toBeUndefined();
+    create({ [key]: advised }, {}, ID, NEW);
+    expect(await joinShop()).not.toHaveProperty("Err");
+  });
+
+  it.each([
+    ["from before the upgrade", {}, OLD],
+    ["of `docker compose run`, which never sleeps", { ...COMPOSE, "com.docker.compose.oneoff": "True" }, NEW],
+  ])("lets a container %s start", async (_, labels, created) => {
+    create({ ...labels, "weft.sleep": "10" }, {}, ID, created);
+    expect(await joinShop()).not.toHaveProperty("Err");
+  });
+});
+
 it("refuses a container whose only lists are in a damaged record, until Docker names them again", async () => {
   await plugin.close();
   await bench.store.commit({ puts: [{ key: `docker/lists/${ID}`, value: { egress: 7 } }] });

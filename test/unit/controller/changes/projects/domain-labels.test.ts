@@ -169,6 +169,17 @@ describe("the labels for options", () => {
     expect(warnings()).toBe('the label weft.sleep of container app has no effect: invalid duration "soon": write 10s, 500ms or 1m30s');
   });
 
+  it("keep reading an older container's bare number as seconds, with a warning that outlasts its sandbox", async () => {
+    const id = await run("app", { ...WEB, "weft.sleep": "10" });
+    expect((await web()).sleep?.afterMs).toBe(10_000);
+    await bench.controller.containers.end(id);
+    const ofService = async () => (await bench.controller.services.inspect("web")).warnings;
+    const { steps } = await expectRemedy("sleep-unit-missing", ofService, () => run("app", { ...WEB, "weft.sleep": "10s" }), {
+      syntax: "docker",
+    });
+    expect(steps.map(({ text }) => text)).toEqual(["--label weft.sleep=10s"]);
+  });
+
   it("change nothing in a user's service, but name the command", async () => {
     await bench.controller.services.create({ name: "web", networks: [{ network: "shop" }] });
     await run("app", { ...WEB, "weft.sleep": "10m", "weft.publish": "8080:80" });
