@@ -1,5 +1,5 @@
-// Tells which containers, sandboxes and networks are older than a release's stricter rules. An upgrade, or the reboot after it, mustn't take
-// anything down. So a new refusal only applies to what is created afterwards, and what is older keeps working, with an urgent warning:
+// Tells which containers, sandboxes and networks are older than a release's stricter rules. An upgrade, or the reboot after it, mustn't
+// take anything down. So a new refusal only applies to what is created afterwards, and what is older keeps working, with an urgent warning:
 //
 //   if (!grandfathering.predates("0.8.0", container.Created)) throw refusal;
 //
