@@ -192,6 +192,8 @@ export class DockerDriver {
     const specs = wanted
       .map(portSpec)
       .map((spec) => ({ ...spec, hostAddress: spec.hostAddress ?? binding, isOfDocker: !record.hasGateway }));
+    // If its last run ended while the daemon was down, that may still have the ports.
+    await this.removeEnded();
     await host.containers.publish(id, specs, network.id);
     return {};
   }
