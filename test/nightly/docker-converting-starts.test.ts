@@ -264,8 +264,8 @@ describe("a slow starter", () => {
   web:
     image: busybox
     volumes: ["./state:/state"]
-    command: "sh -c 'until rm /state/ready; do sleep 0.2; done; touch /tmp/well; exec httpd -f'"
-    healthcheck: { test: "test -e /tmp/well", interval: 1s }\n`;
+    command: "sh -c 'until rm /state/ready; do sleep 0.2; done; touch /dev/shm/well; exec httpd -f'"
+    healthcheck: { test: "test -e /dev/shm/well", interval: 1s }\n`;
   const slow = (name: string): Promise<StockProject> =>
     projects.start(name, { "compose.yaml": SLOW, "state/ready": "" }, "docker compose up -d --wait");
   const readyAfter = (pattern: string, count: number, line: string): string =>

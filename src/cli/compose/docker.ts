@@ -1,6 +1,7 @@
 // Docker's API, as the user's own `docker` command reaches it. So Weft can do nothing that the user couldn't do by hand.
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { buffer } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
@@ -15,6 +16,7 @@ export interface Endpoint {
   readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null;
   readonly DriverOpts?: Labels | null;
   readonly GwPriority?: number;
+  readonly NetworkID?: string;
   readonly MacAddress?: string;
   readonly IPAddress?: string;
   readonly GlobalIPv6Address?: string;
@@ -102,6 +104,24 @@ export interface Image {
   readonly ContainerConfig?: object;
 }
 
+/** A line of `docker diff`. */
+export interface Change {
+  readonly Path: string;
+  readonly Kind: number;
+}
+
+/** The kind of a change. */
+export const DELETED = 2;
+
+export interface PathStat {
+  readonly size: number;
+  /** Go's os.FileMode. */
+  readonly mode: number;
+  readonly mtime: string;
+  /** The absolute path at the end of all links. Empty: it is no symbolic link. */
+  readonly linkTarget: string;
+}
+
 export const nameOf = ({ Name }: Container): string => Name.slice(1);
 /** One of Compose's labels, such as "project.working_dir". Empty: it lacks that. */
 export const composeLabel = ({ Config }: Container, key: string): string => Config.Labels?.[`com.docker.compose.${key}`] ?? "";
@@ -111,6 +131,7 @@ export const serviceOf = ({ Config }: Container): string => Config.Labels?.[COMP
 /** What a container has in common with the one that replaces it: "web 2". */
 export const replicaOf = (one: Container): string => `${serviceOf(one)} ${composeLabel(one, "container-number")}`;
 export const networksOf = ({ NetworkSettings }: Container): string[] => Object.keys(NetworkSettings.Networks ?? {});
+export const hasStarted = ({ State }: Container): boolean => State.Status !== "created";
 export const sharesNamespace = ({ HostConfig }: Container): boolean =>
   [HostConfig.NetworkMode, HostConfig.IpcMode, HostConfig.PidMode].some((mode) => mode.startsWith("container:"));
 export const subnetsOf = ({ IPAM }: Network): string[] => (IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []);
@@ -127,7 +148,12 @@ const ANSWER_MS = 180_000;
 const SOCKET = "unix://";
 const TAR_BLOCK_BYTES = 512;
 
-type Method = "GET" | "POST" | "DELETE";
+type Method = "GET" | "HEAD" | "POST" | "PUT" | "DELETE";
+type Chunks = Iterable<Buffer> | AsyncIterable<Buffer>;
+
+const archiveUrl = (container: string, path: string): string => `/containers/${container}/archive?path=${encodeURIComponent(path)}`;
+const statIn = (headers: IncomingHttpHeaders): PathStat =>
+  JSON.parse(String(Buffer.from(String(headers["x-docker-container-path-stat"]), "base64"))) as PathStat;
 
 export class Docker {
   readonly #socketPath: string;
@@ -146,23 +172,37 @@ export class Docker {
     return new Docker(address.slice(SOCKET.length));
   }
 
+  #unreachable(error: NodeJS.ErrnoException): never {
+    const remedy = error.code === "EACCES" ? "use sudo, or join the group docker" : "check that Docker is running";
+    throw unavailable(`cannot ask Docker at ${this.#socketPath} (${error.message}): ${remedy}`);
+  }
+
+  /** Resolves when the answer begins. Without a signal, there is no time limit. */
+  #open(method: Method, path: string, body?: string | Chunks, signal?: AbortSignal): Promise<IncomingMessage> {
+    const headers = { "content-type": typeof body === "object" ? "application/x-tar" : "application/json" };
+    return new Promise<IncomingMessage>((done, fail) => {
+      const sent = request({ socketPath: this.#socketPath, method, path, agent: false, headers, signal }, done);
+      sent.on("error", fail);
+      if (typeof body === "object") pipeline(body, sent).catch(fail);
+      else sent.end(body);
+    }).catch((error: NodeJS.ErrnoException) => (error instanceof WeftError ? Promise.reject(error) : this.#unreachable(error)));
+  }
+
+  /** Reads the whole answer, and throws if it is an error. */
+  async #read(response: IncomingMessage): Promise<Buffer> {
+    const bytes = await buffer(response).catch((error) => this.#unreachable(error));
+    if (response.statusCode! < 400) return bytes;
+    // The answer to HEAD has no body.
+    const { message } = bytes.length === 0 ? { message: response.statusMessage } : (JSON.parse(String(bytes)) as { message: string });
+    throw new WeftError("FORBIDDEN", `Docker says: ${message}`);
+  }
+
   /** Null: the object doesn't exist. */
   async #send(method: Method, path: string, body?: object): Promise<{ bytes: Buffer; headers: IncomingHttpHeaders } | null> {
-    const options = { socketPath: this.#socketPath, method, path, agent: false, headers: { "content-type": "application/json" } };
-    const { response, bytes } = await new Promise<{ response: IncomingMessage; bytes: Buffer }>((done, fail) => {
-      request({ ...options, signal: AbortSignal.timeout(ANSWER_MS) }, (response) => {
-        buffer(response).then((bytes) => done({ response, bytes }), fail);
-      })
-        .on("error", fail)
-        .end(body && JSON.stringify(body));
-    }).catch((error: NodeJS.ErrnoException) => {
-      const remedy = error.code === "EACCES" ? "use sudo, or join the group docker" : "check that Docker is running";
-      throw unavailable(`cannot ask Docker at ${this.#socketPath} (${error.message}): ${remedy}`);
-    });
-    const { statusCode: status = 0, headers } = response;
-    if (status === 404 && method !== "POST") return null;
-    if (status >= 400) throw new WeftError("FORBIDDEN", `Docker says: ${(JSON.parse(String(bytes)) as { message: string }).message}`);
-    return { bytes, headers };
+    const response = await this.#open(method, path, body && JSON.stringify(body), AbortSignal.timeout(ANSWER_MS));
+    if (response.statusCode !== 404 || method === "POST") return { bytes: await this.#read(response), headers: response.headers };
+    response.destroy();
+    return null;
   }
 
   /** Returns Docker's answer. Null: the object doesn't exist, or the answer has no body. */
@@ -173,14 +213,41 @@ export class Docker {
 
   /** Returns a container's file. `modifiedAt` is as in RFC 3339. Null: it doesn't exist. */
   async file(container: string, path: string): Promise<{ readonly content: Buffer; readonly modifiedAt: string } | null> {
-    const answer = await this.#send("GET", `/containers/${container}/archive?path=${encodeURIComponent(path)}`);
+    const answer = await this.#send("GET", archiveUrl(container, path));
     if (answer === null) return null;
-    const stat = Buffer.from(String(answer.headers["x-docker-container-path-stat"]), "base64");
-    const { size, mtime, linkTarget } = JSON.parse(String(stat)) as { size: number; mtime: string; linkTarget: string };
+    const { size, mtime, linkTarget } = statIn(answer.headers);
     if (linkTarget !== "" && linkTarget !== path) return await this.file(container, linkTarget);
     // The tar archive has headers of varying length, the content in whole blocks, and two empty blocks.
     const start = answer.bytes.length - (Math.ceil(size / TAR_BLOCK_BYTES) + 2) * TAR_BLOCK_BYTES;
     return { content: answer.bytes.subarray(start, start + size), modifiedAt: mtime };
+  }
+
+  /** Null: the container has no such path. */
+  async stat(container: string, path: string): Promise<PathStat | null> {
+    const answer = await this.#send("HEAD", archiveUrl(container, path));
+    return answer && statIn(answer.headers);
+  }
+
+  /** Docker compares each file with the image's, which can take minutes. */
+  async changes(container: string): Promise<Change[]> {
+    const bytes = await this.#read(await this.#open("GET", `/containers/${container}/changes`));
+    return (JSON.parse(String(bytes)) as Change[] | null) ?? [];
+  }
+
+  /** Yields a tar archive of all the container's files, without its mounts. */
+  async *export(container: string): AsyncGenerator<Buffer> {
+    const response = await this.#open("GET", `/containers/${container}/export`);
+    if (response.statusCode !== 200) await this.#read(response);
+    try {
+      yield* response;
+    } catch (error) {
+      this.#unreachable(error as Error);
+    }
+  }
+
+  /** Unpacks a tar archive in the container's root folder, with the owners in it. A file may replace a folder, and the reverse. */
+  async extract(container: string, archive: Chunks): Promise<void> {
+    await this.#read(await this.#open("PUT", archiveUrl(container, "/"), archive));
   }
 
   /** All containers of the host, or those of one project, the oldest first. */

@@ -1,5 +1,5 @@
 // Carries out a plan, checks the result, and goes back if that fails or the user interrupts it.
-import { rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { forbidden } from "../../base/errors.ts";
 import { onAbort } from "../../base/waiting.ts";
 import { nameOf } from "../compose/docker.ts";
@@ -26,22 +26,22 @@ async function described({ text, container }: Fault, env: Environment): Promise<
 }
 
 /** While the networks change, the daemon is told of none, so that it doesn't take a bridge for an accident. */
-async function recreateAndRecord(session: CliSession, job: Job): Promise<void> {
+async function recreateAndRecord(session: CliSession, job: Job, interrupted?: AbortSignal): Promise<void> {
   const { plan, side, compose } = job;
   const { name } = compose.invocation;
   // The way back must also work if the daemon has stopped meanwhile.
   const tolerated = (error: unknown): Promise<void> => (side === "from" ? Promise.resolve() : Promise.reject(error));
   if (plan.from.conversion !== null) await recordConversion(session, name, { ...plan.from.conversion, networks: [] }).catch(tolerated);
-  await recreate(job);
+  await recreate(job, interrupted);
   await recordConversion(session, name, plan[side].conversion).catch(tolerated);
 }
 
-/** Returns what has failed. An interruption only ends the waiting, never a step. */
+/** Returns what has failed. An interruption only ends the waiting and the saving of files, never a step that changes something. */
 async function attempt(session: CliSession, job: Job, patience: Patience): Promise<string[]> {
   const { env } = session.host;
   const { interrupted } = patience;
   try {
-    await recreateAndRecord(session, job);
+    await recreateAndRecord(session, job, interrupted);
     if (interrupted?.aborted) return ["it was interrupted"];
     // A proxy such as nginx exits if a guest's name doesn't resolve. Guests that exit without the project are started again at the end.
     await startGuests(job);
@@ -105,6 +105,7 @@ export async function apply(session: CliSession, job: Job, path: string, patienc
       ...what,
       "After going back to the previous settings, this fails:",
       ...left.map((line) => `  ${line}`),
+      ...(existsSync(job.copiesFolder) ? [`Keep ${job.copiesFolder}, which has the containers' files outside volumes.`] : []),
       again,
     ];
     throw forbidden(lines.join("\n"));

@@ -14,8 +14,10 @@ import { apply } from "./apply.ts";
 import { startPeriodMs } from "./check.ts";
 import { askDaemon, isDown, watchNetworks } from "./daemon.ts";
 import { sharingProjects } from "./file-notes.ts";
+import { requireNoSoleCopies } from "./giving-up.ts";
+import { copiesFolder } from "./layers/copies.ts";
 import { planPath, readPlan } from "./plan.ts";
-import { prepare } from "./prepare.ts";
+import { prepare, requireSpace } from "./prepare.ts";
 import { previewOf, previewText } from "./preview.ts";
 import { terminalOf } from "./questions.ts";
 import { checkFirewall, checkId, checkPorts, masqueradeObstacle, recordConversion } from "./record.ts";
@@ -68,10 +70,15 @@ async function convertLocked(session: CliSession, order: Order, docker: Docker, 
   const { goal } = order;
   const project = await findProject(docker, name);
   const request = await requestFor(session, order, docker, project);
-  const path = planPath(startedWith(project.containers.at(-1)!).folder, name);
+  const { folder } = startedWith(project.containers.at(-1)!);
+  const path = planPath(folder, name);
+  const copies = copiesFolder(folder, name);
   const interrupted = readPlan(path);
-  const resumed = interrupted && (await resume(request, interrupted, path));
-  if (interrupted !== null && resumed === null && !order.isDryRun) rmSync(path);
+  const resumed = interrupted && (await resume(request, interrupted, path, copies));
+  if (resumed === null) {
+    requireNoSoleCopies(request, copies);
+    if (!order.isDryRun) for (const one of [copies, path]) rmSync(one, { recursive: true, force: true });
+  }
   const prepared = resumed ?? (await prepare(request));
   const { compose, config, profiles, plan } = prepared;
   const side = goal === "files" || (plan.goal === "bridge") === (goal === "bridge") ? "to" : "from";
@@ -85,6 +92,7 @@ async function convertLocked(session: CliSession, order: Order, docker: Docker, 
     else if (goal !== "files" && !order.isDryRun) await watchNetworks(session, project, name);
     return print(false, await unchangedText(prepared, request));
   }
+  await requireSpace(request, plan, copies);
   if (order.isDryRun) return print(false, `${previewText(preview)}\n`);
   if (order.mustAsk && !(await session.confirmed(previewText(preview)))) {
     session.report(`project ${goal === "files" ? "apply" : "convert"} has been cancelled, and nothing was changed: -y skips the question`);
@@ -103,7 +111,10 @@ async function convertLocked(session: CliSession, order: Order, docker: Docker, 
     side,
     config,
     profiles,
+    env: request.env,
+    copiesFolder: copies,
     progress,
+    warn: (text) => session.reportWarnings([text]),
     // A client may just have woken one. And without the daemon, the way back must still work.
     endSleep: (containers) => endSleep(session, docker, containers).catch(() => {}),
   };

@@ -7,7 +7,7 @@ import { type Compose, ComposeError, type Resolved } from "../compose/compose.ts
 import { type Config, networksIn, weftSettingsOf } from "../compose/config.ts";
 import { differences } from "../compose/differences/differences.ts";
 import { needsCompose } from "../compose/differences/secrets.ts";
-import { type Container, composeLabel, nameOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
+import { type Container, composeLabel, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
 import { exists, readText, realPath } from "../compose/files.ts";
 import { invocationFor, panelOf, resolveProject } from "../compose/project.ts";
 import { compareVersions } from "../compose/versions.ts";
@@ -19,6 +19,7 @@ import { differenceRefusal } from "./difference-advice.ts";
 import { presentEdits } from "./drivers/edits.ts";
 import { requireKeptRules } from "./firewall.ts";
 import { chooseIdentity, type Identity } from "./identity.ts";
+import { lackOfSpace, SPACE_ADVICE } from "./layers/space.ts";
 import { hidingOwners } from "./owners.ts";
 import { beforeOf, digestOf, guestOf, type Plan } from "./plan.ts";
 import { previousSettings } from "./previous.ts";
@@ -40,6 +41,8 @@ export interface Prepared {
   readonly change: FileChange | null;
   /** About the ports that the user's firewall rules close. Absent: the plan is that of an interrupted run. */
   readonly portNotes?: readonly string[];
+  /** The containers that somebody has started since an interruption, before they got their files. */
+  readonly ranWithoutFiles?: readonly string[];
 }
 
 const AFTER_COMPOSE_ERROR = "Correct the files, or run this command as the user who starts the project, with the same variables.";
@@ -62,6 +65,13 @@ async function readFiles({ project, wish, env }: Request): Promise<Resolved> {
 function requireWritable({ project }: Request, folders: readonly string[]): void {
   const closed = folders.find((path) => orNull(() => accessSync(path, constants.W_OK)) === null);
   if (closed !== undefined) throw refusal(project, [`you can't write to ${closed}`], ["Run this command with sudo."]);
+}
+
+/** Refuses before anything stops. `copies`: the folder for the containers' files. */
+export async function requireSpace({ docker, project }: Request, plan: Plan, copies: string): Promise<void> {
+  const replaced = project.containers.filter((one) => plan.containers.some(({ replica }) => replica === replicaOf(one)));
+  const lack = await lackOfSpace(docker, copies, replaced);
+  if (lack !== null) throw refusal(project, [lack], [SPACE_ADVICE]);
 }
 
 /** Compose can only start all replicas of a service, so Docker would have to start the running ones. */

@@ -105,9 +105,13 @@ export function otherHostsLines(project: string, { hosts, remoteData, ownsData, 
 }
 
 function notes(prepared: Prepared, side: Side, request: Request): string[] {
-  const { config, plan, scope, change } = prepared;
+  const { config, plan, scope, change, ranWithoutFiles = [] } = prepared;
   if (scope === null)
-    return ["An earlier run was interrupted. This one finishes the job.", ...(side === "to" ? identityNotes(prepared) : [])];
+    return [
+      "An earlier run was interrupted. This one finishes the job.",
+      ...ranWithoutFiles.map((name) => `${name} has run without its files. It gets them back, and its newer ones move to an archive.`),
+      ...(side === "to" ? identityNotes(prepared) : []),
+    ];
   const isAdded = (key: string, owner: string): boolean =>
     change?.amendment?.written.some(({ path }) => path.at(-1) === key && path[1] === owner) === true;
   const isFirstTime = plan.networks.some(({ from, to }) => from.driver === "bridge" && to.driver === "weft");
@@ -174,7 +178,7 @@ export function previewText({ Project, Files, Networks, Services, Stopped, Endin
     ...(Ending.length > 0 ? ["With Weft's networks, this ends:", ...Ending.map((one) => `  ${one}`)] : []),
     Services.length === 0
       ? "No container is restarted."
-      : "These services are down for a moment. All volumes stay, but files outside volumes are lost, as at any update.",
+      : "These services are down for a moment. They keep their volumes and their other files.",
   ];
   return lines.join("\n");
 }

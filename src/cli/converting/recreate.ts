@@ -4,28 +4,26 @@
 // The files change while the networks are gone. So no other Compose command ever finds a driver there that differs from the network's.
 import { forbidden } from "../../base/errors.ts";
 import type { Compose } from "../compose/compose.ts";
-import { type Config, scaleOf } from "../compose/config.ts";
+import { scaleOf } from "../compose/config.ts";
 import { missingSecrets, needsCompose } from "../compose/differences/secrets.ts";
 import { type Container, type Docker, type Endpoint, nameOf, networksOf, replicaOf, sharesNamespace } from "../compose/docker.ts";
 import { writeDraft } from "../compose/drafts.ts";
 import { exists } from "../compose/files.ts";
 import { isService } from "../compose/project.ts";
 import { stagesOf } from "../compose/stages.ts";
+import { removeSpareCopies } from "./layers/copies.ts";
+import { type Keeper, type Present, requireStillStopped, restoreLayers, saveLayers } from "./layers/keeping.ts";
+import { lackOfSpace, SPACE_ADVICE } from "./layers/space.ts";
 import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
 import { restoreSubnets } from "./subnets.ts";
 
-export interface Job {
-  readonly docker: Docker;
+export interface Job extends Keeper {
   readonly compose: Compose;
   readonly plan: Plan;
   /** The state to reach. */
   readonly side: Side;
-  /** For the services' scales. */
-  readonly config: Config;
   /** Compose's options that activate the services' profiles. */
   readonly profiles: readonly string[];
-  /** Tells the user what happens next. */
-  progress(text: string): void;
   /** Keeps clients from waking those among them that sleep. */
   endSleep(containers: readonly Container[]): Promise<void>;
 }
@@ -42,6 +40,11 @@ export async function replicas(docker: Docker, project: string): Promise<Map<str
     all.filter((one) => isService(one, project)),
     replicaOf,
   );
+}
+
+async function presentContainers({ docker, compose, plan }: Job): Promise<Present> {
+  const all = await replicas(docker, compose.invocation.name);
+  return new Map(plan.containers.flatMap(({ name, replica }) => (all.has(replica) ? [[name, all.get(replica)![0]!]] : [])));
 }
 
 /** Says which volume a container lacks that its predecessor had. Null: it has all. */
@@ -150,8 +153,29 @@ async function stopGuests({ docker, plan }: Job): Promise<void> {
   }
 }
 
-/** Leaves the containers stopped. It recreates nothing if nothing has changed yet, because files outside volumes would be lost. */
-export async function recreate(job: Job): Promise<void> {
+/** Stops the containers, and saves their files. Returns the containers as they were then. */
+async function stopAndSave(job: Job, interrupted?: AbortSignal): Promise<Present> {
+  const { docker, plan, side } = job;
+  const services = servicesOf(plan.containers);
+  // The question may have been open for long, and on the way back the containers have run since.
+  const lack = await lackOfSpace(docker, job.copiesFolder, [...(await presentContainers(job)).values()]);
+  if (lack !== null) throw forbidden(`${lack}. ${SPACE_ADVICE}`);
+  job.progress(`Stopping ${services.join(", ")}`);
+  const isMoved = (one: Container): boolean => plan.networks.some(({ name }) => networksOf(one).includes(name));
+  const attached = (await docker.containers()).filter(isMoved);
+  await job.endSleep(attached);
+  // The files aren't in the wanted state yet.
+  await job.compose.run(plan[side].files.filter(exists), [...job.profiles, "stop", ...services]);
+  await stopGuests(job);
+  // Some may have fallen asleep meanwhile.
+  await job.endSleep(attached);
+  const stopped = await presentContainers(job);
+  await saveLayers(job, stopped, interrupted);
+  return stopped;
+}
+
+/** Leaves the containers stopped. It recreates nothing if nothing has changed yet. `interrupted` only ends the saving of files. */
+export async function recreate(job: Job, interrupted?: AbortSignal): Promise<void> {
   const { docker, plan, side, progress } = job;
   const { name: project } = job.compose.invocation;
   await removeDuplicates(job);
@@ -160,29 +184,22 @@ export async function recreate(job: Job): Promise<void> {
   const present = [...(await replicas(docker, project)).values()].flat();
   const ids = [...present, ...live].map(({ Id }) => Id);
   const isUntouched = side === "from" && [...plan.containers, ...plan.networks].every(({ id }) => id === "" || ids.includes(id));
-  const services = servicesOf(plan.containers);
-  if (!isUntouched && services.length > 0) {
-    progress(`Stopping ${services.join(", ")}`);
-    const isMoved = (one: Container): boolean => plan.networks.some(({ name }) => networksOf(one).includes(name));
-    const attached = (await docker.containers()).filter(isMoved);
-    await job.endSleep(attached);
-    // The files aren't in the wanted state yet.
-    await job.compose.run(plan[side].files.filter(exists), [...job.profiles, "stop", ...services]);
-    await stopGuests(job);
-    // Some may have fallen asleep meanwhile.
-    await job.endSleep(attached);
-  }
+  await removeSpareCopies(job.copiesFolder, present);
+  const saved = isUntouched || plan.containers.length === 0 ? null : await stopAndSave(job, interrupted);
   for (const { Id, Name } of wrong) {
     progress(`Removing the network ${Name}`);
     await docker.call("DELETE", `/networks/${Id}`);
   }
   writeDraft(plan[side]);
-  if (isUntouched || services.length === 0) return;
+  if (saved === null) return;
+  // Without their networks, they can't start any more.
+  await requireStillStopped(docker, saved);
   progress("Recreating the containers");
   await create(job);
   if (await restoreSubnets(docker, plan, side)) await create(job);
   await reconnectGuests(job);
   await complete(job);
+  await restoreLayers(job, await presentContainers(job));
 }
 
 /** Starts the guests that were asleep, and returns warnings. */

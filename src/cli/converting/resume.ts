@@ -1,13 +1,14 @@
 // Takes up a plan that was made earlier: by a run that was interrupted, or before the user was asked.
 import { shellWord } from "../../base/shell-word.ts";
-import { deployedServices, deployLines } from "../compose/commands.ts";
 import type { Resolved } from "../compose/compose.ts";
 import { otherImage } from "../compose/differences/differences.ts";
 import { changedSecrets } from "../compose/differences/secrets.ts";
-import { type Container, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
+import { type Container, hasStarted, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
 import { exists, readText } from "../compose/files.ts";
 import { invocationFor, resolveProject } from "../compose/project.ts";
-import { digestOf, guestOf, type Plan, servicesOf } from "./plan.ts";
+import { givingUpLines } from "./giving-up.ts";
+import { soleCopies } from "./layers/copies.ts";
+import { digestOf, guestOf, type Plan } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { lostVolume } from "./recreate.ts";
 import { refusal } from "./refusal.ts";
@@ -63,8 +64,8 @@ function withNewGuests({ project, facts }: Request, plan: Plan): Plan {
   return { ...plan, guests: [...plan.guests, ...added] };
 }
 
-/** `path`: the plan's file. Null: the plan is outdated, and everything that it had stopped runs again. */
-export async function resume(request: Request, plan: Plan, path: string): Promise<Prepared | null> {
+/** `path`: the plan's file. `copies`: the folder of saved files. Null: the plan is outdated, and all that it had stopped runs again. */
+export async function resume(request: Request, plan: Plan, path: string, copies: string): Promise<Prepared | null> {
   const { project, wish } = request;
   const resolved = await readFiles(request, plan);
   const { compose, profiles, config } = resolved;
@@ -72,23 +73,18 @@ export async function resume(request: Request, plan: Plan, path: string): Promis
   const isUp = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && one.State.Running);
   const down = plan.containers.filter(({ state, replica }) => state !== "stopped" && !isUp(replica));
   const wantsMore = wish.goal === "cluster" && plan.goal !== "cluster";
-  if (down.length === 0 && (change !== null || wantsMore)) return null;
+  const saved = soleCopies(copies, project.containers).map(({ name }) => name);
+  const waiting = plan.containers.filter(({ name }) => saved.includes(name));
+  if (down.length === 0 && waiting.length === 0 && (change !== null || wantsMore)) return null;
   if (change === null) {
     requireFreeNetworks(request, plan);
-    return { compose, profiles, config, plan: withNewGuests(request, plan), scope: null, change: null };
+    const hasRun = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && hasStarted(one));
+    const ranWithoutFiles = waiting.filter(({ replica }) => hasRun(replica)).map(({ name }) => name);
+    return { compose, profiles, config, plan: withNewGuests(request, plan), scope: null, change: null, ranWithoutFiles };
   }
-  const known = deployedServices(
-    config,
-    project.containers.filter((one) => down.some(({ replica }) => replica === replicaOf(one))),
-  );
-  const services = servicesOf(down).map((name) => ({
-    ...(known.find((one) => one.name === name) ?? { name, mayUpdate: true, scale: null, stage: 0 }),
-    isUp: true,
-  }));
   const advice = [
     "Undo that change, and run this command again. Or start what was running, as your usual user and with your usual variables:",
-    ...deployLines(await compose.commandLine(), services, true).map((line) => `  ${line}`),
-    `  rm ${shellWord(path)}`,
+    ...(await givingUpLines(request, resolved, { plan, down, path, copies })),
   ];
   throw refusal(project, [`its conversion was interrupted, and since then ${change}`], advice);
 }

@@ -6,6 +6,7 @@ import type { StockMachine } from "../stock/stock-machine.ts";
 import { warningsOf } from "../stock/stock-projects.ts";
 import type { Suite } from "../stock/stock-systems.ts";
 import { wording } from "../wording.ts";
+import { interrupt, KILL } from "./interrupting.ts";
 import { commandsIn, expectRefused, type StockProject, useProjects } from "./projects.ts";
 
 const CONVERT = "weft project convert --yes";
@@ -82,7 +83,7 @@ export function convertingStories(suite: Suite): void {
 
     const untouched = await busy.fingerprint();
     const preview = await busy.must("weft project convert --dry-run");
-    expect(preview).toMatch(/busy_back: bridge -> weft.*backup, migrate won't be started.*files outside volumes are lost/s);
+    expect(preview).toMatch(/busy_back: bridge -> weft.*backup, migrate won't be started.*keep their volumes and their other files/s);
     expect((await busy.type("echo n | weft project convert")).code).toBe(1);
     expect(await busy.fingerprint()).toBe(untouched);
 
@@ -255,14 +256,6 @@ export function convertingStories(suite: Suite): void {
   });
 
   describe("after an interruption", () => {
-    /** Runs the command until it or Docker has printed the pattern, and then `action`, in which $pid is the command's process. */
-    const interrupt = (project: StockProject, pattern: string, action: string): Promise<string> =>
-      project.must(`log=$(mktemp); docker events --format '{{.Type}} {{.Action}}' >>$log & events=$!
-        set -m; ${CONVERT} >>$log 2>&1 & pid=$!; set +m
-        until grep -q '${pattern}' $log || ! kill -0 $pid; do sleep 0.01; done
-        ${action}; wait $pid; kill $events; cat $log; rm $log`);
-    /** Compose has its own session. */
-    const KILL = "kill -STOP $pid; for child in $(pgrep -P $pid); do kill -9 -$child; done; kill -9 $pid";
     const STEPS = [
       "^Stopping",
       "container stop",
@@ -348,11 +341,11 @@ export function convertingStories(suite: Suite): void {
           image: nginx
           volumes: ["./state:/state"]
           depends_on: { db: { condition: service_healthy } }
-          post_start: [{ command: "sh -c 'touch /tmp/hooked; ! rm /state/fail'" }]`;
+          post_start: [{ command: "sh -c 'touch /dev/shm/hooked; ! rm /state/fail'" }]`;
       const shop = await start("hooked", { "compose.yaml": file }, "docker compose up -d db && docker compose up -d --no-deps web");
       const failed = await shop.type(`sudo touch state/fail && ${CONVERT}`);
       expect(failed.output).toMatch(/is back in its previous state.*hook exited with status 1/s);
-      await shop.must(`${CONVERT} && docker exec hooked-web-1 test -e /tmp/hooked`);
+      await shop.must(`${CONVERT} && docker exec hooked-web-1 test -e /dev/shm/hooked`);
     });
 
   it("keeps the meaning of !override and !reset with `suggest --write`, which prints the project's own -f", async () => {
