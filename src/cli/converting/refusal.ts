@@ -67,6 +67,10 @@ export function composeLine({ project, wish, env }: Refused): string {
   return [...prefix, isFirst ? "docker-compose" : "docker compose", ...optionsFor(chosen, env)].join(" ");
 }
 
+/** For steps in which Compose replaces the containers without Weft. */
+export const LOSES_FILES =
+  "Like any update with Compose, that loses the files outside volumes: `docker diff` lists them, and `docker cp` saves them.";
+
 const TO_REMOVE = "remove `driver: weft` and `ipam: { driver: weft }` from";
 
 /** The steps of docs/converting.md. */
@@ -81,6 +85,7 @@ export function byHand(refused: Refused): string[] {
   return [
     ...(goal === "files" ? [] : edit),
     `${goal === "files" ? "To do it by hand, run this" : "Then run this at once,"} as the user who starts the project, and with your usual variables and profiles.`,
+    LOSES_FILES,
     "It also applies whatever else has changed, and starts stopped services:",
     `  ${recreateLine(names, composeLine(refused))}`,
   ];
@@ -103,6 +108,7 @@ export function inPanel(refused: Refused): string[] {
     ...(wish.goal === "files" ? [] : edit),
     "Take the stack down in the panel, so that its containers and networks are removed, and deploy it again.",
     "In Portainer, that is Stop. In Komodo, it is Destroy.",
+    LOSES_FILES,
     ...(anonymous.length > 0 ? [caution] : []),
   ];
 }

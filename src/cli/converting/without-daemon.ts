@@ -8,7 +8,7 @@ import { type Container, networksOf, serviceOf, sharesNamespace } from "../compo
 import { ownValue } from "../compose/editing/source.ts";
 import { readText } from "../compose/files.ts";
 import { invocationFor } from "../compose/project.ts";
-import { changingNetworks, composeLine, keyOf, type Refused } from "./refusal.ts";
+import { changingNetworks, composeLine, keyOf, LOSES_FILES, type Refused } from "./refusal.ts";
 import { commandFor } from "./wish.ts";
 
 /** A container's published ports, as in `docker run -p`. */
@@ -61,6 +61,7 @@ export function withoutDaemon(refused: Refused, error: WeftError): WeftError {
   const lines = [
     error.message,
     `If it can't be started, project ${project.name} can go back by hand. Its domains and allowlists then end, and its subnet may change.`,
+    LOSES_FILES,
     `Remove \`driver: weft\` from ${filesWithDriver(refused, networks.map(keyOf))}, also under \`ipam:\`, and any key that is then empty.`,
     "Then run this as the user who starts the project, with your usual variables. Docker waits for Weft, so it takes a minute or more:",
     ...steps.map((line) => `  ${line}`),
