@@ -46,7 +46,9 @@ export function beforeDocker({ docker, networks, own, informed, learn, isContest
       const [query, names] = [parseQuery(bytes), networks()];
       if (query === null || names === null) return null;
       if (isBad(query)) return docker.ask(bytes, overTcp);
-      if (query.class !== CLASS.IN || own.answerLocally(query, overTcp) === null) return passed(query, bytes, overTcp);
+      // In db.NETWORK, only Docker may know what the network is called.
+      const isOwn = (): boolean => own.answerLocally(query, overTcp) !== null || isContested?.(query.name.split(".")[0]!) === true;
+      if (query.class !== CLASS.IN || !isOwn()) return passed(query, bytes, overTcp);
       return known(query, bytes, overTcp, isOfDocker(names, query.name));
     },
   };

@@ -254,6 +254,15 @@ export class EmbeddedDns implements NameService {
     return this.#resolvers.searchOf(id);
   }
 
+  engineNames(id: Id): readonly string[] | null {
+    const networks = this.#engineView(id)?.networks ?? [];
+    return networks.some(({ allNames }) => allNames === undefined) ? null : networks.flatMap(({ allNames }) => allNames ?? []);
+  }
+
+  foreignNames(id: Id): readonly string[] {
+    return this.#resolvers.foreignNames(id);
+  }
+
   isNeighbour(id: Id, name: string): boolean {
     return this.#resolvers.isNeighbour(id, name);
   }
@@ -369,7 +378,10 @@ export class EmbeddedDns implements NameService {
     return beforeDocker({
       ...{ docker, own: this.#resolvers.local(id), informed: this.#resolvers.local(id, known) },
       networks: () => (sandbox() === undefined ? null : this.#resolvers.view(id).networks),
-      isContested: (name) => sandbox() !== undefined && this.#resolvers.view(id).project?.isContested(name) === true,
+      isContested: (name) => {
+        const project = sandbox() && this.#resolvers.view(id).project;
+        return project?.isContested(project.unqualified(name)) === true;
+      },
       learn: async () => {
         await this.#askEngine(sandbox()!);
         return known() !== undefined;

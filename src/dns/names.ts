@@ -25,6 +25,8 @@ export interface NameRecords {
   services?(networkId: Id): readonly NamedService[];
   /** The names of a Compose project's services, in lower case. Absent: only its containers' aliases count. */
   declared?(project: string): ReadonlySet<string>;
+  /** Reports whether the sandbox is from before version 0.8.0 (controller/plan/older-sandboxes.ts). */
+  hasOlderRules?(sandboxId: Id): boolean;
   /** `members` leaves them out. */
   withheld?(): readonly Withheld[];
   /** The addresses that this host's domains have for the sandbox, by name. With `name`, only that one's. */
@@ -121,6 +123,10 @@ export interface NameService {
   searchOf?(sandboxId: Id): readonly string[];
   /** Reports whether the name belongs to its Compose project or to a container on its networks, even one that isn't running. */
   isNeighbour?(sandboxId: Id, name: string): boolean;
+  /** The names and aliases of its engine's containers on its networks, also of those that have yet to start. Null: it hasn't told yet. */
+  engineNames?(sandboxId: Id): readonly string[] | null;
+  /** The names such as db.shared that have led it to another project's container, because it has the older rules. */
+  foreignNames?(sandboxId: Id): readonly string[];
   /** Reports whether its programs could forge the answers of its DNS servers, which then open nothing. */
   isForgeable?(sandboxId: Id): boolean;
   /** The host's search domains. */

@@ -2,7 +2,8 @@
 //
 //   a service of the client's project, or an alias of one of its containers   only the project's containers answer, on any host
 //   the same, while none of them runs                                         no such name: neither another project nor a server answers
-//   NAME.NETWORK                                                              the same, but others answer if the project isn't there
+//   NAME.NETWORK                                                              the same. For containers from before version 0.8.0, others
+//                                                                             answer if the project isn't there
 //   the alias of a link, and all other names                                  as for any other sandbox
 //
 // Replicas on this host hide those on others, as any local container does (engine-view.ts). So a client keeps its own host's database or
@@ -32,7 +33,7 @@ function withServiceName(member: Member): Member {
 
 export function projectZone(
   project: string,
-  network: Pick<NetworkRecord, "name">,
+  network: Pick<NetworkRecord, "name" | "composeName">,
   members: readonly Member[],
   services: readonly NamedService[] = [],
 ): ProjectZone {
@@ -67,6 +68,8 @@ export interface ProjectNames {
   isDeclared(name: string): boolean;
   /** Reports whether it is declared, and Docker's resolver would also answer with containers outside the project. */
   isContested(name: string): boolean;
+  /** Returns "db" for db.NETWORK, if that is declared. Any other name is returned as it is. */
+  unqualified(name: string): string;
   /** Reports whether the project's containers get another answer than the network's other members might. */
   isSpecial(name: string): boolean;
 }
@@ -79,13 +82,16 @@ export interface ProjectParts {
   readonly zones: readonly Zone[];
   readonly own: readonly ProjectZone[];
   readonly linkAliases: readonly string[];
+  /** What the client's networks are called in Weft and in Docker, in lower case. */
+  readonly networkNames: readonly string[];
   /** The names with which Docker would lead to a spare copy of a service (src/projects/data/answering.ts), in lower case. */
   readonly withheld?: ReadonlySet<string>;
 }
 
 const taskNamesOf = memo((names: ReadonlySet<string>): ReadonlySet<string> => new Set([...names].map(tasksOf)));
 
-export function projectNames({ project, services, zones, own, linkAliases, withheld = new Set() }: ProjectParts): ProjectNames {
+export function projectNames(parts: ProjectParts): ProjectNames {
+  const { project, services, zones, own, linkAliases, withheld = new Set() } = parts;
   const plain = [services, withheld, ...own.map(({ declared }) => declared)];
   const sets = [...plain, ...plain.map(taskNamesOf)];
   const isDeclared = (name: string): boolean =>
@@ -99,20 +105,33 @@ export function projectNames({ project, services, zones, own, linkAliases, withh
     names: () => [...new Set(sets.flatMap((set) => [...set]))].filter(isDeclared),
     isDeclared,
     isContested: (name) => withheld.has(name) || (isDeclared(name) && others(name).some(({ dockerNames }) => dockerNames?.includes(name))),
+    unqualified(name) {
+      const starts = parts.networkNames.flatMap((network) => (name.endsWith(`.${network}`) ? name.slice(0, -network.length - 1) : []));
+      return [name, ...starts].find(isDeclared) ?? name;
+    },
     isSpecial: (name) => withheld.has(name) || others(name).length > 0 || hostsIn(zones, name).length !== hostsIn(own, name).length,
   };
 }
 
+const isSameNetwork = (one: NetworkNames, other: NetworkNames): boolean =>
+  (one.engineName ?? one.network) === (other.engineName ?? other.network);
+
 /** Combines the client's view of everything with its view of the project. Both lists have the same networks in the same order. */
-export function withProject(all: readonly NetworkNames[], own: readonly NetworkNames[], names: ProjectNames): NetworkNames[] {
+export function withProject(
+  all: readonly NetworkNames[],
+  own: readonly NetworkNames[],
+  names: ProjectNames,
+  hasOlderRules: boolean,
+): NetworkNames[] {
   return all.map((network, at) => {
     const get = (name: string): readonly Host[] | undefined => {
       if (!names.isDeclared(name)) return network.hosts.get(name);
       const found = own[at]!.hosts.get(name);
       return names.isContested(name) ? found?.map(({ dockerNames: _, ...host }) => host) : found;
     };
+    if (!hasOlderRules) return { ...network, hosts: { get } };
     // Docker's names of a network are a list entry of their own, which lacks the containers of other hosts.
-    const isThere = (name: string): boolean => own.some((one) => one.network === network.network && one.hosts.get(name) !== undefined);
+    const isThere = (name: string): boolean => own.some((one) => isSameNetwork(one, network) && one.hosts.get(name) !== undefined);
     const qualified = (name: string): readonly Host[] | undefined => get(name) ?? (isThere(name) ? undefined : network.hosts.get(name));
     return { ...network, hosts: { get }, qualified: { get: qualified } };
   });

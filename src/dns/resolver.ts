@@ -53,6 +53,8 @@ export interface View {
   readonly isClosed?: boolean;
   /** Reports whether a name that the networks lack exists nowhere else either. */
   readonly isReserved?: (name: string) => boolean;
+  /** Gets each name that the networks have answered. */
+  readonly onFound?: (name: string) => void;
 }
 
 export interface ResolverOptions {
@@ -152,13 +154,14 @@ export class Resolver {
   }
 
   #local(query: Query, limit: number): Uint8Array | null {
-    const { networks, sandbox, isClosed = false, isReserved } = this.#options.view();
+    const { networks, sandbox, isClosed = false, isReserved, onFound } = this.#options.view();
     const { name, type } = query;
     const say = (answers: readonly Resource[], additional: readonly Resource[] = []): Uint8Array =>
       encodeAnswer(query, RCODE.NOERROR, LOCAL_TTL_S, answers, additional, limit);
 
     const found = findHosts(networks, name);
     if (found !== null) {
+      onFound?.(name);
       if (!OF_ADDRESSES.includes(type) && !isClosed && isWholeName(networks, name)) return null;
       const wanted = (one: number): boolean => type === one || type === TYPE.ANY;
       return say([

@@ -8,7 +8,7 @@ import type { Clock } from "../base/clock.ts";
 import { bareAddress } from "../net/text.ts";
 import type { EngineView } from "../records/engine-names.ts";
 import { ipv6Of } from "../records/ipv6.ts";
-import { composeNamesOf } from "../records/projects.ts";
+import { composeNamesOf, shownNetworkName } from "../records/projects.ts";
 import type { EndpointRecord, Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { descriptorLimit } from "../system/limits.ts";
 import { addressText } from "./allowlists.ts";
@@ -65,6 +65,8 @@ export class Resolvers {
   readonly #zones = new Map<Id, Zone>();
   /** By the name of a Compose project: the names of its services, and its part of each network. */
   readonly #projects = new Map<string, { readonly services: ReadonlySet<string>; readonly zones: Map<Id, ProjectZone> }>();
+  /** By sandbox. */
+  readonly #foreignNames = new Map<Id, Set<string>>();
   #withheld: readonly Withheld[] = [];
   #zonesGeneration = -1;
   /** Names visible to all sandboxes, looked up before those of their networks. */
@@ -124,6 +126,7 @@ export class Resolvers {
     if (this.#zonesGeneration !== records.generation) {
       this.#zones.clear();
       this.#projects.clear();
+      for (const id of this.#foreignNames.keys()) if (records.sandbox(id) === undefined) this.#foreignNames.delete(id);
       this.#withheld = records.withheld?.() ?? [];
       this.#zonesGeneration = records.generation;
     }
@@ -153,6 +156,10 @@ export class Resolvers {
     const links = [...named.map(({ endpoint }) => endpoint), ...(engine?.networks ?? [])].flatMap((one) => one.links);
     return {
       ...{ project, services: known.services, linkAliases: links.map(({ alias }) => alias) },
+      networkNames: [
+        ...named.flatMap(({ network }) => [network.name, shownNetworkName(network)]),
+        ...(engine?.networks ?? []).map(({ name }) => name),
+      ].map((name) => name.toLowerCase()),
       withheld: new Set(this.#withheld.flatMap((one) => (one.project === project ? one.names.map((name) => name.toLowerCase()) : []))),
       zones: named.map(({ network }) => this.#zoneOf(network)),
       own: named.map(({ network }) => known.zones.get(network.id)!),
@@ -216,9 +223,21 @@ export class Resolvers {
     const own = parts.own.map((zone, at) => seenFrom(zone, named[at]!.endpoint));
     const ofProject = withEngineNames(engine && projectEngine(engine, parts.project), [...this.#added, ...own]);
     // The service may run on a network of another driver, which Docker knows best.
-    const isReserved = (name: string): boolean =>
+    const isKept = (name: string): boolean =>
       isWithheld(name) || (sandbox.foreign?.length ? project.isContested(name) : project.isDeclared(name));
-    return { ...view, networks: withProject(view.networks, ofProject, project), isReserved, project };
+    const isReserved = (name: string): boolean => isKept(project.unqualified(name));
+    const strict = withProject(view.networks, ofProject, project, false);
+    if (!this.#current().hasOlderRules?.(id)) return { ...view, networks: strict, isReserved, project };
+    const onFound = (name: string): void => {
+      if (project.unqualified(name) === name || findHosts(strict, name) !== null) return;
+      this.#foreignNames.set(id, (this.#foreignNames.get(id) ?? new Set<string>()).add(name));
+    };
+    return { ...view, networks: withProject(view.networks, ofProject, project, true), isReserved: isKept, onFound, project };
+  }
+
+  /** As in NameService. */
+  foreignNames(id: Id): string[] {
+    return [...(this.#foreignNames.get(id) ?? [])];
   }
 
   /** The addresses that a name leads to in the sandbox, if it is one of Weft's. */

@@ -70,6 +70,8 @@ export interface Host {
 export interface NetworkNames {
   /** In lower case. */
   readonly network: string;
+  /** Docker's name for it, in lower case, which names may end with too. */
+  readonly engineName?: string;
   /** In lower case. */
   readonly hosts: { get(name: string): readonly Host[] | undefined };
   /** For names that end with the network's. Absent: the same as `hosts`. */
@@ -114,7 +116,7 @@ function servedBy({ exposed, ports }: Member["sandbox"]): Host["serves"] {
 }
 
 export function networkNames(
-  network: Pick<NetworkRecord, "name">,
+  network: Pick<NetworkRecord, "name" | "composeName">,
   members: readonly Member[],
   services: readonly NamedService[] = [],
 ): Zone {
@@ -149,7 +151,8 @@ export function networkNames(
   for (const one of vips)
     if ((one.service.sleep !== undefined || one.hasLaptop) && one.service.mode === "vip") addSharedNames(one, bySandbox, hosts);
   for (const one of vips) addService(one, bySandbox, hosts, addresses);
-  return { network: network.name.toLowerCase(), hosts, addresses };
+  const engineName = network.composeName?.toLowerCase();
+  return { network: network.name.toLowerCase(), ...(engineName !== undefined && { engineName }), hosts, addresses };
 }
 
 interface Listed {
@@ -266,7 +269,7 @@ export function findHosts(networks: readonly NetworkNames[], name: string): read
   for (let dot = name.lastIndexOf("."); dot > 0; dot = name.lastIndexOf(".", dot - 1)) {
     const network = name.slice(dot + 1);
     for (const one of networks) {
-      if (one.network !== network) continue;
+      if (one.network !== network && one.engineName !== network) continue;
       const all = (one.qualified ?? one.hosts).get(name.slice(0, dot));
       if (all !== undefined) found.push(all);
     }

@@ -17,6 +17,7 @@ import { awayOn } from "./host-paths.ts";
 import { routeOrder } from "./interfaces.ts";
 import { leaseForNames } from "./lan-names.ts";
 import { linkedSandboxes, linkNames } from "./links.ts";
+import { hasOlderRules } from "./older-sandboxes.ts";
 import { isEncrypted } from "./peers.ts";
 import { answersHere, isForeignService } from "./placements.ts";
 import { hasEnded } from "./programs.ts";
@@ -24,7 +25,10 @@ import { siteAddresses } from "./site-callers.ts";
 import { spareContainers, withheldNames } from "./spares.ts";
 
 export function nameRecords(
-  context: Pick<ViewContext, "state" | "pending" | "running" | "drivers" | "members" | "cluster" | "features" | "attached">,
+  context: Pick<
+    ViewContext,
+    "state" | "pending" | "running" | "drivers" | "members" | "cluster" | "features" | "attached" | "grandfathering"
+  >,
   declared: (project: string) => ReadonlySet<string>,
   localNames: () => ReadonlySet<string>,
 ): NameRecords {
@@ -50,6 +54,7 @@ export function nameRecords(
         ipv6: ipv6Of(link.sandbox, link.endpoint),
       })),
     declared,
+    hasOlderRules: (id) => hasOlderRules(context, { id }),
     siteAddresses: (sandboxId, name) =>
       siteAddresses(context, sandboxId, name === undefined ? localNames() : new Set(localNames().has(name) ? [name] : [])),
     defaultBridge: () => state.networkByName(DEFAULT_BRIDGE),

@@ -96,12 +96,13 @@ export function ownNamesFrame(key: number, { zones, networks, siteNames, linkAli
   const ofEngine = engine === undefined ? [] : engineNames(engine).filter(isNeeded);
   const names = new Set([...linkAliases.map((name) => name.toLowerCase()), ...all.flatMap((zone) => [...sharedNames(zone)]), ...ofEngine]);
   for (const name of project?.names().filter(project.isSpecial) ?? []) names.add(name);
-  const suffixes = new Set(networks.map(({ network }) => (network === "" ? "" : `.${network}`))).add("");
+  const networkNames = networks.flatMap(({ network, engineName = network }) => [network, engineName]);
+  const suffixes = new Set(["", ...networkNames.filter((name) => name !== "").map((name) => `.${name}`)]);
   const frame = new Frame(TO_HELPER.OWN_NAMES).number(key);
   for (const name of [...names].flatMap((one) => [...suffixes].map((suffix) => one + suffix)).concat(siteNames)) {
     const found = findHosts(networks, name);
     // A hidden name is passed on to Docker's resolver.
-    if (found === null) addName(frame, name, project?.isContested(name) ? 0 : HIDDEN, []);
+    if (found === null) addName(frame, name, project?.isContested(project.unqualified(name)) ? 0 : HIDDEN, []);
     else addHosts(frame, name, found);
   }
   return frame.finish();

@@ -2,7 +2,7 @@
 import { put } from "../../../src/controller/state/commit.ts";
 import { bareAddress } from "../../../src/net/text.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../../src/records/projects.ts";
-import type { NetworkRecord } from "../../../src/records/records.ts";
+import type { NetworkRecord, SandboxRecord } from "../../../src/records/records.ts";
 import { serviceKey } from "../../../src/store/keys.ts";
 import type { Bench } from "./controller.ts";
 
@@ -27,7 +27,10 @@ export async function startContainer(
   { controller, namespaces }: Host,
   service: string,
   network: string,
-  more: { readonly number?: number; readonly aliases?: readonly string[]; readonly labels?: Record<string, string> } = {},
+  more: { readonly number?: number; readonly aliases?: readonly string[]; readonly labels?: Record<string, string> } & Pick<
+    SandboxRecord,
+    "containerCreatedAt" | "composeOutline"
+  > = {},
 ): Promise<Container> {
   const { containers, engines, sandboxes } = controller;
   const [project = "", composeName = ""] = service.split("/");
@@ -39,8 +42,8 @@ export async function startContainer(
   namespaces.moveHostLink(hostName, namespacePath, "eth0", endpoint.mac!);
   await containers.settle();
   const labels = { [PROJECT_LABEL]: project, [COMPOSE_SERVICE_LABEL]: composeName, ...more.labels };
-  const { aliases = [composeName] } = more;
-  await containers.describe(endpoint.sandboxId!, { name, hostname: name, labels, aliases, network: endpoint.networkId });
+  const { aliases = [composeName], number: _, ...rest } = more;
+  await containers.describe(endpoint.sandboxId!, { ...rest, name, hostname: name, labels, aliases, network: endpoint.networkId });
   return { id: endpoint.sandboxId!, name, address };
 }
 

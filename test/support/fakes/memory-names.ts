@@ -16,6 +16,8 @@ export class MemoryNames implements NameService {
   outside: (question: WhereTo) => readonly string[] | null = () => null;
 
   searchOf: () => readonly string[] = () => [];
+  engineNames: () => readonly string[] | null = () => [];
+  foreignNames: (id: string) => readonly string[] = () => [];
 
   constructor(namespaces: MemoryNamespaces) {
     this.#namespaces = namespaces;

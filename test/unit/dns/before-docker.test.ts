@@ -29,10 +29,14 @@ interface World {
   readonly others?: readonly Member[];
   readonly hasApi?: boolean;
   readonly stopped?: readonly string[];
+  readonly contested?: string;
 }
 
 /** Returns the addresses or the error, and whether Docker's resolver saw the name. The asker has 10.0.0.2. */
-async function ask(name: string, { members, services = [], others = [], hasApi = true, stopped = [] }: World): Promise<[string, boolean]> {
+async function ask(
+  name: string,
+  { members, services = [], others = [], hasApi = true, stopped = [], contested }: World,
+): Promise<[string, boolean]> {
   const known = [...members.filter(({ sandbox }) => sandbox.engine), ...others].map(({ endpoint }) => endpoint);
   const neighbours = known.map((one) => ({ ...one, id: one.name, hostname: one.name }));
   const view: EngineView = {
@@ -56,7 +60,14 @@ async function ask(name: string, { members, services = [], others = [], hasApi =
     },
   };
   const informed = resolver(withEngineNames(hasApi ? view : undefined, networks));
-  const front = beforeDocker({ docker, networks: () => networks, own: resolver(networks), informed, learn: async () => hasApi });
+  const front = beforeDocker({
+    docker,
+    networks: () => networks,
+    own: resolver(networks),
+    informed,
+    learn: async () => hasApi,
+    isContested: (one) => one === contested,
+  });
   const answer = decode((await front.answer(encodeQuery(name), false))!);
   return [dataOf(answer).join() || rcode(answer), isAsked];
 }
@@ -66,6 +77,20 @@ const PLACEHOLDER = member(9, "db-1-asleep", ["db", "db-1"], {}, { asleep: { con
 
 it.each<[string, string, World, string, boolean]>([
   ["an outside name", "example.com", { members: [APP] }, "NXDOMAIN", true],
+  [
+    "a contested name with a network that only Docker knows",
+    "db.own",
+    { members: [APP, local(3, "db")], contested: "db" },
+    "10.0.0.3",
+    false,
+  ],
+  [
+    "a public name that starts with a contested one",
+    "db.example.com",
+    { members: [APP, local(3, "db")], contested: "db" },
+    "NXDOMAIN",
+    true,
+  ],
   ["another host's container", "db", { members: [APP, remote(5, "far", "db")] }, "10.0.0.5", false],
   ["a name on both hosts", "db", { members: [APP, remote(5, "far", "db"), local(3, "near", "db")] }, "10.0.0.3", true],
   ["a name that only Docker knows here", "db", { members: [APP, remote(5, "far", "db")], others: [local(7, "db")] }, "10.0.0.7", false],

@@ -90,19 +90,36 @@ it("answers tasks.NAME with the project's own replicas on all hosts, also withou
   expect(ask(web, "tasks.exporter", engine)).toBe([near.address, far.address].sort().join());
 });
 
-it("denies a name of the project that the client can't reach, unless it names the network", async () => {
+it("denies a name of the project that the client can't reach, also with the network's name", async () => {
   const other = await start(a, "blog/db", "shared");
   const own = await start(b, "shop/db", "back");
-  expect([ask(web, "db"), ask(web, "db.shared"), ask(web, "mail")]).toEqual(["NXDOMAIN", other.address, "outside"]);
+  expect([ask(web, "db"), ask(web, "db.shared"), ask(web, "mail")]).toEqual(["NXDOMAIN", "NXDOMAIN", "outside"]);
   await cluster.finish(b.controller.containers.end(own.id));
   b.controller.projects.noteListed([]);
   await cluster.settle();
-  expect(ask(web, "db")).toBe("NXDOMAIN");
+  expect([ask(web, "db"), ask(web, "db.shared"), ask(web, "blog-db-1.shared")]).toEqual(["NXDOMAIN", "NXDOMAIN", other.address]);
   // After `down` and `up`, the file may no longer have that service.
   await cluster.finish(a.controller.containers.end(web.id));
   a.controller.projects.noteListed([]);
   await cluster.settle();
   expect(ask(await start(a, "shop/web", "shared"), "db")).toBe(other.address);
+});
+
+it("resolves db.NETWORK as db, by Docker's name of the network too, and tells the helper", async () => {
+  const { id } = await cluster.finish(projectNetwork(a, "edge"));
+  const [client, own, other] = [await start(a, "wiki/web", id), await start(a, "wiki/db", id), await start(a, "blog/db", id)];
+  const frame = (): Buffer => ownNamesFrame(1, resolvers.outlook(client.id, { engine: undefined }));
+  expect([ask(client, "db"), ask(client, "db.edge_default")]).toEqual([own.address, own.address]);
+  await cluster.finish(a.controller.containers.end(own.id));
+  await start(a, "wiki/job", id, { labels: { "com.docker.compose.depends_on": "db:service_started:false" } });
+  expect([ask(client, "db"), ask(client, "db.edge_default")]).toEqual(["NXDOMAIN", "NXDOMAIN"]);
+  expect([frame().includes("db.edge_default"), frame().includes(Buffer.from(other.address.split(".").map(Number)))]).toEqual([true, false]);
+});
+
+it("knows a service of the project from its files", async () => {
+  await start(a, "blog/db", "shared");
+  await start(a, "shop/api", "shared", { composeOutline: { neighbours: ["db"], aliases: [] } });
+  expect([ask(web, "db"), ask(web, "db.shared")]).toEqual(["NXDOMAIN", "NXDOMAIN"]);
 });
 
 it("knows a service of the project from `depends_on`", async () => {
