@@ -9,6 +9,7 @@ import { addressBits, parseAddress } from "../net/address.ts";
 import type { PolicyPeer, PolicyPorts, PolicyRecord, PolicyRule } from "../records/policies.ts";
 import { partsOf } from "./blocks.ts";
 import { closingInDoubt } from "./doubts.ts";
+import { inheritedPolicies } from "./renamed.ts";
 import { Selection } from "./selection.ts";
 import { isMeantNetwork, type SandboxPeer, type Station, type StationNetwork } from "./stations.ts";
 import { ANY_PORT } from "./words.ts";
@@ -24,10 +25,11 @@ type Policies = readonly PolicyRecord[];
 const closingOf = memo((policies: Policies) => {
   const subjects = new Selection(policies, ({ subject }) => subject);
   return memo((station: Station): Readonly<Record<Direction, Policies>> => {
-    if (station.doubtful !== undefined)
-      return { ingress: closingInDoubt(policies, "ingress", station), egress: closingInDoubt(policies, "egress", station) };
-    const selecting = subjects.of(station);
-    const of = (one: Direction): Policies => selecting.filter((policy) => policy[one] !== undefined);
+    const selecting = station.doubtful === undefined ? subjects.of(station) : null;
+    const of = (one: Direction): Policies => [
+      ...(selecting?.filter((policy) => policy[one] !== undefined) ?? closingInDoubt(policies, one, station)),
+      ...(station.formerServices === undefined ? [] : inheritedPolicies(policies, one, station)),
+    ];
     return { ingress: of("ingress"), egress: of("egress") };
   });
 });

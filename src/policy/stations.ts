@@ -1,5 +1,6 @@
 // The sandboxes that selectors of policies select.
 import { memo } from "../base/memo.ts";
+import type { FormerService } from "../records/compose-outline.ts";
 import type { Doubtful } from "../records/doubtful.ts";
 import { type LabelExpression, labelKeys, negatedKeys, type PolicyPeer, type PolicyRecord, type Selector } from "../records/policies.ts";
 import type { ComposeNames } from "../records/projects.ts";
@@ -22,6 +23,8 @@ export interface Station {
   readonly label: (key: string) => string | null | undefined;
   /** Policies still close it because of these (doubts.ts). */
   readonly doubtful?: Doubtful;
+  /** The policies for these services close it too (renamed.ts). Only its own host knows them. */
+  readonly formerServices?: readonly FormerService[];
   readonly addresses: readonly string[];
 }
 

@@ -114,11 +114,29 @@ export type KeptNetwork = Readonly<z.infer<typeof keptNetwork>>;
 const keptService = row({ record: serviceRecord, since: time });
 export type KeptService = Readonly<z.infer<typeof keptService>>;
 
+/** A service that has had containers on this host (renames.ts). Times are in milliseconds since 1970. */
+const seenService = row({
+  name: z.string(),
+  /** When it first had one. Absent: before the record began. */
+  sinceMs: z.number().exactOptional(),
+  /** Since when it is gone. Absent: it isn't. */
+  leftMs: z.number().exactOptional(),
+  /** Its volumes and folders with data, as in `DataFound`. */
+  sources: z.array(z.string()).exactOptional(),
+  /** The paths of its Compose files. */
+  files: z.string().exactOptional(),
+  /** The earlier services that these files lacked at its first start. Absent: they couldn't be read. */
+  dropped: z.array(z.string()).exactOptional(),
+});
+export type SeenService = Readonly<z.infer<typeof seenService>>;
+
 const project = row({
   networks: z.array(keptNetwork).default([]),
   services: z.array(keptService).default([]),
   /** Only on hosts: the domains that this host last had on the cluster's networks, by Compose's name. See deployments.ts. */
   domains: z.record(z.string(), z.array(z.string())).exactOptional(),
+  /** Only on hosts, and only if a policy is for one of them: the services that it has had. */
+  seen: z.array(seenService).exactOptional(),
   /** Only in rows: why a manager couldn't set up a service, by `giverOf`. */
   refusals: z.record(z.string(), z.string()).exactOptional(),
 });
@@ -126,8 +144,8 @@ export type Project = Readonly<z.infer<typeof project>>;
 
 export const NO_PROJECT: Project = { networks: [], services: [] };
 
-export const isEmptyProject = ({ networks, services, domains = {}, refusals = {} }: Project): boolean =>
-  networks.length + services.length + Object.keys({ ...domains, ...refusals }).length === 0;
+export const isEmptyProject = ({ networks, services, domains = {}, refusals = {}, seen = [] }: Project): boolean =>
+  networks.length + services.length + seen.length + Object.keys({ ...domains, ...refusals }).length === 0;
 
 /** Each function throws an error that names the invalid field. */
 export const readClaim = (value: unknown): Claim => readBy(claim, value);

@@ -212,6 +212,11 @@ const storedSandbox = z.object({
     .default(null),
   engine: z.enum(ENGINES).exactOptional(),
   doubtful: z.object({ labels: texts, names: z.array(z.string()) }).exactOptional(),
+  containerCreatedAt: z.string().exactOptional(),
+  composeOutline: z
+    .object({ neighbours: z.array(z.string()), aliases: z.array(z.string()), services: z.array(z.string()).exactOptional() })
+    .exactOptional(),
+  formerServices: z.array(z.object({ name: z.string(), hasItsData: z.boolean() })).exactOptional(),
   isUnnamed: z.literal(true).exactOptional(),
   isProvisional: z.literal(true).exactOptional(),
   container: z.object({ id: z.string(), inode: z.number().int(), boot: z.string() }).exactOptional(),

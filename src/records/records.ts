@@ -3,6 +3,7 @@
 
 import type { Domain } from "../net/domain.ts";
 import type { Exposed, Protocol } from "../net/port-spec.ts";
+import type { ComposeOutline, FormerService } from "./compose-outline.ts";
 import type { Doubtful } from "./doubtful.ts";
 import type { PolicyRecord } from "./policies.ts";
 
@@ -195,6 +196,12 @@ export interface SandboxRecord {
   readonly labels: Readonly<Record<string, string>>;
   /** Further labels of a container, which may come from its image. */
   readonly doubtful?: Doubtful;
+  /** When its engine created the container, which gets a new sandbox at each start. */
+  readonly containerCreatedAt?: string;
+  /** What its project's Compose files said when it started. Absent: they couldn't be read. */
+  readonly composeOutline?: ComposeOutline;
+  /** The services of its project that it replaces, whose policies apply to it. */
+  readonly formerServices?: readonly FormerService[];
   /** Whether it is removed when its program ends or the daemon stops (`run --rm`). */
   readonly removeOnExit: boolean;
   /** The client's lease with which it ends. Absent: it has none. */

@@ -184,6 +184,7 @@ function makeStation(sandbox: SandboxRecord, endpoint: EndpointRecord, service: 
       if (key === NAME_LABEL) return sandbox.name;
       return key === SERVICE_LABEL ? (service?.name ?? null) : (composeLabel(key, ofSleeper) ?? own(sandbox.labels, key));
     },
+    ...(sandbox.formerServices && { formerServices: sandbox.formerServices }),
     addresses: addressesOf(endpoint),
   };
   return withCompose(station, ofSleeper ?? composeNamesOf(sandbox));

@@ -18,6 +18,7 @@ export function declaredNames(context: Pick<ViewContext, "state" | "cluster" | "
   // Claims also have the stopped ones. A host that may not deploy could otherwise take any name away from the project.
   const claims = otherClaims(context).flatMap((one) => (one.project === project && one.mayDeploy ? one.claim.names : []));
   const { names = [], otherNames = [] } = projectsOf(context).claims.get(project) ?? {};
-  const needed = [...state.sandboxes.values()].flatMap((one) => (composeNamesOf(one)?.project === project ? dependenciesOf(one) : []));
+  const own = [...state.sandboxes.values()].filter((one) => composeNamesOf(one)?.project === project);
+  const needed = own.flatMap((one) => [...dependenciesOf(one), ...(one.composeOutline?.neighbours ?? [])]);
   return new Set([...running, ...claims, ...names, ...otherNames, ...needed].map((name) => name.toLowerCase()));
 }

@@ -16,6 +16,7 @@ import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } f
 import { DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
 import { readIdentity, type StoredPlace } from "../mirror/files/identity.ts";
 import { serviceNames } from "../networks/swarm.ts";
+import { readOutline } from "../projects/outline.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import { type ListSources, listSources, refusedFor } from "./lists.ts";
 
@@ -25,7 +26,7 @@ export const bare = (name: string): string => name.replace(/^\//, "");
 interface Found {
   /** Docker's id of the container. */
   readonly id: string;
-  readonly container: LabelledContainer & { readonly Config: { readonly Hostname: string } };
+  readonly container: LabelledContainer & { readonly Created?: string; readonly Config: { readonly Hostname: string } };
   readonly sorted: SortedLabels;
   readonly hosts: readonly ExtraHost[];
   readonly network: Id;
@@ -42,6 +43,7 @@ export function descriptionOf({ id, container, sorted, hosts, network, aliases }
     hostname,
     labels,
     ...(doubtful && { doubtful }),
+    ...(container.Created && { containerCreatedAt: container.Created }),
     extraHosts: hosts,
     exposed: exposedPorts(container),
     network,
@@ -99,6 +101,8 @@ export async function identify(
   const whole = beforeService(descriptionOf({ id, container, sorted, hosts, network, aliases }));
   const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
-  const description = { ...whole, labels, ...(!isComplete && { isProvisional: true as const }) };
+  // An older container may use a server outside that has the name of a service without containers.
+  const composeOutline = host.grandfathering.predates("0.8.0", container.Created) ? undefined : await readOutline(sorted.labels);
+  const description = { ...whole, labels, ...(composeOutline && { composeOutline }), ...(!isComplete && { isProvisional: true as const }) };
   return { ...sources, description, places: stored.places };
 }

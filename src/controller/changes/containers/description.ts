@@ -12,8 +12,10 @@ import type { Context } from "../../state/context.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
 import { checkName } from "../../state/names.ts";
 import { refuseTakenName } from "../../views/sandboxes.ts";
+import { withFormerServices } from "./renames.ts";
 
-export interface ContainerDescription extends Pick<SandboxRecord, "name" | "hostname" | "labels" | "doubtful" | "isProvisional"> {
+export interface ContainerDescription
+  extends Pick<SandboxRecord, "name" | "hostname" | "labels" | "doubtful" | "isProvisional" | "containerCreatedAt" | "composeOutline"> {
   /** Other names that the network's members can use for it. */
   readonly aliases: readonly string[];
   readonly network: Id;
@@ -42,7 +44,7 @@ export async function identifyContainer(context: Context, id: Id, description: C
 }
 
 function described(sandbox: SandboxRecord, description: ContainerDescription, isNameFree: boolean): SandboxRecord {
-  const { hostname, labels, doubtful, isProvisional, extraHosts = [], exposed = [] } = description;
+  const { hostname, labels, doubtful, isProvisional, containerCreatedAt, composeOutline, extraHosts = [], exposed = [] } = description;
   const { isUnnamed: _, doubtful: __, isProvisional: ___, ...known } = sandbox;
   const name = isNameFree ? description.name : sandbox.name;
   // The engine is asked again after each restart of the daemon, and doesn't know about `weft sandbox update`.
@@ -50,6 +52,8 @@ function described(sandbox: SandboxRecord, description: ContainerDescription, is
   return {
     ...{ ...known, name, hostname, labels: { ...labels, ...Object.fromEntries(settings) }, extraHosts: [...extraHosts], exposed },
     ...(doubtful && { doubtful }),
+    ...(containerCreatedAt && { containerCreatedAt }),
+    ...(composeOutline && { composeOutline }),
     ...(isProvisional && { isProvisional }),
   };
 }
@@ -65,8 +69,9 @@ async function change(
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return null;
     const refused = refusal(context, sandbox, name);
-    const record = next(sandbox, refused === null);
-    if (record === null) return refused;
+    const changed = next(sandbox, refused === null);
+    if (changed === null) return refused;
+    const record = await withFormerServices(context, changed);
     const endpoints = context.state.endpointsOfSandbox(id).map((endpoint) => ({
       before: endpoint,
       after: {

@@ -14,6 +14,7 @@ import { attempt, commit, commitThenApply, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, networkLock } from "../../state/locks.ts";
 import { checkName } from "../../state/names.ts";
+import { projectsOf } from "../../state/projects.ts";
 import type { AppliedPolicies, NewPolicy, PolicyOutcome } from "../../types.ts";
 import { findNetwork, heldNetwork } from "../../views/networks.ts";
 import { losingAccess, policyWarnings, refuseAmbiguous } from "../../views/policy-effects.ts";
@@ -124,6 +125,7 @@ export async function changePolicies(
       remedy: "run the command again",
     });
     context.cluster?.membersChanged(); // which sends the labels in policies to other hosts
+    projectsOf(context).changed(); // which remembers the services that they are for
     if (names === undefined) context.log("info", "policies changed", { network: before.name, policies: policies.length });
   });
 }

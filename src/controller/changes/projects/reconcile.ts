@@ -27,6 +27,7 @@ import { factsOf, inTheWay, leadsCluster } from "../../views/claims.ts";
 import { closedPlaces, serviceNamed } from "../../views/doors.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
 import { enlistRefused } from "../containers/membership.ts";
+import { followRenames } from "../containers/renames.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
 import { followContainers, followsLabels, publishClaims, readDomains, rememberDomains } from "./claims.ts";
 import { forgetOutdated, noteRivals, retireService, returns } from "./kept-services.ts";
@@ -76,6 +77,7 @@ export function followProjects(context: Context, timers: Timers = systemTimers):
 /** The caller holds `LABELS_LOCK`. */
 async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<void> {
   await followContainers(context, looksAt);
+  await followRenames(context);
   await bringBack(context);
   if (isIdle(context)) {
     Object.assign(projectsOf(context), { refusedDomains: [], closed: new Map() });
