@@ -27,7 +27,13 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     const layout = await projects.layout(name);
     if (layout === undefined) throw withoutDocker();
     const conversion = projects.conversions()?.get(name) ?? null;
-    return { ...layout, sites: projects.sitePorts(), elsewhere: projects.namesElsewhere(name), conversion };
+    return {
+      ...layout,
+      hostSubnets: projects.hostSubnets(),
+      sites: projects.sitePorts(),
+      elsewhere: projects.namesElsewhere(name),
+      conversion,
+    };
   },
   async GetConversion({ name }) {
     return { conversion: conversionsOf(projects).get(name) };

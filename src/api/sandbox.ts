@@ -169,7 +169,7 @@ export function sandboxHandlers(
       await datapath.refusalsHeard();
       const { wanted, callers } = controller.allowlists.refused(request.sandbox);
       const ofOneOffs = messagesOf(controller.allowlists.oneOffWarnings(request.sandbox), controller.names);
-      const warnings = [...ofOneOffs, ...controller.allowlists.goneNameWarnings(request.sandbox)];
+      const warnings = [...ofOneOffs, ...controller.allowlists.nameWarnings(request.sandbox)];
       return { destinations: wanted.map((one) => ({ ...one })), callers: callers.map((one) => ({ ...one })), warnings };
     },
   };

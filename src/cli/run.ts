@@ -99,8 +99,10 @@ const SHOWN_MAX = 20;
 /** Reports what else a program with --egress tried to reach, so its user learns what it needs. */
 async function reportRefused(session: CliSession, sandbox: Sandbox__Output): Promise<void> {
   if (!isLimited(sandbox)) return;
-  const { destinations } = await session.client.call("sandbox", "ListRefused", { sandbox: sandbox.id }).catch(() => ({ destinations: [] }));
-  if (destinations.length === 0) return;
+  const refused = await session.client.call("sandbox", "ListRefused", { sandbox: sandbox.id }).catch(() => null);
+  if (!refused?.destinations.length) return;
+  const { destinations, warnings } = refused;
+  session.reportWarnings(warnings);
   const times = (count: number): string => (count === 1 ? "once" : `${count} times`);
   const shown = destinations.slice(-SHOWN_MAX).map(({ destination, count }) => `${destination} (${times(Number(count))})`);
   const others = destinations.length - shown.length;

@@ -129,6 +129,11 @@ export const FEATURES: readonly Feature[] = [
     }),
   },
   {
+    // Earlier versions can't read such a list.
+    ...{ name: "private-wildcards", what: "networks with +private in weft.egress" },
+    userIn: networkIf(({ options }) => options?.[EGRESS]?.includes("+private") === true),
+  },
+  {
     ...{ name: "policies", what: "networks with policies" },
     userIn: networkIf(({ policies }) => policies !== undefined, "policy of network"),
   },

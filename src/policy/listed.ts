@@ -2,7 +2,7 @@
 import { parseAddress } from "../net/address.ts";
 import { containsAddress, parsePrefix } from "../net/prefix.ts";
 import { placeOf } from "./rules.ts";
-import { type Allowed, allowedFor, type Ports } from "./words.ts";
+import { type Allowed, allowedFor, allowsAllLookups, type Ports } from "./words.ts";
 
 export interface ListedPeer {
   /** Null: it is neither a sandbox nor a service. */
@@ -29,7 +29,7 @@ export function isListed(
   return allowed.some((one) => {
     if (!coversPort(one, port)) return false;
     if (one.kind === "prefix") return within(one.prefix);
-    if (outside !== undefined) return one.kind === "internet" || allowedFor([one], outside, false).length > 0;
+    if (outside !== undefined) return allowsAllLookups(one) || allowedFor([one], outside, false).length > 0;
     if (one.kind === "internet")
       return !inside.some((prefix) => addresses.some((text) => containsAddress(parsePrefix(prefix), placeOf(text))));
     return (station?.names ?? []).some((name) => allowedFor([one], name.toLowerCase(), true).length > 0);

@@ -2,7 +2,7 @@
 import { RULE_LIST_CALLERS, RULE_LISTS } from "../../wasm/shared/abi.ts";
 import type { RuleDeclaration } from "../datapath/declarations.ts";
 import { type Address, addressBits, addressRange, parseAddress, unmapped } from "../net/address.ts";
-import { containsAddress, parsePrefix } from "../net/prefix.ts";
+import { containsAddress, type Prefix, parsePrefix } from "../net/prefix.ts";
 import { isCloudService, PUBLIC_CLOUD_SERVICES } from "./clouds.ts";
 import { type Allowed, ANY_PORT, type Ports } from "./words.ts";
 
@@ -49,6 +49,7 @@ const SPECIAL = [
   ...["::/3", "2001::/23", "2001:db8::/32", "2002::/16", "4000::/2", "8000::/1"],
 ] as const;
 
+const SPECIAL_PREFIXES = SPECIAL.map((prefix) => parsePrefix(prefix));
 const TRANSLATED = parsePrefix("64:ff9b::/96");
 
 /**
@@ -64,6 +65,12 @@ export function placeOf(text: string): Address {
 export function isNeverOpened(text: string): boolean {
   const address = unmapped(placeOf(text));
   return ["loopback", "linkLocal", "unspecified"].includes(addressRange(address)) || isCloudService(address);
+}
+
+/** Reports whether the address is private or reserved, or in one of the host's `subnets`, such as a LAN with global IPv6 addresses. */
+export function isOffInternet(text: string, subnets: readonly Prefix[]): boolean {
+  const address = placeOf(text);
+  return [SPECIAL_PREFIXES, subnets].some((prefixes) => prefixes.some((prefix) => containsAddress(prefix, address)));
 }
 
 /** The rules for what isn't on the internet. `own`: the host's subnets and addresses, as prefixes. */

@@ -2,6 +2,7 @@
 //
 //   github.com              a name, on all ports and with all protocols
 //   *.example.com:443       all names below example.com, but not example.com itself
+//   *.example.com+private   the same with their private addresses, which a wildcard otherwise doesn't open
 //   db:5432                 a sandbox or service
 //   shop/db:5432            a service of a Compose project
 //   10.1.0.0/16             a subnet, or a single address
@@ -16,12 +17,15 @@
 // sandboxes and services can be used.
 import { domainToASCII } from "node:url";
 import { invalidArgument } from "../base/errors.ts";
+import { memo } from "../base/memo.ts";
 import { remedy, say } from "../base/phrase.ts";
 import { listWords } from "../base/text.ts";
 import { addressBits, tryParseAddress } from "../net/address.ts";
 import { isEncodable } from "../net/dns-name.ts";
+import { isPrivateName } from "../net/domain.ts";
 import { PORT_MAX, PROTOCOLS, type Protocol } from "../net/port-spec.ts";
 import { containsAddress, formatPrefix, parsePrefix, prefixOf } from "../net/prefix.ts";
+import { bracketed } from "../net/text.ts";
 import { parseComposeReference } from "../records/compose-references.ts";
 
 /** Destination ports. All from 0 on: protocols without ports are allowed as well. */
@@ -31,13 +35,25 @@ export interface Ports {
   readonly last: number;
 }
 
+/** `internet` with `isWidened` allows all lookups, whatever its ports are. */
 export type Allowed = Ports &
-  (
-    | { readonly kind: "prefix"; readonly prefix: string }
-    /** In lower case. `below`: names that end with it, but not the name itself. */
-    | { readonly kind: "name"; readonly name: string; readonly below: boolean }
-    | { readonly kind: "internet" }
-  );
+  ({ readonly kind: "prefix"; readonly prefix: string } | NameEntry | { readonly kind: "internet"; readonly isWidened?: true });
+
+interface NameEntry {
+  readonly kind: "name";
+  /** In lower case. */
+  readonly name: string;
+  /** It means the names that end with `name`, but not that name itself. */
+  readonly below: boolean;
+  /** It has several labels and ends with a dot, so it means the name outside even if a container has had it as an alias. */
+  readonly isAbsolute?: true;
+  /** A wildcard that also opens private addresses. */
+  readonly isWidened?: true;
+}
+
+/** Follows a wildcard and its ports. */
+export const PRIVATE_OPTION = "+private";
+export const DNS_PORT = 53;
 
 export const ANY_PORT: Ports = { protocol: "any", first: 0, last: PORT_MAX };
 
@@ -113,7 +129,7 @@ const NO_NAME = /[^\w.*\x80-\uffff-]/;
 export const meansEverything = (target: string): boolean => EVERYTHING.includes(target.toLowerCase());
 
 function refuseMistaken(list: ListName, word: string): void {
-  const { target } = splitPorts(list, word);
+  const { target } = splitPorts(list, withoutOption(word));
   const refuse = (why: string): never => {
     throw invalidArgument(say`${list} "${word}": ${remedy`${why}`}`);
   };
@@ -142,7 +158,19 @@ function readList(list: ListName, words: readonly string[]): readonly Allowed[] 
   return [];
 }
 
+const withoutOption = (word: string): string => (word.endsWith(PRIVATE_OPTION) ? word.slice(0, -PRIVATE_OPTION.length) : word);
+
 function readWord(list: ListName, word: string): Allowed {
+  const plain = withoutOption(word);
+  const read = readTarget(list, plain);
+  if (plain === word) return read;
+  if (read.kind === "name" && read.below) return { ...read, isWidened: true };
+  throw invalidArgument(
+    say`${list} "${word}": ${remedy`only a wildcard takes ${PRIVATE_OPTION}: write ${plain}. A name without * opens its private addresses anyway, and others need their subnet`}`,
+  );
+}
+
+function readTarget(list: ListName, word: string): Allowed {
   const { target, ports } = splitPorts(list, word);
   if (target.toLowerCase() === "internet") return { kind: "internet", ...ports };
   const address = tryParseAddress(target);
@@ -171,15 +199,30 @@ function splitPorts(list: ListName, word: string): { readonly target: string; re
 
 const LABEL = /^[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?$/;
 
-function readName(list: ListName, target: string, word: string): { name: string; below: boolean } {
+function readName(list: ListName, target: string, word: string): Omit<NameEntry, "kind"> {
   if (isComposeName(target)) return { name: target.toLowerCase(), below: false };
   const below = target.startsWith("*.");
   const plain = (below ? target.slice(2) : target).replace(/\.$/, "");
   const name = /^[\x21-\x7e]*$/.test(plain) ? plain.toLowerCase() : domainToASCII(plain);
   const isName = name !== "" && isEncodable(name) && name.split(".").every((label) => LABEL.test(label)) && !/(^|\.)\d+$/.test(name);
   if (!isName) throw invalidWord(list, word);
-  return { name, below };
+  return { name, below, ...(target.endsWith(".") && name.includes(".") && { isAbsolute: true }) };
 }
+
+/** An entry as users write it, without `PRIVATE_OPTION`. */
+export function entryText(entry: Allowed): string {
+  const { protocol, first, last } = entry;
+  const target = entry.kind === "name" ? `${entry.below ? "*." : ""}${entry.name}` : entry.kind === "prefix" ? entry.prefix : entry.kind;
+  if (first === 0) return target;
+  return `${bracketed(target)}:${first === last ? first : `${first}-${last}`}${protocol === "any" ? "" : `/${protocol}`}`;
+}
+
+/**
+ * Reports whether the entry opens the private addresses of its names. Strangers may control subdomains of a wildcard, as at a cloud
+ * provider, and could point them to the router or the VPC. Nobody outside controls a name below .internal or .lan.
+ */
+export const opensPrivate = (entry: Allowed): boolean =>
+  entry.kind === "name" && (!entry.below || entry.isWidened === true || isPrivateName(entry.name));
 
 /** What the list allows for this name, given in lower case and without the trailing dot. `isLocal`: it is one of Weft's own. */
 export function allowedFor(allowed: readonly Allowed[], name: string, isLocal: boolean): readonly Ports[] {
@@ -193,6 +236,19 @@ export function allowedFor(allowed: readonly Allowed[], name: string, isLocal: b
   });
 }
 
-/** Reports whether a sandbox with this list can look up the name. Where all addresses are allowed, there is no reason to hide a name. */
+/**
+ * Reports whether the entry lets a sandbox look up every name. Where all addresses are allowed, there is no reason to hide one. But a UDP
+ * port alone is a tunnel's, and lookups would leave outside of it.
+ */
+export const allowsAllLookups = (entry: Allowed): boolean =>
+  entry.kind === "internet" &&
+  (entry.protocol !== "udp" || (entry.first <= DNS_PORT && DNS_PORT <= entry.last) || entry.isWidened === true);
+
+/** Reports whether a sandbox with this list can look up the name. */
 export const mayAsk = (allowed: readonly Allowed[], name: string): boolean =>
-  allowed.some(({ kind }) => kind === "internet") || allowedFor(allowed, name, false).length > 0;
+  allowed.some(allowsAllLookups) || allowedFor(allowed, name, false).length > 0;
+
+/** The list with the meaning that it had before version 0.8.0, which older containers keep. */
+export const widened = memo((allowed: readonly Allowed[]): readonly Allowed[] =>
+  allowed.map((one) => (one.kind === "prefix" ? one : { ...one, isWidened: true })),
+);

@@ -29,8 +29,7 @@ export const isOfProjectScope = (text: string): boolean => text.startsWith(PROJE
 /** Reports whether the key is `wanted`, or within that scope. */
 export const isWithin = (key: string, wanted: string): boolean => (wanted.endsWith("/") ? key.startsWith(wanted) : key === wanted);
 
-/** An alias with dots, such as api.example.com, stands in for a public name, which is meant again afterwards. */
-const SHORT_NAME = /^[a-z0-9_-]{1,63}$/;
+const DNS_NAME = /^(?=.{1,253}$)[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*$/;
 /** Docker's default hostname and a sandbox's default name, which never return. */
 const FROM_ID = /^(sandbox-)?[0-9a-f]{12}$/;
 
@@ -44,8 +43,8 @@ export interface NameHolder {
 /** The keys that remember its names. */
 export function formerNameKeys({ networkId, project, names }: NameHolder): string[] {
   const scopes = project === undefined ? [networkScope(networkId)] : [networkScope(networkId), projectScope(project)];
-  const short = names.map((name) => name.toLowerCase()).filter((name) => SHORT_NAME.test(name) && !FROM_ID.test(name));
-  return scopes.flatMap((scope) => short.map((name) => scope + name));
+  const lasting = names.map((name) => name.toLowerCase()).filter((name) => DNS_NAME.test(name) && !FROM_ID.test(name));
+  return scopes.flatMap((scope) => lasting.map((name) => scope + name));
 }
 
 /** The keys of the names that are lost when `before` becomes `after`. */

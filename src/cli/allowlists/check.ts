@@ -5,7 +5,7 @@ import { withAzure } from "../../policy/clouds.ts";
 import { allowedAs, allowsLookup } from "../../policy/led-names.ts";
 import { coversPort, isListed } from "../../policy/listed.ts";
 import { isNeverOpened } from "../../policy/rules.ts";
-import { type Allowed, isComposeName, readEgress } from "../../policy/words.ts";
+import { type Allowed, allowsAllLookups, isComposeName, opensPrivate, readEgress, widened } from "../../policy/words.ts";
 import { DOOR } from "../../records/doors.ts";
 import { bypassesOf, DIRECTIONS, type Direction, foreignExit, hasList, type Lists, type Placed } from "./bypasses.ts";
 import {
@@ -65,12 +65,16 @@ export class Judge {
   readonly #project: Project;
   readonly #lists: ReadonlyMap<Service, Lists>;
   readonly #changes: Changes;
+  /** Whether it judges the containers as they are, and not as a deploy would recreate them. */
+  readonly #isPresent: boolean;
   readonly #networks: ReadonlyMap<string, Network & Lists>;
   /** Sentences on the connections that `refusal` has let pass because it can't judge them. */
   readonly undecided = new Set<string>();
 
-  /** A list that `changes` doesn't have stays as it is now. */
-  constructor(project: Project, changes: Changes) {
+  /** A list that `given` doesn't have stays as it is now. Without changes, containers from before version 0.8.0 keep their wider rules. */
+  constructor(project: Project, given?: Changes) {
+    const changes = given ?? noChanges();
+    this.#isPresent = given === undefined;
     const { services, layout } = project;
     this.#project = project;
     this.#changes = changes;
@@ -160,13 +164,13 @@ export class Judge {
 
   /** The services that look up names which the history doesn't keep, and whose lists would hide more names than they do now. */
   get unsureOfLookups(): Service[] {
-    const now = new Judge(this.#project, noChanges());
+    const now = new Judge(this.#project);
     return this.#project.services.filter((service) => {
       const [before, after] = [now, this].map((judge) =>
         [judge.#lists.get(service)!, ...judge.#weftNetworks(service)].flatMap(({ egress }) => (egress ? [egress] : [])),
       );
       const names = (before![0] ?? readEgress(["internet"])).flatMap((one) =>
-        one.kind === "prefix" ? [] : one.kind === "internet" ? "*" : `${one.below ? "*." : ""}${one.name}`,
+        one.kind === "name" ? `${one.below ? "*." : ""}${one.name}` : allowsAllLookups(one) ? "*" : [],
       );
       return (
         this.#project.hasOtherLookups(service) &&
@@ -203,7 +207,8 @@ export class Judge {
     // Without any Weft network, there is a warning, and the user wants to know what the list would do.
     if (shared.length > 0 && carrying.length === 0 && own.length > 0) return null;
     if (onlyEnforced && (carrying.length === 0 || (shared.length === 0 && foreignExit(this.placed(service)) !== undefined))) return null;
-    const refuses = ({ [direction]: allowed }: Lists): boolean => {
+    const refuses = ({ [direction]: written }: Lists): boolean => {
+      const allowed = written && this.#isPresent && service.hasOlderRules ? widened(written) : written;
       if (allowed !== undefined && isMulticast(flow)) {
         this.undecided.add(`can't tell whether ${service.name} needs its multicast to ${peer.name}, which any weft.egress drops`);
         return false;
@@ -274,13 +279,16 @@ export class Judge {
     const [project, { row }] = [this.#project, flow];
     if (!row.direct && !askedNames(flow).every((name) => allowsLookup(allowed, name))) return false;
     if (isLookup(flow)) return true;
-    const opens = (name: string): boolean =>
-      allowedAs(allowed, name, false).some((one) => coversPort(one, { protocol: row.protocol, number: row.port }));
-    const isOpened = !project.hasOwnResolver(flow) && row.hostAddress === "" && (opens(row.peer) || askedNames(flow).every(opens));
+    const isOpened = (isPublic: boolean): boolean => {
+      const entries = isPublic ? allowed : allowed.filter(opensPrivate);
+      const opens = (name: string): boolean =>
+        allowedAs(entries, name, false).some((one) => coversPort(one, { protocol: row.protocol, number: row.port }));
+      return !project.hasOwnResolver(flow) && row.hostAddress === "" && (opens(row.peer) || askedNames(flow).every(opens));
+    };
     const addresses = row.hostAddress === "" ? addressesOf(flow) : [row.hostAddress];
     const allows = (kind: string, name: string): boolean => this.#allows(allowed, service, { ...flow.server, kind, name }, flow);
-    if (addresses.length === 0) return isOpened || allows("internet", "");
-    return addresses.every((address) => (isOpened && !isNeverOpened(address)) || allows("address", address));
+    if (addresses.length === 0) return isOpened(flow.server.isPublic) || allows("internet", "");
+    return addresses.every((address) => (isOpened(project.isPublic(address)) && !isNeverOpened(address)) || allows("address", address));
   }
 }
 

@@ -138,7 +138,7 @@ function registerCheck(parent: Command, host: CliRun): void {
         );
       const refused = project.flows.filter((flow) => flow.hasWorked && judge.refusal(flow) !== null);
       // What the containers' lists refuse now can't be lost, and their user may have blocked it on purpose.
-      const now = new Judge(project, noChanges());
+      const now = new Judge(project);
       const blocked = new Set(refused.filter((flow) => now.enforcedRefusal(flow) !== null));
       const losing = refused.filter((flow) => !blocked.has(flow));
       const lost = losing.map((flow) => {

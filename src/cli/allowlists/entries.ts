@@ -7,7 +7,7 @@ import { isUndirected } from "../../history/names.ts";
 import { bracketed } from "../../net/text.ts";
 import { allowsLookup, serviceHost } from "../../policy/led-names.ts";
 import { isNeverOpened } from "../../policy/rules.ts";
-import { readEgress, requestedWords } from "../../policy/words.ts";
+import { DNS_PORT, readEgress, requestedWords } from "../../policy/words.ts";
 import type { Judge } from "./check.ts";
 import {
   addressesOf,
@@ -26,7 +26,6 @@ import { wildcardsFor } from "./wildcards.ts";
 
 /** With more public peers on one port, a service probably has no finite list. */
 const PEERS_MAX = 20;
-const DNS_PORT = 53;
 
 export interface Entries {
   readonly entries: readonly string[];
@@ -143,6 +142,8 @@ export function entriesOf(project: Project, service: Service, now: Judge, writte
   const kept = (words ?? []).filter((word) => word.toLowerCase() !== "none");
   const [entries, notes] = [new Set(kept), new Set<string>()];
   const mayAsk = (name: string): boolean => allowsLookup(readEgress([...entries]), name);
+  /** The names of the servers that `internet` stands for. */
+  const lookups = new Set<string>();
   for (const flow of missing) {
     const { client, server, row, hasWorked } = flow;
     if (hasWorked && isLookup(flow) && askedNames(flow).every(mayAsk)) continue;
@@ -164,6 +165,7 @@ export function entriesOf(project: Project, service: Service, now: Judge, writte
       if (whyInternet) notes.add(`${shown} ${whyInternet}`);
       else if (Date.parse(row.firstAt) > (since.get(client.name) ?? Number.POSITIVE_INFINITY) + DAY_MS)
         notes.add(`new since ${row.firstAt.slice(0, "2000-01-01".length)}, so make sure that you expect it: ${shown}`);
+      if (whyInternet && server.kind === "name" && !row.direct) for (const name of askedNames(flow)) lookups.add(name);
       if (whyInternet) continue;
       if (isLookup(flow)) notes.add(`only for its lookups: ${shown}`);
       if (server.kind === "host") notes.add(`this host: ${shown}`);
@@ -172,6 +174,10 @@ export function entriesOf(project: Project, service: Service, now: Judge, writte
       if (row.hostAddress !== "") notes.add(`${server.name} leads to a host's own address, so it needs ${withPort(row.hostAddress)} too`);
       if (suffix === "") notes.add(`all ports, because ${row.protocol || "its protocol"} needs an entry without a port: ${shown}`);
     }
+  }
+  if (![...lookups].every(mayAsk)) {
+    entries.add(`internet:${DNS_PORT}`);
+    notes.add(`internet:${DNS_PORT} allows all lookups, because internet with only UDP ports allows none`);
   }
   if (words === undefined && project.hasOtherLookups(service) && !mayAsk("*")) {
     entries.add(`internet:${DNS_PORT}`);

@@ -13,7 +13,7 @@ import { optionsFor } from "../compose/commands.ts";
 import { compareVersions } from "../compose/versions.ts";
 import { applyLine, type Changed, isOfFirstCompose, recreatingCommand } from "./apply.ts";
 import { GATEWAY, lackingGateway, type Placed } from "./bypasses.ts";
-import { type Changes, Judge, noChanges } from "./check.ts";
+import { type Changes, Judge } from "./check.ts";
 import { type Entries, entriesOf } from "./entries.ts";
 import { type Network, type Project, type Service, shortName } from "./project.ts";
 
@@ -96,7 +96,7 @@ function gatewayFor(placed: Placed): { readonly network?: Network; readonly note
 
 /** `files`: what the project's files have, which may be newer than its containers. `asLabels`: new lists become labels. */
 export function suggest(project: Project, files: Changes, asLabels: boolean): Suggestion {
-  const [judge, written] = [new Judge(project, noChanges()), new Judge(project, files)];
+  const [judge, written] = [new Judge(project), new Judge(project, files)];
   const [suggested, skipped, changed]: [Suggested[], string[], Set<Network>] = [[], [], new Set()];
   const gateways = new Set<string>();
   const recorded = project.history.services.map(({ name }) => name);

@@ -103,7 +103,8 @@ export class Project {
     this.services = layout.services.filter((one) => one.name.startsWith(`${name}/`)).sort((a, b) => a.name.localeCompare(b.name, "en"));
     this.startable = this.services.filter((one) => one.addresses.length > 0 || !remoteData.includes(one.name));
     this.#byName = new Map(layout.services.map((one) => [one.name, one]));
-    this.inside = insideRules(layout.hostAddresses.map((one) => `${one}/${one.includes(":") ? 128 : 32}`)).map(({ prefix }) => prefix);
+    const own = layout.hostAddresses.map((one) => `${one}/${one.includes(":") ? 128 : 32}`);
+    this.inside = insideRules([...own, ...layout.hostSubnets]).map(({ prefix }) => prefix);
     const flows = new Map<string, Flow>();
     const rows = history.rows.flatMap(outsideTunnels);
     // Both ends of a connection between services have a row.
@@ -146,9 +147,12 @@ export class Project {
 
   /** Reports whether the entry `internet` means this server. */
   isOnInternet(flow: Flow): boolean {
-    const isOutside = (address: string): boolean =>
-      isListed(readEgress(["internet"]), { station: null, addresses: [address] }, null, this.inside);
-    return flow.server.isPublic && addressesOf(flow).every(isOutside);
+    return flow.server.isPublic && addressesOf(flow).every((address) => this.isPublic(address));
+  }
+
+  /** The same for an address. */
+  isPublic(address: string): boolean {
+    return isListed(readEgress(["internet"]), { station: null, addresses: [address] }, null, this.inside);
   }
 
   /** Reports whether the server's name would open nothing: the client asks another DNS server itself, or runs the one in its `dns:`. */

@@ -18,7 +18,18 @@ import { reportAttempt } from "./refused-attempts.ts";
 
 type RefusedContext = Pick<
   ApplyContext,
-  "clock" | "attached" | "cluster" | "drivers" | "leases" | "names" | "openNames" | "overShare" | "features" | "pending" | "state"
+  | "clock"
+  | "attached"
+  | "cluster"
+  | "drivers"
+  | "leases"
+  | "names"
+  | "openNames"
+  | "overShare"
+  | "features"
+  | "grandfathering"
+  | "pending"
+  | "state"
 >;
 
 /** What a sandbox tried to reach, in the words of the list or policy that refuses it. */

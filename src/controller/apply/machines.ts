@@ -51,6 +51,8 @@ export function withMachines(names: NameService, context: () => ServiceContext):
     namesOf: (address) => names.namesOf?.(address) ?? [],
     searchOf: (id) => names.searchOf?.(id) ?? [],
     isNeighbour: (id, name) => names.isNeighbour?.(id, name) ?? false,
+    engineNames: (id) => (names.engineNames === undefined ? [] : names.engineNames(id)),
+    foreignNames: (id) => names.foreignNames?.(id) ?? [],
     isForgeable: (id) => names.isForgeable?.(id) ?? false,
     hasFiles: (id) => names.hasFiles(id),
     warning: (id) => names.warning?.(id) ?? context().machines?.warning(id, context().state.sandboxes.get(id)?.name ?? id) ?? null,

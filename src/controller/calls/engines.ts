@@ -2,7 +2,7 @@
 
 import { isDefaultSubnet } from "../../ipam/default-pools.ts";
 import type { GatewaySkips } from "../../ipam/ipam.ts";
-import { parsePrefix } from "../../net/prefix.ts";
+import { formatPrefix, parsePrefix } from "../../net/prefix.ts";
 import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../../records/settings.ts";
 import { keptAddresses, leaseAddress, leaseKept, returnAddress } from "../changes/containers/addresses.ts";
@@ -107,6 +107,7 @@ export const PROJECTS = {
   /** Undefined: Docker's plugin isn't running. */
   conversions: (context: Context): Conversions | undefined => enginesOf(context).plugins.find((one) => one.conversions)?.conversions,
   sitePorts,
+  hostSubnets: ({ attached }: Context): string[] => attached.subnets.map(formatPrefix),
   namesElsewhere,
   /** The domains that containers ask for in vain, on any host. */
   refusedDomains,

@@ -47,6 +47,7 @@ import { inspectNetwork, listNetworks } from "../views/networks.ts";
 import { oneOffWarnings } from "../views/one-offs.ts";
 import { onOtherHosts } from "../views/other-hosts-sandboxes.ts";
 import { listPolicies } from "../views/policy-effects.ts";
+import { privateAddressWarnings } from "../views/private-addresses.ts";
 import { composeAddress, meaningOf } from "../views/references.ts";
 import { listRanges, listRoutes } from "../views/routes.ts";
 import { sandboxWarnings } from "../views/sandbox-warnings.ts";
@@ -175,11 +176,12 @@ export const ALLOWLISTS = {
   onRefusedLookup,
   onResolvedName,
   oneOffWarnings,
-  /** None if the sandbox itself is gone. */
-  goneNameWarnings(context: Context, reference: string): string[] {
+  /** Says why listed names open nothing. None if the sandbox itself is gone. */
+  nameWarnings(context: Context, reference: string): string[] {
     const replicas = reference.includes("/") ? composeSandboxes(context, reference) : [];
     try {
-      return goneNameWarnings(context, replicas[0] ?? findShownSandbox(context, reference, "show"));
+      const sandbox = replicas[0] ?? findShownSandbox(context, reference, "show");
+      return [...goneNameWarnings(context, sandbox), ...privateAddressWarnings(context, sandbox)];
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return [];
       throw error;

@@ -4,6 +4,7 @@
 // The engine judges by the port, so each endpoint has these lists again. Egress from overlays has a separate endpoint, where the lists of
 // all the sandbox's networks apply.
 
+import { isDeepStrictEqual } from "node:util";
 import { exhausted } from "../../base/errors.ts";
 import { IS_ROOTLESS } from "../../base/platform.ts";
 import { isOfHost } from "../../cluster/rows.ts";
@@ -14,10 +15,20 @@ import { withAzure } from "../../policy/clouds.ts";
 import { allowedAs, allowsLookup, isInZone } from "../../policy/led-names.ts";
 import type { LookedUp } from "../../policy/open-names.ts";
 import { policyRules } from "../../policy/policies.ts";
-import { addressRule, CALLER_LISTS, LISTS_MAX, SENDER_LISTS, staticRules } from "../../policy/rules.ts";
+import { addressRule, CALLER_LISTS, isOffInternet, LISTS_MAX, SENDER_LISTS, staticRules } from "../../policy/rules.ts";
 import { policiesWithout } from "../../policy/shares.ts";
 import { hasName } from "../../policy/stations.ts";
-import { type Allowed, ANY_PORT, allowedFor, isComposeName, type Ports, readEgress, readIngress } from "../../policy/words.ts";
+import {
+  type Allowed,
+  ANY_PORT,
+  allowedFor,
+  isComposeName,
+  opensPrivate,
+  type Ports,
+  readEgress,
+  readIngress,
+  widened,
+} from "../../policy/words.ts";
 import { composeNamesIn } from "../../records/compose-references.ts";
 import { isDoor } from "../../records/doors.ts";
 import { composeNamesOf } from "../../records/projects.ts";
@@ -28,12 +39,14 @@ import { isInside } from "./dns-rebinding.ts";
 import { withoutFalseDoor } from "./door-name.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { withLaptopHoles } from "./laptop-holes.ts";
-import { allowedAtSite } from "./own-sites.ts";
+import { hasOlderRules } from "./older-sandboxes.ts";
+import { allowedAtSite, leadsToOtherHost } from "./own-sites.ts";
 import { type ClosingPolicies, closingPolicies, composeStations, hasIngressPolicy, isUnsure } from "./policies.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
+type AgeContext = Records & Pick<PlanContext, "grandfathering">;
 type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare">;
-type NameContext = Records & Pick<PlanContext, "attached">;
+type NameContext = Records & Pick<PlanContext, "attached" | "cluster">;
 type Limited = Pick<SandboxRecord, "id" | "egress" | "ingress" | "audit">;
 
 interface List {
@@ -100,20 +113,40 @@ export function listsOf(context: Records, sandbox: Limited, { network }: Pick<En
   ];
 }
 
-/** The same for messages, with what has set each list. */
-export const namedLists = (
-  context: Records,
+/** The same with the wider meaning that they have for an older sandbox. It only concerns names. */
+function listsInForce(context: AgeContext, sandbox: Limited, view: EndpointView, direction = EGRESS): List[] {
+  const lists = listsOf(context, sandbox, view, direction);
+  const isWider = direction === EGRESS && lists.length > 0 && hasOlderRules(context, sandbox);
+  return isWider ? lists.map(({ list, allowed }) => ({ list, allowed: widened(allowed) })) : lists;
+}
+
+/** The egress lists of all the sandbox's endpoints, with the meaning that they have for a new sandbox. */
+export const writtenLists = (context: Records, sandbox: Limited): (readonly Allowed[])[] => [
+  ...new Set(viewEndpoints(context, sandbox).flatMap((view) => listsOf(context, sandbox, view).map(({ allowed }) => allowed))),
+];
+
+/** What has set each of the endpoint's lists, for messages. */
+export function listSetters(context: Records, sandbox: Limited, view: EndpointView, direction: "egress" | "ingress"): string[] {
+  const lists = direction === "egress" ? EGRESS : INGRESS;
+  const own = context.state.sandboxes.get(sandbox.id)?.engine === "docker" ? lists.option : `--${direction}`;
+  return listsOf(context, sandbox, view, lists).map(({ list }) =>
+    list === lists.first ? own : `${lists.option} of network ${view.network.name}`,
+  );
+}
+
+/** The lists in force, each with what has set it. */
+export function namedLists(
+  context: AgeContext,
   sandbox: Limited,
   view: EndpointView,
   direction: "egress" | "ingress",
-): { readonly by: string; readonly allowed: readonly Allowed[] }[] => {
-  const lists = direction === "egress" ? EGRESS : INGRESS;
-  const own = context.state.sandboxes.get(sandbox.id)?.engine === "docker" ? lists.option : `--${direction}`;
-  return listsOf(context, sandbox, view, lists).map(({ list, allowed }) => ({
-    by: list === lists.first ? own : `${lists.option} of network ${view.network.name}`,
+): { readonly by: string; readonly allowed: readonly Allowed[] }[] {
+  const setters = listSetters(context, sandbox, view, direction);
+  return listsInForce(context, sandbox, view, direction === "egress" ? EGRESS : INGRESS).map(({ allowed }, at) => ({
+    by: setters[at]!,
     allowed,
   }));
-};
+}
 
 /** The lists of an endpoint that follow from policies: one for each network whose policies close the sandbox. */
 function policyLists(context: Records, sandbox: Limited, view: EndpointView, direction: Direction): (ClosingPolicies & { list: number })[] {
@@ -180,13 +213,23 @@ function numberedRules(
 /** What the sandbox's list allows at an address that it has looked up. */
 export function allowedAt(context: NameContext, sandbox: Id, allowed: readonly Allowed[], looked: LookedUp): readonly Ports[] {
   const { name, address, isLocal } = looked;
-  if (!isLocal && !isInside(context, address)) return allowedAs(allowed, name, false);
+  if (!isLocal && !isInside(context, address)) {
+    const ofName = allowedAs(allowed, name, false);
+    if (!isOffInternet(address, context.attached.subnets)) return ofName;
+    const ofPrivate = allowedAs(allowed.filter(opensPrivate), name, false);
+    // A domain of the cluster may lead to the LAN address of a front door. Asking last keeps most rules from depending on all services.
+    return !isDeepStrictEqual(ofName, ofPrivate) && leadsToOtherHost(context, name, address) ? ofName : ofPrivate;
+  }
   return allowedAtSite(context, sandbox, allowed, name, address) ?? (isLocal ? allowedAs(allowed, name, true) : []);
 }
 
 /** Returns a function that computes the endpoint's rules for one address of a name. */
-export function nameRules(context: NameContext, sandbox: Limited, view: EndpointView): (looked: LookedUp) => RuleDeclaration[] {
-  const lists = listsOf(context, asEnforced(sandbox), view);
+export function nameRules(
+  context: NameContext & AgeContext,
+  sandbox: Limited,
+  view: EndpointView,
+): (looked: LookedUp) => RuleDeclaration[] {
+  const lists = listsInForce(context, asEnforced(sandbox), view);
   return (looked) =>
     lists.flatMap(({ list, allowed }) =>
       allowedAt(context, sandbox.id, allowed, looked).map((ports) => addressRule(view.endpoint.id, list, looked.address, ports)),
@@ -194,15 +237,16 @@ export function nameRules(context: NameContext, sandbox: Limited, view: Endpoint
 }
 
 /** The lists of each endpoint. Null: the sandbox has an endpoint without limits, so it can look up all names. */
-function allLists(context: Records, sandbox: Limited): readonly (readonly List[])[] | null {
-  const views = viewEndpoints(context, sandbox).map((view) => ({ view, lists: listsOf(context, sandbox, view) }));
+function allLists(context: AgeContext, sandbox: Limited): readonly (readonly List[])[] | null {
+  const views = viewEndpoints(context, sandbox).map((view) => ({ view, lists: listsInForce(context, sandbox, view) }));
   // An internal network without a list gives a container no reason to look up other names.
   const isDockers = context.state.sandboxes.get(sandbox.id)?.engine === "docker";
   const all = views
     .filter(({ view, lists }) => lists.some(({ list }) => list !== EGRESS.first) || !isDockers || !view.network.internal)
     .map(({ lists }) => lists);
   const own = ofSandbox(EGRESS, sandbox);
-  if (all.length === 0) return own === null ? null : [[{ list: EGRESS.first, allowed: own }]];
+  if (all.length === 0)
+    return own === null ? null : [[{ list: EGRESS.first, allowed: hasOlderRules(context, sandbox) ? widened(own) : own }]];
   return all.some((lists) => lists.length === 0) ? null : all;
 }
 
@@ -309,17 +353,17 @@ export const withoutDuplicates = (rules: readonly RuleDeclaration[]): RuleDeclar
 ];
 
 /** Reports whether the sandbox can look up the name outside. Otherwise it could leak data in the name itself. */
-export const mayLookUp = (context: Records, sandbox: Limited, name: string): boolean =>
+export const mayLookUp = (context: AgeContext, sandbox: Limited, name: string): boolean =>
   allLists(context, sandbox)?.some((lists) => lists.every(({ allowed }) => allowsLookup(allowed, name))) ?? true;
 
 /** Reports whether the sandbox can look up the keys of this zone, because an allowed name is in it. */
-export const mayAskKeys = (context: Records, sandbox: Limited, zone: string): boolean =>
+export const mayAskKeys = (context: AgeContext, sandbox: Limited, zone: string): boolean =>
   allLists(context, sandbox)?.some((lists) =>
     lists.every(({ allowed }) => allowed.some((one) => one.kind === "name" && isInZone(one.name, zone))),
   ) ?? true;
 
 /** Which list keeps the sandbox from looking up the name on other servers. Empty: none. */
-export const hiddenBy = (context: Records, sandbox: Limited, name: string): string =>
+export const hiddenBy = (context: AgeContext, sandbox: Limited, name: string): string =>
   viewEndpoints(context, sandbox)
     .flatMap((view) => namedLists(context, sandbox, view, "egress"))
     .find(({ allowed }) => !allowsLookup(allowed, name))?.by ?? "";

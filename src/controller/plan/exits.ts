@@ -5,7 +5,7 @@ import { type Direction, policiesOn } from "../../policy/policies.ts";
 import type { ForeignNetwork, SandboxRecord } from "../../records/records.ts";
 import { isEgress } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
-import { namedLists } from "./allowlists.ts";
+import { listSetters } from "./allowlists.ts";
 import { type EndpointView, viewEndpoints } from "./endpoints.ts";
 import { sandboxInterfaces } from "./interfaces.ts";
 import { closingPolicies, ownStation } from "./policies.ts";
@@ -35,7 +35,7 @@ export function restrictionsAt(context: Records, sandbox: SandboxRecord, view: E
       ? closingPolicies(context, sandbox, view, direction).map(({ policies }) => policies)
       : [policiesOn(network.policies ?? [], direction, ownStation(context, sandbox, endpoint))].filter(({ length }) => length > 0);
   return [
-    ...namedLists(context, sandbox, view, direction).map(({ by }) => by),
+    ...listSetters(context, sandbox, view, direction),
     ...closing.flatMap((policies) => (policies.length === 0 ? "policies" : policies.map(({ name }) => `policy ${name}`))),
   ];
 }

@@ -66,3 +66,9 @@ export function isOwnSite(context: Records, sandbox: Id, name: string, address: 
   const gateways = name.includes(".") && servicesAt(context, name).length > 0 ? gatewaysOf(context, sandbox) : [];
   return gateways.length > 0 && [...gateways, ...context.attached.addresses].includes(address);
 }
+
+/** Reports whether the name is a domain of the cluster, and the address another host's. */
+export function leadsToOtherHost(context: Pick<PlanContext, "state" | "cluster">, name: string, address: string): boolean {
+  if (!name.includes(".") || !servicesAt(context, name).some(({ cluster }) => cluster)) return false;
+  return (context.cluster?.otherNodes() ?? []).some((node) => node.addresses.includes(address) || node.public?.address === address);
+}

@@ -10,7 +10,7 @@ import type { SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import type { PlanHost } from "../state/tracked-rows.ts";
 import { doorServices } from "./door-ports.ts";
-import { servicesAt } from "./own-sites.ts";
+import { leadsToOtherHost } from "./own-sites.ts";
 import { entranceTargets } from "./service-ports.ts";
 import { callersAmong, type LimitedCaller, listsAnyOf, mayBeLimited } from "./site-callers.ts";
 
@@ -38,12 +38,6 @@ export interface DoorRewrites {
 }
 
 export const NO_REWRITES: DoorRewrites = { standIns: [], detours: [] };
-
-/** Reports whether the name is a domain of the cluster, and the address another host's. */
-export function leadsToOtherHost(context: Pick<PlanContext, "state" | "cluster">, name: string, address: string): boolean {
-  if (!name.includes(".") || !servicesAt(context, name).some(({ cluster }) => cluster)) return false;
-  return (context.cluster?.otherNodes() ?? []).some((node) => node.addresses.includes(address) || node.public?.address === address);
-}
 
 /** Reports whether the host's version keeps the doors from recognising stand-ins. A manager passes the hosts' lists on to them. */
 export const ignoresStandIns = (node: Pick<PlanHost, "role" | "labels" | "features">): boolean =>

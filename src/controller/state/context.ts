@@ -190,7 +190,10 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly running: ReadonlyMap<Id, ProgramRecord> & { readonly generation: number };
   readonly datapath: Pick<DatapathService, "dumpBackends">;
   readonly nat?: Pick<HostNat, "blocked" | "isUnconfined" | "skipsClusterPorts" | "warnings">;
-  readonly names: Pick<NameService, "addressesOf" | "extraHosts" | "isForgeable" | "namesOf" | "searchOf" | "warning" | "whereTo">;
+  readonly names: Pick<
+    NameService,
+    "addressesOf" | "engineNames" | "extraHosts" | "foreignNames" | "isForgeable" | "namesOf" | "searchOf" | "warning" | "whereTo"
+  >;
   readonly openNames: Pick<OpenNames, "find" | "of">;
   readonly ipam: Pick<Ipam, "usage">;
   readonly keys?: Pick<KeyService, "hasPeer" | "peers">;

@@ -29,6 +29,7 @@ export interface LayoutService extends Readonly<Record<"name" | "composeVersion"
   readonly extraHosts: Record<string, string>;
   readonly dnsServers: string[];
   readonly audited: boolean;
+  readonly hasOlderRules: boolean;
   readonly hasData: boolean;
   readonly netAdmin: boolean;
   readonly hostAccess: string;

@@ -72,12 +72,13 @@ export function namesLostBy(state: StoredRecords, puts: readonly Put[], deletes:
   });
 }
 
-/** The short names in this host's allowlists: "db" for db:5432, shop/db and db.lab. */
+/** The names that this host's allowlists may mean: "db" for db:5432 and shop/db, and both "db" and "db.lab" for db.lab. */
 export function namesInLists(state: StoredRecords): Set<string> {
   const ofSandboxes = Array.from(state.sandboxes.values(), ({ egress }) => egress);
   const ofNetworks = Array.from(state.networks.values(), ({ options }) => options["weft.egress"]?.split(","));
   const entries = [...ofSandboxes, ...ofNetworks].flatMap((words) => (words === undefined ? [] : readEgress(words)));
-  return new Set(entries.flatMap((one) => (one.kind === "name" && !one.below ? one.name.replace(/^.*\/|\..*$/g, "") : [])));
+  const names = entries.flatMap((one) => (one.kind === "name" && !one.below ? one.name.replace(/^.*\//, "") : []));
+  return new Set(names.flatMap((name) => [name, name.replace(/\..*/, "")]));
 }
 
 function storing(state: StoredRecords, keys: readonly string[]): NameChanges {

@@ -22,7 +22,7 @@ import { stepsAt } from "./explain.ts";
 
 export type AbsenceContext = Pick<
   ViewContext,
-  "attached" | "cluster" | "drivers" | "features" | "names" | "openNames" | "overShare" | "state"
+  "attached" | "cluster" | "drivers" | "features" | "grandfathering" | "names" | "openNames" | "overShare" | "state"
 > &
   Pick<ApplyContext, "clock">;
 

@@ -2,7 +2,7 @@
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { Id, NetworkRecord, PublishedPort, SandboxRecord } from "../../records/records.ts";
 import { ADVERTISE_LABEL } from "../../records/settings.ts";
-import { namedLists } from "../plan/allowlists.ts";
+import { listSetters } from "../plan/allowlists.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { openPortsOf } from "../plan/open-ports.ts";
 import { addressesOf, closingPolicies } from "../plan/policies.ts";
@@ -36,7 +36,7 @@ export function discoveryWarnings(context: Pick<ViewContext, "drivers" | "state"
   return views.flatMap((view) =>
     (["ingress", "egress"] as const).flatMap((direction) => {
       const hasPolicy = closingPolicies(context, sandbox, view, direction).length > 0;
-      const by = namedLists(context, sandbox, view, direction)[0]?.by ?? (hasPolicy ? "a policy" : null);
+      const by = listSetters(context, sandbox, view, direction)[0] ?? (hasPolicy ? "a policy" : null);
       if (by === null) return [];
       const [way, searches] =
         direction === "egress" ? ["outgoing", ""] : ["incoming", ". Its own SSDP searches work if it allows the LAN's subnet"];

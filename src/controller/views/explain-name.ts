@@ -7,11 +7,13 @@ import { bracketed } from "../../net/text.ts";
 import { asEnforced } from "../../policy/audit.ts";
 import { allowedAs } from "../../policy/led-names.ts";
 import { coversPort } from "../../policy/listed.ts";
+import { isOffInternet } from "../../policy/rules.ts";
 import { composeReference } from "../../records/compose-references.ts";
 import { HTTPS_PORT } from "../../records/domains.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { mayLookUp, namedLists, opensName } from "../plan/allowlists.ts";
+import { isInside } from "../plan/dns-rebinding.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext, ViewContext } from "../state/context.ts";
@@ -21,6 +23,7 @@ import { type ExplainRequest, explain, explainedEnds, isStation, namedSandbox } 
 import { meaningOf } from "./listed-names.ts";
 import { findNetwork } from "./networks.ts";
 import { isHostAddress, pathTo } from "./paths.ts";
+import { privateAdvice, publicWildcards } from "./private-addresses.ts";
 
 const LOOKUP_MS = 3000;
 const OWN_RESOLVER = "it asks another DNS server than Weft's, whose answers open nothing";
@@ -114,7 +117,10 @@ export function explainResolved(context: Records, request: ExplainRequest, addre
     // A loopback address leads the client to itself.
     const isHost = isHostAddress(context, all[0].network, address) && addressRange(parseAddress(address)) !== "loopback";
     const ofHost = isHost ? `, an address of this host${adviceAtHost(context, name, address, request.port)}` : "";
-    return noting(all[0], `because the name leads to ${address}${ofHost}`, ({ by, isAllowed }) => !isAllowed && seemsOpen(by));
+    const [wildcard] = isInside(context, address) ? [] : atPort.flatMap(({ allowed }) => publicWildcards(allowed, name));
+    const isPrivate = wildcard !== undefined && isOffInternet(address, context.attached.subnets);
+    const ofWildcard = isPrivate ? `, and a wildcard opens no private address: ${privateAdvice({ name, wildcard })}` : "";
+    return noting(all[0], `because the name leads to ${address}${ofHost}${ofWildcard}`, ({ by, isAllowed }) => !isAllowed && seemsOpen(by));
   }
   const completed = context.names.searchOf?.(client.id).map((domain) => `${name}.${domain}`) ?? [];
   const refused = allowlistsOf(context)

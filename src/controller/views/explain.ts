@@ -50,7 +50,7 @@ export interface ExplainRequest {
   ) => { readonly isDirect?: true | undefined; readonly calledAddresses?: readonly string[] | undefined } | undefined;
 }
 
-type Records = Pick<ViewContext, "attached" | "cluster" | "drivers" | "names" | "openNames" | "overShare" | "state">;
+type Records = Pick<ViewContext, "attached" | "cluster" | "drivers" | "grandfathering" | "names" | "openNames" | "overShare" | "state">;
 
 const stationsOn = (context: Records, networks: Iterable<NetworkRecord>): Station[] =>
   [...networks].flatMap((network) => stationNetwork(context, network).stations());

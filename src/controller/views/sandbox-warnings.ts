@@ -12,6 +12,7 @@ import { firewallWarnings } from "./firewalls.ts";
 import { labelWarnings } from "./label-warnings.ts";
 import { faultsOf } from "./member-faults.ts";
 import { unseenProgram } from "./membership.ts";
+import { olderRuleWarnings } from "./older-sandboxes.ts";
 import { serviceOf } from "./services.ts";
 import { settingWarnings } from "./settings.ts";
 
@@ -34,5 +35,6 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...settingWarnings(context, sandbox),
     ...discoveryWarnings(context, sandbox),
     ...labelWarnings(context, sandbox),
+    ...olderRuleWarnings(context, sandbox),
   ];
 }

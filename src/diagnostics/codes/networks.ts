@@ -18,6 +18,7 @@ export const NETWORKS = {
   "discovery-failed": ["error", "network", "mDNS and SSDP aren't reflected, because there is no LAN or their port is taken."],
   "discovery-blocked": ["warning", "sandbox", "An allowlist or a policy blocks a sandbox's mDNS and SSDP."],
   "policy-orphaned": ["warning", "network", "A policy is for a Compose service that its project no longer has."],
+  "rules-outdated": ["warning", "sandbox", "A container from before version 0.8.0 keeps wider rules for names."],
   "rules-full": ["error", "host", "This host has no room for more rules of allowlists or policies."],
   "fault-injected": ["note", "host", "`weft fault` is disturbing traffic on purpose."],
 } as const;

@@ -20,6 +20,7 @@ const EXPOSE_A_SERVICE = [
   "network-unencrypted",
   "policy-orphaned",
   "rules-bypassed",
+  "rules-outdated",
 ] as const;
 
 const ENDANGER_DATA = [

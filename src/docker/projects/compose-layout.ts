@@ -60,8 +60,9 @@ export async function composeLayout(context: DockerContext, project: string): Pr
     const { Id, Labels } = members[0]!;
     const audited = /^true$/i.test(Labels?.[AUDIT_LABEL] ?? "") && records.givenLabels(Id)?.includes(AUDIT_LABEL) === true;
     const hasData = members.some((one) => withData.has(one));
+    const hasOlderRules = host.grandfathering.predates("0.8.0", inspected?.Created);
     if (inspected !== null)
-      services.push({ name, audited, hasData, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
+      services.push({ name, audited, hasData, hasOlderRules, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
   }
   const described = networks
     .filter(({ Name }) => used.has(Name))
@@ -99,7 +100,10 @@ function preferredNetwork({ NetworkSettings }: Inspected): string {
   return first !== undefined && second !== undefined && first.priority > second.priority ? first.name : "";
 }
 
-function describe(members: readonly Listed[], inspected: Inspected): Omit<LayoutService, "name" | "audited" | "hasData" | "sharesWith"> {
+function describe(
+  members: readonly Listed[],
+  inspected: Inspected,
+): Omit<LayoutService, "name" | "audited" | "hasData" | "hasOlderRules" | "sharesWith"> {
   const [{ Labels, HostConfig, Mounts }] = members as [Listed];
   const mode = HostConfig?.NetworkMode ?? "";
   const places = Object.entries(inspected.NetworkSettings?.Networks ?? {}).map(

@@ -189,6 +189,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "route-blocked": "Allow [VXLAN for it](networks.md#paths-between-hosts), or remove the other route.",
   "rules-bypassed": "Give [all of its networks](policies.md#containers-on-several-networks) the driver `weft`.",
   "rules-full": "Use fewer selectors, ports and addresses.",
+  "rules-outdated": "Add the entries that it names, and recreate the container.",
   "sandbox-left-out": "Connect it again.",
   "sandboxes-hidden": "Start it without options such as ProtectSystem=.",
   "second-copy": "Stop it, or [separate the project](projects.md#projects-with-the-same-name).",

@@ -14,6 +14,7 @@ export const service = (name: string, more: Partial<LayoutService> = {}): Layout
   dnsServers: [],
   audited: false,
   hasData: false,
+  hasOlderRules: false,
   netAdmin: false,
   hostAccess: "",
   hasPorts: false,

@@ -86,10 +86,10 @@ describe("a listed name that the network has had", () => {
     const { networks, sandboxes, allowlists } = bench.controller;
     await create("db");
     await create("app", { egress: ["db", "nas"] });
-    expect(allowlists.goneNameWarnings("app")).toEqual([]);
+    expect(allowlists.nameWarnings("app")).toEqual([]);
     await sandboxes.remove("db", false);
     const warning = expect.stringMatching(/^egress "db" doesn't resolve: .* in network lab, .* list its full name or address$/);
-    expect(allowlists.goneNameWarnings("app")).toEqual([warning]);
+    expect(allowlists.nameWarnings("app")).toEqual([warning]);
     expect((await create("late", { egress: ["db"] })).discarded).toContainEqual(warning);
     for (const name of ["app", "late"]) await sandboxes.remove(name, false);
     await networks.remove("lab");
@@ -97,11 +97,62 @@ describe("a listed name that the network has had", () => {
   });
 });
 
-it("leaves other names as they were: unlisted ones, those with dots, listed whole names, and another network's", async () => {
+describe("a listed alias with dots", () => {
+  it("resolves nowhere while its container is gone, also after a reboot, until the list has it with a dot at its end", async () => {
+    await comeAndGo("db", ["DB.corp.example.com"]);
+    await start(bench);
+    await create("app", { egress: ["db.corp.example.com:5432", "internet"] });
+    for (const name of ["db.corp.example.com", "db.corp.example.com.lan"]) expect(await lookUp(bench, "app", name), name).toEqual(NOWHERE);
+    expect(opensOutside()).toBe(false);
+    expect(bench.controller.allowlists.nameWarnings("app")).toEqual([expect.stringContaining('list "db.corp.example.com." with a dot')]);
+    await create("advised", { egress: ["db.corp.example.com."] });
+    expect(await lookUp(bench, "advised", "db.corp.example.com")).toEqual(outside("db.corp.example.com"));
+    expect(bench.controller.allowlists.nameWarnings("advised")).toEqual([]);
+  });
+
+  it("leaves the other records of a public name outside while its container runs", async () => {
+    await create("site", { aliases: ["example.com"] });
+    const { sandbox } = await create("app", { egress: ["example.com"] });
+    expect(await lookUp(bench, "app", "example.com")).toMatchObject({ addresses: { length: 2 }, asked: [] });
+    await bench.controller.allowlists.lookup(sandbox.id)!.open("example.com", [], false, [{ name: "mx.example.net", ttlS: 60 }]);
+    expect(await lookUp(bench, "app", "mx.example.net")).toEqual(outside("mx.example.net"));
+    expect(opensOutside()).toBe(true);
+  });
+});
+
+describe("a listed name before its first container", () => {
+  const egress = ["db", "db.example.com", "nas"];
+
+  it("resolves nowhere if the project's files have it", async () => {
+    const web = await startContainer(bench, "shop/web", "lab", { composeOutline: { neighbours: ["db"], aliases: ["db.example.com"] } });
+    await bench.controller.containers.changeLists(web.id, () => ({ egress }));
+    for (const name of ["db", "db.lab", "db.lan", "db.example.com"]) expect(await lookUp(bench, web.name, name), name).toEqual(NOWHERE);
+    expect(opensOutside()).toBe(false);
+    expect(await lookUp(bench, web.name, "nas")).toEqual(outside("nas"));
+  });
+
+  it("resolves nowhere if Docker has created its container, and waits for Docker if it is short", async () => {
+    await create("app", { egress });
+    bench.names.engineNames = () => null;
+    expect(await lookUp(bench, "app", "db")).toEqual({ addresses: null, asked: [] });
+    bench.names.engineNames = () => ["DB", "db.example.com"];
+    for (const name of ["db", "db.example.com"]) expect(await lookUp(bench, "app", name), name).toEqual(NOWHERE);
+    expect(await lookUp(bench, "app", "nas")).toEqual(outside("nas"));
+  });
+});
+
+it("knows a network by Docker's name too", async () => {
+  const { id } = await projectNetwork(bench, "shop");
+  await bench.controller.containers.end((await startContainer(bench, "shop/db", id)).id);
+  await create("job", { egress: ["db.shop_default"], network: id });
+  expect(await lookUp(bench, "job", "db.shop_default")).toEqual(NOWHERE);
+});
+
+it("leaves other names as they were: unlisted ones, those that end with a dot, listed whole names, and another network's", async () => {
   await bench.controller.networks.create({ name: "other" });
   await comeAndGo("db", ["api.example.com"]);
   await create("open", { egress: ["internet"] });
-  await create("app", { egress: ["db", "db.lan", "api.example.com"] });
+  await create("app", { egress: ["db", "db.lan", "api.example.com.:443"] });
   await create("far", { egress: ["db"], network: "other" });
   for (const client of ["open", "far"]) expect(await lookUp(bench, client, "db")).toEqual(outside("db"));
   for (const name of ["db.lan", "api.example.com"]) expect(await lookUp(bench, "app", name)).toEqual(outside(name));
@@ -118,7 +169,7 @@ it("keeps a project's names through `down`, until `weft project rm`", async () =
   const web = await startContainer(bench, "shop/web", "lab");
   await bench.controller.containers.changeLists(web.id, () => ({ egress: ["db"] }));
   for (const client of ["job", web.name]) expect(await lookUp(bench, client, "db")).toEqual(NOWHERE);
-  expect(bench.controller.allowlists.goneNameWarnings("shop/web")).toEqual([expect.stringContaining("run `weft project rm shop`")]);
+  expect(bench.controller.allowlists.nameWarnings("shop/web")).toEqual([expect.stringContaining("run `weft project rm shop`")]);
 
   await bench.controller.projects.remove("shop/db", false);
   expect(await lookUp(bench, "job", "db")).toEqual(outside("db"));

@@ -28,7 +28,7 @@ const TARGETS = [
   "[2606::/16]",
 ];
 
-const CASES = await fc.sample(
+const SEEDED = await fc.sample(
   fc.record({
     way: fc.constantFrom("plain", "CNAME", "SRV", "MX", "search", "own resolver", "address"),
     names: fc.shuffledSubarray(NAMES, { minLength: 2 }),
@@ -44,7 +44,24 @@ const CASES = await fc.sample(
   }),
   { seed: Number(process.env.WEFT_SEED ?? 1), numRuns: Number(process.env.WEFT_RUNS ?? 50) },
 );
-type Case = (typeof CASES)[number];
+type Case = (typeof SEEDED)[number];
+
+/** Seeds rarely combine a private address with a wildcard, or UDP with `internet`. */
+const CASES = [
+  ...SEEDED,
+  ...(["plain", "SRV", "MX"] as const).flatMap((way) =>
+    ["*.example.org", "*.example.org+private", "db.eu.example.org", "internet:443/udp"].map(
+      (entry): Case => ({
+        way,
+        names: NAMES,
+        address: entry.includes("/") ? "93.184.0.7" : "192.168.50.1",
+        port: 443,
+        protocol: "udp",
+        list: [entry],
+      }),
+    ),
+  ),
+];
 type Ask = (query: Buffer) => Promise<Uint8Array>;
 
 const serverName = ({ way, names, address }: Case): string => (way === "address" ? address : way === "search" ? "nas" : names[0]!);

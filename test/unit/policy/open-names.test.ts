@@ -26,7 +26,11 @@ async function world(openNames = new OpenNames(null, clock)): Promise<Bench & { 
   await controller.restore();
   await controller.networks.create({ name: "lab", ipam: [{ subnet: "10.1.0.0/24" }] });
   await controller.networks.create({ name: "far", ipam: [{ subnet: "10.2.0.0/24" }] });
-  const { sandbox } = await controller.sandboxes.create({ name: "box", networks: [{ network: "lab" }], egress: ["*.example.com:443"] });
+  const { sandbox } = await controller.sandboxes.create({
+    name: "box",
+    networks: [{ network: "lab" }],
+    egress: ["*.example.com:443+private"],
+  });
   return { ...bench, box: sandbox.id, limits: controller.allowlists.lookup(sandbox.id)! };
 }
 
@@ -246,7 +250,7 @@ it("opens no address of this host and of networks for a name outside, unless the
   const inside = ["10.1.0.1", "10.1.0.9", "10.2.0.3", "127.0.0.1", "169.254.0.7", "fe80::7", "::ffff:10.1.0.9"];
   await limits.open("a.example.com", [...outside, ...inside], false);
   expect(openAt(bench, "lab")).toEqual(["192.0.2.7/32:443", "192.168.7.7/32:443", "2001:db8::7/128:443"]);
-  await controller.sandboxes.update("box", { egress: ["*.example.com:443", "10.2.0.3:80"] });
+  await controller.sandboxes.update("box", { egress: ["*.example.com:443+private", "10.2.0.3:80"] });
   await limits.open("a.example.com", inside, false);
   expect(openAt(bench, "lab").filter((rule) => rule.startsWith("10."))).toEqual(["10.2.0.3/32:80"]);
 });

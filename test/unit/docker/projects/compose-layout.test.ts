@@ -1,12 +1,14 @@
 // `weft policy check` judges a project by its layout, so that must not lack a service that exists.
 import { Readable } from "node:stream";
 import { expect, it, onTestFinished, vi } from "vitest";
+import { NO_GRANDFATHERING } from "../../../../src/controller/state/grandfathering.ts";
 import type { DockerContext } from "../../../../src/docker/host.ts";
 import { DockerRefusal } from "../../../../src/docker/mirror/api.ts";
 import { type Dockerd, dockerdAt } from "../../../../src/docker/mirror/dockerd.ts";
 import { DockerMirror } from "../../../../src/docker/mirror/mirror.ts";
 import { composeLayout } from "../../../../src/docker/projects/compose-layout.ts";
 
+const host = { grandfathering: NO_GRANDFATHERING };
 const Labels = { "com.docker.compose.config-hash": "1", "com.docker.compose.project": "shop", "com.docker.compose.service": "web" };
 
 /** `status`: of Docker's answer about the project's only container. */
@@ -16,7 +18,7 @@ function layoutWith(status: number): ReturnType<typeof composeLayout> {
     if (path === "/containers/a/json") throw new DockerRefusal(`status ${status}`, status);
     return (path === "/networks" ? [] : [{ Id: "a", Names: ["/shop-web-1"], Labels }]) as T;
   };
-  return composeLayout({ docker } as DockerContext, "shop");
+  return composeLayout({ docker, host } as DockerContext, "shop");
 }
 
 it("leaves out a container that was just removed, but not one that Docker fails to describe", async () => {
@@ -41,7 +43,7 @@ async function outcomeAfter(delayMs: number, hasEnded = false): Promise<string> 
     });
   const docker = new DockerMirror({ ...dockerdAt(""), hasEnded: () => hasEnded, request });
   let outcome: string | undefined;
-  void composeLayout({ docker } as DockerContext, "shop").then(
+  void composeLayout({ docker, host } as DockerContext, "shop").then(
     ({ services }) => (outcome = services.map(({ name }) => name).join()),
     (error: Error) => (outcome = error.message),
   );
