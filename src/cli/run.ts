@@ -178,7 +178,7 @@ export function register(program: Command, host: CliRun): void {
         "weft run -i --rm --network web -- python3 - < script.py",
         "weft run -d --name api --network web,ip=10.1.0.9 -- python3 -m http.server",
         "weft run --rm --network web --network back -- sh",
-        "weft run --rm -e MODE=test -e LANG --env-file app.env -- env",
+        "weft run --rm -e MODE=test -e LANG --env-from app.env -- env",
         "weft run --rm --egress 'github.com,*.example.com:443' --user agent -- ./agent   # allows only these, and reports what was blocked",
       ],
       remote: "there",
