@@ -15,6 +15,7 @@ import type { ContainerKernel } from "../netns/container-kernel.ts";
 import { DockerIpam } from "./addresses/ipam.ts";
 import { KeptAddresses } from "./addresses/kept.ts";
 import { deleteUnlisted, releaseUnlisted } from "./addresses/leftovers.ts";
+import { Closures } from "./closures/closures.ts";
 import { Comparison } from "./containers/comparison.ts";
 import { Descriptions } from "./containers/descriptions.ts";
 import { DroppedNetworks } from "./containers/dropped-networks.ts";
@@ -43,13 +44,13 @@ import { NetworkNames } from "./networks/network-names.ts";
 import { DockerNetworks } from "./networks/networks.ts";
 import { SharedNetworks } from "./networks/shared-networks.ts";
 import { composeLayout } from "./projects/compose-layout.ts";
-import { setConversion } from "./projects/conversions.ts";
+import { forgetConversion, setConversion } from "./projects/conversions.ts";
 import { plannedDataPaths } from "./projects/data-paths.ts";
 import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
-import { containerWarnings, networkLabelWarnings, networkOptionWarnings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
+import { containerWarnings, idleNetworkSettings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
 /** How soon Weft notices a Docker that has sent no request, or that a start is due. */
 const TICK_MS = 2000;
@@ -75,6 +76,7 @@ export class Integration {
   readonly descriptions: Descriptions;
   readonly comparison: Comparison;
   readonly #restartLoops = new RestartLoops();
+  readonly #closures: Closures;
   readonly #starts: FailedStarts;
   readonly #dropped: DroppedNetworks;
   readonly #bridge: GatewayBridge;
@@ -101,6 +103,7 @@ export class Integration {
     this.descriptions = new Descriptions(parts);
     this.#bridge = new GatewayBridge(context);
     this.#shared = new SharedNetworks(context);
+    this.#closures = new Closures(context);
     this.#reviews = job("docker-networks", () => docker.api.unlessStopping(() => this.#reviewNetworks()), { pauseMs: PAUSE_MS });
     this.#dropped = new DroppedNetworks(context, () => this.comparison.cause());
     this.#starts = new FailedStarts(context, this.#reviews.next, this.#dropped);
@@ -151,7 +154,9 @@ export class Integration {
   async end(): Promise<void> {
     this.#closing.abort();
     this.gateways.end();
-    await Promise.all([this.context.docker, this.comparison, this.#reviews, this.#keeping, ...this.#jobs].map((one) => one.end()));
+    await Promise.all(
+      [this.context.docker, this.comparison, this.#closures, this.#reviews, this.#keeping, ...this.#jobs].map((one) => one.end()),
+    );
   }
 
   readonly #failed = (error: Error): void =>
@@ -295,10 +300,10 @@ export class Integration {
     const isAsleep = (id: string): boolean => sleeper.placeholderOf(id) !== undefined;
     return [
       ...this.#containerReports(),
-      ...[this.kept, this.#bridge, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
+      ...[this.kept, this.#bridge, this.#closures, lateLists, sleeper, sleeper.successors].flatMap((one) => one.warnings()),
       ...otherNetworkWarnings(docker.snapshot, driver, isAsleep),
       ...networkWarnings(context),
-      ...(docker.snapshot?.networks ?? []).flatMap((one) => [...networkLabelWarnings(one, driver), ...networkOptionWarnings(one, driver)]),
+      ...idleNetworkSettings(context),
       ...lanRangeWarnings(context),
       ...this.#shared.warnings.values(),
     ];
@@ -332,15 +337,15 @@ export class Integration {
       },
       conversions: {
         get: (project) => records.conversions.get(project) ?? null,
-        set: (project, conversion) => setConversion(records, project, conversion),
+        set: (project, conversion) => setConversion(records, project, conversion).then(() => this.#closures.review()),
         masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
         firewallRules: (question) => firewallRules(context, context.firewalls, question),
         closingPorts: (question) => closingPorts(context, context.firewalls, question),
       },
-      remembersProject: (name) => bridgesOf(records, name).length > 0 || records.conversions.has(name),
+      remembersProject: (name) => bridgesOf(records, name).length > 0 || records.conversions.has(name) || records.returned.has(name),
       async forgetProject(name) {
         await forgetKinds(records, name);
-        await setConversion(records, name, null);
+        await forgetConversion(records, name);
       },
       sharingChanged: () => this.#shared.compare().catch(this.#failed),
     });

@@ -42,7 +42,7 @@ const network = z.object({
   lacksIpv6: z.literal(true).exactOptional(),
   /** Whether its Weft network has got Docker's name (network-names.ts). Absent: an earlier version has created it, so it hasn't. */
   isNamed: z.boolean().exactOptional(),
-  /** Of an overlay that the user hasn't asked for, until it is named: Docker's request as JSON, from which a bridge can be made instead. */
+  /** Until it is named: Docker's request as JSON, from which a bridge, or a network with the lists of its labels, can be made instead. */
   request: z.string().exactOptional(),
   /** Set while that happens. `network` may be gone then. */
   isReplaced: z.literal(true).exactOptional(),
@@ -143,6 +143,14 @@ const installation = z.object({ id: z.string().nullable(), networks: z.record(z.
 const kind = z.object({ project: z.string(), serial: z.number() });
 /** By the name of a Compose project (projects/conversions.ts). */
 const conversion = z.object({ networks: z.array(z.string()), file: z.string(), edits: z.string(), composeVersion: z.string() });
+/** By the name of a Compose project: Docker's names of the networks that a conversion has taken back to the bridge, or is changing. */
+const returned = z.object({ networks: z.array(z.string()) });
+/** By Docker's id of a container whose allowlists Weft can't apply (closures/verdict.ts). A list without `network` is its own. */
+const closure = z.object({
+  action: z.enum(["close", "stop"]),
+  lists: z.array(z.object({ direction: z.enum(["egress", "ingress"]), network: z.string().exactOptional() })),
+});
+export type Closure = Readonly<z.infer<typeof closure>>;
 /** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
 const released = z.object({ groups: z.unknown() });
 /** If there are more, the oldest are forgotten. */
@@ -162,6 +170,8 @@ const TABLES = {
   "attachment/": attachment,
   "kind/": kind,
   "conversion/": conversion,
+  "returned/": returned,
+  "closure/": closure,
   "released/": released,
   "engine/docker": engine,
   "engine/installation": installation,
@@ -185,6 +195,8 @@ export class DockerRecords {
   readonly attachments: ReadonlyMap<string, Row<"attachment/">> = this.#tables["attachment/"];
   readonly kinds: ReadonlyMap<string, Row<"kind/">> = this.#tables["kind/"];
   readonly conversions: ReadonlyMap<string, Row<"conversion/">> = this.#tables["conversion/"];
+  readonly returned: ReadonlyMap<string, Row<"returned/">> = this.#tables["returned/"];
+  readonly closures: ReadonlyMap<string, Closure> = this.#tables["closure/"];
 
   /** `store` contains nothing else. */
   static async open(store: Store): Promise<DockerRecords> {
@@ -294,6 +306,10 @@ export class DockerRecords {
     return this.#setAtOnce("failed/", container, record);
   }
 
+  setClosure(container: string, record: Closure | null): Promise<void> {
+    return this.#setAtOnce("closure/", container, record);
+  }
+
   setConnections(container: string, record: Connections): Promise<void> {
     return this.#setAtOnce("connections/", container, record);
   }
@@ -327,6 +343,7 @@ export class DockerRecords {
     await Promise.all(removed("attachment/").map((id) => this.setAttachment(id, null)));
     await Promise.all(removed("given/").map((id) => this.set("given/", id, null)));
     await Promise.all(removed("connections/").map((id) => this.set("connections/", id, null)));
+    await Promise.all(removed("closure/").map((id) => this.set("closure/", id, null)));
     for (const id of removed("lists/").slice(0, -REMOVED_LISTS_MAX)) await this.set("lists/", id, null);
   }
 

@@ -5,6 +5,7 @@ import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, option, remedy } from "../diagnostics/diagnostic.ts";
 import { recreateNetwork } from "../diagnostics/recreate.ts";
+import type { Labels } from "../projects/labels.ts";
 import { beforeValue, meantLabel, misspeltLists } from "../records/label-spelling.ts";
 import { ID_LABEL, isMeantAsId } from "../records/project-ids.ts";
 import type { SandboxRecord } from "../records/records.ts";
@@ -99,7 +100,24 @@ export function networkWarnings({ host, records, networkName }: Known): Diagnost
   return warnings;
 }
 
-/** Docker doesn't pass a network's labels to its driver, so an allowlist among them leaves the network open. */
+/** Reports whether Weft closes all containers on the network instead of applying its lists. Their own warnings say so. */
+function isClosed({ docker, records }: DockerContext, { Id, Name }: NetworkAnswer): boolean {
+  const members = docker.snapshot?.containers.filter((one) => docker.networksOf(one).includes(Id)) ?? [];
+  return members.length > 0 && members.every((one) => records.closures.get(one.Id)?.lists.some(({ network }) => network === Name));
+}
+
+/** Names the labels and options of Docker's networks that are meant for Weft, but have no effect. */
+export const idleNetworkSettings = (context: DockerContext): Diagnostic[] =>
+  (context.docker.snapshot?.networks ?? []).flatMap((network) => {
+    const { host, records, driver } = context;
+    const applied = networkOf(host, records.network(network.Id)?.network)?.options ?? {};
+    const isIdle = ([key, text]: [string, string]): boolean =>
+      !LIMIT_OPTIONS.includes(key) || (applied[key] !== text && !isClosed(context, network));
+    const idle = (given: Labels | null | undefined): Labels => Object.fromEntries(Object.entries(given ?? {}).filter(isIdle));
+    const rest = { ...network, Labels: idle(network.Labels), Options: idle(network.Options) };
+    return [...networkLabelWarnings(rest, driver), ...networkOptionWarnings(rest, driver)];
+  });
+
 export const networkLabelWarnings = ({ Name, Driver, Labels, Options }: NetworkAnswer, driver: string): Diagnostic[] =>
   Object.entries(Labels ?? {}).flatMap(([key, text]) => {
     if (key === CREATED_LABEL || key === ID_LABEL) return [];

@@ -21,8 +21,16 @@ export interface ConfinedPort {
   readonly addresses: readonly string[];
 }
 
-const [BRIDGE, INET] = ["bridge weft_guard", "inet weft_guard"] as const;
-export const NO_GUARD = [BRIDGE, INET].map((table) => `table ${table}\ndelete table ${table}\n`).join("");
+const FAMILIES = ["bridge", "inet"] as const;
+export type Chains = Readonly<Record<(typeof FAMILIES)[number], readonly string[]>>;
+
+/** A table in each of the two families. bridge-closures.ts has a second pair. */
+export interface GuardTables<Port> {
+  readonly name: string;
+  /** For at least one port. */
+  readonly chains: (ports: readonly Port[]) => Chains;
+}
+
 /** It has none of the bits that Kubernetes, Calico and Tailscale route by. */
 const MARK = "0x00002057";
 const DISCOVERY = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, mld-listener-report, mld2-listener-report }";
@@ -40,16 +48,15 @@ function portRules({ addresses }: ConfinedPort): string[] {
   return [...rules, "drop"];
 }
 
-/** The commands that replace both tables. */
-export function guardRules(ports: readonly ConfinedPort[]): string {
-  if (ports.length === 0) return NO_GUARD;
+/** `hook`: "prerouting" limits all of a container's packets to its subnet, and "forward" only those for its neighbours. */
+export function confiningChains(ports: readonly ConfinedPort[], hook: "prerouting" | "forward"): Chains {
   const names = ports.map(({ interfaceName }) => quoted(interfaceName));
   const bridge = [
     ...ports.flatMap((port, at) => chain(`port${at}`, portRules(port))),
     ...chain(
-      "prerouting",
+      hook,
       [`iifname vmap { ${names.map((name, at) => `${name} : goto port${at}`).join(", ")} }`],
-      "type filter hook prerouting priority -300",
+      `type filter hook ${hook} priority -300`,
     ),
     ...chain("delivered", ["meta protocol arp accept", `meta protocol ip6 ${DISCOVERY} accept`, `meta mark set ${MARK}`]),
     ...chain("input", [`iifname { ${names.join(", ")} } goto delivered`], "type filter hook input priority 300"),
@@ -58,23 +65,35 @@ export function guardRules(ports: readonly ConfinedPort[]): string {
   const hooks = { prerouting: -199, input: -300, forward: -300 };
   const inet = [
     ...chain("marked", ["ct direction reply meta mark set 0 accept", "drop"]),
-    ...Object.entries(hooks).flatMap(([hook, priority]) =>
-      chain(hook, [`meta mark ${MARK} goto marked`], `type filter hook ${hook} priority ${priority}`),
+    ...Object.entries(hooks).flatMap(([name, priority]) =>
+      chain(name, [`meta mark ${MARK} goto marked`], `type filter hook ${name} priority ${priority}`),
     ),
   ];
-  return `${NO_GUARD}table ${BRIDGE} {\n${bridge.join("\n")}\n}\ntable ${INET} {\n${inet.join("\n")}\n}\n`;
+  return { bridge, inet };
 }
 
-const listGuard = (nft: Pick<Nft, "list">): Promise<string[]> =>
-  Promise.all([BRIDGE, INET].map((table) => nft.list(`table ${table}`).catch(() => "")));
+export const GUARD: GuardTables<ConfinedPort> = { name: "weft_guard", chains: (ports) => confiningChains(ports, "prerouting") };
 
-/** Reports whether the kernel has one of the tables. */
-export const hasGuard = async (nft: Pick<Nft, "list">): Promise<boolean> => (await listGuard(nft)).some((text) => text !== "");
+/** The commands that replace both tables. Without ports, they delete them. */
+export function guardRules<Port>({ name, chains }: GuardTables<Port>, ports: readonly Port[]): string {
+  const removal = FAMILIES.map((family) => `table ${family} ${name}\ndelete table ${family} ${name}\n`).join("");
+  if (ports.length === 0) return removal;
+  const lines = chains(ports);
+  return removal + FAMILIES.map((family) => `table ${family} ${name} {\n${lines[family].join("\n")}\n}\n`).join("");
+}
+
+const listGuard = (nft: Pick<Nft, "list">, name: string): Promise<string[]> =>
+  Promise.all(FAMILIES.map((family) => nft.list(`table ${family} ${name}`).catch(() => "")));
+
+/** Reports whether the kernel has one of the tables with this name. */
+export const hasGuard = async (nft: Pick<Nft, "list">, name: string): Promise<boolean> =>
+  (await listGuard(nft, name)).some((text) => text !== "");
 
 /** Calls must not overlap. None rejects: a failure becomes a warning, because the host's other rules don't depend on these. */
-export class BridgeGuard {
+export class BridgeGuard<Port> {
   /** Null: the kernel has the rules. */
   warning: Diagnostic | null = null;
+  readonly #tables: GuardTables<Port>;
   readonly #nft: Pick<Nft, "apply" | "list">;
   readonly #changed: (generation: number | null) => void;
   /** Null: there has been no plan yet, so the tables of an earlier daemon stay. */
@@ -83,22 +102,23 @@ export class BridgeGuard {
   #listing: readonly string[] = [];
 
   /** `changed` is called after each transaction, with the generation of the kernel's rules before it. */
-  constructor(nft: Pick<Nft, "apply" | "list">, changed: (generation: number | null) => void) {
+  constructor(tables: GuardTables<Port>, nft: Pick<Nft, "apply" | "list">, changed: (generation: number | null) => void) {
+    this.#tables = tables;
     this.#nft = nft;
     this.#changed = changed;
   }
 
-  async follow(ports: readonly ConfinedPort[] = []): Promise<void> {
-    const [before, wanted] = [this.#wanted, guardRules(ports)];
+  async follow(ports: readonly Port[] = []): Promise<void> {
+    const [before, wanted] = [this.#wanted, guardRules(this.#tables, ports)];
     this.#wanted = wanted;
-    if (wanted !== before && (ports.length > 0 || (await hasGuard(this.#nft)))) await this.#send(wanted);
+    if (wanted !== before && (ports.length > 0 || (await hasGuard(this.#nft, this.#tables.name)))) await this.#send(wanted);
     if (ports.length === 0) this.warning = null;
   }
 
   /** Restores the tables if another program has changed them, or if the kernel refused them. */
   async audit(): Promise<void> {
-    if (this.#wanted === null || this.#wanted === NO_GUARD) return;
-    const found = await listGuard(this.#nft);
+    if (this.#wanted === null || this.#wanted === guardRules(this.#tables, [])) return;
+    const found = await listGuard(this.#nft, this.#tables.name);
     if (found.some((text, at) => text === "" || text !== this.#listing[at])) await this.#send(this.#wanted);
   }
 
@@ -106,14 +126,14 @@ export class BridgeGuard {
     this.#listing = [];
     try {
       this.#changed(await this.#nft.apply(commands));
-      this.#listing = await listGuard(this.#nft);
+      this.#listing = await listGuard(this.#nft, this.#tables.name);
       this.warning = null;
     } catch (error) {
       const [message] = parted(phraseOf(error as Error));
       const reason = /Error: (.*)/.exec(message)?.[1] ?? message;
       this.warning = diagnostic(
         "egress-unenforced",
-      )`containers can bypass their outbound rules through Docker's bridges, because nftables refused the table ${BRIDGE} (${reason}): ${remedy`use a kernel with CONFIG_NF_TABLES_BRIDGE, or only Weft's networks`}`;
+      )`containers can bypass their outbound rules through Docker's bridges, because nftables refused the table bridge ${this.#tables.name} (${reason}): ${remedy`use a kernel with CONFIG_NF_TABLES_BRIDGE, or only Weft's networks`}`;
     }
   }
 }

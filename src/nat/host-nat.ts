@@ -21,7 +21,8 @@ import { SerialQueue } from "../base/serial-queue.ts";
 import { type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
 import type { Native } from "../ports/native.ts";
 import { Anchor, type AnchorOptions, withLabels } from "./anchor.ts";
-import { BridgeGuard } from "./bridge-guard.ts";
+import { CLOSURES, type ClosedPort } from "./bridge-closures.ts";
+import { BridgeGuard, type ConfinedPort, GUARD } from "./bridge-guard.ts";
 import { changeSet, difference, reduced } from "./change-set.ts";
 import type { HostClaim } from "./claim.ts";
 import { DockerChain, type DockerChainOptions, SETTLED_MS } from "./docker-chain.ts";
@@ -108,7 +109,8 @@ export class KernelNat implements HostNat {
   readonly #claim: KernelNatOptions["claim"];
   readonly #nft: Nft;
   readonly #anchor: Anchor;
-  readonly #guard: BridgeGuard;
+  readonly #guard: BridgeGuard<ConfinedPort>;
+  readonly #closures: BridgeGuard<ClosedPort>;
   readonly #forwarding: Forwarding;
   /** Interfaces created before a plan named their networks. The two happen in parallel. */
   readonly #early = new Set<string>();
@@ -155,7 +157,8 @@ export class KernelNat implements HostNat {
       changed: (generation) => this.#anchorChanged(generation),
       failed: (reason) => options.log("info", NO_ANCHOR, { reason }),
     });
-    this.#guard = new BridgeGuard(this.#nft, (generation) => this.#anchorChanged(generation));
+    this.#guard = new BridgeGuard(GUARD, this.#nft, (generation) => this.#anchorChanged(generation));
+    this.#closures = new BridgeGuard(CLOSURES, this.#nft, (generation) => this.#anchorChanged(generation));
     this.#flows = new FlowCutter(options.native);
     this.#foreign = new ForeignRules(this.#nft, options.clock, options.awaitedGateway);
     const { iptables, clock } = options;
@@ -196,6 +199,14 @@ export class KernelNat implements HostNat {
     return next;
   }
 
+  closeBridgePorts(ports: readonly ClosedPort[]): Promise<boolean> {
+    return this.#queue.run(async () => {
+      if (this.#otherOwner() !== null) return false;
+      await this.#closures.follow(ports);
+      return this.#closures.warning === null;
+    });
+  }
+
   interfaceMade(interfaceName: string): Promise<void> {
     return this.#queue.run(async () => {
       const network = this.#plan.networks.find((one) => one.interfaceName === interfaceName);
@@ -232,7 +243,7 @@ export class KernelNat implements HostNat {
       cause && diagnostic("nftables-failed")`${reason ? NO_RULES_ACCEPTED : RULES_REJECTED}: ${cause}`,
       // Without rules there are no translated connections to end.
       this.#whyNoRules === null ? this.#flows.warning : null,
-      this.#guard.warning,
+      this.#guard.warning ?? this.#closures.warning,
       this.#ports.warning,
       ...this.blocked.map(({ warning, isQuiet }) => (isQuiet ? null : warning)),
     ].filter((one) => one !== null);
@@ -262,7 +273,7 @@ export class KernelNat implements HostNat {
    * these are now dropped.
    */
   async othersChanged(): Promise<void> {
-    await this.#queue.run(() => this.#guard.audit());
+    for (const one of [this.#guard, this.#closures]) await this.#queue.run(() => one.audit());
     await this.#queue.run(() => this.#followDocker(true));
     this.#foreign.changed();
     const { near = [] } = this.#plan;
@@ -336,7 +347,7 @@ export class KernelNat implements HostNat {
   audit(): Promise<boolean> {
     return this.#queue.run(async () => {
       this.#docker?.forgetRefusals();
-      await this.#guard.audit();
+      for (const one of [this.#guard, this.#closures]) await one.audit();
       await this.#followDocker(true);
       await this.#foreign.check(this.#plan);
       if (this.#table === null) return await this.#attempt(() => this.#retry());

@@ -1,7 +1,8 @@
 // Rulesets with every chain, set and kind of rule, for checking that a libnftables accepts them before a network needs them. They come from
 // the functions that write the real ones, and never reach the kernel.
 import { withLabels } from "./anchor.ts";
-import { guardRules } from "./bridge-guard.ts";
+import { CLOSURES, type ClosedPort } from "./bridge-closures.ts";
+import { GUARD, guardRules } from "./bridge-guard.ts";
 import { replacement, rulesOf } from "./rules.ts";
 import type { NatNetwork, NatPlan, Opened } from "./types.ts";
 
@@ -15,6 +16,13 @@ const peer = { address: "192.0.2.2", port: 4789 };
 const port = { protocol: "tcp", hostAddress: "0.0.0.0", hostPort: 8080, count: 1 } as const;
 
 export const SAMPLE_OPENED: Opened = { ipv4: ["eth0"], ipv6: ["eth0"], bridges: ["docker0"] };
+
+const SAMPLE_CLOSED: ClosedPort = {
+  interfaceName: "veth0",
+  addresses: ["172.17.0.2/16", "fd00::2/64"],
+  directions: ["egress", "ingress"],
+  published: ["0.0.0.0", "::", "192.0.2.1", "2001:db8::1"].map((hostAddress) => ({ protocol: "tcp", hostAddress, hostPort: 8080 })),
+};
 
 /** A new field of plans doesn't compile without a value here. */
 export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
@@ -56,5 +64,9 @@ export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
 /** `linux`: the kernel's version, if it isn't this host's. */
 export function sampleRulesets(linux?: number): string[] {
   const plans: NatPlan[] = [SAMPLE_PLAN, { ...SAMPLE_PLAN, isStrict: true }];
-  return [...plans.map((plan) => replacement(withLabels(rulesOf(plan, SAMPLE_OPENED, linux)))), guardRules(SAMPLE_PLAN.confined)];
+  return [
+    ...plans.map((plan) => replacement(withLabels(rulesOf(plan, SAMPLE_OPENED, linux)))),
+    guardRules(GUARD, SAMPLE_PLAN.confined),
+    guardRules(CLOSURES, [SAMPLE_CLOSED]),
+  ];
 }

@@ -5,6 +5,7 @@ import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { Protocol } from "../net/port-spec.ts";
 import type { SecondPort } from "../net/second-port.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
+import type { ClosedPort } from "./bridge-closures.ts";
 import type { ConfinedPort } from "./bridge-guard.ts";
 
 /**
@@ -276,6 +277,8 @@ export interface HostNat {
   readonly blocked?: readonly Blocked[];
   /** Makes the host carry out `plan`. If several calls come at the same time, only the last plan is applied. */
   apply(plan: NatPlan): Promise<void>;
+  /** Replaces the closed ports of Docker's bridges. Reports whether the kernel has accepted the rules. */
+  closeBridgePorts?(ports: readonly ClosedPort[]): Promise<boolean>;
   /** Call this after `apply` when a gateway's interface was created or recreated. */
   interfaceMade(interfaceName: string): Promise<void>;
   /**

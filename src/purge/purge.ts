@@ -29,7 +29,8 @@ import { endHelpers } from "../dns/helper/processes.ts";
 import { DNS_TABLE } from "../dns/listeners.ts";
 import { HostFiles } from "../docker/image/host-files.ts";
 import { endAnchorHolder } from "../nat/anchor-holder.ts";
-import { hasGuard, NO_GUARD } from "../nat/bridge-guard.ts";
+import { CLOSURES } from "../nat/bridge-closures.ts";
+import { GUARD, guardRules, hasGuard } from "../nat/bridge-guard.ts";
 import { HostClaim } from "../nat/claim.ts";
 import { removeDockerChains } from "../nat/docker-chain.ts";
 import { leaveDockerZone } from "../nat/firewalld.ts";
@@ -136,7 +137,8 @@ async function purgeLocked({ stateDir, socket, dockerSocket, dockerApi, native, 
   if (owner === null) await step(`iptables chain ${LAST_CHAIN}`, () => removeDockerChains(hostIptables, nft));
   // After the interfaces: if the store is damaged, the table shows which interfaces are ours, even for another purge if this one is killed.
   await step(`nftables table ${TABLE}`, () => (rules === "" || owner !== null ? false : nft.apply(NO_RULES)));
-  if (owner === null) await step("nftables tables weft_guard", async () => (await hasGuard(nft)) && nft.apply(NO_GUARD));
+  for (const tables of owner === null ? [GUARD, CLOSURES] : [])
+    await step(`nftables tables ${tables.name}`, async () => (await hasGuard(nft, tables.name)) && nft.apply(guardRules(tables, [])));
   claim.release();
   await step(`socket ${socket}`, () => removeSocket(socket));
   // Another daemon may be serving Docker there.

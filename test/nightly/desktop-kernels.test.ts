@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { OLDEST } from "../../scripts/guest-boot.mjs";
 import { ROOT } from "../../src/base/paths.ts";
-import { guardRules } from "../../src/nat/bridge-guard.ts";
+import { GUARD, guardRules } from "../../src/nat/bridge-guard.ts";
 import { SAMPLE_PLAN } from "../../src/nat/sample-rules.ts";
 import { WEFT } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
@@ -51,7 +51,7 @@ test("without `fib`, the doctor names it", { timeout: SLOW_MS }, async () => {
 test("without the family `bridge`, allowlists work on Weft's networks, and the doctor says where they don't", {
   timeout: SLOW_MS,
 }, async () => {
-  expect((await guest.execute(["nft", "--check", guardRules(SAMPLE_PLAN.confined)])).stderr).toContain("Could not process rule");
+  expect((await guest.execute(["nft", "--check", guardRules(GUARD, SAMPLE_PLAN.confined)])).stderr).toContain("Could not process rule");
   await guest.host.ip("address add 10.97.0.3/24 dev up0");
   const limited = await guest.sandbox("limited", "--egress 10.97.0.1");
   expect([await pings(limited, "10.97.0.1", 60), await pings(limited, "10.97.0.3", 3)]).toEqual([true, false]);

@@ -127,7 +127,7 @@ export class Judge {
       const network = all.find((one) => (one.key || one.name) === key);
       if (network === undefined) return `the list of network ${key} isn't checked, because no container of the project is on it`;
       if (network.driver === "weft") return [];
-      return `the list of network ${network.name} restricts nothing, because its driver is ${network.driver}: run \`weft project convert\``;
+      return `the list of network ${network.name} would close or stop its containers, because its driver is ${network.driver}: run \`weft project convert\``;
     });
   }
 

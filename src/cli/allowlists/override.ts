@@ -90,7 +90,9 @@ function gatewayFor(placed: Placed): { readonly network?: Network; readonly note
   if (lacking.length === 0) return { notes: [] };
   const network = lacking.find(({ key, shared, options }) => key !== "" && !shared && options[GATEWAY] === undefined);
   if (network === undefined)
-    return { notes: [`its NET_ADMIN can bypass the list until you recreate network ${lacking[0]!.name} with ${GATEWAY}: "true"`] };
+    return {
+      notes: [`with NET_ADMIN and this list, it won't start until you recreate network ${lacking[0]!.name} with ${GATEWAY}: "true"`],
+    };
   return { network, notes: [`network ${network.key} gets ${GATEWAY}, so that its NET_ADMIN can't bypass the list. ${GATEWAY_EFFECTS}`] };
 }
 

@@ -31,7 +31,10 @@ async function recreateAndRecord(session: CliSession, job: Job, interrupted?: Ab
   const { name } = compose.invocation;
   // The way back must also work if the daemon has stopped meanwhile.
   const tolerated = (error: unknown): Promise<void> => (side === "from" ? Promise.resolve() : Promise.reject(error));
-  if (plan.from.conversion !== null) await recordConversion(session, name, { ...plan.from.conversion, networks: [] }).catch(tolerated);
+  // The daemon closes no containers on networks that leave the record, and a first attempt may have failed before it was recorded.
+  if (side === "from" && plan.to.conversion !== null) await recordConversion(session, name, plan.to.conversion).catch(tolerated);
+  const known = plan.from.conversion ?? (side === "from" ? plan.to.conversion : null);
+  if (known !== null) await recordConversion(session, name, { ...known, networks: [] }).catch(tolerated);
   await recreate(job, interrupted);
   await recordConversion(session, name, plan[side].conversion).catch(tolerated);
 }

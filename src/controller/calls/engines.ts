@@ -2,6 +2,7 @@
 
 import { isDefaultSubnet } from "../../ipam/default-pools.ts";
 import type { GatewaySkips } from "../../ipam/ipam.ts";
+import type { ClosedPort } from "../../nat/bridge-closures.ts";
 import { formatPrefix, parsePrefix } from "../../net/prefix.ts";
 import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../../records/settings.ts";
@@ -152,6 +153,9 @@ export const ENGINES = {
   addressOwner,
   refuseOtherOptions,
   requireGateway,
+  /** Reports whether the kernel has accepted the rules. */
+  closeBridgePorts: async ({ nat }: Context, ports: readonly ClosedPort[]): Promise<boolean> =>
+    (await nat?.closeBridgePorts?.(ports)) ?? false,
   /** A network with `weft.dhcp` and without `--subnet` gets one from the default pools, which isn't its LAN's. */
   hasMadeUpSubnet: (_: Context, { ipam }: NetworkRecord): boolean =>
     ipam.some(({ subnet, ipRange }) => ipRange === null && isDefaultSubnet(parsePrefix(subnet))),

@@ -18,6 +18,7 @@ export const CONTAINERS = {
   "container-gateway": ["warning", "sandbox", "A container uses docker_gwbridge instead of Weft, or `docker ps` lacks its ports."],
   "container-ports-idle": ["warning", "sandbox", "Published ports don't reach their container."],
   "database-exposed": ["warning", "sandbox", "The internet has reached a database's port in the last day, and it may still be open."],
+  "allowlist-closed": ["error", "sandbox", "A container has an allowlist, but no Weft network, so Weft closes or stops it."],
   "labels-without-network": ["error", "sandbox", "A container has Weft's labels, but isn't on a Weft network."],
   "labels-refused": ["error", "sandbox", "Weft can't set up the service or domain that a container's labels ask for."],
   "labels-differ": ["warning", "sandbox", "A service has other settings than the labels of its container."],

@@ -12,7 +12,7 @@ import { recreateCommand, recreateNetwork, recreateSteps } from "../../diagnosti
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
-import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
+import { createdAt, endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
 import type { FailedStart } from "../records.ts";
 import type { Compared } from "./comparison.ts";
 import { ofDroppedNetworks, ofLostSettings, reconnection } from "./loss-reports.ts";
@@ -96,16 +96,21 @@ function ofFailure({ host }: DockerContext, one: Compared, record: FailedStart, 
   return warn`${failed}, and its next start failed too (${refusal}): ${remedy`fix that, and run ${start}`}`;
 }
 
-/** Docker's own drivers ignore allowlists in `driver_opts`. */
-function ofIdleLabels({ docker }: DockerContext, { container, state, owner }: Compared): Diagnostic | [] {
+/** Docker's own drivers ignore allowlists in `driver_opts`. Those for which Weft closes the container have their own warning. */
+function ofIdleLabels({ docker, records, host }: DockerContext, { container, state, owner }: Compared): Diagnostic | [] {
   if (state !== "elsewhere" && owner === undefined) return [];
   const [name, given, places] = [nameOf(container), container.Labels ?? {}, endpointsOf(docker.known(container.Id) ?? null)];
-  const labels = isOneOff({ labels: given }) ? [] : [...KNOWN_LABELS, ...LIMIT_OPTIONS].filter((key) => given[key]);
-  const options = LIMIT_OPTIONS.filter((key) => places.some(({ DriverOpts }) => key in (DriverOpts ?? {})));
+  const closed = records.closures.get(container.Id)?.lists.map(({ direction }) => `weft.${direction}`) ?? [];
+  const lists = LIMIT_OPTIONS.filter((key) => !closed.includes(key));
+  const labels = isOneOff({ labels: given }) ? [] : [...KNOWN_LABELS, ...lists].filter((key) => given[key]);
+  const options = lists.filter((key) => places.some(({ DriverOpts }) => key in (DriverOpts ?? {})));
   if (labels.length + options.length === 0) return [];
   const what = [...(labels.length > 0 ? ["labels"] : []), ...(options.length > 0 ? ["driver_opts"] : [])].join(" and ");
   const warn = diagnostic("labels-without-network", name);
-  return warn`the ${what} of container ${name} (${[...labels, ...options].join(", ")}) have no effect, because ${whyElsewhere(docker, container, owner)}`;
+  const keys = [...labels, ...options];
+  const isSpared = keys.some((key) => lists.includes(key)) && host.grandfathering.predates("0.8.0", createdAt(container));
+  const later = isSpared ? ", and Weft would close or stop a new container with this allowlist" : "";
+  return warn`the ${what} of container ${name} (${keys.join(", ")}) have no effect${later}, because ${whyElsewhere(docker, container, owner)}`;
 }
 
 /** The networks that a project can recreate, to give them another driver. One that other projects use can't be removed. */
@@ -124,7 +129,7 @@ function howToApply(container: Listed, own: readonly string[]): Phrase {
 }
 
 /** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
-function whyElsewhere(docker: DockerContext["docker"], container: Listed, owner: Listed | undefined): Phrase {
+export function whyElsewhere(docker: DockerContext["docker"], container: Listed, owner: Listed | undefined): Phrase {
   const { HostConfig, Labels } = container;
   if (owner !== undefined) return say`it uses the network of container ${nameOf(owner)}: ${remedy`move the labels there`}`;
   const mode = HostConfig?.NetworkMode ?? "";

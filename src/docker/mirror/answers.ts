@@ -34,10 +34,12 @@ export interface EndpointAnswer {
   readonly NetworkID?: string;
   readonly EndpointID?: string;
   readonly IPAddress?: string;
+  readonly IPPrefixLen?: number;
   /** Empty on internal networks. */
   readonly Gateway?: string;
   readonly IPv6Gateway?: string;
   readonly GlobalIPv6Address?: string;
+  readonly GlobalIPv6PrefixLen?: number;
   /** A list of containers leaves them out. */
   readonly Aliases?: readonly string[] | null;
   readonly Links?: readonly string[] | null;
@@ -57,6 +59,8 @@ export interface Listed extends Connected {
   readonly State: string;
   readonly Labels?: Labels | null;
   readonly Image?: string;
+  readonly ImageID?: string;
+  readonly ImageManifestDescriptor?: { readonly platform?: { readonly architecture?: string; readonly variant?: string } | null } | null;
   readonly Created?: number;
   readonly HostConfig?: { readonly NetworkMode?: string };
   readonly Ports?: readonly { readonly PrivatePort: number; readonly Type: string; readonly IP?: string }[] | null;
@@ -109,13 +113,17 @@ export interface Inspected {
     readonly DnsSearch?: Texts;
     readonly DnsOptions?: Texts;
   };
-  readonly NetworkSettings?: NonNullable<Connected["NetworkSettings"]> & { readonly Ports?: Bindings };
+  readonly NetworkSettings?: NonNullable<Connected["NetworkSettings"]> & { readonly Ports?: Bindings; readonly SandboxKey?: string };
 }
 
 export const isRunning = ({ State }: Listed): boolean => State === "running" || State === "paused";
 
 /** Reports whether it stays off until somebody starts it. */
 export const isStopped = ({ State }: Listed): boolean => State === "exited" || State === "created";
+
+/** As an ISO time. Docker's list cuts off the fraction, so this is the end of that second. */
+export const createdAt = ({ Created }: Listed): string | undefined =>
+  Created === undefined ? undefined : new Date(Created * 1000 + 999).toISOString();
 
 export const endpointsOf = (container: Connected | null): EndpointAnswer[] => Object.values(container?.NetworkSettings?.Networks ?? {});
 

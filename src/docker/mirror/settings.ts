@@ -35,6 +35,8 @@ export interface DockerSettings {
   readonly cgroupParent: string | null;
   /** The folder of its files. */
   readonly dataRoot: string;
+  /** The folder of its sockets and namespaces. */
+  readonly execRoot: string;
 }
 
 /** Reports whether Docker reads the text as false. */
@@ -59,6 +61,7 @@ const configFile = z.object({
   "exec-opts": optional(z.array(z.string())),
   "cgroup-parent": optional(z.string()),
   "data-root": optional(z.string()),
+  "exec-root": optional(z.string()),
 });
 
 /** The settings of the dockerd that could last be read. */
@@ -107,13 +110,14 @@ function settingsIn(file: z.infer<typeof configFile>, flags: (name: string) => s
     cgroupDriver: drivers.at(-1) ?? null,
     cgroupParent: flags("cgroup-parent").at(-1) || file["cgroup-parent"] || null,
     dataRoot: flags("data-root").at(-1) || file["data-root"] || "/var/lib/docker",
+    execRoot: flags("exec-root").at(-1) || file["exec-root"] || "/var/run/docker",
   };
 }
 
 /** Returns a function that lists the values of a flag. */
 function flagsIn(args: string[]): (name: string) => string[] {
   const withValue = { type: "string" } as const;
-  const names = ["config-file", "default-network-opt", "host-gateway-ip", "exec-opt", "cgroup-parent", "data-root"];
+  const names = ["config-file", "default-network-opt", "host-gateway-ip", "exec-opt", "cgroup-parent", "data-root", "exec-root"];
   const options = Object.fromEntries(names.map((name) => [name, withValue]));
   const { tokens } = parseArgs({ args, options, strict: false, tokens: true });
   return (name) => tokens.flatMap((token) => (token.kind === "option" && token.name === name ? (token.value ?? "") : []));

@@ -1,5 +1,7 @@
 // Remembers what `weft project convert` has done to each project on this host. The command line needs that for `--undo`, and
 // lost-conversions.ts to notice a network that has returned to Docker's bridge. A record outlasts `docker compose down`.
+//
+// A network that the command line takes out of the record has returned on purpose, so its containers aren't closed (closures/verdict.ts).
 import { isAbsolute } from "node:path";
 import { exhausted, invalidArgument } from "../../base/errors.ts";
 import type { Conversion } from "../../controller/state/engines.ts";
@@ -32,10 +34,24 @@ function checkConversion(project: string, { networks, file, edits, composeVersio
   checkSize("the list of its edits", edits, CONVERSION_LIMITS.editsBytes);
 }
 
-/** Resolves once the record would survive a crash. Null forgets it. */
+async function noteReturned(records: DockerRecords, project: string, converted: readonly string[]): Promise<void> {
+  const before = [records.returned, records.conversions].flatMap((table) => table.get(project)?.networks ?? []);
+  const networks = [...new Set(before)].filter((name) => !converted.includes(name));
+  if (networks.length > 0 || records.returned.has(project))
+    await records.set("returned/", project, networks.length > 0 ? { networks } : null);
+}
+
+/** For a project that a user has removed. */
+export async function forgetConversion(records: DockerRecords, project: string): Promise<void> {
+  await setConversion(records, project, null);
+  if (records.returned.has(project)) await records.set("returned/", project, null);
+}
+
+/** Resolves once the record would survive a crash. Null: none of the project's networks is converted. */
 export async function setConversion(records: DockerRecords, project: string, conversion: Conversion | null): Promise<void> {
   const isKnown = records.conversions.has(project);
   if (conversion === null) {
+    await noteReturned(records, project, []);
     if (isKnown || records.hasDamaged(`conversion/${project}`)) await records.set("conversion/", project, null);
     return;
   }
@@ -47,5 +63,6 @@ export async function setConversion(records: DockerRecords, project: string, con
     );
   }
   const { networks, file, edits, composeVersion } = conversion;
+  await noteReturned(records, project, networks);
   await records.set("conversion/", project, { networks: [...new Set(networks)], file, edits, composeVersion });
 }

@@ -63,7 +63,7 @@ export const nftRules = (listing: string): Rule[] =>
 export function nftBaseChains(listing: string, hook: string): Omit<BaseChain, "rules">[] {
   const header = new RegExp(`chain (\\S+) \\{\\s+type filter hook ${hook} [^;]*;(?: policy (\\w+);)?`, "g");
   return [...listing.matchAll(/^table ((?:ip|ip6|inet) \S+) \{(?: #.*)?\n([\s\S]*?)^\}/gm)]
-    .filter(([, table = ""]) => !/^inet weft(_anchor)?$/.test(table))
+    .filter(([, table = ""]) => !/^inet weft(_anchor|_guard|_closed)?$/.test(table))
     .flatMap(([, table = "", body = ""]) =>
       [...body.matchAll(header)].map(([, name = "", policy]) => ({ table, name, policy: policy === "drop" ? "drop" : "accept" })),
     );

@@ -238,13 +238,12 @@ export function convertingStories(suite: Suite): void {
       ],
       ["a port is silent", `command: "sh -c '${NEEDS_ROUTER} || exec sleep 999; exec serve 80'"`, /doesn't answer at port 8080/],
     ] as const;
-    // The allowlist has no effect on the bridge.
+    // The allowlist would close a new container on the bridge, but not one that goes back there.
     it.each(cases)("if %s", async (_, setting, said) => {
-      const shop = await small(
-        "broken",
-        SMALL.replace("depends_on", `${setting}, init: true, labels: { weft.egress: "db:6379" }, depends_on`),
-      );
+      const file = SMALL.replace("depends_on", `${setting}, init: true, depends_on`);
+      const shop = await small("broken", file);
       await expect.poll(() => shop.must("docker ps"), SOON).not.toContain("starting");
+      await shop.write("compose.yaml", file.replace("depends_on", 'labels: { weft.egress: "db:6379" }, depends_on'));
       const kept = await shop.kept();
       const { code, output } = await shop.type(`${CONVERT} --timeout 25s`);
       expect([code, output]).toEqual([1, expect.stringMatching(said)]);

@@ -117,6 +117,8 @@ export class SimHost implements Surroundings {
       nat: kernel.natOf(process),
       egress: true,
       rights: { ...rightsOf({}), riskOf },
+      // With NET_ADMIN, a list and Docker's veth, a new container wouldn't start.
+      grandfathering: { predates: (release: string) => release === "0.8.0" },
     };
     const bench = await startController({ store, namespaces: kernel.namespaces, options });
     await bench.controller.restore();

@@ -17,6 +17,7 @@ const SPACE = "Free some space, or mount the disk writable.";
 const ALLOW_DOOR = "Allow [the client `door`](policies.md#limit-who-can-connect).";
 
 export const REMEDIES: Readonly<Record<Code, string>> = {
+  "allowlist-closed": "[Convert the project](converting.md), or remove [the list](docker-bridge.md#allowlists-without-a-weft-network).",
   "allowlist-audited": "Remove the label [to enforce them](policies.md#try-a-list).",
   "bridge-outdated": "Disconnect them, and restart the daemon.",
   "ca-rotation-waiting": "Start those hosts. See [replacing the key](high-availability.md#replacing-the-clusters-key).",

@@ -484,7 +484,7 @@ describe("suggest --write", () => {
       networks[0] = network("shop_default", "default", { driver: "weft", ...more });
       const { text, stdout } = await write("");
       expect(text).not.toContain("weft.gateway");
-      expect(stdout).toContain("its NET_ADMIN can bypass the list until you recreate network shop_default");
+      expect(stdout).toContain("with NET_ADMIN and this list, it won't start until you recreate network shop_default");
     });
 
     it("refuses a suggestion that would close a port, unless the command that applies it does so", async () => {
@@ -793,7 +793,7 @@ describe("check", () => {
     it("warns of a sidecar's NET_ADMIN, but not once the network has the option", async () => {
       services = [service("shop/app", { hasPorts: true }), service("shop/db", { networks: [], sharesWith: "shop/app", netAdmin: true })];
       const file = (options: string): string => `services: { app: { ${EGRESS} } }\nnetworks: { default: { driver: weft, ${options} } }`;
-      expect(await warnings(file(""))).toEqual([expect.stringContaining("it has NET_ADMIN")]);
+      expect(await warnings(file(""))).toEqual([expect.stringContaining("won't start with its lists, because it has NET_ADMIN")]);
       expect(await warnings(file('driver_opts: { weft.gateway: "true" }'))).toEqual([]);
     });
 
@@ -811,7 +811,9 @@ describe("check", () => {
 
     it("warns of a network's list on a bridge, or beside a network without one", async () => {
       const file = (driver: string): string => `networks: { default: { driver: ${driver}, driver_opts: { weft.egress: internet } } }`;
-      expect(await warnings(file("bridge"))).toEqual([expect.stringContaining("restricts nothing, because its driver is bridge")]);
+      expect(await warnings(file("bridge"))).toEqual([
+        expect.stringContaining("would close or stop its containers, because its driver is bridge"),
+      ]);
       services[0] = service("shop/app", BOTH);
       networks[1] = network("proxy", "", { driver: "weft" });
       expect(await warnings(file("weft"))).toEqual([expect.stringContaining("of shop_default doesn't restrict shop/app on proxy")]);

@@ -1,13 +1,13 @@
 // What the guard does if the kernel refuses its tables. test/e2e/docker-bridge-guard.test.ts has the real kernel and Docker.
 import { expect, it } from "vitest";
-import { BridgeGuard } from "../../../src/nat/bridge-guard.ts";
+import { BridgeGuard, type ConfinedPort, GUARD } from "../../../src/nat/bridge-guard.ts";
 import { Nft } from "../../../src/nat/nft.ts";
 import { expectRemedy, sentence } from "../../support/diagnostics.ts";
 
 const PORTS = [{ interfaceName: "veth1", addresses: ["10.71.0.3/24"] }];
 const REFUSAL = "Error: Could not process rule: Operation not supported\ntable bridge weft_guard\n^^^^^\n";
 
-function kernel(): { readonly guard: BridgeGuard; readonly state: { hasBridges: boolean; tables: string; changes: number } } {
+function kernel(): { readonly guard: BridgeGuard<ConfinedPort>; readonly state: { hasBridges: boolean; tables: string; changes: number } } {
   const state = { hasBridges: false, tables: "", changes: 0 };
   const nft = new Nft({
     async runNftables(commands) {
@@ -18,7 +18,7 @@ function kernel(): { readonly guard: BridgeGuard; readonly state: { hasBridges: 
       return done;
     },
   });
-  return { guard: new BridgeGuard(nft, () => void state.changes++), state };
+  return { guard: new BridgeGuard(GUARD, nft, () => void state.changes++), state };
 }
 
 it("warns while the kernel refuses the rules, and tries again at each audit", async () => {

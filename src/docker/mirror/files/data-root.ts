@@ -8,6 +8,7 @@ import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "n
 import { basename, join } from "node:path";
 import { z } from "zod";
 import { orNull } from "../../../base/errors.ts";
+import { shortId } from "../../../base/text.ts";
 import { settingsOf } from "../settings.ts";
 import { lastTransaction, readBucket, type Scan } from "./bolt.ts";
 
@@ -89,15 +90,27 @@ export class DataRoot {
    */
   read<T>(namespacePath: string, read: (located: Located, find: FindRecords) => T): T {
     const namespace = basename(namespacePath);
+    return this.inStore((find, root) => {
+      const [sandbox] = /^[0-9a-f]{12}$/.test(namespace) ? find(`sandbox/${namespace}`, sandboxRecord) : [];
+      if (sandbox === undefined) throw new Error(`${NETWORK_STORE} names no container for namespace ${namespace}`);
+      return read({ root, sandbox }, find);
+    });
+  }
+
+  /** The names of the namespaces of the container with this id. Throws if Docker's network store can't be read. */
+  namespacesOf(container: string): string[] {
+    return this.inStore((find) => find("sandbox/", sandboxRecord, `"Cid":"${container}"`).map(({ ID }) => shortId(ID)));
+  }
+
+  /** Returns what `read` makes of one state of Docker's network store. Throws if that can't be read. */
+  inStore<T>(read: (find: FindRecords, root: Root) => T): T {
     const readIn = (root: Root): T =>
       root.store((scan) => {
         const find: FindRecords = (prefix, type, text = "") =>
           scan(KEYS + prefix)
             .filter((value) => value.includes(text))
             .map((value) => parsed(type, value.toString("utf8", REVISION_BYTES), `a record ${prefix} of ${NETWORK_STORE}`));
-        const [sandbox] = /^[0-9a-f]{12}$/.test(namespace) ? find(`sandbox/${namespace}`, sandboxRecord) : [];
-        if (sandbox === undefined) throw new Error(`${NETWORK_STORE} names no container for namespace ${namespace}`);
-        return read({ root, sandbox }, find);
+        return read(find, root);
       });
     try {
       if (this.#root !== null) return readIn(this.#root);

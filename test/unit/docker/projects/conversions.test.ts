@@ -40,6 +40,8 @@ function addContainer(name: string, network: string, labels: object = {}): void 
   known[`/containers/${name}/json`] = {
     Id: name,
     Name: `/wiki-${name}-1`,
+    // Before the upgrade, so that its lists don't close it.
+    Created: 0,
     Config: { Labels: { ...ofCompose, ...labels } },
     NetworkSettings: { Networks: { [network]: { NetworkID: network === NETWORK.Name ? NETWORK.Id : "other" } } },
     State: { Running: true },
@@ -126,7 +128,10 @@ it("replaces the reports of idle labels and options on that network, but not on 
   const subjects = (): string[] => warnings().map(({ code, subject }) => `${code} ${subject.name}`);
   addContainer("app", NETWORK.Name, { "weft.egress": "none" });
   addContainer("job", "wiki_back", { "weft.egress": "none" });
-  await listNetworks({ ...NETWORK, Options: { "weft.egress": "none" } }, { ...NETWORK, Id: "other", Name: "wiki_back" });
+  await listNetworks(
+    { ...NETWORK, Created: "2025-01-01T00:00:00Z", Options: { "weft.egress": "none" } },
+    { ...NETWORK, Id: "other", Name: "wiki_back" },
+  );
   await expect
     .poll(subjects)
     .toEqual(["labels-without-network wiki-app-1", "labels-without-network wiki-job-1", "network-label-idle wiki_default"]);
