@@ -1,9 +1,10 @@
 // The plugin for netavark, which creates the networks of podman's containers. weft-cni passes on its first argument and its standard input.
 import { z } from "zod";
 import { invalidArgument } from "../base/errors.ts";
-import { DRIVER_OPTION, LIMIT_OPTIONS, NETWORK_OPTION, refuseMisspelt } from "../controller/views/engine-options.ts";
+import { DRIVER_OPTION, LIMIT_OPTIONS, limitIn, NETWORK_OPTION, refuseMisspelt } from "../controller/views/engine-options.ts";
 import { canonicalAddress } from "../net/address.ts";
 import { bareAddress } from "../net/text.ts";
+import { labelledLists } from "../records/labelled-lists.ts";
 import { PROJECT_LABEL } from "../records/projects.ts";
 import { parseConfig, publishedPorts } from "./config.ts";
 import { type Attached, type Containers, NO_LIMIT } from "./containers.ts";
@@ -97,10 +98,13 @@ export class NetavarkPlugin {
   async #create(given: Readonly<Record<string, unknown>>): Promise<object> {
     const wanted = read(network, given);
     refuseIneffective(wanted);
-    const { ipam, enableIpv6, internal } = await this.#networks.ensure(networkOf(wanted));
+    const lists = labelledLists(wanted.labels, wanted.options);
+    const options = { ...wanted.options, ...lists };
+    const { ipam, enableIpv6, internal } = await this.#networks.ensure(networkOf({ ...wanted, options }));
     const subnets = ipam.map(({ subnet, gateway }) => ({ subnet, ...(gateway === null ? {} : { gateway: bareAddress(gateway) }) }));
     // As received, because netavark refuses some fields even if they are empty.
-    return { ...given, subnets, ipv6_enabled: enableIpv6, internal, dns_enabled: false, ipam_options: { driver: "none" } };
+    const stored = limitIn(lists) === undefined ? given : { ...given, options };
+    return { ...stored, subnets, ipv6_enabled: enableIpv6, internal, dns_enabled: false, ipam_options: { driver: "none" } };
   }
 
   async #setUp(namespacePath: string, given: PodmanContainer, isRepeated: boolean): Promise<object> {

@@ -111,8 +111,7 @@ export const idleNetworkSettings = (context: DockerContext): Diagnostic[] =>
   (context.docker.snapshot?.networks ?? []).flatMap((network) => {
     const { host, records, driver } = context;
     const applied = networkOf(host, records.network(network.Id)?.network)?.options ?? {};
-    const isIdle = ([key, text]: [string, string]): boolean =>
-      !LIMIT_OPTIONS.includes(key) || (applied[key] !== text && !isClosed(context, network));
+    const isIdle = ([key]: [string, string]): boolean => !LIMIT_OPTIONS.includes(key) || (!(key in applied) && !isClosed(context, network));
     const idle = (given: Labels | null | undefined): Labels => Object.fromEntries(Object.entries(given ?? {}).filter(isIdle));
     const rest = { ...network, Labels: idle(network.Labels), Options: idle(network.Options) };
     return [...networkLabelWarnings(rest, driver), ...networkOptionWarnings(rest, driver)];

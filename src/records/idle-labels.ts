@@ -11,7 +11,7 @@ export type Labelled = "sandbox" | "service" | "network";
 const EFFECTIVE: Readonly<Record<Labelled, readonly string[]>> = {
   sandbox: SETTING_LABELS,
   service: SETTING_LABELS,
-  network: [DOCKER_LABEL],
+  network: [DOCKER_LABEL, ...LIST_LABELS],
 };
 
 /** Each is named after an option of services. */
@@ -20,8 +20,7 @@ const OF_WEFT = [DOOR_LABEL, GRANT_LABEL, LAPTOP_LABEL, ORIGIN_LABEL, PROGRAM_LA
 
 function remedy(kind: Labelled, key: string): string {
   const option = `--${key.slice("weft.".length)}`;
-  if (LIST_LABELS.includes(key))
-    return kind === "network" ? `use -o ${key}=LIST` : `use ${option}${kind === "service" ? " for its members" : ""}`;
+  if (LIST_LABELS.includes(key)) return `use ${option}${kind === "service" ? " for its members" : ""}`;
   if (SETTING_LABELS.some((one) => one === key)) return `use ${option} for a sandbox or a service`;
   if (key === "weft.service") return "use --service for a sandbox";
   if (key === DOCKER_LABEL) return "use --docker for a network";

@@ -82,6 +82,14 @@ it.each([
   await host.command("rm", "-f", `on-${network}`);
 });
 
+it("applies the label of a Weft network as its option", async () => {
+  await host.command("network", "create", "-d", "weft", "--label", `weft.egress=${OUTSIDE_ADDRESS}`, "listed");
+  await paths.start("member", ["listed"]);
+  expect(await work(["member", OUTSIDE_ADDRESS], ["member", HOST_ADDRESS])).toEqual([true, false]);
+  expect(await about("listed")).toBe("");
+  await host.command("rm", "-f", "member");
+});
+
 it("stops a container on the host's network", async () => {
   await host.command(
     "run",

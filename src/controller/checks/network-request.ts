@@ -11,6 +11,7 @@ import { DEFAULT_IPAM, type SubnetRequest } from "../../ipam/ipam.ts";
 import { planSubnets } from "../../ipam/subnets.ts";
 import { formatPrefix, parsePrefix } from "../../net/prefix.ts";
 import { requestedWords } from "../../policy/words.ts";
+import { labelledLists } from "../../records/labelled-lists.ts";
 import type { IpamConfig, NetworkRecord } from "../../records/records.ts";
 import type { CreateNetworkRequest } from "../types.ts";
 
@@ -39,7 +40,7 @@ export function withFamilyOptions(request: CreateNetworkRequest): CreateNetworkR
 
 /** The request with its lists in the stored form: in words that each host of a cluster understands, whatever its version. */
 export function withPlainLists(request: CreateNetworkRequest): CreateNetworkRequest {
-  const options = { ...request.options };
+  const options = { ...request.options, ...labelledLists(request.labels ?? {}, request.options ?? {}) };
   for (const list of ["egress", "ingress"] as const) {
     const { key } = COMMON_OPTIONS[list];
     if (options[key] !== undefined) options[key] = requestedWords(list, [options[key]]).join(",");

@@ -28,7 +28,7 @@ import { beforeValue, ifPlain, type MeantLabel, type MisspeltList, meantLabel, m
 import { labelKeys } from "../../records/policies.ts";
 import { ID_LABEL, isMeantAsId } from "../../records/project-ids.ts";
 import { composeNamesOf } from "../../records/projects.ts";
-import type { Id, SandboxRecord } from "../../records/records.ts";
+import type { Id, NetworkRecord, SandboxRecord } from "../../records/records.ts";
 import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
@@ -60,8 +60,17 @@ export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnos
 /** What the engines' plugins say about the host. */
 export const pluginWarnings = (context: Records): Diagnostic[] => enginesOf(context).plugins.flatMap((one) => one.hostWarnings());
 
-export const allLabelWarnings = (context: Records): Diagnostic[] =>
-  [...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox));
+export const allLabelWarnings = (context: Records): Diagnostic[] => [
+  ...[...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox)),
+  ...[...context.state.networks.values()].flatMap(ofNetworkLists),
+];
+
+/** Only a network that an earlier version has created has such a label without the option. */
+const ofNetworkLists = ({ name, labels, options }: NetworkRecord): Diagnostic[] =>
+  LIMIT_OPTIONS.filter((key) => key in labels && !(key in options)).map((key) => {
+    const warn = diagnostic("network-label-idle", name);
+    return warn`the label ${key} doesn't limit network ${name}, because an earlier version has created it: ${remedy`create the network again`}`;
+  });
 
 /** Images have many labels, so only Weft's own are named, and those that a policy uses. */
 function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxRecord): Diagnostic[] {

@@ -25,7 +25,7 @@ export const CONTAINERS = {
   "label-misspelt": ["error", "sandbox", "A container's allowlist has no effect, because the name of its label is misspelt."],
   "label-unknown": ["warning", "sandbox", "A container has a label that seems meant for Weft, which doesn't know it."],
   "label-idle": ["warning", "sandbox", "A label has no effect: it is invalid, needs another one, or was read too late."],
-  "network-label-idle": ["error", "network", "A Docker network has a `weft.` label, or an allowlist without the driver."],
+  "network-label-idle": ["error", "network", "A network has a `weft.` label or an allowlist that has no effect."],
   "network-option-unknown": ["warning", "network", "A Docker network or its containers have `driver_opts` that Weft ignores."],
   "label-from-image": ["warning", "sandbox", "A label may come from the container's image, so it grants nothing."],
   "setting-idle": ["warning", "sandbox", "A sandbox's bandwidth isn't limited, or it isn't advertised, although it asks for that."],

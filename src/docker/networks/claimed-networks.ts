@@ -15,6 +15,7 @@ import { forAProject } from "../../diagnostics/recreate.ts";
 import { formatAddress, isSameAddress, parseAddress } from "../../net/address.ts";
 import { containsAddress, parsePrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { labelledLists } from "../../records/labelled-lists.ts";
 import { isProjectNetwork, type NetworkClaim } from "../../records/network-claims.ts";
 import type { ComposeNames } from "../../records/projects.ts";
 import type { IpamConfig, NetworkRecord } from "../../records/records.ts";
@@ -212,23 +213,26 @@ export class ClaimedNetworks {
 
   async #namesOf(id: string): Promise<ProjectOfNetwork> {
     const { names, projectId } = this.#record(id).claim!;
-    if (names !== undefined) return { ...names, projectId };
-    return await projectOfNetwork(this.#options.docker, id).catch(({ message }: Error) => {
+    if (names !== undefined) return { ...names, projectId, labels: {} };
+    return await projectOfNetwork(this.#options, id).catch(({ message }: Error) => {
       throw unavailable(`Weft can't get the name of network ${shortId(id)} from Docker's API: ${message}. Start the container again`);
     });
   }
 
-  async #claim(id: string, { projectId, ...names }: ProjectOfNetwork): Promise<NetworkRecord> {
+  async #claim(id: string, { projectId, labels, ...names }: ProjectOfNetwork): Promise<NetworkRecord> {
     const { host, records, networks } = this.#options;
     const { claim, pools = [], isInternal } = this.#record(id);
-    const options = readNetworkOptions({ [GENERIC]: claim!.options, [INTERNAL]: isInternal });
+    const lists = labelledLists(labels, claim!.options);
+    const generic = { ...claim!.options, ...lists };
+    const options = readNetworkOptions({ [GENERIC]: generic, [INTERNAL]: isInternal });
+    if (limitIn(lists) !== undefined) this.#check(options, pools);
     try {
       const network = await host.projects.claimNetwork({ ...names, ...settingsOf(options, pools) }, projectId);
       const gateway = await networks.gatewayOn(id, network, options);
       await records.setNetwork(id, {
         ...this.#record(id),
         ...gateway,
-        ...{ network: network.id, name: network.name, claim: { ...claim!, names, ...(projectId !== undefined && { projectId }) } },
+        ...{ network: network.id, name: network.name, claim: { options: generic, names, ...(projectId !== undefined && { projectId }) } },
       });
       return network;
     } catch (error) {

@@ -22,6 +22,7 @@ import { addressBits } from "../../net/address.ts";
 import { formatPrefix, parsePrefix, prefixesOverlap, subPrefix } from "../../net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { isOnLan, unknownRange } from "../../records/docker-ranges.ts";
+import { labelledLists } from "../../records/labelled-lists.ts";
 import { laptopOf } from "../../records/laptops.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { DOCKER_NETWORK_LABEL } from "../../records/roles.ts";
@@ -29,7 +30,7 @@ import { ADDRESS_SPACES, findNetwork, HOW_TO_JOIN } from "../addresses/ipam.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 import { BINDING_OPTION, DEFAULT_SETTINGS, type DockerSettings, isFalse } from "../mirror/settings.ts";
 import type * as messages from "../protocol/messages.ts";
-import { ENABLE_IPV6, GATEWAY_OPTION, type NetworkOptions, readNetworkOptions, usesDhcp } from "../protocol/options.ts";
+import { ENABLE_IPV6, GATEWAY_OPTION, GENERIC, type NetworkOptions, readNetworkOptions, usesDhcp } from "../protocol/options.ts";
 import type { DockerNetwork } from "../records.ts";
 import { bridgeChoice, type Choice, defaultChoice, hasValidOptions } from "./default-driver.ts";
 import { checkShared, howToConfigure, isOfSwarm, withoutNetwork } from "./swarm.ts";
@@ -107,12 +108,47 @@ export class DockerNetworks {
       if (record?.request === undefined || record.isRemoved || records.endpointsOf(id).length > 0) return;
       const message: CreateNetworkMessage = JSON.parse(record.request);
       const asked = this.#withDefaults(readNetworkOptions(message.Options));
-      const bridge = bridgeChoice(host.engines, asked.rest);
       const found = this.#madeFor(id);
+      if (!record.isReplaced && !this.isOverlayByDefault(id)) return;
+      const bridge = bridgeChoice(host.engines, asked.rest);
       if (!hasValidOptions(host.engines, bridge) || (found !== undefined && host.networks.inspect(found.id).endpoints.length > 0)) return;
       await records.setNetwork(id, { ...record, isReplaced: true });
       if (found?.driver === "overlay") await host.networks.remove(found.id);
       await this.#createOwn(id, { ...asked, ...bridge }, poolsOf(message), record.request);
+    });
+  }
+
+  /** Reports whether a network that isn't named yet is an overlay, although its user has chosen no driver. */
+  isOverlayByDefault(id: string): boolean {
+    const { request } = this.#options.records.network(id) ?? {};
+    const isChosen = request === undefined || readNetworkOptions(JSON.parse(request).Options).driver !== undefined;
+    return !isChosen && this.#madeFor(id)?.driver !== "bridge";
+  }
+
+  /**
+   * Gives a new network the allowlists among its labels, as if Docker had sent them as options. They decide its driver and gateway, so its
+   * Weft network is created again. After a failure or a crash, the next call continues.
+   */
+  applyLabels(id: string, labels: Readonly<Record<string, string>>): Promise<void> {
+    return this.#queue.run(async () => {
+      const { host, records } = this.#options;
+      const record = records.network(id);
+      if (record === undefined || record.isRemoved) return;
+      const message: CreateNetworkMessage | undefined = record.request && JSON.parse(record.request);
+      const given = message?.Options?.[GENERIC] ?? {};
+      const lists = labelledLists(labels, given);
+      if (limitIn(lists) === undefined) return;
+      if (message === undefined) return host.engines.refuseOtherOptions(await this.find(id), lists);
+      const labelled = { ...message, Options: { ...message.Options, [GENERIC]: { ...given, ...lists } } };
+      const options = this.#withDefaults(readNetworkOptions(labelled.Options));
+      const { driver, rest } = this.#chosen(options);
+      host.engines.checkOptions(driver, rest);
+      const found = this.#madeFor(id);
+      if (records.endpointsOf(id).length > 0 || (found !== undefined && host.networks.inspect(found.id).endpoints.length > 0))
+        throw forbidden("it was already in use when Weft could read them: remove the network, and create it again");
+      await records.setNetwork(id, { ...record, isReplaced: true });
+      if (found !== undefined) await host.networks.remove(found.id);
+      await this.#createOwn(id, options, poolsOf(message), JSON.stringify(labelled));
     });
   }
 
@@ -208,6 +244,7 @@ export class DockerNetworks {
       isOwn: false,
       name: network.name,
       isRemoved: false,
+      ...(!isOfSwarm(id) && { isNamed: false }),
       ...(await this.gatewayOn(id, network, options)),
     });
   }
@@ -250,8 +287,7 @@ export class DockerNetworks {
     });
     const lacksIpv6 = !options.enableIpv6 && !isFalse(options.rest[ENABLE_IPV6] ?? "false");
     const gateways = network.driver === "overlay" ? pools.flatMap(({ gateway }) => gateway ?? []) : [];
-    const isDefault = options.driver === undefined && network.driver === "overlay";
-    const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }), ...(gateways.length > 0 && { gateways }), ...(isDefault && { request }) };
+    const notes = { ...why, ...(lacksIpv6 && { lacksIpv6 }), ...(gateways.length > 0 && { gateways }), request };
     await records.setNetwork(id, { network: network.id, isOwn: true, name: "", isRemoved: false, isNamed: false, ...gateway, ...notes });
   }
 

@@ -75,7 +75,13 @@ async function answerTo(
   }
   const all = [...disk.all.values()].filter((one) => one.saved !== null && (ids?.includes(one.id) ?? true));
   if (id === "json")
-    return all.map(({ saved }) => ({ ...saved, Names: [saved!.Name], State: saved!.State.Status, Labels: saved!.Config.Labels }));
+    return all.map(({ saved }) => ({
+      ...saved,
+      Created: Math.floor(Date.parse(saved!.Created) / 1000),
+      Names: [saved!.Name],
+      State: saved!.State.Status,
+      Labels: saved!.Config.Labels,
+    }));
   const container = all.find((one) => one.id === id || one.name === id);
   if (container === undefined) return undefined;
   if (verb === "start") return await dockerd.start(container).then(() => ({}));

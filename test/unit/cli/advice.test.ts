@@ -25,6 +25,8 @@ it.each([
   ["network create -d macvlan -o parent=eth0.7 --ipam-driver dhcp office", "with -o weft.dhcp=true"],
   ["network create -d macvlan -o parent=wlan9 office", "use one of eth0, or NAME.VLAN"],
   ["network create --label weft.docker=yes office", 'invalid value "yes" for weft.docker: use true or false'],
+  ["network create --label weft.egres=none office", "rename it to weft.egress"],
+  ["network create --label weft.egress=none -o weft.egress=a.test office", "two values for weft.egress"],
   ["service update --domain shop.internal web", "use --domain-add or --domain-rm"],
   ["service update -p 8080:80 web", "use --publish-add or --publish-rm"],
   ["sandbox update --publish=8080:80 api", "use --publish-add or --publish-rm"],
@@ -65,7 +67,6 @@ it.each([
   ["service create --network shop -l weft.sleep=10m blog", "the label weft.sleep has no effect on a service: use --sleep"],
   ["service update --label-add weft.advertize=true web", "use weft.advertise"],
   ["network create --label weft.bandwidth=5mbit one", "use --bandwidth for a sandbox or a service"],
-  ["network create --label weft.egress=none two", "use -o weft.egress=LIST"],
 ])("warns of weft %s", async (line, warning) => {
   expect(await weft(line)).toMatchObject({ code: 0, stderr: expect.stringContaining(warning) });
 });
@@ -75,6 +76,7 @@ it.each([
   "service create --network shop --sleep 1h -p 127.0.0.1:8085:80 local",
   "sandbox create --network lan --network shop,gw-priority=1 -p 8086:80 -l weft.bandwidth=5mbit -l team=a",
   "network create --docker three",
+  "network create --label weft.egress=none two",
 ])("doesn't warn of weft %s", async (line) => {
   expect(await weft(line)).toMatchObject({ code: 0, stderr: "" });
 });

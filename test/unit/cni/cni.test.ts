@@ -100,6 +100,12 @@ describe("a network that exists", () => {
 });
 
 describe("podman network create", () => {
+  it("takes an allowlist among the labels as an option, which podman then stores", async () => {
+    const options = { "weft.egress": "none" };
+    expect(await create({ labels: options })).toMatchObject({ options });
+    expect(bench.controller.networks.inspect("shop").network.options).toMatchObject(options);
+  });
+
   it("makes a project's network if Compose asks for it", async () => {
     await create({ name: "blog_default", labels: { "com.docker.compose.project": "blog" } });
     expect(bench.controller.projects.list()).toMatchObject([{ name: "blog", networks: ["blog_default"] }]);

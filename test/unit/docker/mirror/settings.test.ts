@@ -98,11 +98,13 @@ describe("are read", () => {
         "--ip6tables=false",
         "--live-restore",
         "--data-root=/srv/docker",
+        "--exec-root=/run/other",
         ...["--exec-opt", "native.cgroupdriver=systemd", "--cgroup-parent=jobs.slice"],
         "--default-address-pool=base=10.9.0.0/16,size=24",
       ],
     ];
     expect(await read(flags, "")).toEqual({
+      execRoot: "/run/other",
       hostGateways: ["192.0.2.9", "2001:db8::9"],
       binding: "127.0.0.1",
       hasFirewall: false,

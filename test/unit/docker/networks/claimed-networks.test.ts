@@ -25,6 +25,7 @@ interface File {
   readonly name?: string;
   readonly project?: string;
   readonly options?: Record<string, string>;
+  readonly labels?: Record<string, string>;
   readonly internal?: boolean;
   readonly ipv6?: boolean;
   readonly config?: { readonly subnet: string; readonly ipRange?: string; readonly gateway?: string; readonly aux?: string };
@@ -35,7 +36,7 @@ let ids = 0;
 
 class Docker {
   readonly on: ControlledHost;
-  readonly #networks = new Map<string, { id: string; project: string; pools: string[] }>();
+  readonly #networks = new Map<string, { id: string; project: string; labels: object; pools: string[] }>();
   #plugin!: { claimed: ClaimedNetworks; networks: DockerNetworks };
   records!: DockerRecords;
   isSilent = false;
@@ -53,15 +54,23 @@ class Docker {
     const networks = new DockerNetworks({ host, records, log, clusterPort: 7946 });
     const get = async <T>(path: string): Promise<T> => {
       if (this.isSilent) throw new Error("connection refused");
-      const [Name, { project }] = [...this.#networks].find(([, { id }]) => path.endsWith(id))!;
-      return { Name, Labels: { "com.docker.compose.project": project } } as T;
+      const [Name, { project, labels }] = [...this.#networks].find(([, { id }]) => path.endsWith(id))!;
+      return { Name, Labels: { ...labels, "com.docker.compose.project": project } } as T;
     };
     const ipam = new DockerIpam(host, records, async () => 0, keptWithoutApi(host, records));
     this.#plugin = { networks, claimed: new ClaimedNetworks({ docker: { network: get }, host, records, log, networks, ipam }) };
     return this;
   }
 
-  async create({ name = "shop_default", project = "shop", options = {}, internal = false, ipv6, config }: File = {}): Promise<void> {
+  async create({
+    name = "shop_default",
+    project = "shop",
+    options = {},
+    labels = {},
+    internal = false,
+    ipv6,
+    config,
+  }: File = {}): Promise<void> {
     const { claimed } = this.#plugin;
     const request = async (V6: boolean) => {
       const { subnet, ipRange, gateway, aux } = (!V6 && config) || {};
@@ -76,7 +85,7 @@ class Docker {
     const id = (++ids).toString(16).padStart(64, "d");
     const Options = { "com.docker.network.generic": options, "com.docker.network.internal": internal };
     await cluster.finish(claimed.createNetwork({ NetworkID: id, Options, IPv4Data, IPv6Data }));
-    this.#networks.set(name, { id, project, pools: [...IPv4Data, ...IPv6Data].map(({ PoolID }) => PoolID) });
+    this.#networks.set(name, { id, project, labels, pools: [...IPv4Data, ...IPv6Data].map(({ PoolID }) => PoolID) });
   }
 
   /** Requests a container's addresses, and releases them again. */
@@ -467,4 +476,12 @@ describe("on a host without a cluster", () => {
     await alone.down();
     expect(alone.network()).toBeUndefined();
   });
+});
+
+it("claims a network with the allowlist in its labels, like another host's with that option", async () => {
+  await a.up({ labels: { "weft.egress": "none" } });
+  await b.up({ options: { "weft.egress": "none" } });
+  expect([a.network()!.options, claimants().length]).toEqual([expect.objectContaining({ "weft.egress": "none" }), 2]);
+  expect([...a.records.networks.values()]).toMatchObject([{ hasGateway: true, claim: { options: { "weft.egress": "none" } } }]);
+  await expect(c.up({ name: "inner", internal: true, labels: { "weft.egress": "none" } })).rejects.toThrow("internal network");
 });

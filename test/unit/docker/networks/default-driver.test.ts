@@ -3,6 +3,7 @@
 import pino from "pino";
 import { describe, expect, it } from "vitest";
 import type { Diagnostic } from "../../../../src/diagnostics/diagnostic.ts";
+import { DataRoot, findRoot } from "../../../../src/docker/mirror/files/data-root.ts";
 import { bridgesOf, forgetKinds } from "../../../../src/docker/networks/network-kinds.ts";
 import { NetworkNames } from "../../../../src/docker/networks/network-names.ts";
 import { DockerNetworks } from "../../../../src/docker/networks/networks.ts";
@@ -31,6 +32,8 @@ interface Docker {
   warnings(): Promise<Diagnostic[]>;
 }
 
+const NO_FILES = new DataRoot(() => findRoot(null));
+
 let projects = 0;
 
 async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: Promise<T>): Promise<T> => work): Promise<Docker> {
@@ -49,7 +52,7 @@ async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: P
         if (Name === null) throw new Error("Docker is busy");
         return { Name, Labels: { "com.docker.compose.project": Name.split("_")[0] } } as T;
       };
-      await finish(new NetworkNames({ docker: { network: get }, host, records, networks }).require(id));
+      await finish(new NetworkNames({ docker: { network: get, files: NO_FILES }, host, records, networks }).require(id));
       return await networks.find(id);
     },
     async up(options = {}, Pool = FIRST) {
