@@ -124,6 +124,30 @@ it("stops a container on the host's network", async () => {
   await host.command("rm", "-f", "bare");
 });
 
+it("doesn't start a container whose NET_ADMIN could get around its own list, and names a remedy that works", async () => {
+  const [admin, listed, port] = [
+    ["--cap-add", "NET_ADMIN"],
+    ["-l", "weft.egress=none"],
+    ["-p", "8086:80"],
+  ];
+  const run = (...options: string[]) => host.try("run", "--rm", ...options, "weft-oracle:busybox", "/bin/busybox", "true");
+  const { stderr } = await run("--network", "woven", ...admin, ...listed, ...port);
+  expect(stderr).toMatch(/weft.egress can't restrict this container, because .* NET_ADMIN.*give network woven .*weft.gateway/);
+  await host.command("create", "--name", "both", "--network", "woven", ...admin, ...listed, "weft-oracle:busybox", "/bin/busybox", "true");
+  await host.command("network", "connect", "shop", "both");
+  await expect(host.command("start", "both")).rejects.toThrow("on Docker's network shop: connect it only to Weft's networks");
+  await host.command("network", "disconnect", "shop", "both");
+  await host.command("start", "--attach", "both");
+  await host.command("network", "create", "-d", "weft", "-o", "weft.gateway=true", "gated");
+  for (const options of [
+    ["gated", ...admin, ...listed, ...port],
+    ["woven", ...admin, ...port],
+    ["woven", ...listed, ...port],
+    ["woven", ...admin, ...listed, ...port, "-l", "weft.audit=true"],
+  ])
+    expect(await run("--network", ...options), options.join(" ")).toMatchObject({ code: 0 });
+});
+
 it("stays closed without the daemon, and is closed again after a flush, a restart and a reboot", async () => {
   const escapes = (): Promise<boolean[]> => work(["sender", BRIDGE], ["sender", BRIDGE6]);
   await host.killWeft();

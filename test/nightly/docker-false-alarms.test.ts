@@ -107,7 +107,7 @@ networks:
     await expectWorking();
     await expect.poll(() => must("weft policy suggest media"), SOON).toContain("pay.test:80");
     const lacking = "echo 'services: { vpn: { labels: { weft.egress: internet } } }' | weft policy check media -f -";
-    const bypass = "can bypass its lists";
+    const bypass = "won't start with its lists";
     expect((await projects.try(lacking)).stderr).toContain(`media/vpn ${bypass}, because it has NET_ADMIN`);
     const applying = /^To apply it, run `(.*)`$/m.exec(await must("weft policy suggest media --write"))![1]!;
     const checked = await projects.try("docker-compose config | weft policy check media -f -", "media");
@@ -119,16 +119,15 @@ networks:
     await must(`rm compose.override.yaml; ${applying} --yes`);
   });
 
-  it("gets an error once it has a list, and the remedy keeps its address and its sidecar's network", async () => {
+  it("doesn't start once it has a list, and the remedy keeps its address and its sidecar's network", async () => {
     const override = (network: string): void =>
       projects.write("media/compose.override.yaml", `services: { vpn: { labels: { weft.egress: pay.test } } }\n${network}`);
     override("");
-    await must("docker-compose up -d --force-recreate");
-    const { text, remedy } = await expectRemedy("net-admin-veth", status, async ({ steps }) => {
-      override(`networks: { default: { ${steps[0]!.text} } }`);
-      await must(`${steps[1]!.text} --yes`);
-    });
-    expect(`${text} ${remedy}`).toMatch(/past weft.egress.*docker ps.*firewall/);
+    const { code, stderr } = await projects.try("docker-compose up -d --force-recreate", "media");
+    expect([code === 0, stderr]).toEqual([false, expect.stringMatching(/weft.egress can't restrict .*NET_ADMIN.*weft.gateway.*firewall/)]);
+    override('networks: { default: { driver_opts: { weft.gateway: "true" } } }');
+    await must(`${/`(weft project apply .*?)`/.exec(stderr)![1]} --yes`);
+    await must("docker-compose up -d");
     await expectWorking();
     expect(await ofVeths()).toEqual([]);
   });

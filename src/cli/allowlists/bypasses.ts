@@ -79,13 +79,15 @@ function pastNetworks(placed: Placed): string[] {
 }
 
 function pastRights(placed: Placed): string[] {
-  const { service, networks, hasNetAdmin } = placed;
-  const start = `${service.name} can bypass its lists, because`;
-  if (service.hostAccess !== "") return [`${start} ${service.hostAccess} makes it root on the host: remove that if it can do without`];
-  if (!hasNetAdmin) return [];
+  const { service, lists, networks, hasNetAdmin } = placed;
   const bridges = networks.filter(({ driver }) => driver === "bridge");
   const lans = networks.filter((one) => isWeft(one) && one.options["weft.driver"] === "macvlan");
   const [lacking] = lackingGateway(placed);
+  const isRefused = hasNetAdmin && hasList(lists) && !service.audited && (bridges.length > 0 || lacking !== undefined);
+  const start = `${service.name} ${isRefused ? "won't start with" : "can bypass"} its lists, because`;
+  if (service.hostAccess !== "" && !isRefused)
+    return [`${start} ${service.hostAccess} makes it root on the host: remove that if it can do without`];
+  if (!hasNetAdmin) return [];
   const steps = [
     ...(bridges.length > 0 ? [`take it off Docker's network ${namesOf(bridges)}`] : []),
     ...(lans.length > 0 ? [`use ipvlan instead of macvlan for ${namesOf(lans)}`] : []),

@@ -47,6 +47,7 @@ import { settingOfSandbox } from "../plan/settings.ts";
 import type { Context } from "../state/context.ts";
 import { type ComposeLayout, type Conversions, type EnginePlugin, enginesOf, type NetworkHold } from "../state/engines.ts";
 import { isClaimed } from "../state/reservations.ts";
+import { rightsOf } from "../state/rights.ts";
 import { containerInNamespace, hasContainerEnded, interfaceState } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
 import { claimMasqueradeObstacle, driverMasqueradeObstacle, masqueradeObstacleOf } from "../views/masquerade-obstacles.ts";
@@ -153,6 +154,8 @@ export const ENGINES = {
   addressOwner,
   refuseOtherOptions,
   requireGateway,
+  /** The setting datapath.trustContainers. */
+  trustsContainers: (context: Context): boolean => rightsOf(context).areTrusted,
   /** Reports whether the kernel has accepted the rules. */
   closeBridgePorts: async ({ nat }: Context, ports: readonly ClosedPort[]): Promise<boolean> =>
     (await nat?.closeBridgePorts?.(ports)) ?? false,

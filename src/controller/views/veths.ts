@@ -95,7 +95,9 @@ function ofForeignVeth(context: ViewContext, sandbox: SandboxRecord, start: stri
     return warn`${start} a veth that isn't Weft's: ${remedy`create it again, only on Weft's networks, or without NET_ADMIN`}`;
   const rules = rulesAtStake(context, sandbox);
   const advice = withoutDockersVeth(context, sandbox);
-  if (rules.length > 0) return warn`${start} Docker's veth, past ${someOf(rules)}: ${remedy`${advice}`}`;
+  // Only a container from before the upgrade starts with a list of its own (docker/gateway/join.ts).
+  const later = (sandbox.egress ?? sandbox.ingress) === undefined ? "" : ", so a new container won't start";
+  if (rules.length > 0) return warn`${start} Docker's veth, past ${someOf(rules)}${later}: ${remedy`${advice}`}`;
   return diagnostic(
     "net-admin-unconfined",
     sandbox.name,

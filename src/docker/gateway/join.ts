@@ -2,6 +2,7 @@
 // closed until it is arranged (gateways.ts).
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import { option, parted, remedy, say } from "../../base/phrase.ts";
+import { recreateNetwork } from "../../diagnostics/recreate.ts";
 import type { OwnLists } from "../../policy/audit.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { type DockerHost, networkOf } from "../host.ts";
@@ -9,6 +10,7 @@ import { GATEWAY_BRIDGE, type StoredContainer, type StoredNetwork } from "../mir
 import type { DockerNetworks } from "../networks/networks.ts";
 import { isOfSwarm } from "../networks/swarm.ts";
 import { EXPOSED_PORTS, type join, type Message, PORT_MAP } from "../protocol/messages.ts";
+import { GATEWAY_OPTION } from "../protocol/options.ts";
 import type { DockerEndpoint, DockerNetwork, DockerRecords } from "../records.ts";
 import type { GatewayBridge } from "./bridge.ts";
 import type { Gateways } from "./gateways.ts";
@@ -16,7 +18,7 @@ import { hasNumberedName, nameInterface } from "./interface-names.ts";
 import { stubOrGateway } from "./path.ts";
 
 interface Plugin {
-  readonly host: Pick<DockerHost, "engines" | "networks">;
+  readonly host: Pick<DockerHost, "engines" | "networks" | "grandfathering">;
   readonly records: DockerRecords;
   readonly networks: Pick<DockerNetworks, "defaultBinding">;
   readonly gateways: Pick<Gateways, "read" | "hasNetAdmin" | "linksIn">;
@@ -60,6 +62,7 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
   const path = await pathOf(plugin, request, container);
   if (path.path !== "gateway") await plugin.gatewayBridge?.settled();
   refuseOpenWay(plugin, request, path, known);
+  if (known !== null) refuseNetAdmin(plugin, request, path, known);
   // An internal bridge leads to the host, unless nat/bridge-guard.ts has confined the container.
   const ways = known?.planned.filter((one) => !one.network?.isInternal || one.network.driver === "bridge");
   const isAlone = known?.isStarting === true && ways!.length <= 1;
@@ -155,7 +158,7 @@ function refuseOpenWay(
   const cannot = `weft.${lists.egress === undefined ? "ingress" : "egress"} can't restrict this container`;
   if (path === "shared" || (path === undefined && !needsNoHost && !network.internal))
     throw invalidArgument(
-      say`${cannot}, because Docker's bridge docker_gwbridge would carry its traffic${whyPath ? ` (${whyPath})` : ""}: ${remedy`${pathRemedy ?? say`use a network with ${option("weft.gateway", "true")}`}`}`,
+      say`${cannot}, because Docker's bridge docker_gwbridge would carry its traffic${whyPath ? ` (${whyPath})` : ""}: ${remedy`${pathRemedy ?? say`use a network with ${option(GATEWAY_OPTION, "true")}`}`}`,
     );
   const ways = (known?.planned ?? []).flatMap((one) => (one.network === undefined || one.network.isInternal ? [] : one.network));
   if (
@@ -167,4 +170,28 @@ function refuseOpenWay(
     throw invalidArgument(
       say`${cannot}, because its only way out is Docker's network ${ways[0]!.name}: ${remedy`also connect it to a Weft network that isn't internal`}`,
     );
+}
+
+/**
+ * Throws if the container could use a veth from Docker to get around its own lists (controller/plan/veths.ts). The lists of its neighbours
+ * don't count: one that somebody adds later mustn't stop a VPN at the next reboot. Nor does Weft avoid the veth by itself, because the
+ * host's firewall might then close the container's ports.
+ */
+function refuseNetAdmin({ host, gateways }: Plugin, request: Request, { hasDockersVeth }: Path, container: StoredContainer): void {
+  const { lists, endpoint, network, namespacePath } = request;
+  const bridges = container.planned.flatMap((one) => (one.network?.driver === "bridge" ? one.network.name : []));
+  if ((lists.egress ?? lists.ingress) === undefined || (!hasDockersVeth && bridges.length === 0)) return;
+  if (host.engines.trustsContainers() || host.grandfathering.predates("0.8.0", container.createdAt)) return;
+  if (!gateways.hasNetAdmin(namespacePath)) return;
+  const name = container.networks.find(({ id }) => id === endpoint.networkId)?.name ?? network.name;
+  const [veth, advice] =
+    bridges.length > 0
+      ? [`on Docker's network ${bridges.join(" and ")}`, remedy`connect it only to Weft's networks`]
+      : [
+          "that Docker adds for its ports",
+          remedy`give network ${name} ${option(GATEWAY_OPTION, "true")}, and ${recreateNetwork(name)}. The host's firewall then applies to that network's ports, so open them there first`,
+        ];
+  throw invalidArgument(
+    say`weft.${lists.egress === undefined ? "ingress" : "egress"} can't restrict this container, because it or a sidecar has NET_ADMIN, which can get around the list through the veth ${veth}: ${advice}`,
+  );
 }

@@ -36,6 +36,7 @@ const bridgeEndpointRecord = z.object({
 
 const endpointSettings = z.object({ DriverOpts: z.record(z.string(), z.string()).nullish() }).nullish();
 const configFile = z.object({
+  Created: z.string().optional(),
   NetworkSettings: z.object({ SandboxKey: text, Networks: z.record(z.string(), endpointSettings).nullish() }),
 });
 
@@ -74,6 +75,8 @@ export interface StoredEndpoint {
 }
 
 export interface StoredContainer {
+  /** As an ISO time. */
+  readonly createdAt?: string | undefined;
   /** Whether its program hasn't started yet. */
   readonly isStarting: boolean;
   /** The networks that it joins when it starts. Docker may not have stored those of a swarm. `interfaceName` is empty by default. */
@@ -89,8 +92,10 @@ export const readContainer = (files: DataRoot, namespacePath: string): StoredCon
   files.read(namespacePath, ({ root, sandbox }, find) => {
     const networks = find("network/", networkRecord).map(storedNetwork);
     const named = (name: string): StoredNetwork | undefined => networks.find((one) => one.name === name);
-    const { SandboxKey, Networks } = containerFile(root, sandbox.Cid, "config.v2.json", configFile).NetworkSettings;
+    const { Created, NetworkSettings } = containerFile(root, sandbox.Cid, "config.v2.json", configFile);
+    const { SandboxKey, Networks } = NetworkSettings;
     return {
+      createdAt: Created,
       isStarting: basename(SandboxKey ?? "") !== basename(namespacePath),
       planned: Object.entries(Networks ?? {}).map(([key, settings]) => ({
         // A user may have named a network by its id.
