@@ -20,7 +20,7 @@ const OF_WEFT = [DOOR_LABEL, GRANT_LABEL, LAPTOP_LABEL, ORIGIN_LABEL, PROGRAM_LA
 
 function remedy(kind: Labelled, key: string): string {
   const option = `--${key.slice("weft.".length)}`;
-  if (LIST_LABELS.includes(key)) return `use ${option}${kind === "service" ? " for its members" : ""}`;
+  if (LIST_LABELS.includes(key)) return `use ${option} for its members`;
   if (SETTING_LABELS.some((one) => one === key)) return `use ${option} for a sandbox or a service`;
   if (key === "weft.service") return "use --service for a sandbox";
   if (key === DOCKER_LABEL) return "use --docker for a network";

@@ -1,6 +1,7 @@
 // Tells the user about labels of containers that don't do what they seem to, and passes on the warnings of their engines' plugins.
 
 import type { Said } from "../../base/phrase.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { hasRequestOptions, upgradedPlaces, upgradedTargets } from "../../net/domain.ts";
@@ -40,7 +41,7 @@ type Records = Pick<ViewContext, "state" | "features" | "warnings" | "cluster">;
 
 export const labelWarnings = (context: Records, sandbox: SandboxRecord): Diagnostic[] =>
   sandbox.engine === undefined
-    ? []
+    ? ofSandboxLists(sandbox)
     : [
         ...ofDoubtful(context, sandbox),
         ...ofLists(asEnforced(sandbox)),
@@ -64,6 +65,15 @@ export const allLabelWarnings = (context: Records): Diagnostic[] => [
   ...[...context.state.sandboxes.values()].flatMap((sandbox) => labelWarnings(context, sandbox)),
   ...[...context.state.networks.values()].flatMap(ofNetworkLists),
 ];
+
+/** Only a sandbox that an earlier version has created has such a label. */
+const ofSandboxLists = (sandbox: SandboxRecord): Diagnostic[] =>
+  (["egress", "ingress"] as const).flatMap((direction) => {
+    const [{ name, labels }, key] = [sandbox, `weft.${direction}`];
+    if (!(key in labels) || sandbox[direction] !== undefined) return [];
+    const update = command(`weft sandbox update --${direction} ${shellWord(ifPlain(labels[key]) ?? "LIST")} ${name}`);
+    return diagnostic("label-idle", name, { isUrgent: true })`the label ${key} doesn't limit sandbox ${name}: ${remedy`run ${update}`}`;
+  });
 
 /** Only a network that an earlier version has created has such a label without the option. */
 const ofNetworkLists = ({ name, labels, options }: NetworkRecord): Diagnostic[] =>

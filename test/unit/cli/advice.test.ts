@@ -25,6 +25,14 @@ it.each([
   ["network create -d macvlan -o parent=eth0.7 --ipam-driver dhcp office", "with -o weft.dhcp=true"],
   ["network create -d macvlan -o parent=wlan9 office", "use one of eth0, or NAME.VLAN"],
   ["network create --label weft.docker=yes office", 'invalid value "yes" for weft.docker: use true or false'],
+  [
+    "sandbox create -l weft.egress=none --network shop",
+    "the label weft.egress would restrict nothing on a sandbox: remove it, and use --egress",
+  ],
+  [
+    "run -l weft.ingres=none --network shop -- true",
+    "the label weft.ingres would restrict nothing on a sandbox: remove it, and use --ingress",
+  ],
   ["network create --label weft.egres=none office", "rename it to weft.egress"],
   ["network create --label weft.egress=none -o weft.egress=a.test office", "two values for weft.egress"],
   ["service update --domain shop.internal web", "use --domain-add or --domain-rm"],
@@ -63,7 +71,6 @@ it.each([
   ["sandbox create -l weft.service=web --network shop", "the label weft.service has no effect on a sandbox: use --service"],
   ["sandbox create -l weft.domain=shop.internal --network shop", "use --domain for a service"],
   ["sandbox create -l weft.bandwith=5mbit --network shop", "use weft.bandwidth"],
-  ["sandbox create -l weft.egress=none --network shop", "use --egress"],
   ["service create --network shop -l weft.sleep=10m blog", "the label weft.sleep has no effect on a service: use --sleep"],
   ["service update --label-add weft.advertize=true web", "use weft.advertise"],
   ["network create --label weft.bandwidth=5mbit one", "use --bandwidth for a sandbox or a service"],
