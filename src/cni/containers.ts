@@ -12,6 +12,7 @@ import type { AttachRequest, SandboxView } from "../controller/types.ts";
 import type { PortSpec } from "../net/port-spec.ts";
 import { isIpv6 } from "../net/text.ts";
 import type { RateLimit } from "../netns/namespaces.ts";
+import { listLabels } from "../policy/list-labels.ts";
 import { SERVICE_LABEL, wantsService } from "../projects/labels.ts";
 import type { Id, NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { isEgress, policyOf } from "../records/roles.ts";
@@ -88,6 +89,8 @@ export class Containers {
       }
       try {
         const view = known === undefined ? await this.#create(wanted) : await this.#connect(known, wanted);
+        // Some CNI runtimes pass labels, which then restrict the container before its program starts.
+        if (listLabels({ labels: wanted.labels }).length > 0) await this.#host.applyListLabels(view.sandbox.id);
         if (known === undefined) this.#created(view.sandbox);
         await (wantsService(view.sandbox) ? this.#host.applyDomainLabel(view.sandbox.id) : this.#enlist(view.sandbox));
         return await this.#limited(attached(view, interfaceName)!, wanted);

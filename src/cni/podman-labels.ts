@@ -30,6 +30,7 @@ export async function applyPodmanLabels(
   const present = host.list().find((one) => one.id === id);
   if (present === undefined) return;
   await host.label(id, { ...labels, ...present.labels }, { exposed: exposedPorts(answer), ...(doubtful && { doubtful }) });
+  await host.applyListLabels(id, answer.Created);
   await prepare();
   if (wantsService({ labels, ...(engine && { engine }) })) await host.applyDomainLabel(id);
   else if (labels[SERVICE_LABEL] && present.service === null) await host.enlist(id, labels[SERVICE_LABEL]);

@@ -9,7 +9,7 @@ import type { Logger } from "../base/log.ts";
 import { render } from "../base/phrase.ts";
 import { cniPaths } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
-import type { SandboxRecord } from "../records/records.ts";
+import type { Id, SandboxRecord } from "../records/records.ts";
 import { CniPlugin, cniOrder, type PodLabels } from "./cni.ts";
 import { Containers } from "./containers.ts";
 import { MissedOrders } from "./missed.ts";
@@ -35,16 +35,28 @@ export interface CniServerOptions {
 
 export class CniServer {
   readonly #server: JsonServer;
-  readonly #looks: Job;
+  readonly #jobs: readonly Job[];
   readonly #sleeper: PodmanSleeper;
 
   static async start({ socket, podman, host, log, pods }: CniServerOptions): Promise<CniServer> {
     const paths = cniPaths(socket);
     const sleeper = new PodmanSleeper(podman, host);
+    // Their allowlists are among those labels. A job that fails runs again, and `weft status` names one that keeps failing.
+    const unlabelled = new Set<Id>();
+    const labelAgain = job("podman-labels", async () => {
+      for (const id of unlabelled) {
+        const sandbox = host.containers.list().find((one) => one.id === id);
+        if (sandbox !== undefined) await sleeper.applyLabels(sandbox);
+        unlabelled.delete(id);
+      }
+    });
     const created = (sandbox: SandboxRecord): void => {
       sleeper.created(sandbox);
-      const failed = ({ message }: Error): void => log.warn({ sandbox: sandbox.name, reason: message }, "cannot read a container's labels");
-      sleeper.applyLabels(sandbox).catch(failed);
+      sleeper.applyLabels(sandbox).catch(({ message }: Error) => {
+        log.warn({ sandbox: sandbox.name, reason: message }, "cannot read a container's labels: retrying");
+        unlabelled.add(sandbox.id);
+        labelAgain.cause();
+      });
     };
     const containers = new Containers(host.containers, log, created);
     const networks = new Networks(host);
@@ -95,18 +107,18 @@ export class CniServer {
       await sleeper.review();
     };
     const looks = job("cni-containers", look, { everyMs: LOOK_MS });
-    return new CniServer(server, looks, sleeper);
+    return new CniServer(server, [looks, labelAgain], sleeper);
   }
 
-  private constructor(server: JsonServer, looks: Job, sleeper: PodmanSleeper) {
+  private constructor(server: JsonServer, jobs: readonly Job[], sleeper: PodmanSleeper) {
     this.#sleeper = sleeper;
     this.#server = server;
-    this.#looks = looks;
+    this.#jobs = jobs;
   }
 
   async close(): Promise<void> {
     this.#sleeper.close();
-    await this.#looks.end();
+    await Promise.all(this.#jobs.map((one) => one.end()));
     await this.#server.close();
   }
 }

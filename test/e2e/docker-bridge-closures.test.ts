@@ -1,8 +1,9 @@
-// Containers with allowlists that are only on Docker's own networks, with the real Docker. test/unit/docker/closures has the exemptions.
+// Allowlists that Weft can't apply as they are written, with the real Docker: on Docker's own networks, as a network's label, and beside
+// NET_ADMIN. test/unit/docker/closures has the exemptions.
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
-import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
+import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { CLOSED, DockerPaths, HOST, HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE, OUTSIDE_ADDRESS } from "../support/docker/docker-paths.ts";
 
@@ -19,6 +20,7 @@ const work = async (...calls: Parameters<DockerPaths["call"]>[]): Promise<boolea
 const about = async (name: string): Promise<string> => (await paths.warnings()).filter((text) => text.includes(` ${name} `)).join("\n");
 const closed = (name: string): Promise<void> =>
   eventually(`${name} is closed`, async () => (await about(name)).includes("Weft has closed that"));
+const status = async (): Promise<Shown[]> => fromStatus(await host.weft("status", "--format", "json"));
 const tables = (): Promise<string> => paths.run(HOST, "nft", "list tables");
 
 beforeAll(async () => {
@@ -110,7 +112,7 @@ it("stops a container on the host's network", async () => {
   await host.command("wait", "bare");
   await expectRemedy(
     "allowlist-closed",
-    async () => fromStatus(await host.weft("status", "--format", "json")).filter(({ text }) => text.includes(" bare ")),
+    async () => (await status()).filter(({ text }) => text.includes(" bare ")),
     async ({ text }) => {
       expect(text).toContain(
         "Weft stops container bare whenever it starts. It can't apply weft.egress, because it uses the host's network",
@@ -146,6 +148,15 @@ it("doesn't start a container whose NET_ADMIN could get around its own list, and
     ["woven", ...admin, ...listed, ...port, "-l", "weft.audit=true"],
   ])
     expect(await run("--network", ...options), options.join(" ")).toMatchObject({ code: 0 });
+});
+
+it("starts a container with NET_ADMIN whose neighbour has a list, and reports it", async () => {
+  await paths.start("guarded", ["woven"], "-l", "weft.ingress=none");
+  const vpn = (network: string): Promise<void> => paths.start("vpn", [network], "--cap-add", "NET_ADMIN", "-p", "8086:80");
+  await vpn("woven");
+  const { remedy } = await expectRemedy("net-admin-veth", status, () => host.command("rm", "-f", "vpn").then(() => vpn("gated")));
+  expect(remedy).toContain("weft.gateway=true");
+  await host.command("rm", "-f", "vpn", "guarded");
 });
 
 it("stays closed without the daemon, and is closed again after a flush, a restart and a reboot", async () => {

@@ -22,7 +22,7 @@ import {
   removeContainer,
   unpublishOfContainer,
 } from "../changes/containers/in-place.ts";
-import { changeContainerLists, refreshContainerNames } from "../changes/containers/lists.ts";
+import { applyListLabels, changeContainerLists, refreshContainerNames } from "../changes/containers/lists.ts";
 import { drainContainer, enlistContainer, enlistRefused, setContainerNotReady } from "../changes/containers/membership.ts";
 import { attachContainer, detachContainer, endContainer, settleContainers } from "../changes/containers/moved-interfaces.ts";
 import { routeContainer } from "../changes/containers/routes.ts";
@@ -84,6 +84,7 @@ export const CONTAINERS = {
   remove: removeContainer,
   isGone: isContainerGone,
   limitRate: limitContainer,
+  applyListLabels,
   addresses: addressesInContainer,
   gateways: gatewaysOfContainer,
   // For both.

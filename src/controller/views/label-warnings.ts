@@ -6,6 +6,7 @@ import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { hasRequestOptions, upgradedPlaces, upgradedTargets } from "../../net/domain.ts";
 import { AUDIT_LABEL, asEnforced } from "../../policy/audit.ts";
+import { listLabels } from "../../policy/list-labels.ts";
 import { coversPort } from "../../policy/listed.ts";
 import { readIngress } from "../../policy/words.ts";
 import { labelledOrMistake } from "../../projects/access.ts";
@@ -146,12 +147,11 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   });
   const unknown = others.flatMap(([key, value]) => meantLabel(key, value, [...known, "weft.port"]) ?? []).slice(0, KEYS_MAX);
   const instead = ({ meant, value }: MeantLabel): Said => {
-    if (meant === null) return `one of ${(sandbox.engine === "docker" ? known : KNOWN_LABELS).join(", ")}`;
+    if (meant === null) return `one of ${known.join(", ")}`;
     if (meant === "weft.port") return label(DOMAIN_LABEL, `${ifPlain(labels[DOMAIN_LABEL]) ?? "NAME"},port=${value ?? "PORT"}`);
     // The label that exists must keep its domains.
     if (meant === DOMAIN_LABEL && labels[meant]) return label(meant, `${ifPlain(labels[meant]) ?? "DOMAINS"},${value ?? "DOMAIN"}`);
-    const isNetworks = LIMIT_OPTIONS.includes(meant) && sandbox.engine !== "docker";
-    return isNetworks ? say`${option(meant, value ?? "LIST")} for its network` : label(meant, value);
+    return label(meant, value);
   };
   const advice = (one: MeantLabel): Said =>
     one.meant === "weft.port" && /\bport=/.test(labels[DOMAIN_LABEL] ?? "") ? ", as port= is set" : say`, and use ${instead(one)}`;
@@ -235,14 +235,22 @@ function ofService(context: Records, sandbox: SandboxRecord): Diagnostic[] {
   ];
 }
 
-/** podman shows no labels before a container starts. A list of Docker's only lacks if it was invalid when Weft first read it. */
+/** A list only lacks on a pod, on a container from before the upgrade, or on one of Docker's if it was invalid when Weft first read it. */
 const ofLists = (sandbox: SandboxRecord): Diagnostic[] =>
-  (["egress", "ingress"] as const).flatMap((direction) => {
-    const [{ name, engine, labels, doubtful }, key] = [sandbox, `weft.${direction}`];
-    if (sandbox[direction] !== undefined || !Object.hasOwn({ ...doubtful?.labels, ...labels }, key)) return [];
-    const advice = remedy`${engine === "docker" ? "restart it, or " : ""}create its network with ${option(key, ifPlain(labels[key]) ?? "LIST")}`;
+  listLabels(sandbox).flatMap(({ direction, key, words }) => {
+    const { name, engine, labels } = sandbox;
+    if (sandbox[direction] !== undefined) {
+      if (words !== null || engine === "docker") return [];
+      const warn = diagnostic("container-closed", name);
+      return warn`weft.${direction} of container ${name} allows nothing, because its label ${key} is misspelt or invalid: ${remedy`correct it, and create the container again`}`;
+    }
+    // Other warnings name a misspelt label.
+    if (key !== `weft.${direction}`) return [];
+    const advice = isPod(sandbox)
+      ? remedy`use a NetworkPolicy, or create its network with ${option(key, ifPlain(labels[key]) ?? "LIST")}`
+      : remedy`create the container again`;
     const warn = diagnostic("label-idle", name, { isUrgent: true });
-    return warn`the label ${key} doesn't limit container ${name}, because Weft couldn't read it before the container started: ${advice}`;
+    return warn`the label ${key} doesn't limit container ${name}, because Weft didn't apply it when the container started: ${advice}`;
   });
 
 function ofAudit({ name, labels, audit }: SandboxRecord): Diagnostic[] {

@@ -151,7 +151,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   // What Docker asks of a driver, over the same controller as the API.
   docker: ["controller", "projects", "records", "store", "netns", "nat", "policy"],
   // The same for the runtimes of CNI and for podman, which has Docker's API.
-  cni: ["controller", "projects", "records", "netns", "docker"],
+  cni: ["controller", "projects", "records", "netns", "docker", "policy"],
   // What gvproxy's users and their machines ask, over the same controller.
   gvproxy: ["controller", "records", "dns", "nat"],
   controller: [
