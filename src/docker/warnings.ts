@@ -5,6 +5,7 @@ import { DRIVER_OPTION, LIMIT_OPTIONS } from "../controller/views/engine-options
 import { KNOWN_LABELS } from "../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, option, remedy } from "../diagnostics/diagnostic.ts";
 import { recreateNetwork } from "../diagnostics/recreate.ts";
+import { allowlistWords } from "../policy/words.ts";
 import type { Labels } from "../projects/labels.ts";
 import { beforeValue, meantLabel, misspeltLists } from "../records/label-spelling.ts";
 import { ID_LABEL, isMeantAsId } from "../records/project-ids.ts";
@@ -111,7 +112,10 @@ export const idleNetworkSettings = (context: DockerContext): Diagnostic[] =>
   (context.docker.snapshot?.networks ?? []).flatMap((network) => {
     const { host, records, driver } = context;
     const applied = networkOf(host, records.network(network.Id)?.network)?.options ?? {};
-    const isIdle = ([key]: [string, string]): boolean => !LIMIT_OPTIONS.includes(key) || (!(key in applied) && !isClosed(context, network));
+    const plain = (text: string): string => allowlistWords(text).join().toLowerCase();
+    const isApplied = (key: string, text: string): boolean => key in applied && plain(applied[key]!) === plain(text);
+    const isIdle = ([key, text]: [string, string]): boolean =>
+      !LIMIT_OPTIONS.includes(key) || !(isApplied(key, text) || isClosed(context, network));
     const idle = (given: Labels | null | undefined): Labels => Object.fromEntries(Object.entries(given ?? {}).filter(isIdle));
     const rest = { ...network, Labels: idle(network.Labels), Options: idle(network.Options) };
     return [...networkLabelWarnings(rest, driver), ...networkOptionWarnings(rest, driver)];

@@ -107,16 +107,17 @@ networks:
     await projects.must("docker rm -f one two three four");
   });
 
-  it("warns of a list on a container without a Weft network", async () => {
+  it("closes a container with a list and no Weft network", async () => {
     const file = (driver: string): string =>
       `services: { job: ${service(listed("weft.egress: none"))} }\nnetworks: { default: { driver: ${driver} } }`;
     projects.write("open/compose.yaml", file("bridge"));
     await projects.must("docker-compose up -d", "open");
-    const found = await expectRemedy("labels-without-network", status, () => {
+    const found = await expectRemedy("allowlist-closed", status, async () => {
+      expect(await projects.reached("open/job", OUTSIDE)).toEqual([]);
       projects.write("open/compose.yaml", file("weft"));
       return projects.must("docker-compose down && docker-compose up -d", "open");
     });
-    expect(found.text).toContain("(weft.egress) have no effect");
+    expect(found.text).toContain("instead of applying weft.egress");
     expect(await projects.reached("open/job", OUTSIDE)).toEqual([]);
     await projects.must("docker-compose down", "open");
   });

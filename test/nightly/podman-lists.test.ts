@@ -28,7 +28,7 @@ it("applies weft.egress and weft.ingress", async () => {
   const start = (name: string, ...options: string[]): Promise<unknown> =>
     host.start(name, ["--network", "shop", "--stop-signal", "KILL", ...options], ["httpd", "-f", "-h", "/etc"]);
   const reaches = (from: string, to: string): Promise<boolean> =>
-    host.machine.do(["podman", "exec", from, "timeout", "3", "wget", "-qO-", `http://${to}/hostname`]).then(({ code }) => code === 0);
+    host.try("exec", from, "/bin/busybox", "nc", "-w", "3", to, "80", "-e", "/bin/busybox", "true").then(({ code }) => code === 0);
   await start("other");
   await start("db", "--label", "weft.ingress=web:80");
   await start("web", "--label", "weft.egress=db:80");

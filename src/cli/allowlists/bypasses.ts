@@ -102,7 +102,8 @@ export function bypassesOf(placed: Placed): string[] {
   // It has no traffic.
   if (networkMode === "none") return [];
   const why = whyUnrestricted(placed);
-  if (why !== null) return [`a list can't restrict ${name}, because ${why}`];
+  const instead = hasList(placed.lists) && !audited ? ", so Weft would close or stop it" : "";
+  if (why !== null) return [`a list can't restrict ${name}${instead}, because ${why}`];
   const audit = `the lists of ${name} aren't enforced, because it has the label weft.audit: remove it to enforce them`;
   return [...(audited && hasList(placed.lists) ? [audit] : []), ...pastNetworks(placed), ...pastRights(placed)];
 }

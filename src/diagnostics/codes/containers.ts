@@ -13,7 +13,7 @@ export const CONTAINERS = {
   "sidecar-disconnected": ["error", "sandbox", "Containers share the network of one that has restarted, so they must restart too."],
   "container-hidden": ["error", "sandbox", "Weft can't see a container's network namespace."],
   "container-not-wakeable": ["error", "sandbox", "A sleeping container was removed or replaced, so clients can't wake it."],
-  "container-closed": ["error", "sandbox", "A container has no traffic, because its allowlists are unknown, invalid or can't apply."],
+  "container-closed": ["error", "sandbox", "A container's traffic is blocked, because its allowlists are unknown, invalid or can't apply."],
   "container-cut-off": ["warning", "sandbox", "Weft couldn't set up a container's routes and ports."],
   "container-gateway": ["warning", "sandbox", "A container uses docker_gwbridge instead of Weft, or `docker ps` lacks its ports."],
   "container-ports-idle": ["warning", "sandbox", "Published ports don't reach their container."],

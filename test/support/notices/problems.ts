@@ -189,12 +189,12 @@ export const DIAGNOSED: readonly Diagnosed[] = [
   {
     name: "an allowlist on Docker's bridge",
     project: "monitoring",
-    code: "labels-without-network",
+    code: "allowlist-closed",
     words: ["monitoring-grafana-1", "weft.egress"],
-    // The second follows once the list is enforced.
-    news: [`monitoring/grafana reached ${STRANGE_NAMES.telemetry}`, `monitoring/grafana tried to look up ${STRANGE_NAMES.telemetry}`],
-    plant: (server) => setLabel(server, "monitoring/grafana", "weft.egress", "none"),
-    doesHarm: (server) => server.reaches("monitoring-grafana-1", `${STRANGE_NAMES.telemetry}:443`),
+    // It follows once the list is enforced.
+    news: [`monitoring/grafana reached ${STRANGE_NAMES.telemetry}`],
+    plant: (server) => setLabel(server, "monitoring/grafana", "weft.egress", `${STRANGE_NAMES.telemetry}:443`),
+    doesHarm: async (server) => !(await server.reaches("monitoring-grafana-1", `${STRANGE_NAMES.telemetry}:443`)),
     follow: runFirstStep("monitoring"),
   },
 ];
