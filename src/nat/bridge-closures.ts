@@ -7,16 +7,22 @@
 //             like the host's own, so its clients are dropped at the published ports
 //
 // These tables aren't part of the host's plan, because a new daemon applies that before it knows Docker's containers.
-import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
+import { PROTOCOL_NUMBERS, type Protocol } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { type Chains, type ConfinedPort, confiningChains, type GuardTables } from "./bridge-guard.ts";
 import { chain, quoted } from "./table.ts";
-import type { HostPort } from "./types.ts";
+
+interface PublishedPort {
+  readonly protocol: Protocol;
+  /** "0.0.0.0" and "::" mean all of the host's addresses in that family. */
+  readonly hostAddress: string;
+  readonly hostPort: number;
+}
 
 /** A port of a kernel bridge, whose container is closed in one or both directions. */
 export interface ClosedPort extends ConfinedPort {
   readonly directions: readonly ("egress" | "ingress")[];
-  readonly published: readonly Pick<HostPort, "protocol" | "hostAddress" | "hostPort">[];
+  readonly published: readonly PublishedPort[];
 }
 
 /** Like the mark in bridge-guard.ts, it has no bit that other programs route by. */
@@ -24,7 +30,7 @@ const MARK = "0x00002058";
 
 const toAddress = (address: string): string => `${isIpv6(address) ? "ip6" : "ip"} daddr ${address}`;
 
-function toPort({ protocol, hostAddress, hostPort }: ClosedPort["published"][number]): string {
+function toPort({ protocol, hostAddress, hostPort }: PublishedPort): string {
   const anywhere = { "0.0.0.0": "meta nfproto ipv4", "::": "meta nfproto ipv6" }[hostAddress];
   return `${anywhere ?? toAddress(hostAddress)} meta l4proto ${PROTOCOL_NUMBERS[protocol]} th dport ${hostPort}`;
 }

@@ -18,7 +18,7 @@ const [BRIDGE6, PLAIN6, SENDER6, SERVER6] = ["fd73::1", "fd73::2", "fd73::3", "f
 const work = async (...calls: Parameters<DockerPaths["call"]>[]): Promise<boolean[]> =>
   (await Promise.all(calls.map((call) => paths.call(...call)))).map((seen) => seen !== CLOSED);
 const about = async (name: string): Promise<string> => (await paths.warnings()).filter((text) => text.includes(` ${name} `)).join("\n");
-const closed = (name: string): Promise<void> =>
+const closed = (name: string): Promise<unknown> =>
   eventually(`${name} is closed`, async () => (await about(name)).includes("Weft has closed that"));
 const status = async (): Promise<Shown[]> => fromStatus(await host.weft("status", "--format", "json"));
 const tables = (): Promise<string> => paths.run(HOST, "nft", "list tables");

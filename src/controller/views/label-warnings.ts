@@ -72,7 +72,9 @@ const ofSandboxLists = (sandbox: SandboxRecord): Diagnostic[] =>
   (["egress", "ingress"] as const).flatMap((direction) => {
     const [{ name, labels }, key] = [sandbox, `weft.${direction}`];
     if (!(key in labels) || sandbox[direction] !== undefined) return [];
-    const update = command(`weft sandbox update --${direction} ${shellWord(ifPlain(labels[key]) ?? "LIST")} ${name}`);
+    const list = shellWord(ifPlain(labels[key]) ?? "LIST");
+    const flag = `--${direction}`;
+    const update = command(`weft sandbox update ${flag} ${list} ${name}`);
     return diagnostic("label-idle", name, { isUrgent: true })`the label ${key} doesn't limit sandbox ${name}: ${remedy`run ${update}`}`;
   });
 

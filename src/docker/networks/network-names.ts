@@ -11,11 +11,10 @@ import { hasCode, invalidArgument, orNull, unavailable, WeftError } from "../../
 import { say } from "../../base/phrase.ts";
 import { shortId } from "../../base/text.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
-import { DRIVER_OPTION } from "../../controller/views/engine-options.ts";
+import { DRIVER_OPTION, limitIn } from "../../controller/views/engine-options.ts";
 import type { Labels } from "../../projects/labels.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import { type ComposeNames, PROJECT_LABEL } from "../../records/projects.ts";
-import { listsAmong } from "../closures/verdict.ts";
 import type { DockerContext } from "../host.ts";
 import { PROMPT_MS } from "../mirror/api.ts";
 import type { DockerMirror } from "../mirror/mirror.ts";
@@ -62,7 +61,7 @@ export class NetworkNames {
     await this.#name(id).catch((error: Error) => {
       if (hasCode(error, "INVALID_ARGUMENT")) throw error;
       const [stored] = orNull(() => docker.files.inStore((find) => find(`network/${id}/`, storedNetwork))) ?? [];
-      if (listsAmong(stored?.labels).length > 0)
+      if (limitIn(stored?.labels ?? {}) !== undefined)
         throw unavailable(
           `Weft can't apply the allowlists of Docker's network ${shortId(id)}: ${error.message}. Start the container again`,
         );

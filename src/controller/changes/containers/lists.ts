@@ -31,7 +31,7 @@ export async function changeContainerLists(context: Context, id: Id, next: (pres
   return isChanged;
 }
 
-/** For a container of podman or a CNI runtime, once it has its labels. `createdAt`: its engine's time. Pods have network policies instead. */
+/** For a container of podman or a CNI runtime, once it has its labels. Pods have network policies instead. */
 export async function applyListLabels(context: Context, id: Id, createdAt?: string): Promise<void> {
   const sandbox = context.state.sandboxes.get(id);
   if (sandbox === undefined || isPod(sandbox) || context.grandfathering.predates("0.8.0", createdAt)) return;

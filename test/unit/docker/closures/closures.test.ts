@@ -123,12 +123,13 @@ it("closes a project that has lost its conversion, but not while the command lin
   // `weft project apply` records this for a project that was never converted.
   await record(null);
   expect(await verdict()).toEqual(EGRESS);
-  for (const [conversion, closure] of [
+  const steps: [Conversion | null, Closure | null][] = [
     [CONVERSION, EGRESS],
     [{ ...CONVERSION, networks: [] }, null],
     [CONVERSION, EGRESS],
     [null, null],
-  ] as const) {
+  ];
+  for (const [conversion, closure] of steps) {
     await record(conversion);
     expect(await verdict()).toEqual(closure);
   }
