@@ -36,10 +36,11 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     };
   },
   async GetConversion({ name }) {
-    return { conversion: conversionsOf(projects).get(name) };
+    const conversions = conversionsOf(projects);
+    return { conversion: conversions.get(name), closed: conversions.isClosed(name) };
   },
-  async SetConversion({ name, conversion }) {
-    await conversionsOf(projects).set(name, conversion);
+  async SetConversion({ name, conversion, keepClosed }) {
+    await conversionsOf(projects).set(name, conversion, keepClosed);
     return {};
   },
   async CheckMasquerade({ project, network, forCluster }) {

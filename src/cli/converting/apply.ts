@@ -9,7 +9,7 @@ import { check, type Fault } from "./check.ts";
 import { newProblems, problems, refusals } from "./daemon.ts";
 import { writePlan } from "./plan.ts";
 import { type Patience, patiently } from "./questions.ts";
-import { recordConversion } from "./record.ts";
+import { type Conversion, recordConversion } from "./record.ts";
 import { HOOK_FAILURE, type Job, recreate, start, startGuests, stoppedWarnings } from "./recreate.ts";
 import { subnetChanges } from "./subnets.ts";
 
@@ -31,12 +31,14 @@ async function recreateAndRecord(session: CliSession, job: Job, interrupted?: Ab
   const { name } = compose.invocation;
   // The way back must also work if the daemon has stopped meanwhile.
   const tolerated = (error: unknown): Promise<void> => (side === "from" ? Promise.resolve() : Promise.reject(error));
+  const record = (conversion: Conversion | null): Promise<void> =>
+    recordConversion(session, name, conversion, plan.keepsClosed).catch(tolerated);
   // The daemon closes no containers on networks that leave the record, and a first attempt may have failed before it was recorded.
-  if (side === "from" && plan.to.conversion !== null) await recordConversion(session, name, plan.to.conversion).catch(tolerated);
+  if (side === "from" && plan.to.conversion !== null) await record(plan.to.conversion);
   const known = plan.from.conversion ?? (side === "from" ? plan.to.conversion : null);
-  if (known !== null) await recordConversion(session, name, { ...known, networks: [] }).catch(tolerated);
+  if (known !== null) await record({ ...known, networks: [] });
   await recreate(job, interrupted);
-  await recordConversion(session, name, plan[side].conversion).catch(tolerated);
+  await record(plan[side].conversion);
 }
 
 /** Returns what has failed. An interruption only ends the waiting and the saving of files, never a step that changes something. */

@@ -8,7 +8,7 @@ import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { Project } from "../compose/project.ts";
 import { usesRemoteData } from "../remote-data.ts";
 import type { CliSession } from "../session.ts";
-import { type Conversion, readConversion, recordConversion } from "./record.ts";
+import { type Conversion, isClosed, readConversion, recordConversion } from "./record.ts";
 import type { Job } from "./recreate.ts";
 import { findSleepers, type Sleepers } from "./sleepers.ts";
 
@@ -33,6 +33,8 @@ export interface DaemonFacts {
   /** The id of the cluster's project with this name. Empty: it has none. */
   readonly clusterId: string;
   readonly conversion: Conversion | null;
+  /** An allowlist closes one of its containers on Docker's networks. */
+  readonly isClosed: boolean;
 }
 
 /** The domains of the other services that ask one of `logins`. */
@@ -68,6 +70,7 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
     ownsData: owners.some(({ host, copies }) => host === nodeName && copies.length === 0),
     clusterId: id,
     conversion: await readConversion(session, project),
+    isClosed: await isClosed(session, project),
   };
 }
 

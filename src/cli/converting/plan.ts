@@ -63,6 +63,8 @@ const common = z.object({
   /** A hash of the settings that must stay the same. */
   digest: z.string(),
   identity: identity.default({ id: "", whyNone: "", otherId: "" }),
+  /** Whether a failed conversion leaves the daemon to close containers for their allowlists. If they were open, it mustn't begin now. */
+  keepsClosed: z.boolean().default(false),
   networks: z.array(network),
   containers: z.array(before),
   /** Stopped containers of others, with their endpoints on these networks. Those that sleep are started afterwards. */

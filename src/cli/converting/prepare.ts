@@ -3,6 +3,7 @@ import { accessSync, constants } from "node:fs";
 import { dirname } from "node:path";
 import { orNull, WeftError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
+import { LIST_LABELS } from "../../records/label-spelling.ts";
 import { type Compose, ComposeError, type Resolved } from "../compose/compose.ts";
 import { type Config, networksIn, weftSettingsOf } from "../compose/config.ts";
 import { differences } from "../compose/differences/differences.ts";
@@ -117,10 +118,16 @@ function conversionAfter({ project, wish, facts }: Request, { networks, held }: 
   return { networks: converted, file, edits, composeVersion };
 }
 
+function hasAllowlists(config: Config): boolean {
+  const ofNetworks = Array.from(networksIn(config).values(), ({ labels, driver_opts }) => ({ ...labels, ...driver_opts }));
+  return [...Object.values(config.services).map(weftSettingsOf), ...ofNetworks].some((one) => LIST_LABELS.some((key) => key in one));
+}
+
 async function planOf(request: Request, resolved: Resolved, scope: Scope, change: FileChange | null, identity: Identity): Promise<Plan> {
   const { docker, project, facts, wish } = request;
   const { compose, config } = resolved;
   const { files } = compose.invocation;
+  const isConverting = wish.goal === "weft" || wish.goal === "cluster";
   const isEnforced = wish.goal !== "bridge";
   const closesPorts = scope.networks.some(({ key }) => networksIn(config).get(key)?.driver_opts?.["weft.ingress"] !== undefined);
   const containers = scope.containers.map((one) => {
@@ -148,6 +155,7 @@ async function planOf(request: Request, resolved: Resolved, scope: Scope, change
     from: { files, texts: found, previous: await previousSettings(docker, project, resolved, scope), conversion: facts.conversion },
     digest: digestOf(config),
     identity,
+    keepsClosed: isConverting && (facts.isClosed || !hasAllowlists(config)),
     networks: scope.networks.filter(({ isKept }) => !isKept),
     containers: await Promise.all(containers),
     guests,

@@ -30,10 +30,15 @@ export async function readConversion(session: CliSession, project: string): Prom
   return answer?.conversion ?? null;
 }
 
-/** Resolves once the record would survive a crash. Null forgets it. */
-export async function recordConversion(session: CliSession, project: string, conversion: Conversion | null): Promise<void> {
+/** Reports whether the daemon closes one of the project's containers, because its allowlist has no Weft network. */
+export async function isClosed(session: CliSession, project: string): Promise<boolean> {
+  return (await session.client.call("project", "GetConversion", { name: project }).catch(ifOlderDaemon))?.closed ?? false;
+}
+
+/** Resolves once the record would survive a crash. Null forgets it. `keepClosed`: see SetConversionRequest. */
+export async function recordConversion(session: CliSession, project: string, conversion: Conversion | null, keepClosed = false): Promise<void> {
   const message = conversion && { ...conversion, networks: [...conversion.networks] };
-  await session.client.call("project", "SetConversion", { name: project, conversion: message }).catch(ifOlderDaemon);
+  await session.client.call("project", "SetConversion", { name: project, conversion: message, keepClosed }).catch(ifOlderDaemon);
 }
 
 /** Asks which firewall rules depend on what a network loses. Null: the daemon is too old to say. */

@@ -97,8 +97,10 @@ export interface ClosingPorts {
 /** What `weft project convert` tells the daemon, and asks it. */
 export interface Conversions {
   get(project: string): Conversion | null;
-  /** Null forgets it. */
-  set(project: string, conversion: Conversion | null): Promise<void>;
+  /** Null forgets it. `keepsClosed`: see SetConversionRequest in proto/weft/v1/project.proto. */
+  set(project: string, conversion: Conversion | null, keepsClosed?: boolean): Promise<void>;
+  /** Reports whether Weft closes or stops one of the project's containers for its allowlist. */
+  isClosed(project: string): boolean;
   /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */
   masqueradeObstacle(names: ComposeNames, isForCluster: boolean): Promise<string | null>;
   firewallRules(question: FirewallQuestion): Promise<FirewallRules>;

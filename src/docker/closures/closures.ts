@@ -14,6 +14,7 @@ import type { ClosedPort } from "../../nat/bridge-closures.ts";
 import type { ContainerKernel } from "../../netns/container-kernel.ts";
 import { AUDIT_LABEL } from "../../policy/audit.ts";
 import type { Labels } from "../../projects/labels.ts";
+import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { sortLabels } from "../labels.ts";
 import { createdAt, endpointsOf, isRunning, type Listed, nameOf } from "../mirror/answers.ts";
@@ -54,6 +55,12 @@ export class Closures {
   /** Call this when a verdict may have changed. */
   review(): void {
     for (const one of [this.#judging, this.#inspecting, this.#closing]) one.cause();
+  }
+
+  /** Reports whether one of the Compose project's containers is closed or stopped, or will be when it starts. */
+  hasProject(name: string): boolean {
+    const { docker, records } = this.#context;
+    return (docker.snapshot?.containers ?? []).some(({ Id, Labels }) => Labels?.[PROJECT_LABEL] === name && records.closures.has(Id));
   }
 
   warnings(): Diagnostic[] {

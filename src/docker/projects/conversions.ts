@@ -2,6 +2,7 @@
 // lost-conversions.ts to notice a network that has returned to Docker's bridge. A record outlasts `docker compose down`.
 //
 // A network that the command line takes out of the record has returned on purpose, so its containers aren't closed (closures/verdict.ts).
+// It asks to keep them closed if it only restores the state before a failed conversion, in which no allowlist was open.
 import { isAbsolute } from "node:path";
 import { exhausted, invalidArgument } from "../../base/errors.ts";
 import type { Conversion } from "../../controller/state/engines.ts";
@@ -34,8 +35,9 @@ function checkConversion(project: string, { networks, file, edits, composeVersio
   checkSize("the list of its edits", edits, CONVERSION_LIMITS.editsBytes);
 }
 
-async function noteReturned(records: DockerRecords, project: string, converted: readonly string[]): Promise<void> {
-  const before = [records.returned, records.conversions].flatMap((table) => table.get(project)?.networks ?? []);
+async function noteReturned(records: DockerRecords, project: string, converted: readonly string[], keepsClosed: boolean): Promise<void> {
+  const tables = keepsClosed ? [records.returned] : [records.returned, records.conversions];
+  const before = tables.flatMap((table) => table.get(project)?.networks ?? []);
   const networks = [...new Set(before)].filter((name) => !converted.includes(name));
   if (networks.length > 0 || records.returned.has(project))
     await records.set("returned/", project, networks.length > 0 ? { networks } : null);
@@ -48,10 +50,10 @@ export async function forgetConversion(records: DockerRecords, project: string):
 }
 
 /** Resolves once the record would survive a crash. Null: none of the project's networks is converted. */
-export async function setConversion(records: DockerRecords, project: string, conversion: Conversion | null): Promise<void> {
+export async function setConversion(records: DockerRecords, project: string, conversion: Conversion | null, keepsClosed = false): Promise<void> {
   const isKnown = records.conversions.has(project);
   if (conversion === null) {
-    await noteReturned(records, project, []);
+    await noteReturned(records, project, [], keepsClosed);
     if (isKnown || records.hasDamaged(`conversion/${project}`)) await records.set("conversion/", project, null);
     return;
   }
@@ -63,6 +65,6 @@ export async function setConversion(records: DockerRecords, project: string, con
     );
   }
   const { networks, file, edits, composeVersion } = conversion;
-  await noteReturned(records, project, networks);
+  await noteReturned(records, project, networks, keepsClosed);
   await records.set("conversion/", project, { networks: [...new Set(networks)], file, edits, composeVersion });
 }

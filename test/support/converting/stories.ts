@@ -238,6 +238,16 @@ export function convertingStories(suite: Suite): void {
       ],
       ["a port is silent", `command: "sh -c '${NEEDS_ROUTER} || exec sleep 999; exec serve 80'"`, /doesn't answer at port 8080/],
     ] as const;
+    it("and keeps closed what an allowlist had closed on the bridge", async () => {
+      const needsWeft = `healthcheck: { test: "! ${NEEDS_ROUTER}", interval: 1s, retries: 1 }, labels: { weft.egress: "192.0.2.254" }`;
+      const shop = await small("closed", SMALL.replace("depends_on", `${needsWeft}, depends_on`));
+      const isHealthy = (): Promise<void> => expect.poll(() => shop.must("docker ps"), SOON).toContain("(healthy)");
+      await isHealthy();
+      expect((await shop.type(`${CONVERT} --timeout 25s`)).output).toContain("is back in its previous state, and works");
+      await isHealthy();
+      expect(await shop.must("weft status --format json")).toContain("allowlist-closed");
+    });
+
     // The allowlist would close a new container on the bridge, but not one that goes back there.
     it.each(cases)("if %s", async (_, setting, said) => {
       const file = SMALL.replace("depends_on", `${setting}, init: true, depends_on`);

@@ -147,3 +147,14 @@ it("keeps a container closed after a restart, while Docker doesn't tell its driv
   await start();
   expect(await verdict().finally(() => failing.clear())).toEqual(EGRESS);
 });
+
+it("keeps a project closed that was closed before a failed conversion", async () => {
+  const conversions = bench.controller.projects.conversions()!;
+  add("app", { labels: { ...OF_WIKI, ...NONE }, on: ["wiki_default"] });
+  expect(await verdict()).toEqual(EGRESS);
+  expect([conversions.isClosed("wiki"), conversions.isClosed("shop")]).toEqual([true, false]);
+  for (const conversion of [CONVERSION, { ...CONVERSION, networks: [] }, null]) {
+    await conversions.set("wiki", conversion, true);
+    expect(await verdict()).toEqual(EGRESS);
+  }
+});
