@@ -23,13 +23,15 @@ export async function applyPodmanLabels(
 ): Promise<void> {
   const answer = await api.get<LabelledContainer>(`/containers/${container!.id}/json`);
   const own = ownOf(answer.Config.Labels);
-  if (Object.keys(own).length === 0) return;
   const { labels: given, doubtful } = await sortLabels(api, UNSTORED, container!.id, { ...answer, Config: { Labels: own } });
   const isKept = (key: string): boolean => isWefts(key) || [...COMPOSE_LABELS, ONE_OFF_LABEL].includes(key);
   const labels = Object.fromEntries(Object.entries(given).filter(([key]) => isKept(key)));
   const present = host.list().find((one) => one.id === id);
   if (present === undefined) return;
-  await host.label(id, { ...labels, ...present.labels }, { exposed: exposedPorts(answer), ...(doubtful && { doubtful }) });
+  // Its network's allowlist has a wider meaning if the container is from before an upgrade.
+  const created = answer.Created === undefined ? {} : { containerCreatedAt: answer.Created };
+  if (Object.keys(own).length === 0) return await host.label(id, present.labels, created);
+  await host.label(id, { ...labels, ...present.labels }, { ...created, exposed: exposedPorts(answer), ...(doubtful && { doubtful }) });
   await host.applyListLabels(id, answer.Created);
   await prepare();
   if (wantsService({ labels, ...(engine && { engine }) })) await host.applyDomainLabel(id);

@@ -60,6 +60,11 @@ it("only warns of a container from before the upgrade, urgently", async () => {
   expect([lists(), urgent()]).toEqual([{}, ["label-idle"]]);
 });
 
+it.each([NONE, {}])("records when podman has created a container, so that its restart brings no stricter rules: %j", async (labels) => {
+  await startPodman(labels, {}, "2025-01-01T00:00:00Z");
+  expect(bench.controller.containers.list()).toMatchObject([{ containerCreatedAt: "2025-01-01T00:00:00Z" }]);
+});
+
 it("applies the labels that a CNI runtime passes, before it answers", async () => {
   await attach(NONE);
   expect([lists(), bench.datapath.all("limits").length]).toEqual([{ egress: ["none"] }, 1]);

@@ -97,7 +97,7 @@ export async function labelContainer(
   context: Context,
   id: Id,
   labels: Readonly<Record<string, string>>,
-  more: Partial<Pick<SandboxRecord, "doubtful" | "exposed">> = {},
+  more: Partial<Pick<SandboxRecord, "doubtful" | "exposed" | "containerCreatedAt">> = {},
 ): Promise<void> {
   await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
