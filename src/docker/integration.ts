@@ -337,7 +337,8 @@ export class Integration {
       },
       conversions: {
         get: (project) => records.conversions.get(project) ?? null,
-        set: (project, conversion, keepsClosed) => setConversion(records, project, conversion, keepsClosed).then(() => this.#closures.review()),
+        set: (project, conversion, keepsClosed) =>
+          setConversion(records, project, conversion, keepsClosed).then(() => this.#closures.review()),
         isClosed: (project) => this.#closures.hasProject(project),
         masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
         firewallRules: (question) => firewallRules(context, context.firewalls, question),

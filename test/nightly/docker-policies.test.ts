@@ -275,6 +275,15 @@ it("says what Docker's macvlan network carries", async () => {
   await host.command("network", "disconnect", "lan", "app");
   await eventually("the warning is gone", async () => (await bypasses()).length === 0);
   await agree(["refused", `app ${FAR}:80`, "app", FAR]);
+
+  const listed = (): Promise<unknown> => paths.start("listed", ["shop 10.81.0.3", "lan 192.0.2.51"], "--label", "weft.egress=none");
+  await expect(listed()).rejects.toThrow(/macvlan network lan would carry its traffic: .*weft.driver=macvlan/);
+  await host.command("rm", "listed");
+  await host.command("network", "rm", "lan");
+  const lan = ["-o", "weft.driver=macvlan", "-o", "parent=uplink", "--subnet", "192.0.2.0/24", "--gateway", OUTSIDE_ADDRESS];
+  await host.command("network", "create", "-d", "weft", ...lan, "--ip-range", "192.0.2.48/28", "lan");
+  await listed();
+  expect(await paths.call("listed", OUTSIDE_ADDRESS)).toBe(CLOSED);
 }, 180_000);
 
 it("confines a container on an internal bridge from its first packet", async () => {

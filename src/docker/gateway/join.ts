@@ -2,6 +2,7 @@
 // closed until it is arranged (gateways.ts).
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import { option, parted, remedy, say } from "../../base/phrase.ts";
+import { DRIVER_OPTION } from "../../controller/views/engine-options.ts";
 import { recreateNetwork } from "../../diagnostics/recreate.ts";
 import type { OwnLists } from "../../policy/audit.ts";
 import type { NetworkRecord } from "../../records/records.ts";
@@ -62,7 +63,10 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
   const path = await pathOf(plugin, request, container);
   if (path.path !== "gateway") await plugin.gatewayBridge?.settled();
   refuseOpenWay(plugin, request, path, known);
-  if (known !== null) refuseNetAdmin(plugin, request, path, known);
+  if (known !== null && !plugin.host.grandfathering.predates("0.8.0", known.createdAt)) {
+    refuseDockersLan(request, known);
+    refuseNetAdmin(plugin, request, path, known);
+  }
   // An internal bridge leads to the host, unless nat/bridge-guard.ts has confined the container.
   const ways = known?.planned.filter((one) => !one.network?.isInternal || one.network.driver === "bridge");
   const isAlone = known?.isStarting === true && ways!.length <= 1;
@@ -172,6 +176,16 @@ function refuseOpenWay(
     );
 }
 
+/** Throws if one of Docker's own networks puts the container on a LAN, where neither the engine nor the host's firewall sees its traffic. */
+function refuseDockersLan({ lists }: Request, { planned }: StoredContainer): void {
+  const lan = planned.find(({ network }) => network && ["macvlan", "ipvlan"].includes(network.driver) && !network.isInternal)?.network;
+  if (lan === undefined || (lists.egress ?? lists.ingress) === undefined) return;
+  const advice = remedy`give that network the driver weft with ${option(DRIVER_OPTION, lan.driver)}, and ${recreateNetwork(lan.name)}`;
+  throw invalidArgument(
+    say`weft.${lists.egress === undefined ? "ingress" : "egress"} can't restrict this container, because Docker's ${lan.driver} network ${lan.name} would carry its traffic: ${advice}`,
+  );
+}
+
 /**
  * Throws if the container could use a veth from Docker to get around its own lists (controller/plan/veths.ts). The lists of its neighbours
  * don't count: one that somebody adds later mustn't stop a VPN at the next reboot. Nor does Weft avoid the veth by itself, because the
@@ -181,8 +195,7 @@ function refuseNetAdmin({ host, gateways }: Plugin, request: Request, { hasDocke
   const { lists, endpoint, network, namespacePath } = request;
   const bridges = container.planned.flatMap((one) => (one.network?.driver === "bridge" ? one.network.name : []));
   if ((lists.egress ?? lists.ingress) === undefined || (!hasDockersVeth && bridges.length === 0)) return;
-  if (host.engines.trustsContainers() || host.grandfathering.predates("0.8.0", container.createdAt)) return;
-  if (!gateways.hasNetAdmin(namespacePath)) return;
+  if (host.engines.trustsContainers() || !gateways.hasNetAdmin(namespacePath)) return;
   const name = container.networks.find(({ id }) => id === endpoint.networkId)?.name ?? network.name;
   const [veth, advice] =
     bridges.length > 0

@@ -50,7 +50,12 @@ export async function forgetConversion(records: DockerRecords, project: string):
 }
 
 /** Resolves once the record would survive a crash. Null: none of the project's networks is converted. */
-export async function setConversion(records: DockerRecords, project: string, conversion: Conversion | null, keepsClosed = false): Promise<void> {
+export async function setConversion(
+  records: DockerRecords,
+  project: string,
+  conversion: Conversion | null,
+  keepsClosed = false,
+): Promise<void> {
   const isKnown = records.conversions.has(project);
   if (conversion === null) {
     await noteReturned(records, project, [], keepsClosed);
