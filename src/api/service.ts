@@ -16,7 +16,7 @@ import type {
 import type { DoorAdmin } from "../doors/doors.ts";
 import { bareAddress } from "../net/text.ts";
 import { passwordsOf } from "../records/domains.ts";
-import { idleLabels } from "../records/idle-labels.ts";
+import { idleLabels, refuseListLabels } from "../records/idle-labels.ts";
 import { shownServiceName } from "../records/projects.ts";
 import { type ForwardAuth, type HealthCheck, MEMBER_STATES as OWN_STATES } from "../records/records.ts";
 import { withComposeFilters } from "./compose-filters.ts";
@@ -204,6 +204,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
   return {
     async Create(request) {
       const { name, endpointMode: mode, affinity, prefer, aliases, health, drainMs, publish, labels } = request;
+      refuseListLabels("service", labels);
       const wanted: CreateServiceRequest = {
         ...{ name, aliases, labels, publish: publish.map(portSpec) },
         ...present({ mode, affinity, prefer, drainMs }),
@@ -229,6 +230,7 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
       const { service, networkRemove, aliasAdd, aliasRemove, affinity, prefer, health, noHealth, drainMs, labelAdd, labelRemove } = request;
       if (noHealth && health !== null) throw invalidArgument("health and no_health can't be combined: set one of them");
       const { sleep, noSleep } = request;
+      refuseListLabels("service", labelAdd);
       if (noSleep && sleep !== null) throw invalidArgument("sleep and no_sleep can't be combined: set one of them");
       if (request.noAuth && request.auth) throw invalidArgument("auth and no_auth can't be combined: set one of them");
       const changes: UpdateServiceRequest = {

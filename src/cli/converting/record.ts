@@ -36,7 +36,12 @@ export async function isClosed(session: CliSession, project: string): Promise<bo
 }
 
 /** Resolves once the record would survive a crash. Null forgets it. `keepClosed`: see SetConversionRequest. */
-export async function recordConversion(session: CliSession, project: string, conversion: Conversion | null, keepClosed = false): Promise<void> {
+export async function recordConversion(
+  session: CliSession,
+  project: string,
+  conversion: Conversion | null,
+  keepClosed = false,
+): Promise<void> {
   const message = conversion && { ...conversion, networks: [...conversion.networks] };
   await session.client.call("project", "SetConversion", { name: project, conversion: message, keepClosed }).catch(ifOlderDaemon);
 }

@@ -7,7 +7,7 @@ import { bootId } from "../../base/lifetime.ts";
 import { OWN_NAMESPACE } from "../../base/paths.ts";
 import { shortId } from "../../base/text.ts";
 import { requestedWords } from "../../policy/words.ts";
-import { LIST_LABELS, misspeltLists } from "../../records/label-spelling.ts";
+import { refuseListLabels } from "../../records/idle-labels.ts";
 import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { checkSettings } from "../../records/settings.ts";
 import { refuseEgressNetwork } from "../plan/gwbridge.ts";
@@ -38,7 +38,10 @@ export function checkSandbox(context: ViewContext, request: CreateSandboxRequest
   const name = request.name || `sandbox-${shortId(id)}`;
   checkName(name, "sandbox name");
   // Nobody would see the error about a container's labels, so they only cause a warning.
-  if (request.container === undefined) checkLabels(request.labels ?? {});
+  if (request.container === undefined) {
+    checkSettings(request.labels ?? {});
+    refuseListLabels("sandbox", request.labels ?? {});
+  }
   if (request.hostname) checkHostname(request.hostname);
   const owner = findStackOwner(context, request);
   const service = requestedService(context, request, owner);
@@ -84,16 +87,6 @@ export function checkSandbox(context: ViewContext, request: CreateSandboxRequest
   if (service !== null) refuseDoorService(service, draft);
   for (const one of planned ?? []) checkEndpoint(context, one);
   return { draft, owner, givenInode, planned, publishesPorts: hasPorts };
-}
-
-/** A list isn't taken from a label, because `weft run` only drops a program's privileges for `--egress`, and labels can't be changed. */
-function checkLabels(labels: Readonly<Record<string, string>>): void {
-  checkSettings(labels);
-  const [list] = [...LIST_LABELS.filter((key) => key in labels).map((key) => ({ shown: key, meant: key })), ...misspeltLists(labels)];
-  if (list !== undefined)
-    throw invalidArgument(
-      `the label ${list.shown} would restrict nothing on a sandbox: remove it, and use ${list.meant.replace("weft.", "--")}`,
-    );
 }
 
 /** Limits only work on interfaces that Weft creates, so a sandbox with other interfaces can't have any. */
