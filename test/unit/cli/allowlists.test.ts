@@ -29,6 +29,7 @@ beforeEach(async () => {
   const conversions: Conversions = {
     get: () => null,
     set: async () => {},
+    isClosed: () => false,
     masqueradeObstacle: async () => null,
     firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [], zones: [] }),
     closingPorts: (question) => closingPorts(question),

@@ -44,6 +44,7 @@ it("passes a conversion and an obstacle unchanged", async () => {
     conversions: {
       get: (project) => stored.get(project) ?? null,
       set: async (project, conversion) => void stored.set(project, conversion),
+      isClosed: () => false,
       masqueradeObstacle: async ({ project, composeName }, isForCluster) => (isForCluster ? `${project} ${composeName}` : null),
       firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [], zones: [] }),
       closingPorts: async () => [],
