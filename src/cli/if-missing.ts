@@ -135,7 +135,7 @@ function serviceDifferences(asked: CreateServiceRequest, service: Service__Outpu
     ...(asked.aliases ?? []).flatMap((alias) => (service.aliases.includes(alias) ? [] : `--alias ${alias}`)),
     ...(health && !hasAll({ ...health, path: health.path || (health.protocol === "http" ? "/" : "") }, service.health) ? ["--health"] : []),
     ...(asked.publish ?? []).flatMap((spec) => (isPublished(service, spec) ? [] : `--publish of port ${spec.portFirst}`)),
-    ...(asked.domains ?? []).flatMap(({ name = "", path = "", passwords = {}, ...options }) => {
+    ...(asked.domains ?? []).flatMap(({ name = "", path = "", passwords = {}, unset: _, ...options }) => {
       // The daemon doesn't tell hashes.
       const users = Object.fromEntries(Object.keys(passwords).map((user) => [user, ""]));
       const isPresent = service.domains.some((one) =>
