@@ -7,6 +7,7 @@ export const ONLY_READING: readonly string[] = [
   "CaptureRequest",
   "CheckFirewallRequest",
   "CheckMasqueradeRequest",
+  "CheckPortsRequest",
   "CheckProjectIdRequest",
   "DescribeProjectRequest",
   "ExplainPoliciesRequest",

@@ -176,7 +176,7 @@ function refuseOpenWay(
     );
 }
 
-/** Throws if one of Docker's own networks puts the container on a LAN, where neither the engine nor the host's firewall sees its traffic. */
+/** Throws if a network of Docker's puts the container on a LAN, where neither the engine nor the host's firewall sees its traffic. */
 function refuseDockersLan({ lists }: Request, { planned }: StoredContainer): void {
   const lan = planned.find(({ network }) => network && ["macvlan", "ipvlan"].includes(network.driver) && !network.isInternal)?.network;
   if (lan === undefined || (lists.egress ?? lists.ingress) === undefined) return;
