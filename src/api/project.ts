@@ -43,6 +43,10 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     await conversionsOf(projects).set(name, conversion, keepClosed);
     return {};
   },
+  async KeepRules({ project, services, networks }) {
+    await conversionsOf(projects).keepRules(project, services, networks);
+    return {};
+  },
   async CheckMasquerade({ project, network, forCluster }) {
     const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster);
     return { obstacle: obstacle ?? "" };

@@ -6,7 +6,13 @@ import { COMPOSE_LABELS, type Labels, ONE_OFF_LABEL, SERVICE_LABEL, wantsService
 import type { SandboxRecord } from "../records/records.ts";
 
 /** The verdict on each label is stored with the sandbox, and the image can't be removed while the container exists. */
-const UNSTORED = { givenLabels: () => undefined, setGivenLabels: async () => {} };
+const UNSTORED = {
+  givenLabels: () => undefined,
+  setGivenLabels: async () => {},
+  boot: "",
+  predecessors: new Map(),
+  setPredecessor: async () => {},
+};
 
 const isWefts = (key: string): boolean => key.startsWith("weft.");
 

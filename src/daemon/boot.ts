@@ -8,11 +8,13 @@ import { processOf } from "../netns/process.ts";
 
 const BOOT_FILE = "boot";
 
+/** A system container reboots without its kernel, and may get a namespace with the same number. */
+export const thisBoot = (): string => `${namespaceLifetime()} ${processOf(1)?.start}`;
+
 /** Stores this boot, and reports whether another one was stored. */
 export function noteBoot(stateDir: string): boolean {
   const path = join(stateDir, BOOT_FILE);
-  // A system container reboots without its kernel, and may get a namespace with the same number.
-  const now = `${namespaceLifetime()} ${processOf(1)?.start}\n`;
+  const now = `${thisBoot()}\n`;
   // The first daemon of this directory, or of this version, finds no file.
   const before = readText(path) ?? now;
   try {

@@ -41,6 +41,7 @@ import { isUsersSandbox } from "../records/traits.ts";
 import { DOCKER_PREFIX } from "../store/keys.ts";
 import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
+import { thisBoot } from "./boot.ts";
 import { createCluster, kernelClusterIo, managerPlaces } from "./cluster.ts";
 import { kernelParts, startController, startRuleAudits, startUpkeep } from "./controller.ts";
 import { followDockerGroup } from "./docker-group.ts";
@@ -204,7 +205,7 @@ export async function bringUp(startup: Startup, addition?: Addition): Promise<Ru
   diagnostics = current;
   noticeWarnings = await startNotices(startup, { history, store, monitor, accepted, doors });
   if (docker !== null) {
-    await docker.serve(controller, partOf(store, DOCKER_PREFIX));
+    await docker.serve(controller, partOf(store, DOCKER_PREFIX), thisBoot());
     // Its requests end before the subsystems that they need.
     teardown.push("Docker's requests", () => docker.close());
   }

@@ -121,7 +121,7 @@ export class DockerDriver {
     // If it is on another of Weft's networks, it has its lists already.
     const awaitsLists = identify !== undefined && identity === null && others.every((one) => one.awaitsLists);
     const lists = awaitsLists ? { ...UNTIL_KNOWN, ...known } : known;
-    const joining = { id, endpoint, network, namespacePath, Options, lists: known };
+    const joining = { id, endpoint, network, namespacePath, Options, lists: known, createdAt: identity?.createdAt };
     const { prefix, mustClose, ...planned } = await planJoin(this.#options, joining);
     // Docker never asks an internal network to publish ports.
     const hasIdlePorts = (network.internal || records.network(networkId)?.isInternal) && (Options?.[PORT_MAP] ?? []).length > 0;

@@ -50,6 +50,7 @@ import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
+import { expectSuccessors, notePredecessors } from "./successions.ts";
 import { containerWarnings, idleNetworkSettings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
 /** How soon Weft notices a Docker that has sent no request, or that a start is due. */
@@ -226,6 +227,7 @@ export class Integration {
       // If this fails, it is repeated before a container falls asleep.
       this.descriptions.sleeper.attachments.catchUp(true).catch(ignore);
     }
+    notePredecessors(records, this.context.host.grandfathering, snapshot).catch(this.#failed);
     if (!isDeepStrictEqual(snapshot.networks, before?.networks)) this.#reviews.cause();
     this.#dropped.review();
     this.comparison.changed(before === null);
@@ -339,6 +341,7 @@ export class Integration {
         get: (project) => records.conversions.get(project) ?? null,
         set: (project, conversion, keepsClosed) =>
           setConversion(records, project, conversion, keepsClosed).then(() => this.#closures.review()),
+        keepRules: (project, services, networks) => expectSuccessors(records, project, services, networks),
         isClosed: (project) => this.#closures.hasProject(project),
         masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
         firewallRules: (question) => firewallRules(context, context.firewalls, question),

@@ -25,6 +25,7 @@ import type { Inspected } from "./mirror/answers.ts";
 import { type DockerApi, ifRefused, ifUnknown } from "./mirror/api.ts";
 import { serviceNames } from "./networks/swarm.ts";
 import type { DockerRecords } from "./records.ts";
+import { originOfInspected, type Predecessors } from "./successions.ts";
 
 /** Compose sets it for each container, and for no image. */
 const COMPOSE_HASH_LABEL = "com.docker.compose.config-hash";
@@ -57,7 +58,7 @@ export interface SortedLabels {
   /** Those that the user has given. */
   readonly labels: Labels;
   readonly doubtful?: Doubtful;
-  /** When Docker created the container with these labels: for a hook, that of its service. Undefined: Docker doesn't say. */
+  /** When Docker created the container with these labels, or its predecessor. For a hook, that is its service's. Undefined: it is unknown. */
   readonly createdAt: string | undefined;
 }
 
@@ -68,13 +69,13 @@ type FindContainer = (id: string) => Promise<LabelledContainer | null>;
 /** `id`: Docker's id of the container. */
 export async function sortLabels(
   api: Api,
-  records: Pick<DockerRecords, "givenLabels" | "setGivenLabels">,
+  records: Pick<DockerRecords, "givenLabels" | "setGivenLabels"> & Predecessors,
   id: string,
   container: LabelledContainer,
   find: FindContainer = (other) => api.get<LabelledContainer>(`/containers/${encodeURIComponent(other)}/json`).catch(ifUnknown),
 ): Promise<SortedLabels> {
   const all = container.Config.Labels ?? {};
-  if (Object.keys(all).length === 0) return { labels: {}, createdAt: container.Created };
+  if (Object.keys(all).length === 0) return { labels: {}, createdAt: originOfInspected(records, id, container) };
   let given = records.givenLabels(id) ?? null;
   if (given === null) {
     given = await givenKeys(api, container);
@@ -92,7 +93,7 @@ export async function sortLabels(
   const labels = { ...ofService.labels, ...own.labels };
   // A hook's own image can't widen the lists of its service.
   const others = divide({ ...own.others, ...ofService.others }, Object.keys(labels)).others;
-  const createdAt = (service ?? container).Created;
+  const createdAt = originOfInspected(records, service?.id ?? id, service ?? container);
   if (Object.keys(others).length === 0) return { labels, createdAt };
   const sure = namesBy(container, labels);
   const names = namesBy(container, all).filter((name) => !sure.includes(name));

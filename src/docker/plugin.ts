@@ -168,11 +168,11 @@ export class DockerPlugin {
     this.#options = options;
   }
 
-  /** `store` only contains what the plugin stores. */
-  async serve(host: DockerHost, store: Store): Promise<void> {
+  /** `store` only contains what the plugin stores. `boot` differs for each boot of the host. */
+  async serve(host: DockerHost, store: Store, boot?: string): Promise<void> {
     const { path, docker, clusterPort, log, firewalls, lookMs = LOOK_MS, kernel = containerKernel } = this.#options;
     this.#shown = host.names.shown;
-    const records = await DockerRecords.open(store);
+    const records = await DockerRecords.open(store, boot);
     const context = { host, docker, records, log, kernel, firewalls, clusterPort, lookMs, driver: basename(path, ".sock") };
     const settings = (): DockerSettings => docker.dockerd.settings();
     this.#parts = new Integration({ ...context, settings, networkName: (id) => docker.networkName(id) });

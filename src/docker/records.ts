@@ -151,6 +151,15 @@ const closure = z.object({
   lists: z.array(z.object({ direction: z.enum(["egress", "ingress"]), network: z.string().exactOptional() })),
 });
 export type Closure = Readonly<z.infer<typeof closure>>;
+/** By its place: a container or network from before an upgrade, or its successor (successions.ts). `boot`: in which it was last in use. */
+const predecessor = z.object({
+  id: z.string(),
+  settings: z.string(),
+  createdAt: z.string(),
+  boot: z.string(),
+  /** `weft project convert` or `apply` is about to replace it. */
+  isReplaced: z.literal(true).exactOptional(),
+});
 /** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
 const released = z.object({ groups: z.unknown() });
 /** If there are more, the oldest are forgotten. */
@@ -172,6 +181,7 @@ const TABLES = {
   "conversion/": conversion,
   "returned/": returned,
   "closure/": closure,
+  "predecessor/": predecessor,
   "released/": released,
   "engine/docker": engine,
   "engine/installation": installation,
@@ -197,10 +207,13 @@ export class DockerRecords {
   readonly conversions: ReadonlyMap<string, Row<"conversion/">> = this.#tables["conversion/"];
   readonly returned: ReadonlyMap<string, Row<"returned/">> = this.#tables["returned/"];
   readonly closures: ReadonlyMap<string, Closure> = this.#tables["closure/"];
+  readonly predecessors: ReadonlyMap<string, Row<"predecessor/">> = this.#tables["predecessor/"];
+  /** Differs for each boot of the host. */
+  readonly boot: string;
 
   /** `store` contains nothing else. */
-  static async open(store: Store): Promise<DockerRecords> {
-    const records = new DockerRecords(store);
+  static async open(store: Store, boot = ""): Promise<DockerRecords> {
+    const records = new DockerRecords(store, boot);
     const { entries, damaged } = await store.survey("");
     for (const { key } of damaged) records.#damaged.add(key);
     for (const { key, value } of entries.toSorted((a, b) => a.revision - b.revision)) {
@@ -215,8 +228,9 @@ export class DockerRecords {
     return records;
   }
 
-  private constructor(store: Store) {
+  private constructor(store: Store, boot: string) {
     this.#store = store;
+    this.boot = boot;
   }
 
   /** Stores the record, and then remembers it. Null deletes it. */
@@ -304,6 +318,10 @@ export class DockerRecords {
   /** `record` null: the container has run, or was removed. */
   setFailedStart(container: string, record: FailedStart | null): Promise<void> {
     return this.#setAtOnce("failed/", container, record);
+  }
+
+  setPredecessor(place: string, record: Row<"predecessor/"> | null): Promise<void> {
+    return this.#setAtOnce("predecessor/", place, record);
   }
 
   setClosure(container: string, record: Closure | null): Promise<void> {

@@ -139,6 +139,7 @@ const refusedMethods = (api: Api): (() => Promise<unknown>)[] => [
   () => api.project.checkMasquerade({ project: "shop", network: "shop_default" }),
   () => api.project.checkFirewall({ network: "shop_default" }),
   () => api.project.checkPorts({}),
+  () => api.project.keepRules({}),
   () => api.node.startSession({ socketPath: "/nowhere" }),
   () => api.cluster.moveStore({ etcd: {} }),
   () => api.staticPeer.add({ address: "192.0.2.1", espTransport: "raw" }),

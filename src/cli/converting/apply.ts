@@ -7,9 +7,9 @@ import { type Environment, runProgram } from "../docker-programs.ts";
 import type { CliSession } from "../session.ts";
 import { check, type Fault } from "./check.ts";
 import { newProblems, problems, refusals } from "./daemon.ts";
-import { writePlan } from "./plan.ts";
+import { servicesOf, writePlan } from "./plan.ts";
 import { type Patience, patiently } from "./questions.ts";
-import { type Conversion, recordConversion } from "./record.ts";
+import { type Conversion, keepRules, recordConversion } from "./record.ts";
 import { HOOK_FAILURE, type Job, recreate, start, startGuests, stoppedWarnings } from "./recreate.ts";
 import { subnetChanges } from "./subnets.ts";
 
@@ -37,6 +37,8 @@ async function recreateAndRecord(session: CliSession, job: Job, interrupted?: Ab
   if (side === "from" && plan.to.conversion !== null) await record(plan.to.conversion);
   const known = plan.from.conversion ?? (side === "from" ? plan.to.conversion : null);
   if (known !== null) await record({ ...known, networks: [] });
+  const networks = plan.networks.map((one) => one.name);
+  await keepRules(session, { project: name, services: servicesOf(plan.containers), networks }).catch(tolerated);
   await recreate(job, interrupted);
   await record(plan[side].conversion);
 }

@@ -1,9 +1,11 @@
 // What converting tells the daemon, and asks it about a network's options and the project's id. After an upgrade, the daemon may still be
 // of a version that has none of these calls. It then remembers nothing.
+
 import type { CheckFirewallRequest } from "../../api/generated/weft/v1/CheckFirewallRequest.ts";
 import type { CheckFirewallResponse__Output } from "../../api/generated/weft/v1/CheckFirewallResponse.ts";
 import type { CheckPortsRequest } from "../../api/generated/weft/v1/CheckPortsRequest.ts";
 import type { ClosingPorts__Output } from "../../api/generated/weft/v1/ClosingPorts.ts";
+import type { KeepRulesRequest } from "../../api/generated/weft/v1/KeepRulesRequest.ts";
 import { WeftError } from "../../base/errors.ts";
 import type { CliSession } from "../session.ts";
 
@@ -44,6 +46,11 @@ export async function recordConversion(
 ): Promise<void> {
   const message = conversion && { ...conversion, networks: [...conversion.networks] };
   await session.client.call("project", "SetConversion", { name: project, conversion: message, keepClosed }).catch(ifOlderDaemon);
+}
+
+/** Tells the daemon what is about to be recreated, so that what is from before an upgrade keeps its rules. */
+export async function keepRules(session: CliSession, request: KeepRulesRequest): Promise<void> {
+  await session.client.call("project", "KeepRules", request).catch(ifOlderDaemon);
 }
 
 /** Asks which firewall rules depend on what a network loses. Null: the daemon is too old to say. */

@@ -99,6 +99,8 @@ export interface Conversions {
   get(project: string): Conversion | null;
   /** Null forgets it. `keepsClosed`: see SetConversionRequest in proto/weft/v1/project.proto. */
   set(project: string, conversion: Conversion | null, keepsClosed?: boolean): Promise<void>;
+  /** See KeepRulesRequest in proto/weft/v1/project.proto. */
+  keepRules(project: string, services: readonly string[], networks: readonly string[]): Promise<void>;
   /** Reports whether Weft closes or stops one of the project's containers for its allowlist. */
   isClosed(project: string): boolean;
   /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */

@@ -5,6 +5,7 @@
 //
 // Docker doesn't wait for any of this, so a container can be open for a moment. To keep that short, the verdict is reached when the
 // container is created, and the rules follow Docker's files instead of its events. They stay as they are while Docker can't be read.
+
 import { isDeepStrictEqual } from "node:util";
 import { systemTimers } from "../../base/clock.ts";
 import { orNull } from "../../base/errors.ts";
@@ -17,9 +18,10 @@ import type { Labels } from "../../projects/labels.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { sortLabels } from "../labels.ts";
-import { createdAt, endpointsOf, isRunning, type Listed, nameOf } from "../mirror/answers.ts";
+import { endpointsOf, isRunning, type Listed, nameOf } from "../mirror/answers.ts";
 import type { Snapshot } from "../mirror/mirror.ts";
 import type { Closure } from "../records.ts";
+import { originOfListed } from "../successions.ts";
 import { hostEndsOf, placesOf } from "./places.ts";
 import { closureWarning } from "./report.ts";
 import { isOnWeft, listsAmong, verdictOn } from "./verdict.ts";
@@ -120,14 +122,15 @@ export class Closures {
 
   /** Docker's list lacks the `driver_opts`. A host may have thousands of containers that have exited, so those are left out. */
   async #inspectAll(): Promise<void> {
-    const { docker, host } = this.#context;
+    const { docker, host, records } = this.#context;
     const { snapshot } = docker;
     if (snapshot === null) return;
     const listed = new Set(snapshot.containers.map(({ Id }) => Id));
     for (const id of this.#options.keys()) if (!listed.has(id)) this.#options.delete(id);
     for (const container of snapshot.containers) {
       if (container.State === "exited" || this.#optionsOf(container) !== undefined) continue;
-      if (isOnWeft(this.#context, snapshot, container) || host.grandfathering.predates("0.8.0", createdAt(container))) continue;
+      if (isOnWeft(this.#context, snapshot, container) || host.grandfathering.predates("0.8.0", originOfListed(records, container)))
+        continue;
       // After a failure, the next snapshot tries again.
       const answer = await docker.details(container.Id).catch(() => null);
       if (answer === null) continue;

@@ -6,15 +6,17 @@
 //
 // A misspelt or empty list counts too, as on Weft's networks, where it fails the start. These don't count: a list that is older than this
 // rule, one with `weft.audit`, one from the image, and those of a project that `weft project convert` has taken back to the bridge.
+
 import { orNull } from "../../base/errors.ts";
 import { AUDIT_LABEL, isAudit } from "../../policy/audit.ts";
 import type { Labels } from "../../projects/labels.ts";
 import { LIST_LABELS, misspeltLists } from "../../records/label-spelling.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
-import { createdAt, type Listed, type NetworkAnswer, ownerAmong, ownerOf } from "../mirror/answers.ts";
+import { type Listed, type NetworkAnswer, ownerAmong, ownerOf } from "../mirror/answers.ts";
 import type { Snapshot } from "../mirror/mirror.ts";
 import type { Closure } from "../records.ts";
+import { originOfListed, originOfNetwork } from "../successions.ts";
 
 type Context = Pick<DockerContext, "host" | "records" | "docker" | "driver">;
 type List = Closure["lists"][number];
@@ -42,15 +44,16 @@ function networksOf({ docker }: Context, snapshot: Snapshot, container: Listed):
 export const isOnWeft = (context: Context, snapshot: Snapshot, container: Listed): boolean =>
   networksOf(context, snapshot, container).some(({ Id, Driver }) => Driver === context.driver || context.records.networks.has(Id));
 
-function ownLists({ host }: Context, snapshot: Snapshot, container: Listed, { labels, options }: Written): List[] {
-  if (host.grandfathering.predates("0.8.0", createdAt(container)) || orNull(() => isAudit(labels[AUDIT_LABEL]))) return [];
+function ownLists({ host, records }: Context, snapshot: Snapshot, container: Listed, { labels, options }: Written): List[] {
+  if (host.grandfathering.predates("0.8.0", originOfListed(records, container)) || orNull(() => isAudit(labels[AUDIT_LABEL]))) return [];
   // Compose files often give all services the same labels. The list of the namespace's owner then applies to its sidecars, too.
   const ofOwner = ownerAmong(snapshot.containers, container)?.Labels ?? {};
   return [...listsAmong(Object.fromEntries(Object.entries(labels).filter(([key, text]) => ofOwner[key] !== text))), ...options];
 }
 
-function networkLists({ host }: Context, { Name, Created, Labels, Options }: NetworkAnswer): List[] {
-  if (host.grandfathering.predates("0.8.0", Created)) return [];
+function networkLists({ host, records }: Context, network: NetworkAnswer): List[] {
+  const { Name, Labels, Options } = network;
+  if (host.grandfathering.predates("0.8.0", originOfNetwork(records, network))) return [];
   return listsAmong({ ...Labels, ...Options }).map((list) => ({ ...list, network: Name }));
 }
 

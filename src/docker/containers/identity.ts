@@ -26,7 +26,7 @@ export const bare = (name: string): string => name.replace(/^\//, "");
 interface Found {
   /** Docker's id of the container. */
   readonly id: string;
-  readonly container: LabelledContainer & { readonly Created?: string; readonly Config: { readonly Hostname: string } };
+  readonly container: LabelledContainer & { readonly Config: { readonly Hostname: string } };
   readonly sorted: SortedLabels;
   readonly hosts: readonly ExtraHost[];
   readonly network: Id;
@@ -37,13 +37,13 @@ export function descriptionOf({ id, container, sorted, hosts, network, aliases }
   const { Hostname: hostname } = container.Config;
   // `docker ps` shows it, and Docker's own resolver answers to it. Without `--hostname`, it is the host name.
   const shownId = hostname === shortId(id) ? [] : [shortId(id)];
-  const { labels, doubtful } = sorted;
+  const { labels, doubtful, createdAt } = sorted;
   return {
     name: bare(container.Name),
     hostname,
     labels,
     ...(doubtful && { doubtful }),
-    ...(container.Created && { containerCreatedAt: container.Created }),
+    ...(createdAt && { containerCreatedAt: createdAt }),
     extraHosts: hosts,
     exposed: exposedPorts(container),
     network,
@@ -102,7 +102,7 @@ export async function identify(
   const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
   // An older container may use a server outside that has the name of a service without containers.
-  const composeOutline = host.grandfathering.predates("0.8.0", container.Created) ? undefined : await readOutline(sorted.labels);
+  const composeOutline = host.grandfathering.predates("0.8.0", sorted.createdAt) ? undefined : await readOutline(sorted.labels);
   const description = { ...whole, labels, ...(composeOutline && { composeOutline }), ...(!isComplete && { isProvisional: true as const }) };
   return { ...sources, description, places: stored.places };
 }

@@ -12,8 +12,9 @@ import { recreateCommand, recreateNetwork, recreateSteps } from "../../diagnosti
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
-import { createdAt, endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
+import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
 import type { FailedStart } from "../records.ts";
+import { originOfListed } from "../successions.ts";
 import type { Compared } from "./comparison.ts";
 import { ofDroppedNetworks, ofLostSettings, reconnection } from "./loss-reports.ts";
 
@@ -108,7 +109,7 @@ function ofIdleLabels({ docker, records, host }: DockerContext, { container, sta
   const what = [...(labels.length > 0 ? ["labels"] : []), ...(options.length > 0 ? ["driver_opts"] : [])].join(" and ");
   const warn = diagnostic("labels-without-network", name);
   const keys = [...labels, ...options];
-  const isSpared = keys.some((key) => lists.includes(key)) && host.grandfathering.predates("0.8.0", createdAt(container));
+  const isSpared = keys.some((key) => lists.includes(key)) && host.grandfathering.predates("0.8.0", originOfListed(records, container));
   const later = isSpared ? ", and Weft would close or stop a new container with this allowlist" : "";
   return warn`the ${what} of container ${name} (${keys.join(", ")}) have no effect${later}, because ${whyElsewhere(docker, container, owner)}`;
 }

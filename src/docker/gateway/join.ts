@@ -32,6 +32,8 @@ interface Request extends Pick<Message<typeof join>, "Options"> {
   readonly network: NetworkRecord;
   readonly namespacePath: string;
   readonly lists: OwnLists;
+  /** See SortedLabels. Undefined: the container isn't identified yet. */
+  readonly createdAt?: string | undefined;
 }
 
 const FULL = `the subnet of ${GATEWAY_BRIDGE} is full. The ports still work. To list them, recreate that network with a larger subnet`;
@@ -63,7 +65,7 @@ export async function planJoin(plugin: Plugin, request: Request): Promise<JoinPl
   const path = await pathOf(plugin, request, container);
   if (path.path !== "gateway") await plugin.gatewayBridge?.settled();
   refuseOpenWay(plugin, request, path, known);
-  if (known !== null && !plugin.host.grandfathering.predates("0.8.0", known.createdAt)) {
+  if (known !== null && !plugin.host.grandfathering.predates("0.8.0", request.createdAt ?? known.createdAt)) {
     refuseDockersLan(request, known);
     refuseNetAdmin(plugin, request, path, known);
   }

@@ -18,6 +18,7 @@ import { type ComposeNames, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { PROMPT_MS } from "../mirror/api.ts";
 import type { DockerMirror } from "../mirror/mirror.ts";
+import { originOfNetwork } from "../successions.ts";
 import { noteKind } from "./network-kinds.ts";
 import type { DockerNetworks } from "./networks.ts";
 
@@ -28,14 +29,14 @@ export interface ProjectOfNetwork extends ComposeNames {
   readonly labels: Labels;
 }
 
-type Asking = Pick<DockerContext, "host"> & { readonly docker: Pick<DockerMirror, "network"> };
+type Asking = Pick<DockerContext, "host" | "records"> & { readonly docker: Pick<DockerMirror, "network"> };
 
 /** Rejects within seconds, so Docker may be waiting for Weft. */
-export async function projectOfNetwork({ docker, host }: Asking, id: string): Promise<ProjectOfNetwork> {
+export async function projectOfNetwork({ docker, host, records }: Asking, id: string): Promise<ProjectOfNetwork> {
   const answer = await within(systemTimers, PROMPT_MS, docker.network(id));
   if (answer === null) throw new Error(`Docker's API hasn't described it within ${PROMPT_MS / 1000} s`);
-  const { Name, Created, Labels } = answer;
-  const labels = host.grandfathering.predates("0.8.0", Created) ? {} : (Labels ?? {});
+  const { Name, Labels } = answer;
+  const labels = host.grandfathering.predates("0.8.0", originOfNetwork(records, answer)) ? {} : (Labels ?? {});
   return { project: Labels?.[PROJECT_LABEL] || Name, composeName: Name, projectId: Labels?.[ID_LABEL], labels };
 }
 

@@ -22,6 +22,7 @@ import {
   userNetworksOf,
 } from "../mirror/answers.ts";
 import { DockerRefusal, DockerTimeout, PATIENT_MS } from "../mirror/api.ts";
+import { originOfListed } from "../successions.ts";
 import { dataPaths } from "./data-paths.ts";
 
 /** Compose also writes its project and service into the images that it builds, but not the hash. */
@@ -60,7 +61,7 @@ export async function composeLayout(context: DockerContext, project: string): Pr
     const { Id, Labels } = members[0]!;
     const audited = /^true$/i.test(Labels?.[AUDIT_LABEL] ?? "") && records.givenLabels(Id)?.includes(AUDIT_LABEL) === true;
     const hasData = members.some((one) => withData.has(one));
-    const hasOlderRules = host.grandfathering.predates("0.8.0", inspected?.Created);
+    const hasOlderRules = host.grandfathering.predates("0.8.0", originOfListed(records, members[0]!));
     if (inspected !== null)
       services.push({ name, audited, hasData, hasOlderRules, sharesWith: owner ? serviceOf(owner) : "", ...describe(members, inspected) });
   }

@@ -134,6 +134,7 @@ export function checksOf(controller: Pick<Controller, "networks" | "services">):
       SetConversion: refuseConverting,
       CheckMasquerade: refuseConverting,
       CheckFirewall: refuseConverting,
+      KeepRules: refuseConverting,
       CheckPorts: refuseConverting,
     },
     node: {

@@ -30,6 +30,7 @@ beforeEach(async () => {
     get: () => null,
     set: async () => {},
     isClosed: () => false,
+    keepRules: async () => {},
     masqueradeObstacle: async () => null,
     firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [], zones: [] }),
     closingPorts: (question) => closingPorts(question),

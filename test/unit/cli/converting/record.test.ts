@@ -45,6 +45,7 @@ it("passes a conversion and an obstacle unchanged", async () => {
       get: (project) => stored.get(project) ?? null,
       set: async (project, conversion) => void stored.set(project, conversion),
       isClosed: () => false,
+      keepRules: async () => {},
       masqueradeObstacle: async ({ project, composeName }, isForCluster) => (isForCluster ? `${project} ${composeName}` : null),
       firewallRules: async () => ({ interfaceName: "", interfaceChains: [], addresses: [], zones: [] }),
       closingPorts: async () => [],
