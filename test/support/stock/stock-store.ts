@@ -47,7 +47,7 @@ services:
       - sh
       - -ec
       - |
-        ${POSTGRES}/initdb --no-sync --no-locale -U postgres -A trust /tmp/data
+        [ -d /tmp/data ] || ${POSTGRES}/initdb --no-sync --no-locale -U postgres -A trust /tmp/data
         echo host all all all trust >> /tmp/data/pg_hba.conf
         exec ${POSTGRES}/postgres -D /tmp/data -h '*' -k /tmp
   cache:
