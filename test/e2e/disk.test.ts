@@ -5,10 +5,10 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { ordered } from "../../src/nat/nft.ts";
 import { Daemon } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { DiskDouble } from "../support/failures/disk-double.ts";
+import { rulesetOf } from "../support/firewalls/ruleset.ts";
 import { type Host, Lab, must, namespaceMounts } from "../support/hosts.ts";
 import { wording } from "../support/wording.ts";
 
@@ -56,7 +56,7 @@ async function host(): Promise<unknown> {
     mounts: namespaceMounts(daemon.stateDir).sort(),
     links: (await daemon.host.links()).map(({ ifname }) => ifname).sort(),
     inside: (await one.links()).map(({ ifname }) => ifname).sort(),
-    rules: ordered(await daemon.host.must(["nft", "-s", "list", "ruleset"])),
+    rules: await rulesetOf(daemon.host),
     files: ["netns", "sandboxes"].map((name) => readdirSync(join(daemon.stateDir, name)).sort()),
     sandboxes: sandboxes.map(({ name }) => name),
   };

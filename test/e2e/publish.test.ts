@@ -102,7 +102,7 @@ describe("publishing", () => {
       // Each network's answers reach only its own clients.
       expect(await ask(host, loopback, 9200)).toMatch(/^(10\.80\.2\.1|fd00:80:2::1)$/);
     }
-    expect((await rules()).length).toBeLessThan(9000);
+    expect((await host.must(["nft", "-s", "list", "table", "inet", "weft"])).length).toBeLessThan(8400);
     expect(daemon.openFds()).toBeLessThan(200);
     await create("b", "--network", "web", "-p", "9100-9101:80");
     expect(await daemon.must("port", "b", "80")).toBe("0.0.0.0:9101\n[::]:9101");

@@ -3,8 +3,8 @@
 //   out (192.0.2.2, 2001:db8::2) ── eth0 (192.0.2.1, 2001:db8::1) weft: daemon, sandboxes
 
 import { afterAll, afterEach, beforeAll, beforeEach, onTestFinished } from "vitest";
-import { ordered } from "../../../src/nat/nft.ts";
 import { Daemon, type DaemonOptions } from "../daemon.ts";
+import { rulesetOf } from "../firewalls/ruleset.ts";
 import { type Background, type Host, Lab } from "../hosts.ts";
 import { furnish } from "../worlds/choice.ts";
 
@@ -35,7 +35,7 @@ export async function routedHost(options: Pick<DaemonOptions, "env" | "args"> = 
     const [host, outside] = [await lab.host("weft"), await lab.host("out")];
     await lab.wire([host, "eth0", `${HOST4}/24`, `${HOST6}/64`], [outside, "eth0", `${OUTSIDE4}/24`, `${OUTSIDE6}/64`]);
     await host.must(["nft", "add table ip mine; add chain ip mine c { type filter hook input priority 5; }"]);
-    const rules = async (): Promise<string> => ordered(await host.must(["nft", "-s", "list", "ruleset"]));
+    const rules = (): Promise<string> => rulesetOf(host);
     await furnish(lab, host); // may add rules
     const before = await rules();
     return { lab, host, outside, before, rules, daemon: await Daemon.start(lab, host, options) };

@@ -1,0 +1,11 @@
+// A host's nftables rules, in a form that can be compared. The kernel lists tables in the order of their creation, which has no effect.
+import { ordered } from "../../../src/nat/nft.ts";
+import type { Host } from "../hosts.ts";
+
+export async function rulesetOf(host: Host): Promise<string> {
+  const listing = ordered(await host.must(["nft", "-s", "list", "ruleset"]));
+  return listing
+    .split(/^(?=table )/m)
+    .sort()
+    .join("");
+}
