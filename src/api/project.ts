@@ -30,6 +30,7 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     return {
       ...layout,
       hostSubnets: projects.hostSubnets(),
+      trustsContainers: projects.trustsContainers(),
       sites: projects.sitePorts(),
       elsewhere: projects.namesElsewhere(name),
       conversion,

@@ -38,3 +38,6 @@ export const lackedDaemon = (error: string): boolean => error.includes(INTERRUPT
 
 /** Returns the part of it that says why Weft had no address for the container. Null: it failed for another reason. */
 export const refusalIn = (error: string): string | null => NO_ADDRESS.exec(error)?.[0] ?? null;
+
+/** Returns what a plugin has said, if Docker passes that on in this error of a container. */
+export const pluginErrorIn = (error: string): string | undefined => /\bremote: (.+)/s.exec(error)?.[1];

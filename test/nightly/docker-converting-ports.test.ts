@@ -99,6 +99,64 @@ describe("with ufw", () => {
   });
 });
 
+describe("with ufw, and a VPN that has an allowlist", () => {
+  const LIST = 'labels: { weft.egress: "internet:51820/udp" }';
+  const media = (vpn: string, network: string): ReturnType<typeof projectOn> =>
+    projectOn(
+      host,
+      "shop",
+      `services:
+  app: { image: server, init: true, ports: ["8080:80"] }
+  vpn: { image: server, init: true, cap_add: [NET_ADMIN], ports: ["8085:80", "6881:6881/udp"], ${vpn} }
+  client: { image: server, init: true, network_mode: "service:vpn", entrypoint: [/bin/busybox, sh, -c, "exec /bin/busybox sleep $$(/bin/busybox cat /time)"], volumes: ["./time:/time"] }
+networks: { default: { ${network} } }
+`,
+    );
+  const running = async (): Promise<string[]> => (await host.command("ps", "--format", "{{.Names}}")).trim().split("\n").sort();
+  const setTime = (text: string): Promise<string> => host.shell(`echo ${text} >${host.disk}/shop/time`);
+  beforeAll(async () => {
+    world = await dockerHosts(1, [], DOCKER);
+    host = world.hosts[0]!;
+    await installUfw(host, "nft");
+    await shell(host, "ufw --force enable");
+    await Promise.all([host.startWeft(), host.startDocker()]);
+    await serverImage(host, "server", 80);
+    const run = await media("", "");
+    await setTime("9999");
+    await run("docker compose up -d");
+  });
+  afterAll(() => world?.end());
+
+  it("refuses to convert before anything stops, and converts with the printed line", async () => {
+    await media(LIST, "");
+    await refused("convert");
+    const [, line] = /^ {2}(driver_opts: .*)$/m.exec(await project("convert").catch((error: Error) => error.message))!;
+    await media(LIST, line!);
+    await shell(host, (await refused("convert")).join("\n"));
+    expect(await project("convert")).toContain("works as before");
+    expect(await answers(host, 8085)).toBe(true);
+  });
+
+  it("starts the refused VPN and its sidecar with `apply`, also after a first attempt has gone back", async () => {
+    await shell(host, "ufw delete allow 8080/tcp; ufw delete allow 8085/tcp; ufw delete allow 6881/udp");
+    await (await media("", "driver: weft"))("docker compose down && docker compose up -d");
+    await expect((await media(LIST, "driver: weft"))("docker compose up -d")).rejects.toThrow("weft project apply");
+    await media(LIST, `driver: weft, ${GATEWAY}`);
+    const commands = await refused("apply");
+    expect(commands.toSorted()).toEqual(["ufw allow 6881/udp", "ufw allow 8080/tcp", "ufw allow 8085/tcp"]);
+    await shell(host, commands.join("\n"));
+
+    await setTime("never");
+    await expect(project("apply")).rejects.toThrow(/is back in its previous state.*shop-client-1 has ended/s);
+    expect(await running()).toEqual(["shop-app-1"]);
+
+    await setTime("9999");
+    expect(await project("apply")).toContain("which it had kept from starting");
+    expect(await running()).toEqual(["shop-app-1", "shop-client-1", "shop-vpn-1"]);
+    expect(await answers(host, 8085)).toBe(true);
+  });
+});
+
 describe("with a final REJECT", () => {
   const RULES =
     "for t in iptables ip6tables; do $t -A INPUT -i lo -j ACCEPT; $t -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT; done";

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Container, networksOf } from "../compose/docker.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
-import type { Before } from "./plan.ts";
+import { type Before, startedOn } from "./plan.ts";
 import { answers, hostPortOf } from "./ports.ts";
 import { type Job, networksWithoutName, replicas } from "./recreate.ts";
 
@@ -60,6 +60,8 @@ async function faultOf(before: Before, now: Container | undefined, env: Environm
   const { Status, Running, ExitCode, Error: refusal } = now.State;
   if (!Running && refusal !== "") return fault(`didn't start: ${refusal}`, true);
   if (before.state === "unsteady") return null;
+  // It hasn't run before, so it may be a job.
+  if (before.unstarted !== undefined && Status === "exited" && ExitCode === 0) return null;
   if (!Running) return fault(Status === "created" ? "didn't start" : `has ended with exit code ${ExitCode}`, true);
   if (Status === "restarting") return fault(`keeps ending with exit code ${ExitCode}`, false);
   const lost = Object.keys(before.endpoints).find((name) => !networksOf(now).includes(name));
@@ -72,7 +74,7 @@ async function faultOf(before: Before, now: Container | undefined, env: Environm
 
 /** Returns what is still wrong when the signal aborts, or as soon as waiting won't help. */
 export async function check(job: Job, env: Environment, signal: AbortSignal): Promise<Fault[]> {
-  const running = job.plan.containers.filter(({ state }) => state !== "stopped");
+  const running = startedOn(job.plan, job.side);
   const passed = new Set<string>();
   const announced = new Set<string>();
   const beganMs = Date.now();

@@ -8,8 +8,7 @@ import type { Project } from "../compose/project.ts";
 import { keptSubnetsOf } from "./firewall.ts";
 import { refusal } from "./refusal.ts";
 import type { Request } from "./request.ts";
-import { type NetworkChange, type Scope, spans } from "./scope.ts";
-import { isAsleep } from "./sleepers.ts";
+import { type NetworkChange, type Scope, spans, willRun } from "./scope.ts";
 
 function plannedNetwork(config: Config, network: NetworkChange): PlannedNetwork {
   const { key, name, to } = network;
@@ -48,7 +47,7 @@ export function refuseClosing(project: Pick<Project, "name">, closing: readonly 
 /** Throws if other machines would lose a published port. Returns notes about the ports that a rule of their own closes on purpose. */
 export async function requireOpenPorts(request: Request, config: Config, scope: Scope): Promise<string[]> {
   const serving = scope.containers.filter(
-    (one) => (one.State.Running || isAsleep(request.facts.sleepers, one)) && Object.keys(one.HostConfig.PortBindings ?? {}).length > 0,
+    (one) => willRun(request.facts, scope, one) && Object.keys(one.HostConfig.PortBindings ?? {}).length > 0,
   );
   if (serving.length === 0) return [];
   const closing = await request.checkPorts({

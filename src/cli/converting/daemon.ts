@@ -1,4 +1,5 @@
 // What converting asks Weft's daemon.
+import type { DescribeProjectResponse__Output } from "../../api/generated/weft/v1/DescribeProjectResponse.ts";
 import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
 import type { Service__Output } from "../../api/generated/weft/v1/Service.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -13,6 +14,7 @@ import type { Job } from "./recreate.ts";
 import { findSleepers, type Sleepers } from "./sleepers.ts";
 
 export interface DaemonFacts {
+  readonly layout: DescribeProjectResponse__Output;
   /** Compose's names of the services that have data. */
   readonly withData: readonly string[];
   readonly sleepers: Sleepers;
@@ -58,6 +60,7 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
   const { policies = 0, owners = [], id = "", sharing } = projects.find(({ name }) => name === project) ?? {};
   const prefix = `${project}/`;
   return {
+    layout,
     withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
     sleepers: await findSleepers(session),
     domains: [...new Set(services.flatMap(({ domains }) => domains.map(({ name }) => name)))],

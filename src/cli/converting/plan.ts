@@ -8,6 +8,7 @@ import { cannotWrite, forbidden } from "../../base/errors.ts";
 import { apartFromWeft, type Config } from "../compose/config.ts";
 import { type Container, type Endpoint, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
 import { answeringPorts } from "./ports.ts";
+import { wasRefused } from "./unstarted.ts";
 
 const drivers = z.object({ driver: z.string(), ipam: z.string() });
 const endpoints = z.record(z.string(), z.custom<Endpoint>());
@@ -20,6 +21,8 @@ const before = z.object({
   replica: z.string(),
   /** "unsteady": it is started again, but needn't stay up, because it kept crashing or may sleep. */
   state: z.enum(["healthy", "running", "unsteady", "stopped"]),
+  /** Set if it is only stopped because Weft has refused its start, or that of a container for which it waits (unstarted.ts). */
+  unstarted: z.enum(["refused", "waiting"]).optional(),
   ports: z.array(z.object({ port: z.string(), binding: z.number(), address: z.string() })),
   /** The volumes' names by their paths. */
   volumes: z.record(z.string(), z.string()),
@@ -102,6 +105,10 @@ export const digestOf = (config: Config): string => createHash("sha256").update(
 
 export const servicesOf = (containers: readonly Before[]): string[] => [...new Set(containers.map(({ service }) => service))].sort();
 
+/** The containers that must have been started on this side. */
+export const startedOn = ({ containers }: Plan, side: Side): Before[] =>
+  containers.filter(({ state, unstarted }) => state !== "stopped" || (side === "to" && unstarted !== undefined));
+
 export const volumesIn = ({ Mounts }: Container): Record<string, string> =>
   Object.fromEntries((Mounts ?? []).flatMap(({ Type, Name = "", Destination }) => (Type === "volume" ? [[Destination, Name]] : [])));
 
@@ -135,9 +142,11 @@ export interface Expected {
   readonly maySleep: boolean;
   /** Weft has stopped or paused it, and wouldn't wake its successor. */
   readonly isAsleep: boolean;
+  /** It is only down because Weft has refused a start. */
+  readonly isUnstarted: boolean;
 }
 
-export async function beforeOf(container: Container, { mayClose, maySleep, isAsleep }: Expected): Promise<Before> {
+export async function beforeOf(container: Container, { mayClose, maySleep, isAsleep, isUnstarted }: Expected): Promise<Before> {
   const state = isAsleep ? "unsteady" : stateOf(container, maySleep);
   return {
     id: container.Id,
@@ -145,6 +154,7 @@ export async function beforeOf(container: Container, { mayClose, maySleep, isAsl
     service: serviceOf(container),
     replica: replicaOf(container),
     state,
+    ...(isUnstarted && { unstarted: wasRefused(container) ? "refused" : "waiting" }),
     ports: ["healthy", "running"].includes(state) && !mayClose ? await answeringPorts(container) : [],
     volumes: volumesIn(container),
     sharesNamespace: sharesNamespace(container),

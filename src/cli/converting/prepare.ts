@@ -26,8 +26,9 @@ import { beforeOf, digestOf, guestOf, type Plan } from "./plan.ts";
 import { previousSettings } from "./previous.ts";
 import type { Conversion } from "./record.ts";
 import { attachedRefusal, byHand, heldLines, inPanel, onAllHosts, refusal } from "./refusal.ts";
+import { requireAcceptedStarts } from "./refused-starts.ts";
 import type { Request } from "./request.ts";
-import { isIdChange, type Scope, scopeOf } from "./scope.ts";
+import { isIdChange, type Scope, scopeOf, willRun } from "./scope.ts";
 import { isAsleep } from "./sleepers.ts";
 
 export interface Prepared {
@@ -76,8 +77,9 @@ export async function requireSpace({ docker, project }: Request, plan: Plan, cop
 }
 
 /** Compose can only start all replicas of a service, so Docker would have to start the running ones. */
-async function requireStartable({ project, facts }: Request, { compose, config }: Resolved, { containers }: Scope): Promise<void> {
-  const isUp = (one: Container): boolean => one.State.Running || isAsleep(facts.sleepers, one);
+async function requireStartable({ project, facts }: Request, { compose, config }: Resolved, scope: Scope): Promise<void> {
+  const { containers } = scope;
+  const isUp = (one: Container): boolean => willRun(facts, scope, one);
   const running = containers.filter(isUp).map(serviceOf);
   const stopped = containers.filter((one) => !isUp(one) && running.includes(serviceOf(one)) && needsCompose(config, serviceOf(one)));
   if (stopped.length === 0) return;
@@ -137,6 +139,7 @@ async function planOf(request: Request, resolved: Resolved, scope: Scope, change
         "weft.ingress" in effective || (closesPorts && isEnforced) || scope.networks.some(({ portChanges }) => portChanges.length > 0),
       maySleep: "weft.sleep" in effective,
       isAsleep: isAsleep(facts.sleepers, one),
+      isUnstarted: scope.unstarted.includes(one),
     });
   });
   const guests = scope.guests.map((one) => guestOf(one, scope.networks, isAsleep(facts.sleepers, one)));
@@ -192,6 +195,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   const found = await differences(docker, compared).catch(fail);
   if (found.length > 0) throw await differenceRefusal({ request, resolved, scope, found });
   await requireStartable(request, resolved, scope);
+  await requireAcceptedStarts(request, config, scope);
   await requireKeptRules(request, config, scope);
   const portNotes = await requireOpenPorts(request, config, scope);
   const { files } = compose.invocation;

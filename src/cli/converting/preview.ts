@@ -8,7 +8,7 @@ import type { DaemonFacts } from "./daemon.ts";
 import { MASQUERADE } from "./drivers/settings.ts";
 import { clientNotes, closingNotes, fileNotes } from "./file-notes.ts";
 import { identityNotes } from "./identity-notes.ts";
-import { type Side, servicesOf } from "./plan.ts";
+import { type Side, servicesOf, startedOn } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { heldLines, recreatingLines } from "./refusal.ts";
 import type { Request } from "./request.ts";
@@ -129,6 +129,9 @@ function notes(prepared: Prepared, side: Side, request: Request): string[] {
     ...clientNotes(prepared),
     ...closingNotes(prepared),
     ...(plan.goal !== "bridge" && waiting.length > 0 ? [`Weft's settings in the files take effect: ${waiting.join("; ")}.`] : []),
+    ...(scope.unstarted.length > 0
+      ? [`These containers are down because Weft has refused a start, and now start too: ${scope.unstarted.map(nameOf).join(", ")}.`]
+      : []),
     ...clusterNotes(prepared),
     ...scope.held.flatMap((one) => heldLines(request, one)),
     ...scope.external.map((name) => `The network ${name} keeps its driver, because this project hasn't created it.`),
@@ -141,7 +144,7 @@ export function previewOf(prepared: Prepared, side: Side, request: Request): Pre
   const { plan } = prepared;
   const { project, facts } = request;
   const other = side === "to" ? "from" : "to";
-  const running = servicesOf(plan.containers.filter(({ state }) => state !== "stopped"));
+  const running = servicesOf(startedOn(plan, side));
   const leavesWeft = plan.networks.some((one) => one[other].driver === "weft" && one[side].driver !== "weft");
   const files = Object.keys(plan.to.texts).filter((path) => side === "from" || plan.to.texts[path] !== plan.found[path]);
   return {

@@ -14,7 +14,7 @@ import { stagesOf } from "../compose/stages.ts";
 import { removeSpareCopies } from "./layers/copies.ts";
 import { type Keeper, type Present, requireStillStopped, restoreLayers, saveLayers } from "./layers/keeping.ts";
 import { lackOfSpace, SPACE_ADVICE } from "./layers/space.ts";
-import { type Before, type Plan, type Side, servicesOf, volumesIn } from "./plan.ts";
+import { type Before, type Plan, type Side, servicesOf, startedOn, volumesIn } from "./plan.ts";
 import { restoreSubnets } from "./subnets.ts";
 
 export interface Job extends Keeper {
@@ -217,21 +217,42 @@ export async function startGuests({ docker, plan }: Job): Promise<string[]> {
 /** How Compose says that a `post_start` hook has failed. Its container runs all the same. */
 export const HOOK_FAILURE = / hook exited with status /;
 
-/** Starts what was running. Returns Compose's errors, which only matter if the check finds something, or a hook has failed. */
+/** Only the error of its start tells a refused container from a stopped one, so its successor on the way back needs that error too. */
+async function repeatRefusedStarts(job: Job, signal: AbortSignal): Promise<void> {
+  const all = await replicas(job.docker, job.compose.invocation.name);
+  for (const [service, members] of Map.groupBy(job.plan.containers, (one) => one.service)) {
+    const fresh = members
+      .flatMap(({ replica, unstarted }) => (unstarted === "refused" && all.get(replica)?.[0]) || [])
+      .filter(({ State }) => !State.Running && State.Error === "");
+    if (fresh.length === 0) continue;
+    if (needsCompose(job.config, service)) await up(job, members, ["--detach", "--no-recreate"], signal).catch(() => {});
+    else for (const { Id } of fresh) await job.docker.call("POST", `/containers/${Id}/start`).catch(() => {});
+  }
+}
+
+/** Starts what is to run. Returns Compose's errors, which only matter if the check finds something, or a hook has failed. */
 export async function start(job: Job, signal: AbortSignal): Promise<string[]> {
+  const errors = await startWanted(job, signal);
+  if (job.side === "from") await repeatRefusedStarts(job, signal);
+  return errors;
+}
+
+async function startWanted(job: Job, signal: AbortSignal): Promise<string[]> {
   const { docker, plan, config } = job;
-  const running = plan.containers.filter(({ state }) => state !== "stopped");
+  const running = startedOn(plan, job.side);
   if (running.length === 0) return [];
   job.progress(`Starting ${servicesOf(running).join(", ")}`);
   const errors = new Set<string>();
   const byCompose = (some: readonly Before[], limit: AbortSignal): Promise<unknown> =>
     up(job, some, ["--detach", "--no-recreate"], limit).catch((error: Error) => errors.add(error.message));
   // Compose keeps the order of depends_on, but can't leave out single replicas.
-  const whole = running.filter(({ service }) => !plan.containers.some((one) => one.service === service && one.state === "stopped"));
+  const whole = running.filter(({ service }) => !plan.containers.some((one) => one.service === service && !running.includes(one)));
   for (const some of inStages(job, whole)) await byCompose(some, signal);
   // It also gives up on a service whose dependency is unhealthy, although both may have run like that.
   const all = await replicas(docker, job.compose.invocation.name);
-  for (const [service, members] of Map.groupBy(inStages(job, running).flat(), (one) => one.service)) {
+  // But one that has never run mustn't overtake what it waits for, such as a migration.
+  const due = running.filter((one) => one.unstarted !== "waiting" || !whole.includes(one));
+  for (const [service, members] of Map.groupBy(inStages(job, due).flat(), (one) => one.service)) {
     // Docker 29 would start a container without its network after a failed start.
     const left = members.flatMap(({ replica }) => all.get(replica)?.[0] ?? []).filter(({ State }) => !State.Running && State.Error === "");
     if (left.length === 0) continue;
@@ -249,7 +270,7 @@ export async function stoppedWarnings({ docker, compose, config, plan }: Job): P
   const warnings: string[] = [];
   for (const { name, replica, state } of plan.containers) {
     const now = all.get(replica)?.[0];
-    const [missing] = state === "stopped" && now !== undefined ? await missingSecrets(docker, config, now) : [];
+    const [missing] = state === "stopped" && now?.State.Status === "created" ? await missingSecrets(docker, config, now) : [];
     if (missing !== undefined)
       warnings.push(`${name} is stopped, and only gets ${missing.title} when Compose starts it: don't use \`docker start\` the first time`);
   }

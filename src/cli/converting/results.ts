@@ -2,7 +2,7 @@
 import { shellWord } from "../../base/shell-word.ts";
 import { dockerName, networksIn } from "../compose/config.ts";
 import { networkChanges } from "../compose/differences/networks.ts";
-import { networksOf } from "../compose/docker.ts";
+import { hasStarted, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
 import { COPIES } from "./drivers/settings.ts";
 import { clientNotes, closingNotes, folderNotes, lastingNotes, lostSettingNotes, sharingNotes } from "./file-notes.ts";
 import { identityResult } from "./identity-notes.ts";
@@ -84,12 +84,26 @@ function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: 
   ];
 }
 
+/** A refusal ends Compose's `up`, so it may also have left out containers that don't depend on the refused one. */
+function unstartedLines({ plan }: Prepared, { project }: Request): string[] {
+  const started = plan.containers.filter(({ unstarted }) => unstarted !== undefined);
+  if (started.length === 0) return [];
+  const others = project.containers.filter((one) => !hasStarted(one) && !started.some(({ replica }) => replica === replicaOf(one)));
+  return [
+    `Weft has started ${started.map(({ name }) => name).join(", ")}, which it had kept from starting.`,
+    ...(others.length > 0
+      ? [`These containers have never run, and start with your next \`docker compose up -d\`: ${others.map(nameOf).join(", ")}.`]
+      : []),
+  ];
+}
+
 export function doneLines(prepared: Prepared, side: Side, request: Request, preview: Preview): string[] {
   const held = (prepared.scope?.held ?? []).map((one) => `The network ${one.name} has stayed as it was, because other containers use it.`);
   const outcome = outcomeLines(prepared, side, request, preview);
   return [
     ...held,
     ...strandedLines(prepared, request),
+    ...(side === "to" ? unstartedLines(prepared, request) : []),
     ...outcome,
     ...(side === "to" ? identityResult(prepared, request) : []),
     ...lostSettingNotes(prepared, request),

@@ -20,6 +20,7 @@ import { type Container, type Network, nameOf, networksOf, projectOf, serviceOf,
 import type { Project } from "../compose/project.ts";
 import type { DaemonFacts } from "./daemon.ts";
 import { isAsleep } from "./sleepers.ts";
+import { unstartedAmong } from "./unstarted.ts";
 import { commandFor, type Goal, plainWish, type Wish } from "./wish.ts";
 
 export interface NetworkChange {
@@ -49,6 +50,8 @@ export interface Scope {
   readonly networks: readonly NetworkChange[];
   /** The project's containers that Compose must recreate. */
   readonly containers: readonly Container[];
+  /** Those among them that are only down because Weft has refused a start. They start too. */
+  readonly unstarted: readonly Container[];
   /** Other containers on these networks, all of them stopped. They remember the old network, and couldn't start unless reconnected. */
   readonly guests: readonly Container[];
   /** The networks that stay as they are, because other containers are using them. */
@@ -61,6 +64,10 @@ export interface Scope {
   readonly abandoned: readonly string[];
   readonly obstacles: readonly string[];
 }
+
+/** Reports whether one of the scope's containers is started after the change. */
+export const willRun = ({ sleepers }: Pick<DaemonFacts, "sleepers">, { unstarted }: Scope, container: Container): boolean =>
+  container.State.Running || isAsleep(sleepers, container) || unstarted.includes(container);
 
 export const liveDrivers = ({ Driver, IPAM }: Network): Drivers => ({ driver: Driver, ipam: IPAM.Driver || BRIDGE.ipam });
 
@@ -245,5 +252,17 @@ export function scopeOf(
       obstacles.push(`${nameOf(one)} is paused: run \`docker unpause ${shellWord(nameOf(one))}\``);
   const stranded = others.filter((one) => sidecars.includes(one) || recreated.some(({ id }) => id === one.HostConfig.NetworkMode));
   const guests = others.filter((one) => isMoved(one) && !stranded.includes(one));
-  return { networks, containers, guests, held, external, stranded, abandoned: abandonedNetworks(project, config, own), obstacles };
+  // On the bridge, they would run without the allowlists for which Weft has refused them.
+  const unstarted = wish.goal === "bridge" ? [] : unstartedAmong(config, containers);
+  return {
+    networks,
+    containers,
+    unstarted,
+    guests,
+    held,
+    external,
+    stranded,
+    abandoned: abandonedNetworks(project, config, own),
+    obstacles,
+  };
 }

@@ -56,6 +56,9 @@ import { previewData } from "../views/project-data/preview.ts";
 import { listProjects, namesElsewhere } from "../views/projects.ts";
 import { inspectSandbox } from "../views/sandboxes.ts";
 
+/** The setting datapath.trustContainers. */
+const trustsContainers = (context: Context): boolean => rightsOf(context).areTrusted;
+
 export const CONTAINERS = {
   // For engines that move interfaces into namespaces that they create later.
   attach: attachContainer,
@@ -110,6 +113,7 @@ export const PROJECTS = {
   /** Undefined: Docker's plugin isn't running. */
   conversions: (context: Context): Conversions | undefined => enginesOf(context).plugins.find((one) => one.conversions)?.conversions,
   sitePorts,
+  trustsContainers,
   hostSubnets: ({ attached }: Context): string[] => attached.subnets.map(formatPrefix),
   namesElsewhere,
   /** The domains that containers ask for in vain, on any host. */
@@ -155,8 +159,7 @@ export const ENGINES = {
   addressOwner,
   refuseOtherOptions,
   requireGateway,
-  /** The setting datapath.trustContainers. */
-  trustsContainers: (context: Context): boolean => rightsOf(context).areTrusted,
+  trustsContainers,
   /** Reports whether the kernel has accepted the rules. */
   closeBridgePorts: async ({ nat }: Context, ports: readonly ClosedPort[]): Promise<boolean> =>
     (await nat?.closeBridgePorts?.(ports)) ?? false,

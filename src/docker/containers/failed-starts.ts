@@ -15,7 +15,7 @@
 // doesn't say whether a user has stopped a container, but its recent events do. A `docker stop` after the failure leaves no trace at all,
 // so such a container starts, as it would with Docker's own next start.
 import { ignore } from "../../base/jobs.ts";
-import { lackedDaemon, lackedManager, refusalIn } from "../../diagnostics/sentences.ts";
+import { lackedDaemon, lackedManager, pluginErrorIn, refusalIn } from "../../diagnostics/sentences.ts";
 import type { DockerContext } from "../host.ts";
 import type { Listed } from "../mirror/answers.ts";
 import { DockerRefusal } from "../mirror/api.ts";
@@ -33,8 +33,6 @@ const STALE_ENDPOINT = /endpoint with name \S+ already exists in network (\S+)/;
 /** What a daemon that ends can leave unfinished: see gateway/gateways.ts and gateway/bridge.ts. */
 const UNFINISHED = /failed to get link by name \\*"wf[0-9a-f]{12}\b|network with name docker_gwbridge already exists/;
 
-/** How Docker passes on the error of a plugin. */
-const OF_PLUGIN = /\bremote: (.+)/s;
 const RETRY_MS = { first: 2000, last: 60_000 };
 
 /**
@@ -89,7 +87,7 @@ export class FailedStarts {
   #causeOf(error: string): Pick<FailedStart, "lackedManager" | "whyRefused" | "reason"> | null {
     if (error === "") return null;
     const { records, driver, networkName } = this.#context;
-    const [whyRefused, reason] = [refusalIn(error), OF_PLUGIN.exec(error)?.[1]];
+    const [whyRefused, reason] = [refusalIn(error), pluginErrorIn(error)];
     if (whyRefused !== null) return { whyRefused };
     if (lackedManager(error)) return { lackedManager: true };
     if (isOfOutage(error, driver, [...records.networks.keys()].map(networkName))) return {};

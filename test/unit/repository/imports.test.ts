@@ -140,7 +140,7 @@ const SRC_ROOMS: Record<string, readonly string[]> = {
   purge: ["dns", "docker", "nat", "netns", "records", "routes", "store"],
   // The CLI is a client: what it knows of the daemon is the API. Programs in sandboxes are its own children. `weft doctor` also examines
   // the host as a daemon would, which may not be able to start.
-  cli: ["api", "netns", "nat", "dns", "policy", "map", "records", "remote", "forward", "history"],
+  cli: ["api", "netns", "nat", "dns", "policy", "projects", "map", "records", "remote", "forward", "history"],
   // `weft forward`: the laptop, the forwarder in its sandbox, and root's process, which is a client of the API.
   forward: ["api", "nat", "netns", "records", "remote"],
   // Weft on another host, over the system's ssh. It passes bytes on, and knows no call of the API.
