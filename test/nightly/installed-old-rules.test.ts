@@ -58,9 +58,10 @@ beforeAll(async () => {
     await host.write(`${name}.service`, unit(name));
     await host.must(`sudo mv ${name}.service /etc/systemd/system && sudo systemctl enable --now ${name}`);
   }
-  await expectAsBefore();
 });
 afterAll(() => lab.dispose());
+
+it("work under 0.7.0", expectAsBefore);
 
 it("work as before after the upgrade, with a warning for each old rule", async () => {
   const [weft] = await host.copyPackages();

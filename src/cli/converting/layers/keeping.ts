@@ -32,7 +32,8 @@ const PROGRESS_MS = 5000;
 /** Passes the chunks on, and says from time to time how far it has got. */
 async function* withProgress({ progress }: Keeper, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let bytes = 0;
-  const timer = setInterval(() => progress(`  ${sizeText(bytes)} so far`), PROGRESS_MS);
+  const report = (): void => progress(bytes === 0 ? "  waiting for Docker to send the files" : `  ${sizeText(bytes)} so far`);
+  const timer = setInterval(report, PROGRESS_MS);
   try {
     for await (const chunk of chunks) {
       bytes += chunk.length;
