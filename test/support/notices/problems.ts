@@ -191,8 +191,8 @@ export const DIAGNOSED: readonly Diagnosed[] = [
     project: "monitoring",
     code: "allowlist-closed",
     words: ["monitoring-grafana-1", "weft.egress"],
-    // It follows once the list is enforced.
-    news: [`monitoring/grafana reached ${STRANGE_NAMES.telemetry}`],
+    // The first while the container is closed, and the second once its list is enforced.
+    news: [`monitoring/grafana tried to reach ${STRANGE_NAMES.telemetry}`, `monitoring/grafana reached ${STRANGE_NAMES.telemetry}`],
     plant: (server) => setLabel(server, "monitoring/grafana", "weft.egress", `${STRANGE_NAMES.telemetry}:443`),
     doesHarm: async (server) => !(await server.reaches("monitoring-grafana-1", `${STRANGE_NAMES.telemetry}:443`)),
     follow: runFirstStep("monitoring"),
