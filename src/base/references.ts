@@ -18,12 +18,12 @@ export function refersTo(reference: string, id: string, names: readonly (string 
 }
 
 /** What the caller will do with the object that a reference means. */
-export type Use = "show" | "change";
+export type Use = "show" | "change" | "remove";
 
 const CHANGE_DIGITS_MIN = 6;
 
 /** Reports whether a reference is too short to mean an id for this use. */
-export const isShortId = (reference: string, use: Use): boolean => use === "change" && reference.length < CHANGE_DIGITS_MIN;
+export const isShortId = (reference: string, use: Use): boolean => use !== "show" && reference.length < CHANGE_DIGITS_MIN;
 
 /** The error for a reference that is no name, and only matches an id with too few digits. `what`: "sandbox". */
 export const shortIdError = (what: string, reference: string): Error =>

@@ -3,7 +3,8 @@
 //
 //   1. a name or a full id: shop-web-1
 //   2. Docker's name for a network, shop/web, or Kubernetes' NAMESPACE/POD
-//   3. shop, for its default or only network; web, for the only Compose service of that name
+//   3. shop, for its default or only network; web, for the only Compose service of that name. Not for a removal: if that is repeated,
+//      the name would pass from the removed object to one of these
 //   4. the start of an id, which needs six digits for a change
 //
 // "name:web" only matches a name in step 1 (base/references.ts).
@@ -104,14 +105,13 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
   const exact = isOnlyName ? findByName(reference) : (objects.get(reference) ?? findByName(reference));
   if (exact !== undefined) return exact;
   const found = isOnlyName ? [] : matchesOf(reference);
+  const isUnique = (one: T): boolean => found.every((other) => other === one || shown(other) !== shown(one));
+  const fullNames = found.map((one) => (isUnique(one) ? shown(one) : one.name));
+  const isShortName = found.length > 0 && !reference.includes("/") && !found.some((one) => shown(one) === reference);
+  if (use === "remove" && isShortName)
+    throw notFound(`${what} ${reference} not found; if you mean ${fullNames.toSorted().join(" or ")}, give that full name`);
   if (found.length === 1) return found[0]!;
-  if (found.length > 1) {
-    const isUnique = (one: T): boolean => found.every((other) => other === one || shown(other) !== shown(one));
-    throw ambiguous(
-      `${what} ${reference}`,
-      found.map((one) => (isUnique(one) ? shown(one) : one.name)),
-    );
-  }
+  if (found.length > 1) throw ambiguous(`${what} ${reference}`, fullNames);
   const mayBeId = !isOnlyName && /^[0-9a-f]{1,63}$/.test(reference);
   const byId = mayBeId ? [...objects.values()].filter(({ id }) => id.startsWith(reference)) : [];
   if (!isShortId(reference, use)) {

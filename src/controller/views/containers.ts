@@ -29,7 +29,7 @@ const REMEDIES: Readonly<Partial<Record<Engine, Readonly<Record<EngineTask, (nam
  * that use CNI request the same operations through these calls, and are allowed to.
  */
 export function refuseContainer(context: ViewContext, reference: string, task: EngineTask): void {
-  const { id, name, engine } = findSandbox(context, reference);
+  const { id, name, engine } = findSandbox(context, reference, task === "remove" ? "remove" : "change");
   const remedies = engine && REMEDIES[engine];
   if (remedies === undefined || (task === "remove" && hasContainerEnded(context, id))) return;
   throw forbidden(`sandbox ${name} is a ${engine} container: ${remedies[task](name)}`);

@@ -8,6 +8,7 @@ import type { Use } from "../../base/references.ts";
 import { shortId } from "../../base/text.ts";
 import { isOfHost } from "../../cluster/rows.ts";
 import { bareAddress } from "../../net/text.ts";
+import { shownServiceName } from "../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../records/records.ts";
 import { sharedWith } from "../../records/stack.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
@@ -26,11 +27,14 @@ export const namespaceFolder = ({ stateDir }: Pick<ViewContext, "stateDir">): st
 /** `reference`: see state/names.ts. */
 export function findSandbox(context: Pick<ViewContext, "state" | "cluster">, reference: string, use?: Use): SandboxRecord {
   const { state } = context;
-  const asService = (name: string): string | null =>
-    state.serviceByName(name) === undefined && composeServices({ state }, name).length !== 1
-      ? null
-      : `${name} is a service: \`weft service ps ${name}\` lists its sandboxes, \`weft service ls\` shows its ports, and ` +
-        `\`weft service rm ${name}\` removes it`;
+  const asService = (name: string): string | null => {
+    const fullNames = state.serviceByName(name) === undefined ? composeServices({ state }, name).map(shownServiceName) : [name];
+    if (fullNames.length !== 1) return null;
+    return (
+      `${name} is a service: \`weft service ps ${name}\` lists its sandboxes, \`weft service ls\` shows its ports, and ` +
+      `\`weft service rm ${fullNames[0]}\` removes it`
+    );
+  };
   return resolve("sandbox", reference, state.sandboxes, (name) => state.sandboxByName(name), {
     matches: (text) => composeSandboxes({ state }, text),
     elsewhere: (text) => onOtherHosts(context, text) ?? asService(text),

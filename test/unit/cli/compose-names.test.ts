@@ -114,3 +114,26 @@ it("doesn't let the label weft.service join another project's service by its sho
   expect(await api.controller.containers.enlist(id, "cache")).toBe(false);
   expect(await api.controller.containers.enlist(id, "shop/cache")).toBe(true);
 });
+
+it("doesn't let a repeated removal pass to a project's object, and names the form that removes that", async () => {
+  const network = await projectNetwork(api, "adm");
+  await projectService(api, "adm/admin", network.id);
+  await weft("service create --network shared admin");
+  expect(await weft("service rm admin")).toBe("admin");
+  expect(await weft("service rm admin")).toContain("service admin not found; if you mean adm/admin, give that full name");
+  expect(await weft("service update --label-add tier=back admin")).toBe("adm-admin");
+  expect(await weft("rm admin")).toContain("`weft service rm adm/admin` removes it");
+  expect(await weft("service rm adm/admin")).toBe("adm-admin");
+
+  await weft("network create adm");
+  expect(await weft("network rm adm")).toBe("adm");
+  expect(await weft("network rm adm")).toContain("network adm not found; if you mean adm_default, give that full name");
+  expect(await weft("network rm -f adm")).toBe("");
+  expect(await weft("network rm adm_default")).toBe("adm_default");
+});
+
+it.each(["rm", "stop"])("takes no short name of a container for `weft %s`", async (command) => {
+  expect(await weft(`${command} api`)).toContain("sandbox api not found; if you mean one-api-1, give that full name");
+  expect(await weft(`${command} web`)).toContain("if you mean blog-web-1 or shop-web-1");
+  expect(await weft(`${command} one/api`)).toContain("sandbox one-api-1 is a docker container");
+});

@@ -38,7 +38,7 @@ export async function removeUserNetwork(
   vacate?: (context: Context, network: NetworkRecord) => Promise<void>,
 ): Promise<NetworkRecord> {
   refusePredefinedRemoval(reference);
-  const network = findNetwork(context, reference);
+  const network = findNetwork(context, reference, "remove");
   const { id, name } = network;
   refusePredefinedRemoval(name);
   const remedy = holdOf(context, network)?.remedy;

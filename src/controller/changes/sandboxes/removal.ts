@@ -27,7 +27,7 @@ import { endProgram } from "./programs.ts";
 
 /** Kills the sandbox's processes. With `force`, even a running program, and removes the sandbox even if part of it can't be withdrawn. */
 export async function removeSandbox(context: Context, reference: string, force: boolean): Promise<SandboxRecord> {
-  const found = findSandbox(context, reference);
+  const found = findSandbox(context, reference, "remove");
   const { id } = found;
   if (!force) refuseSleeper(found);
   // Outside the lock, because it may take as long as the service allows.

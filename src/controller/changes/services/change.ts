@@ -164,7 +164,7 @@ function refuseTakenDomain({ state }: Context, before: ServiceRecord | null, aft
 
 /** Removes a service that a user names, unless domains need it. */
 export async function removeUserService(context: Context, reference: string): Promise<ServiceRecord> {
-  const service = findService(context, reference);
+  const service = findService(context, reference, "remove");
   const { managedAs } = traitsOf(service);
   if (managedAs !== null && servicesWithDomains(context).some(({ cluster }) => cluster === service.cluster)) {
     throw forbidden(`service ${service.name} is ${managedAs}, which Weft removes with the last domain: \`weft domain ls\` lists them`);
