@@ -70,6 +70,7 @@ export class PodmanSleeper extends EngineSleeper {
     for (const noted of [this.#notReady, this.#isChecking, this.#conmons])
       for (const id of noted.keys()) if (!running.has(id)) noted.delete(id);
     for (const [container, { sandbox }] of this.known) if (!running.has(sandbox)) this.known.delete(container);
+    await this.reviewStoredFiles();
     if (this.placeholders().length === 0 || this.#absence() !== null) return;
     const all = await this.#api.get<Listed[]>("/containers/json?all=true");
     await this.findRemoved(all);

@@ -272,6 +272,8 @@ export interface Sleeper {
   keptNetwork?(sandbox: SandboxRecord, isStopping: (other: Id) => boolean): string | undefined;
   /** Finds out what `whyNoSleep` and `ports` need, just before the member falls asleep. */
   prepare?(sandbox: SandboxRecord): Promise<void>;
+  /** Looks for data that a stopped member could lose, for `whyNoSleep`. That is costly, so it is the last step before a stop. */
+  findData?(sandbox: SandboxRecord): Promise<void>;
   /** Names a user's command that runs in the member, such as a dump. Null: there is none. */
   runningCommand?(sandbox: SandboxRecord): Promise<string | null>;
   /** The ports at which the member listens: "80/tcp". */

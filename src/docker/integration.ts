@@ -283,6 +283,7 @@ export class Integration {
     await deleteUnlisted(context, this.driver, snapshot, older.endpoints);
     await releaseUnlisted(context, snapshot, older.leases);
     await descriptions.sleeper.successors.review();
+    await descriptions.sleeper.reviewStoredFiles();
     const latest = completeLists(context);
     if (latest !== null) descriptions.sleeper.wakeEndangered(latest);
   }

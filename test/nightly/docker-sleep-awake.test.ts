@@ -1,4 +1,4 @@
-// The containers that stay awake so that their project survives: those with an attached client, and the last one on a network.
+// The containers that stay awake so that their project survives: those with files or an attached client, and the last one on a network.
 // @needs partner:docker26:newest
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
@@ -129,4 +129,38 @@ it("refuses a new container whose time has no unit", async () => {
   const inFolder = await project("bare", { web: "10" });
   await expect(inFolder("docker compose up -d")).rejects.toThrow('service bare/web: the time "10" in the label weft.sleep needs a unit');
   await (await project("bare", { web: "10s" }))("docker compose up -d");
+});
+
+/** Starts a container that sleeps when it has run the script. Its image has /app/seed.db. */
+async function startWriter(name: string, script: string, ...options: string[]): Promise<void> {
+  const command = ["/bin/busybox", "sh", "-ec", `${script}; exec /bin/busybox httpd -f -h /etc`];
+  await host.command("run", "-d", "--name", name, "--network", "files_default", "-l", "weft.sleep=3s", ...options, "seeded", ...command);
+}
+
+// The warnings about pruned containers last for days, so this comes last.
+it("keeps a container with files outside volumes awake, so that a prune leaves them, until they are gone", async () => {
+  await (await project("files", { db: "" }))("docker compose up -d");
+  const seed = "/bin/busybox mkdir /app; /bin/busybox ln -s /app /link; echo row > /app/seed.db; echo > /app/unused";
+  await host.command("run", "--name", "seed", "--network", "none", "server", "/bin/busybox", "sh", "-ec", seed);
+  await host.shell("docker commit seed seeded && docker rm seed");
+  const upload = "/bin/busybox mkdir -p /uploads; echo photo > /uploads/cat.jpg";
+  const noise = [
+    "/bin/busybox mkdir -p /empty /tmp /run /var/cache/nginx /app/__pycache__",
+    "for file in /tmp/a /run/a /etc/a /var/cache/nginx/a /app/__pycache__/a /app/a.pid /app/a.log; do echo > $file; done",
+    "/bin/busybox chown -R 9 /app/seed.db; /bin/busybox rm /app/unused; /bin/busybox mkfifo /app/pipe",
+  ];
+  await startWriter("uploads", upload);
+  await startWriter("sqlite", "echo row >> /app/seed.db");
+  await startWriter("paused", upload, "-l", "weft.sleep=3s,pause");
+  await startWriter("mounted", upload, "-v", "uploads:/uploads");
+  await startWriter("stateless", noise.join("; "), "--init", "-v", `${ROOT}/README.md:/link/read me:ro`);
+  const states = (): Promise<string[]> => Promise.all(["paused", "mounted", "stateless"].map(stateOf));
+  await expect.poll(states, SOON).toEqual(["paused", "exited", "exited"]);
+  await expect.poll(texts, SOON).toMatch(/member uploads stays awake: .* such as "\/uploads\/cat.jpg"/);
+  await expect.poll(texts, SOON).toMatch(/member sqlite stays awake: .* such as "\/app\/seed.db"/);
+  await host.command("container", "prune", "-f");
+  expect(await running()).toEqual(["db", "paused", "sqlite", "uploads"]);
+  expect(await host.command("exec", "uploads", "/bin/busybox", "cat", "/uploads/cat.jpg")).toBe("photo");
+  await host.command("exec", "uploads", "/bin/busybox", "rm", "/uploads/cat.jpg");
+  await expect.poll(running, { ...SOON, timeout: 90_000 }).toEqual(["db", "paused", "sqlite"]);
 });

@@ -143,6 +143,17 @@ it("leaves a container with an anonymous volume awake", async () => {
   await host.podman("rm", "-f", "-v", "rows");
 });
 
+it("leaves a container with a file outside volumes awake, and stops one of the same image without it", async () => {
+  await host.shell(`tar -C ${ROOTFS} -c . | podman import - imported`);
+  const options = ["--network", "shop", "--cgroup-parent", `/${host.machine.lab.name}`, "--stop-signal", "KILL", "-l", "weft.sleep=3s"];
+  for (const [name, path] of Object.entries({ uploads: "/cat.jpg", stateless: "/tmp/cat.jpg" }))
+    await host.podman("run", "-d", "--name", name, ...options, "imported", "/bin/sh", "-c", `echo photo > ${path}; exec /bin/sleep 1000`);
+  await expect.poll(() => warningsOf("uploads"), SOON).toContain("/cat.jpg");
+  await expect.poll(() => stateOf("stateless"), SOON).toBe("exited");
+  expect(await stateOf("uploads")).toBe("running");
+  await host.podman("rm", "-f", "uploads", "stateless");
+});
+
 it("leaves a container awake until its attached client has gone", async () => {
   await startSleepy("watched", "--label", "weft.sleep=1h");
   const client = host.machine.serve(["podman", "attach", "--no-stdin", "watched"], "attach");

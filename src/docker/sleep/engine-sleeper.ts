@@ -16,13 +16,18 @@ import type { Bindings, Inspected, Listed } from "../mirror/answers.ts";
 import { type DockerApi, DockerRefusal } from "../mirror/api.ts";
 import { anonymousData } from "./anonymous-volumes.ts";
 import { type HealthConfig, healthCommand } from "./early-health.ts";
+import { hasFile, storedFile } from "./stored-files.ts";
 
 /** A container may have a stop timeout of its own. */
 const ACTION_MS = 120_000;
 export const WAKING: NotReady = { state: "starting", reason: "it is waking" };
 
 /** What is used of the engine's description of a container. */
-export type StateAnswer = Pick<Inspected, "State" | "HostConfig" | "NetworkSettings"> & Pick<Listed, "Mounts">;
+export type StateAnswer = Pick<Inspected, "State" | "HostConfig" | "NetworkSettings"> &
+  Pick<Listed, "Mounts"> & {
+    /** The host's folder of `podman run --rootfs`. */
+    readonly Rootfs?: string;
+  };
 
 const listed = (bindings: Bindings | undefined) =>
   Object.entries(bindings ?? {}).flatMap(([port, all]) => (all ?? []).map((one) => ({ port, ...one })));
@@ -59,6 +64,8 @@ interface Known {
   readonly isRemovedAtEnd: boolean;
   /** The paths of its anonymous volumes with data. */
   readonly anonymous: readonly string[];
+  /** Whether its root folder is removed with it. */
+  readonly hasLayer: boolean;
   readonly published: readonly PublishedPort[];
   readonly hasLoosePorts: boolean;
 }
@@ -76,6 +83,8 @@ export abstract class EngineSleeper implements Sleeper {
   protected readonly known = new Map<string, Known>();
   /** Containers that may serve although they have a placeholder, with its id. */
   readonly #admitted = new Map<string, Id>();
+  /** For each container that was found to have files outside volumes, the path of one. */
+  readonly #storedFiles = new Map<string, string>();
   /** By the containers' names. */
   readonly #removed = new Map<string, Removed>();
   readonly containers: NonNullable<Sleeper["containers"]>;
@@ -108,7 +117,7 @@ export abstract class EngineSleeper implements Sleeper {
   protected note(container: string, sandbox: Id, answer: StateAnswer): boolean {
     const { State = {}, HostConfig } = answer;
     const ports = { published: publishedIn(answer), hasLoosePorts: hasLoosePorts(answer) };
-    const losses = { isRemovedAtEnd: HostConfig?.AutoRemove === true, anonymous: anonymousData(answer) };
+    const losses = { isRemovedAtEnd: HostConfig?.AutoRemove === true, anonymous: anonymousData(answer), hasLayer: !answer.Rootfs };
     if (State.Running === false && !State.Paused) this.known.delete(container);
     else this.known.set(container, { sandbox, pid: State.Pid ?? 0, ...losses, ...ports });
     const placeholder = this.placeholderOf(container);
@@ -197,10 +206,28 @@ export abstract class EngineSleeper implements Sleeper {
     if (known.isRemovedAtEnd) return say`${name} would remove it when it stops: run it without --rm, or ${ADD_PAUSE}`;
     if (known.anonymous.length > 0)
       return say`\`${engine} system prune\` would remove it while it sleeps, and a new container wouldn't get its anonymous volume at ${known.anonymous.join(" and ")}: ${remedy`mount a named volume there, which starts empty, or ${ADD_PAUSE}`}`;
+    const file = this.#storedFiles.get(container);
+    if (file !== undefined)
+      return say`\`${engine} system prune\` would remove it while it sleeps, with the files that it has stored outside volumes, such as ${JSON.stringify(file)}: ${remedy`copy them out and mount a volume there, or ${ADD_PAUSE}`}`;
     if (this.isAttached(container))
       return say`a command in the foreground is attached to it, and would exit when it stops: ${remedy`start the container in the background instead, or ${ADD_PAUSE}`}`;
     if (!known.hasLoosePorts || known.published.length === 0) return null;
     return say`${name} would assign different host ports when it restarts: specify the host port, as in 8080:80, or ${ADD_PAUSE}`;
+  }
+
+  async findData(sandbox: SandboxRecord): Promise<void> {
+    const container = this.idOf(sandbox);
+    const { pid = 0, hasLayer = true } = this.known.get(container) ?? {};
+    const file = hasLayer ? await this.asked(() => storedFile(this.#options.api, container, pid)) : null;
+    if (file !== null) this.#storedFiles.set(container, file);
+  }
+
+  /** Call this from time to time. If the file that keeps a container awake has gone, the engine is asked again when that is idle. */
+  async reviewStoredFiles(): Promise<void> {
+    for (const [container, file] of this.#storedFiles) {
+      const pid = this.known.get(container)?.pid;
+      if (pid === undefined || !(await hasFile(pid, file))) this.#storedFiles.delete(container);
+    }
   }
 
   async runningCommand(sandbox: SandboxRecord): Promise<string | null> {

@@ -45,8 +45,8 @@ export function layerStories(suite: Suite): void {
   const projects = useProjects(suite);
   const inside = async (project: StockProject, script: string, name = "app-1"): Promise<string> =>
     project.must(`echo ${Buffer.from(script).toString("base64")} | base64 -d | docker exec -i ${project.name}-${name} sh`);
-  const notes = (project: StockProject, name = "app-1"): Promise<string> =>
-    project.must(`docker cp ${project.name}-${name}:/notes - | tar -xO`);
+  const notes = (project: StockProject, name = "app-1", path = "/notes"): Promise<string> =>
+    project.must(`docker cp ${project.name}-${name}:${path} - | tar -xO`);
   const withNotes = async (name: string, file = PLAIN): Promise<StockProject> => {
     const project = await projects.start(name, { "compose.yaml": file });
     await inside(project, "echo first > /notes; rm /bin/vi");
@@ -98,12 +98,14 @@ export function layerStories(suite: Suite): void {
       sealed: { image: nginx, read_only: true, tmpfs: [/cache], volumes: [/new/data] }`;
     const project = await projects.start("many", { "compose.yaml": file });
     const names = ["app-1", "app-2", "sidecar-1", "vpn-1", "idle-1", "stopping-1", "pausing-1", "bare-1"];
-    for (const name of names) await inside(project, `echo ${name} > /notes`, name);
+    // A file in another folder would keep that container awake.
+    const pathIn = (name: string): string => (name === "stopping-1" ? "/tmp/notes" : "/notes");
+    for (const name of names) await inside(project, `echo ${name} > ${pathIn(name)}`, name);
     await project.must(`docker exec many-bare-1 rm /bin/sh /bin/rm && docker stop many-idle-1 many-app-2 && ${CONVERT}`);
     const states = (): Promise<string> => project.must("docker inspect -f '{{.State.Status}}' many-stopping-1 many-pausing-1 | xargs");
     await expect.poll(states, { timeout: 90_000, interval: 250 }).toBe("exited paused");
     await project.must(UNDO);
-    for (const name of names) expect(await notes(project, name)).toBe(name);
+    for (const name of names) expect(await notes(project, name, pathIn(name))).toBe(name);
     expect((await project.type("docker exec many-bare-1 /bin/sh -c true")).code).not.toBe(0);
   });
 

@@ -49,6 +49,7 @@ export async function fallAsleep(context: Context, id: Id): Promise<void> {
     if (staysAwake(context, sandbox, settings) !== null) return;
     if (mode === "stop" && portsToLend(context, sandbox).length > 0) await joinFor(context, sandbox);
     const ports = (await portsOf(context, sandbox)).slice(0, ASLEEP_PORTS_MAX);
+    if (mode === "stop") await sleeperOf(context, sandbox).findData?.(sandbox);
     // A neighbour may have fallen asleep in the meantime. Nothing is awaited between this check and the commit.
     if (staysAwake(context, sandbox, settings) !== null) return;
     const since = context.members.commitSleep(id);
@@ -192,7 +193,7 @@ export async function runningCommand(context: Context, sandbox: SandboxRecord): 
 /** If the name is that of a container that is stopped while it sleeps, or its placeholder's: no call starts it again. Null: it isn't. */
 export function stopSleeper(context: Context, reference: string): Promise<SandboxRecord> | null {
   const named = [...context.state.sandboxes.values()].find(({ asleep }) => asleep?.container?.name === reference);
-  const placeholder = context.state.sandboxByName(reference) ?? named ?? findSandbox(context, reference);
+  const placeholder = context.state.sandboxByName(reference) ?? named ?? findSandbox(context, reference, "remove");
   const container = placeholder.asleep?.container;
   if (container === undefined) return null;
   const end = async (): Promise<SandboxRecord> => {
