@@ -44,8 +44,8 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     await conversionsOf(projects).set(name, conversion, keepClosed);
     return {};
   },
-  async KeepRules({ project, services, networks }) {
-    await conversionsOf(projects).keepRules(project, services, networks);
+  async KeepRules(request) {
+    await conversionsOf(projects).keepRules(request);
     return {};
   },
   async CheckMasquerade({ project, network, forCluster }) {

@@ -50,7 +50,7 @@ import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
-import { expectSuccessors, notePredecessors } from "./successions.ts";
+import { notePredecessors, noteReplacement } from "./successions.ts";
 import { containerWarnings, idleNetworkSettings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
 /** How soon Weft notices a Docker that has sent no request, or that a start is due. */
@@ -342,7 +342,7 @@ export class Integration {
         get: (project) => records.conversions.get(project) ?? null,
         set: (project, conversion, keepsClosed) =>
           setConversion(records, project, conversion, keepsClosed).then(() => this.#closures.review()),
-        keepRules: (project, services, networks) => expectSuccessors(records, project, services, networks),
+        keepRules: (replacement) => noteReplacement(records, replacement),
         isClosed: (project) => this.#closures.hasProject(project),
         masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
         firewallRules: (question) => firewallRules(context, context.firewalls, question),

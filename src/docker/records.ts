@@ -157,8 +157,8 @@ const predecessor = z.object({
   settings: z.string(),
   createdAt: z.string(),
   boot: z.string(),
-  /** `weft project convert` or `apply` is about to replace it. */
-  isReplaced: z.literal(true).exactOptional(),
+  /** `weft project convert` or `apply` is replacing it. */
+  isReplaced: z.boolean().exactOptional(),
 });
 /** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
 const released = z.object({ groups: z.unknown() });

@@ -7,6 +7,7 @@
 // The successor then counts as created when its predecessor was. Any other replacement, such as `up --force-recreate`, gets today's rules.
 import { ignore } from "../base/jobs.ts";
 import type { Grandfathering } from "../controller/controller.ts";
+import type { Replacement } from "../controller/state/engines.ts";
 import { HOOK_LABEL, isOneOff, type Labels } from "../projects/labels.ts";
 import { LIST_LABELS } from "../records/label-spelling.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../records/projects.ts";
@@ -55,13 +56,13 @@ function networkMade({ Id, Name, Driver, Labels, Options, Created }: NetworkAnsw
   return { id: Id, place: `network/${Name}`, settings, createdAt: Created };
 }
 
-/** The first that asks takes the predecessor's place. */
+/** The first that asks after a reboot takes the predecessor's place. During a replacement, each one does. */
 function originOf(records: Predecessors, { id, place, settings, createdAt }: Made): string | undefined {
   const before = records.predecessors.get(place);
   if (before?.id === id) return before.createdAt;
   if (before?.settings !== settings || (before.boot === records.boot && !before.isReplaced)) return createdAt;
   // On a full disk, it is only remembered.
-  records.setPredecessor(place, { id, settings, createdAt: before.createdAt, boot: records.boot }).catch(ignore);
+  records.setPredecessor(place, { ...before, id, boot: records.boot }).catch(ignore);
   return before.createdAt;
 }
 
@@ -94,15 +95,9 @@ export async function notePredecessors(records: Predecessors, grandfathering: Gr
   await Promise.all(writes);
 }
 
-/** See KeepRulesRequest in proto/weft/v1/project.proto. */
-export async function expectSuccessors(
-  records: Predecessors,
-  project: string,
-  services: readonly string[],
-  networks: readonly string[],
-): Promise<void> {
+export async function noteReplacement(records: Predecessors, { project, services, networks, done }: Replacement): Promise<void> {
   const isMeant = (place: string): boolean =>
     services.some((name) => place.startsWith(`replica/${project}/${name}/`)) || networks.some((name) => place === `network/${name}`);
   for (const [place, before] of records.predecessors)
-    if (isMeant(place)) await records.setPredecessor(place, { ...before, isReplaced: true });
+    if (isMeant(place)) await records.setPredecessor(place, { ...before, isReplaced: !done });
 }

@@ -11,6 +11,7 @@ import { warningsOf } from "../support/stock/stock-projects.ts";
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 900_000 });
 
 const SOON = { timeout: 90_000, interval: 500 };
+const SITE = 'require("node:http").createServer((_, response) => response.end("hello")).listen(8000)';
 const ON_WEFT = "networks: { default: { driver: weft } }";
 
 /** Each publishes the port 8000 plus its position. */
@@ -50,7 +51,9 @@ async function expectAsBefore(): Promise<void> {
 const expectWarnings = (): Promise<void> => expect.poll(() => warningsOf(host), SOON).toEqual(expect.arrayContaining(WARNINGS));
 
 beforeAll(async () => {
-  host = await StockMachine.boot(await StockLan.start(lab), "a", { hasCgroupV2: true });
+  const lan = await StockLan.start(lab);
+  lab.background(lan.router, [process.execPath, "-e", SITE]);
+  host = await StockMachine.boot(lan, "a", { hasCgroupV2: true });
   await host.installDocker();
   await host.must(`sudo apt install --yes ${host.system.give(earlierPackage(earlierWeft("dd7f5695")))}`);
   for (const [at, [name, [settings, networks]]] of Object.entries(PROJECTS).entries()) {

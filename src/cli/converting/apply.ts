@@ -1,6 +1,8 @@
 // Carries out a plan, checks the result, and goes back if that fails or the user interrupts it.
 import { existsSync, rmSync } from "node:fs";
+import type { KeepRulesRequest } from "../../api/generated/weft/v1/KeepRulesRequest.ts";
 import { forbidden } from "../../base/errors.ts";
+import { ignore } from "../../base/jobs.ts";
 import { onAbort } from "../../base/waiting.ts";
 import { nameOf } from "../compose/docker.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
@@ -25,6 +27,12 @@ async function described({ text, container }: Fault, env: Environment): Promise<
   return [text, ...log.map((line) => `  ${nameOf(container)} | ${line}`)];
 }
 
+const replacementOf = ({ plan, compose }: Job): KeepRulesRequest => ({
+  project: compose.invocation.name,
+  services: servicesOf(plan.containers),
+  networks: plan.networks.map(({ name }) => name),
+});
+
 /** While the networks change, the daemon is told of none, so that it doesn't take a bridge for an accident. */
 async function recreateAndRecord(session: CliSession, job: Job, interrupted?: AbortSignal): Promise<void> {
   const { plan, side, compose } = job;
@@ -37,8 +45,7 @@ async function recreateAndRecord(session: CliSession, job: Job, interrupted?: Ab
   if (side === "from" && plan.to.conversion !== null) await record(plan.to.conversion);
   const known = plan.from.conversion ?? (side === "from" ? plan.to.conversion : null);
   if (known !== null) await record({ ...known, networks: [] });
-  const networks = plan.networks.map((one) => one.name);
-  await keepRules(session, { project: name, services: servicesOf(plan.containers), networks }).catch(tolerated);
+  await keepRules(session, replacementOf(job)).catch(tolerated);
   await recreate(job, interrupted);
   await record(plan[side].conversion);
 }
@@ -65,6 +72,9 @@ async function attempt(session: CliSession, job: Job, patience: Patience): Promi
     return [...lines, `Weft has waited for ${Math.round((Date.now() - beganMs) / 1000)} s. For longer, use --timeout.`];
   } catch (error) {
     return [(error as Error).message];
+  } finally {
+    // Without the daemon, the old rules only last longer, and it goes on warning of them.
+    await keepRules(session, { ...replacementOf(job), done: true }).catch(ignore);
   }
 }
 

@@ -94,13 +94,20 @@ export interface ClosingPorts {
   readonly commands: string[];
 }
 
+/** See KeepRulesRequest in proto/weft/v1/project.proto. */
+export interface Replacement {
+  readonly project: string;
+  readonly services: readonly string[];
+  readonly networks: readonly string[];
+  readonly done: boolean;
+}
+
 /** What `weft project convert` tells the daemon, and asks it. */
 export interface Conversions {
   get(project: string): Conversion | null;
   /** Null forgets it. `keepsClosed`: see SetConversionRequest in proto/weft/v1/project.proto. */
   set(project: string, conversion: Conversion | null, keepsClosed?: boolean): Promise<void>;
-  /** See KeepRulesRequest in proto/weft/v1/project.proto. */
-  keepRules(project: string, services: readonly string[], networks: readonly string[]): Promise<void>;
+  keepRules(replacement: Replacement): Promise<void>;
   /** Reports whether Weft closes or stops one of the project's containers for its allowlist. */
   isClosed(project: string): boolean;
   /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */

@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from "vitest";
 import type { Listed, NetworkAnswer } from "../../../src/docker/mirror/answers.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
-import { expectSuccessors, notePredecessors, originOfInspected, originOfListed, originOfNetwork } from "../../../src/docker/successions.ts";
+import { notePredecessors, noteReplacement, originOfInspected, originOfListed, originOfNetwork } from "../../../src/docker/successions.ts";
 import { MemoryStore } from "../../../src/store/memory.ts";
 import { UPGRADED } from "../../support/fakes/controller.ts";
 
@@ -80,11 +80,14 @@ it("gives them to nothing that has changed, and to no further container", async 
   expect([isOld(container("first", NEW)), isOld(container("second", NEW))]).toEqual([true, false]);
 });
 
-it("passes them on once to what the command line replaces, also on the way back from other settings", async () => {
-  await expectSuccessors(records, "shop", ["db"], []);
+it("passes them on to all that the command line creates until it is done, also on the way back from other settings", async () => {
+  const replacement = { project: "shop", services: ["web"], networks: ["shop_default"], done: false };
+  await noteReplacement(records, { ...replacement, services: ["db"], networks: [] });
   expect(isOld(container("unannounced", NEW))).toBe(false);
-  await expectSuccessors(records, "shop", ["web"], ["shop_default"]);
+  await noteReplacement(records, replacement);
   await list([container("changed", NEW, composeLabels("other"))]);
-  expect([isOld(container("back", NEW)), isOldNetwork(network("back-network", NEW))]).toEqual([true, true]);
-  expect(isOld(container("deployed", NEW))).toBe(false);
+  // To restore a subnet, it creates everything twice.
+  for (const id of ["first", "second"]) expect([isOld(container(id, NEW)), isOldNetwork(network(id, NEW))]).toEqual([true, true]);
+  await noteReplacement(records, { ...replacement, done: true });
+  expect([isOld(container("second", NEW)), isOld(container("deployed", NEW))]).toEqual([true, false]);
 });
