@@ -5,6 +5,7 @@
 // the client are stored too, and the attachment ends with the last of them, or when somebody stops the container. Compose stays attached
 // while a restart policy starts the container again. Any other program's attachment, such as a panel's, ends with the container's run.
 import { readdirSync, readFileSync } from "node:fs";
+import { basename } from "node:path";
 import { orNull } from "../../base/errors.ts";
 import { statField } from "../../base/proc-stat.ts";
 import type { ProcessId } from "../../records/records.ts";
@@ -22,11 +23,15 @@ const procFile = (pid: number, file: string): string => orNull(() => readFileSyn
 const startOf = (pid: number): number => Number(statField(procFile(pid, "stat"), 22));
 
 /** A zombie has no command line. */
-const mayAttach = (pid: number): boolean =>
-  CLIENT_PROGRAMS.includes(procFile(pid, "comm").trim()) &&
-  procFile(pid, "cmdline")
-    .split("\0")
-    .some((word) => ATTACHING_COMMANDS.includes(word));
+function mayAttach(pid: number): boolean {
+  const program = procFile(pid, "comm").trim();
+  // Compose 1 is a script, which a wrapper may pass to Python.
+  const isPython = program.startsWith("python");
+  if (!isPython && !CLIENT_PROGRAMS.includes(program)) return false;
+  const words = procFile(pid, "cmdline").split("\0");
+  if (isPython && !words.some((word) => basename(word) === "docker-compose")) return false;
+  return words.some((word) => ATTACHING_COMMANDS.includes(word));
+}
 
 const allPids = (): number[] => readdirSync("/proc").map(Number).filter(Number.isInteger);
 
