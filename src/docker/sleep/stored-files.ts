@@ -14,9 +14,14 @@ const DELETED = 2;
 
 /** What containers without state write too. docs/sleep.md lists it for users. */
 const DISPOSABLE = [
-  /^\/(run|var\/run|var\/lock|etc|usr\/local\/etc|var\/lib\/php\/sessions)\//,
+  /^\/(run|var\/run|var\/lock|var\/lib\/php\/sessions)\//,
+  // Entrypoints write these at each start. The rest of /etc has the databases and keys of apps such as Pi-hole.
+  /^(\/usr\/local)?\/etc\/(nginx|apache2|php\d*|crontabs|ssl\/certs)\//,
+  /^\/etc\/((passwd|group|g?shadow|sub[ug]id)-?|localtime|timezone|ld\.so\.cache)$/,
   /\/(te?mp|logs?|\.?cache|__pycache__|\.npm)\//,
-  /\.(pid|lock|log|pyc)$/,
+  /\.(pid|lock|pyc)$/,
+  // LevelDB, RocksDB and Kafka keep data in files such as 000003.log.
+  /(?<!\/\d+)\.log$/,
   /\/\.\w+_history$/,
 ];
 

@@ -14,6 +14,8 @@ const afterAdding = (Path: string): Promise<string | null> => storedAmong(async 
 
 it.each([
   "/etc/nginx/conf.d/default.conf",
+  "/etc/passwd-",
+  "/app/server2.log",
   "/var/cache/nginx/client_temp",
   "/usr/local/apache2/logs/httpd.pid",
   "/usr/local/lib/python3.13/__pycache__/os.cpython-313.pyc",
@@ -27,7 +29,7 @@ it.each([
   expect(await afterAdding(path)).toBeNull();
 });
 
-it.each(["/app/db.sqlite3", "/var/www/html/uploads/cat.jpg", "/app/blog/post", "/app/catalog", "/app/run/results.csv"])(
+it.each(["/app/db.sqlite3", "/var/www/html/uploads/cat.jpg", "/app/blog/post", "/app/catalog", "/app/run/results.csv", "/etc/pihole/gravity.db", "/etc/wireguard/wg0.conf", "/app/leveldb/000003.log"])(
   "counts %s",
   async (path) => {
     expect(await afterAdding(path)).toBe(path);
