@@ -62,7 +62,10 @@ function successorsOf(all: readonly SeenService[], old: SeenService): { readonly
   const { leftMs, sources = [] } = old;
   if (leftMs === undefined) return { names: [], hasItsData: false };
   const later = all.filter((one) => isNewerThan(one, old) && (one.dropped?.includes(old.name) ?? true));
-  const heirs = later.filter((one) => overlap(one.sources ?? [], sources));
+  const sharers = later.filter((one) => overlap(one.sources ?? [], sources));
+  // Beside a service that has all of its data, one that only shares a folder is unrelated.
+  const complete = sharers.filter((one) => sources.every((source) => one.sources!.includes(source)));
+  const heirs = complete.length > 0 ? complete : sharers;
   const hasFollowed = ({ sinceMs = 0 }: SeenService): boolean => sinceMs >= leftMs - BEFORE_MS;
   // A backup job may have had the volume for long.
   if (heirs.length > 0)
