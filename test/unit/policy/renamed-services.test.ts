@@ -113,6 +113,16 @@ it("leaves a service alone that shares the volume, also through a rename", async
   expect(["backup", "postgres"].map(clientsOf)).toEqual([EVERYONE, ["web"]]);
 });
 
+it.each([
+  ["rows,media", EVERYONE],
+  ["rows", ["web"]],
+])("follows to the service with %s, and to one with only the media folder unless the first has everything", async (source, ofPlayer) => {
+  await deploy({ db: { ...VOLUME, source: "rows,media" } });
+  await protect("erp/db");
+  await deploy({ postgres: { ...VOLUME, source }, player: { ...VOLUME, source: "media" } });
+  expect(["postgres", "player"].map(clientsOf)).toEqual([["web"], ofPlayer]);
+});
+
 describe("a new service, from its first packet", () => {
   const labels = (file: string) => ({ "com.docker.compose.project.config_files": `/srv/erp/${file}` });
 
