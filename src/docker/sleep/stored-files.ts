@@ -18,7 +18,8 @@ const DISPOSABLE = [
   // Entrypoints write these at each start. The rest of /etc has the databases and keys of apps such as Pi-hole.
   /^(\/usr\/local)?\/etc\/(nginx|apache2|php\d*|crontabs|ssl\/certs)\//,
   /^\/etc\/((passwd|group|g?shadow|sub[ug]id)-?|localtime|timezone|ld\.so\.cache)$/,
-  /\/(te?mp|logs?|\.?cache|__pycache__|\.npm)\//,
+  /\/(te?mp|\.?cache|__pycache__|\.npm)\//,
+  /\/logs?\/(?!.*\.(db|sqlite3?)$)/,
   /\.(pid|lock|pyc)$/,
   // LevelDB, RocksDB and Kafka keep data in files such as 000003.log.
   /(?<!\/\d+)\.log$/,

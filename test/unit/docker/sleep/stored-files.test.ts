@@ -29,12 +29,19 @@ it.each([
   expect(await afterAdding(path)).toBeNull();
 });
 
-it.each(["/app/db.sqlite3", "/var/www/html/uploads/cat.jpg", "/app/blog/post", "/app/catalog", "/app/run/results.csv", "/etc/pihole/gravity.db", "/etc/wireguard/wg0.conf", "/app/leveldb/000003.log"])(
-  "counts %s",
-  async (path) => {
-    expect(await afterAdding(path)).toBe(path);
-  },
-);
+it.each([
+  "/app/db.sqlite3",
+  "/var/www/html/uploads/cat.jpg",
+  "/app/blog/post",
+  "/app/catalog",
+  "/app/run/results.csv",
+  "/etc/pihole/gravity.db",
+  "/etc/wireguard/wg0.conf",
+  "/app/leveldb/000003.log",
+  "/app/logs/diary.sqlite",
+])("counts %s", async (path) => {
+  expect(await afterAdding(path)).toBe(path);
+});
 
 it("takes Docker's null for no changes, but not its failure", async () => {
   expect(await storedAmong(async () => null)).toBeNull();
