@@ -128,6 +128,21 @@ it("converts a project again whose file an update has replaced", async () => {
   expect(await shop.must("cat compose.yaml; echo .")).toBe(`# Version 2.\n${PAIR}.`);
 });
 
+it("brings a service with a list from the host's network to Weft, and keeps the other services' files", async () => {
+  const file = (mode: string): string => `${PAIR}    hub: { image: nginx, ${mode}labels: { weft.egress: "db:6379" } }\n`;
+  const shop = await projects.start("hosted", { "compose.yaml": PAIR }, `docker compose up -d && ${ROW}`);
+  await shop.must("docker compose exec web sh -c 'echo kept > /upload'");
+  await shop.write("compose.yaml", file("network_mode: host, "));
+  await shop.must("docker compose up -d");
+  await expectRemedy("allowlist-closed", diagnostics, async ({ steps }) => {
+    await shop.write("compose.yaml", file(""));
+    await shop.must(`${steps[0]!.text} && ${steps[1]!.text} --yes`);
+  });
+  await expectWorks(shop, "weft");
+  expect(await shop.must("docker exec hosted-web-1 cat /upload")).toBe("kept");
+  expect(await shop.must("docker exec hosted-hub-1 wget -qO- http://db:6379/")).toBe("hello");
+});
+
 it("writes its lines into an update's new file before the deploy, and restarts nothing", async () => {
   const limited = PAIR.replace("ports:", 'labels: { weft.egress: "db:6379" }\n        ports:');
   const shop = await projects.start("careful", { "compose.yaml": limited }, `docker compose up -d && ${ROW} && ${CONVERT}`);

@@ -129,6 +129,10 @@ function howToApply(container: Listed, own: readonly string[]): Phrase {
   return own.length > 0 ? recreateSteps(own) : [command("docker compose up -d --force-recreate")];
 }
 
+/** Only this service is deployed anew, so the others keep their files outside volumes. */
+const outOfMode = (project: string, service: string): Phrase =>
+  say`replace its network_mode with one of the project's networks, and run ${command(`docker compose up -d --no-deps ${shellWord(service)}`)}. Unless that network has \`driver: weft\`, then run ${command(`weft project convert ${shellWord(project)}`)}`;
+
 /** Compose refuses `networks` beside a `network_mode`. `owner`: the container whose namespace it uses. */
 export function whyElsewhere(docker: DockerContext["docker"], container: Listed, owner: Listed | undefined): Phrase {
   const { HostConfig, Labels } = container;
@@ -139,13 +143,12 @@ export function whyElsewhere(docker: DockerContext["docker"], container: Listed,
   const bridges = (docker.snapshot?.networks ?? []).flatMap(({ Name, Driver }) => (Driver === "bridge" ? Name : []));
   if (userNetworksOf(container).some((name) => own.includes(name) && bridges.includes(name)))
     return say`it isn't on a Weft network: ${remedy`run ${command(`weft project convert ${shellWord(Labels![PROJECT_LABEL]!)}`)}`}`;
-  const apply = isOfCompose ? say`, then run ${howToApply(container, own)}` : "";
   const move = !isOfCompose
     ? say`run it with --network NAME, after ${command("docker network create -d weft NAME")}`
     : MODES.includes(mode)
-      ? "replace its network_mode with a network that has `driver: weft`"
-      : "set `driver: weft` for one of its networks";
+      ? outOfMode(Labels![PROJECT_LABEL]!, Labels![COMPOSE_SERVICE_LABEL]!)
+      : say`set \`driver: weft\` for one of its networks, then run ${howToApply(container, own)}`;
   if (mode === "host" && Labels?.[DOMAIN_LABEL])
-    return say`it uses the host's network: ${remedy`remove ${DOMAIN_LABEL} and run ${command("weft service create --domain DOMAIN,to=host:PORT NAME")}, or ${move}${apply}`}`;
-  return say`${mode === "host" ? "it uses the host's network" : "it isn't on a Weft network"}: ${remedy`${move}${apply}`}`;
+    return say`it uses the host's network: ${remedy`remove ${DOMAIN_LABEL} and run ${command("weft service create --domain DOMAIN,to=host:PORT NAME")}, or ${move}`}`;
+  return say`${mode === "host" ? "it uses the host's network" : "it isn't on a Weft network"}: ${remedy`${move}`}`;
 }
