@@ -58,7 +58,7 @@ export interface SortedLabels {
   /** Those that the user has given. */
   readonly labels: Labels;
   readonly doubtful?: Doubtful;
-  /** When Docker created the container with these labels, or its predecessor. For a hook, that is its service's. Undefined: it is unknown. */
+  /** When Docker created the container with these labels, or its predecessor. A hook has its service's time. Undefined: unknown. */
   readonly createdAt: string | undefined;
 }
 

@@ -28,6 +28,7 @@ async function announced(container: Partial<Listed>, ofImage: object = {}): Prom
     },
     records: {
       installation: { id: "i" },
+      predecessors: new Map(),
       network: (id: keyof typeof NETWORKS) => NETWORKS[id],
       givenLabels: (id: string) => given.get(id),
       setGivenLabels: async (id: string, keys: readonly string[]) => void given.set(id, keys),

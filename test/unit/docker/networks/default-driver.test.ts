@@ -50,7 +50,7 @@ async function dockerOf({ controller: host, store }: Bench, finish = <T>(work: P
     async attach(Name) {
       const get = async <T>(): Promise<T> => {
         if (Name === null) throw new Error("Docker is busy");
-        return { Name, Labels: { "com.docker.compose.project": Name.split("_")[0] } } as T;
+        return { Id: id, Name, Labels: { "com.docker.compose.project": Name.split("_")[0] } } as T;
       };
       await finish(new NetworkNames({ docker: { network: get, files: NO_FILES }, host, records, networks }).require(id));
       return await networks.find(id);

@@ -7,8 +7,11 @@ import { DockerRefusal } from "../../../../src/docker/mirror/api.ts";
 import { type Dockerd, dockerdAt } from "../../../../src/docker/mirror/dockerd.ts";
 import { DockerMirror } from "../../../../src/docker/mirror/mirror.ts";
 import { composeLayout } from "../../../../src/docker/projects/compose-layout.ts";
+import { DockerRecords } from "../../../../src/docker/records.ts";
+import { MemoryStore } from "../../../../src/store/memory.ts";
 
 const host = { grandfathering: NO_GRANDFATHERING };
+const records = await DockerRecords.open(new MemoryStore());
 const Labels = { "com.docker.compose.config-hash": "1", "com.docker.compose.project": "shop", "com.docker.compose.service": "web" };
 
 /** `status`: of Docker's answer about the project's only container. */
@@ -18,7 +21,7 @@ function layoutWith(status: number): ReturnType<typeof composeLayout> {
     if (path === "/containers/a/json") throw new DockerRefusal(`status ${status}`, status);
     return (path === "/networks" ? [] : [{ Id: "a", Names: ["/shop-web-1"], Labels }]) as T;
   };
-  return composeLayout({ docker, host } as DockerContext, "shop");
+  return composeLayout({ docker, host, records } as DockerContext, "shop");
 }
 
 it("leaves out a container that was just removed, but not one that Docker fails to describe", async () => {
@@ -43,7 +46,7 @@ async function outcomeAfter(delayMs: number, hasEnded = false): Promise<string> 
     });
   const docker = new DockerMirror({ ...dockerdAt(""), hasEnded: () => hasEnded, request });
   let outcome: string | undefined;
-  void composeLayout({ docker, host } as DockerContext, "shop").then(
+  void composeLayout({ docker, host, records } as DockerContext, "shop").then(
     ({ services }) => (outcome = services.map(({ name }) => name).join()),
     (error: Error) => (outcome = error.message),
   );
