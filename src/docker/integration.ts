@@ -50,7 +50,7 @@ import { withLostConversions } from "./projects/lost-conversions.ts";
 import { listProjects } from "./projects/project-list.ts";
 import type { DockerEndpoint, DockerNetwork } from "./records.ts";
 import { otherNetworkWarnings } from "./sleep/other-networks.ts";
-import { notePredecessors, noteReplacement } from "./successions.ts";
+import { Departures, notePredecessors, noteReplacement } from "./successions.ts";
 import { containerWarnings, idleNetworkSettings, networkWarnings, unknownOptionWarnings } from "./warnings.ts";
 
 /** How soon Weft notices a Docker that has sent no request, or that a start is due. */
@@ -77,6 +77,7 @@ export class Integration {
   readonly descriptions: Descriptions;
   readonly comparison: Comparison;
   readonly #restartLoops = new RestartLoops();
+  readonly #departures = new Departures();
   readonly #closures: Closures;
   readonly #starts: FailedStarts;
   readonly #dropped: DroppedNetworks;
@@ -279,6 +280,7 @@ export class Integration {
     if (snapshot === null) return;
     const listed = new Set([...snapshot.containers.map(({ Id }) => Id), ...records.installation.containers]);
     await records.forgetContainers(listed);
+    await this.#departures.review(records, snapshot, performance.now());
     for (const id of records.failedStarts.keys()) if (!listed.has(id)) await this.#starts.forget(id);
     await deleteUnlisted(context, this.driver, snapshot, older.endpoints);
     await releaseUnlisted(context, snapshot, older.leases);

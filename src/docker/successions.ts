@@ -101,3 +101,24 @@ export async function noteReplacement(records: Predecessors, { project, services
   for (const [place, before] of records.predecessors)
     if (isMeant(place)) await records.setPredecessor(place, { ...before, isReplaced: !done });
 }
+
+/** How long a predecessor waits for its successor: until a shutdown would have ended, and until a user has unlocked a disk after a boot. */
+const WAIT_MS = { shutdown: 600_000, start: 86_400_000 };
+
+/** Forgets the predecessors that nothing has replaced, so that a much later deploy doesn't get their rules. */
+export class Departures {
+  /** When each was first missed, by Docker's id. */
+  #sinceMs = new Map<string, number>();
+
+  /** Call this from time to time, with complete lists. */
+  async review(records: Predecessors, { containers, networks }: Snapshot, nowMs: number): Promise<void> {
+    const ids = new Set([...containers, ...networks].map(({ Id }) => Id));
+    const gone = [...records.predecessors].filter(([, { id }]) => !ids.has(id));
+    this.#sinceMs = new Map(gone.map(([, { id }]) => [id, this.#sinceMs.get(id) ?? nowMs]));
+    const overdue = gone.filter(([, { id, boot, isReplaced }]) => {
+      const isAwaited = boot !== records.boot || isReplaced;
+      return nowMs - this.#sinceMs.get(id)! >= (isAwaited ? WAIT_MS.start : WAIT_MS.shutdown);
+    });
+    await Promise.all(overdue.map(([place]) => records.setPredecessor(place, null)));
+  }
+}

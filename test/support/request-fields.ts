@@ -102,7 +102,7 @@ export const NOT_RESTRICTING: Readonly<Record<string, string>> = {
   RestoreWarningRequest: "code object",
   SeparateProjectRequest: "name",
   ServiceNetworkRequest: "network ipv4 ipv6",
-  KeepRulesRequest: "project services networks done",
+  KeepRulesRequest: "project services networks",
   SetConversionRequest: "name conversion",
   SetDnsZoneRequest: "zone provider credentials hook waitMs",
   ShareProjectRequest: "name",

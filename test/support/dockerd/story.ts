@@ -14,6 +14,8 @@ const STEPS = 6;
 const LIST = "203.0.113.7:443";
 /** Two of Weft's searches, and a start. */
 const QUIET_MS = 140_000;
+/** Until then, a removed container may be one that a reboot replaces (src/docker/successions.ts). */
+const SHUTDOWN_MS = 600_000;
 const ignore = (): void => {};
 
 /** "routes": the few containers mostly have NET_ADMIN, and users keep changing their networks. */
@@ -287,7 +289,7 @@ class Story {
     for (const name of [...NETWORKS, GATEWAY]) await dockerd.removeNetwork(name);
     // Allowlists and the kind of a project's network stay on purpose. So do the labels of containers that the other installation may have.
     const kept = this.#networks === null ? "engine|kind|lists|given" : "engine|kind|lists";
-    const pattern = new RegExp(`^(docker/(?!${kept})|sandbox|endpoint|network|ipam)`);
+    const pattern = new RegExp(`^(docker/(?!${kept}|predecessor)|sandbox|endpoint|network|ipam)`);
     const left = async (): Promise<string[]> => (await weft.store.list("")).flatMap(({ key }) => (pattern.test(key) ? key : []));
     const isClean = async (): Promise<boolean> =>
       (await left()).length + weft.controller.warnings().length + kernel.files.opened.length === 0;
@@ -296,5 +298,7 @@ class Story {
     expect([...kernel.namespaces.at(null).links.keys()]).toEqual(["lo", "eth0"]);
     expect(sentences(weft.controller.warnings())).toEqual([]);
     expect(kernel.files.opened).toEqual([]);
+    await time.sleep(SHUTDOWN_MS + QUIET_MS);
+    expect(await weft.store.list("docker/predecessor/")).toEqual([]);
   }
 }

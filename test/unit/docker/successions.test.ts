@@ -2,7 +2,14 @@
 import { beforeEach, expect, it } from "vitest";
 import type { Listed, NetworkAnswer } from "../../../src/docker/mirror/answers.ts";
 import { DockerRecords } from "../../../src/docker/records.ts";
-import { notePredecessors, noteReplacement, originOfInspected, originOfListed, originOfNetwork } from "../../../src/docker/successions.ts";
+import {
+  Departures,
+  notePredecessors,
+  noteReplacement,
+  originOfInspected,
+  originOfListed,
+  originOfNetwork,
+} from "../../../src/docker/successions.ts";
 import { MemoryStore } from "../../../src/store/memory.ts";
 import { UPGRADED } from "../../support/fakes/controller.ts";
 
@@ -90,4 +97,18 @@ it("passes them on to all that the command line creates until it is done, also o
   for (const id of ["first", "second"]) expect([isOld(container(id, NEW)), isOldNetwork(network(id, NEW))]).toEqual([true, true]);
   await noteReplacement(records, { ...replacement, done: true });
   expect([isOld(container("second", NEW)), isOld(container("deployed", NEW))]).toEqual([true, false]);
+});
+
+it.each([
+  ["first", 9, true],
+  ["first", 10, false],
+  ["second", 23 * 60, true],
+  ["second", 24 * 60, false],
+])("in the %s boot, after %i minutes without a successor, still has the rules: %s", async (boot, minutes, isKept) => {
+  await startDaemon(boot);
+  const departures = new Departures();
+  const snapshot = { installation: "", containers: [container("plain", OLD, LIST, "vpn")], networks: [] };
+  for (const nowMs of [0, minutes * 60_000]) await departures.review(records, snapshot, nowMs);
+  await startDaemon("third");
+  expect([isOld(container("late", NEW)), isOld(container("vpn", NEW, LIST))]).toEqual([isKept, true]);
 });
