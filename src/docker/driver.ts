@@ -18,7 +18,7 @@ import { macFromAddress, macFromNumber } from "../net/mac.ts";
 import { type PortSpec, PROTOCOL_NUMBERS, PROTOCOLS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { sharesDockersRange } from "../records/docker-ranges.ts";
-import type { NetworkRecord } from "../records/records.ts";
+import type { NetworkRecord, SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { Identity } from "./containers/identity.ts";
 import { UNTIL_KNOWN } from "./containers/late-lists.ts";
@@ -110,6 +110,7 @@ export class DockerDriver {
     const [endpoint, network] = [records.endpoint(id), await networks.find(networkId)];
     if (endpoint === undefined) throw forbidden(`endpoint ${shortId(id)} was removed`);
     const identity = (await identify?.(namespacePath, networkId, network.id)) ?? null;
+    if (identity !== null) await this.#endLastRun(identity.description.name, namespacePath);
     const name = `docker-${shortId(id)}`;
     await host.projects.admit({ name: identity?.description.name ?? name, labels: identity?.labels ?? {}, network: network.id });
     const others = records.endpointsIn(namespacePath).flatMap(([other, one]) => (other === id ? [] : one));
@@ -252,15 +253,16 @@ export class DockerDriver {
     const endpoint = records.endpoint(id);
     const namespacePath = endpoint?.joined ?? null;
     if (endpoint === undefined || namespacePath === null) return {};
-    await gateways.leave(id);
-    const network = records.network(endpoint.networkId)?.network;
-    if (network !== undefined) {
-      const place = { network, ...addressesOf(endpoint) };
-      await this.#inTurn(namespacePath, () => host.containers.detach({ engine: ENGINE, namespacePath }, place).catch(ifFound));
-    }
-    const { networkId, ipv4, ipv6, mac, interfaceName, stopSignal, egressAddress, lists } = endpoint;
-    const kept = { networkId, ipv4, ipv6, mac, interfaceName, stopSignal, ...(egressAddress !== undefined && { egressAddress }) };
-    await records.setEndpoint(id, { ...kept, ...(lists && { lists }), joined: null });
+    await gateways.leave(id, async () => {
+      const network = records.network(endpoint.networkId)?.network;
+      if (network !== undefined) {
+        const place = { network, ...addressesOf(endpoint) };
+        await this.#inTurn(namespacePath, () => host.containers.detach({ engine: ENGINE, namespacePath }, place).catch(ifFound));
+      }
+      const { networkId, ipv4, ipv6, mac, interfaceName, stopSignal, egressAddress, lists } = endpoint;
+      const kept = { networkId, ipv4, ipv6, mac, interfaceName, stopSignal, ...(egressAddress !== undefined && { egressAddress }) };
+      await records.setEndpoint(id, { ...kept, ...(lists && { lists }), joined: null });
+    });
     return {};
   }
 
@@ -278,23 +280,31 @@ export class DockerDriver {
 
   /** Removes containers that ended while Docker couldn't report that. Returns how many. */
   async removeEnded(): Promise<number> {
-    const { host, records, gateways, log } = this.#options;
+    const { host, gateways } = this.#options;
     const isSlow = ({ sandbox, endpoints }: SandboxView): boolean =>
       endpoints.some(({ endpoint }) => endpoint.guest?.isMoved === false) && gateways.isStarting(sandbox.namespacePath);
     const all = host.sandboxes.list();
     const ended = all.filter((one) => one.sandbox.engine === ENGINE && host.containers.hasEnded(one.sandbox.id) && !isSlow(one));
-    for (const { sandbox } of ended) {
-      const { id, name, namespacePath } = sandbox;
-      for (const [endpoint] of records.endpointsIn(namespacePath)) await gateways.leave(endpoint);
-      await this.#inTurn(namespacePath, async () => {
-        // Another call may have found it, too.
-        if (containerIn(host, namespacePath)?.sandbox.id !== id) return;
-        log.info({ sandbox: name }, "a container has stopped: removed its endpoints");
-        await host.containers.end(id);
-      });
-      for (const [endpoint] of records.endpointsIn(namespacePath)) await records.setEndpoint(endpoint, null);
-    }
+    for (const { sandbox } of ended) await this.#end(sandbox);
     return ended.length;
+  }
+
+  /** A container has one run at a time. After a full disk, a last run that looks unfinished may still have its name and ports. */
+  async #endLastRun(name: string, namespacePath: string): Promise<void> {
+    const last = this.#options.host.containers.withoutNamespace(ENGINE, name);
+    if (last !== undefined && last.namespacePath !== namespacePath) await this.#end(last);
+  }
+
+  async #end({ id, name, namespacePath }: SandboxRecord): Promise<void> {
+    const { host, records, gateways, log } = this.#options;
+    for (const [endpoint] of records.endpointsIn(namespacePath)) await gateways.leave(endpoint);
+    await this.#inTurn(namespacePath, async () => {
+      // Another call may have found it, too.
+      if (containerIn(host, namespacePath)?.sandbox.id !== id) return;
+      log.info({ sandbox: name }, "a container has stopped: removed its endpoints");
+      await host.containers.end(id);
+    });
+    for (const [endpoint] of records.endpointsIn(namespacePath)) await records.setEndpoint(endpoint, null);
   }
 }
 

@@ -48,7 +48,7 @@ import type { Context } from "../state/context.ts";
 import { type ComposeLayout, type Conversions, type EnginePlugin, enginesOf, type NetworkHold } from "../state/engines.ts";
 import { isClaimed } from "../state/reservations.ts";
 import { rightsOf } from "../state/rights.ts";
-import { containerInNamespace, hasContainerEnded, interfaceState } from "../views/containers.ts";
+import { containerInNamespace, hasContainerEnded, interfaceState, withoutNamespace } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
 import { claimMasqueradeObstacle, driverMasqueradeObstacle, masqueradeObstacleOf } from "../views/masquerade-obstacles.ts";
 import { checkId } from "../views/project-data/id-check.ts";
@@ -67,6 +67,7 @@ export const CONTAINERS = {
   inNamespace: containerInNamespace,
   interfaceState,
   hasEnded: hasContainerEnded,
+  withoutNamespace,
   end: endContainer,
   route: routeContainer,
   identify: identifyContainer,

@@ -70,6 +70,16 @@ export function hasContainerEnded({ state, namespaces, clock }: Pick<ViewContext
   return !(isNew && state.endpointsOfSandbox(id).some(({ guest }) => guest?.isMoved === false));
 }
 
+/** The engine's sandbox with this name, if it has no namespace: its container has ended, or is still starting. */
+export function withoutNamespace(
+  { state, namespaces }: Pick<ViewContext, "state" | "namespaces">,
+  engine: Engine,
+  name: string,
+): SandboxRecord | undefined {
+  const sandbox = state.sandboxByName(name);
+  return sandbox?.engine === engine && namespaces.inode(sandbox.namespacePath) === null ? sandbox : undefined;
+}
+
 export interface HostRoute {
   readonly destination: string;
   readonly gateway: string;

@@ -162,28 +162,39 @@ export class Gateways {
     for (const path of isThorough ? all : new Set([...unfinished, ...troubled])) await this.#advance(path, "look");
   }
 
-  /** Call this before an endpoint is removed from its container. After the last one, Docker sends no more requests about the container. */
-  leave(id: string): Promise<void> {
-    const { records, kernel, log } = this.#options;
+  /**
+   * Prepares the container for losing an endpoint, and runs `remove`. Nothing is arranged in between, which would give the endpoint its
+   * route back. After the last one, Docker sends no more requests about the container.
+   */
+  leave(id: string, remove?: () => Promise<void>): Promise<void> {
+    const { records, log } = this.#options;
     const path = records.endpoint(id)?.joined ?? "";
     return this.#inTurn(path, async () => {
-      const endpoint = records.endpoint(id);
-      if (endpoint?.held !== undefined) await kernel.renameLink(heldName(endpoint.held), endpoint.held);
-      if (endpoint?.isClosed) await this.#passOnClosing(path);
-      if (endpoint === undefined || records.endpointsIn(path).length > 1 || kernel.namespaceInode(path) === null) return;
-      this.#replaceable.forget(path);
-      const wasShut = isShut(phaseOf(endpoint));
-      if (endpoint.awaitsLists && wasShut) await kernel.openNamespace(path);
-      const view = containerIn(this.#options.host, path);
-      if (!wasShut && (endpoint.path === undefined || !view?.sandbox.foreign?.length)) return;
-      // Docker believes that its own default routes are still there.
-      const { endpoints } = this.read(path);
-      const remaining = endpoints.filter((one) => one.id !== id && !one.isOnGatewayBridge).map(({ mac }) => mac);
-      const routes = defaultRoutes(dockersChoice(endpoints), endpoint.hasNetAdmin).filter(({ mac }) => remaining.includes(mac));
-      const own = view?.endpoints.flatMap(({ gatewayIpv4, gatewayIpv6 }) => [gatewayIpv4 ?? [], gatewayIpv6 ?? []].flat()) ?? [];
-      const droppedGateways = routes.length > 0 ? own : [];
-      if (remaining.length > 0) await kernel.arrangeContainer({ namespace: path, names: {}, routes, droppedGateways });
-    }).catch(({ message }: Error) => log.debug({ reason: message }, "cannot restore a container's default route"));
+      await this.#handBack(id, path).catch(({ message }: Error) =>
+        log.debug({ reason: message }, "cannot restore a container's default route"),
+      );
+      await remove?.();
+    });
+  }
+
+  async #handBack(id: string, path: string): Promise<void> {
+    const { records, kernel } = this.#options;
+    const endpoint = records.endpoint(id);
+    if (endpoint?.held !== undefined) await kernel.renameLink(heldName(endpoint.held), endpoint.held);
+    if (endpoint?.isClosed) await this.#passOnClosing(path);
+    if (endpoint === undefined || records.endpointsIn(path).length > 1 || kernel.namespaceInode(path) === null) return;
+    this.#replaceable.forget(path);
+    const wasShut = isShut(phaseOf(endpoint));
+    if (endpoint.awaitsLists && wasShut) await kernel.openNamespace(path);
+    const view = containerIn(this.#options.host, path);
+    if (!wasShut && (endpoint.path === undefined || !view?.sandbox.foreign?.length)) return;
+    // Docker believes that its own default routes are still there.
+    const { endpoints } = this.read(path);
+    const remaining = endpoints.filter((one) => one.id !== id && !one.isOnGatewayBridge).map(({ mac }) => mac);
+    const routes = defaultRoutes(dockersChoice(endpoints), endpoint.hasNetAdmin).filter(({ mac }) => remaining.includes(mac));
+    const own = view?.endpoints.flatMap(({ gatewayIpv4, gatewayIpv6 }) => [gatewayIpv4 ?? [], gatewayIpv6 ?? []].flat()) ?? [];
+    const droppedGateways = routes.length > 0 ? own : [];
+    if (remaining.length > 0) await kernel.arrangeContainer({ namespace: path, names: {}, routes, droppedGateways });
   }
 
   /** The table outlasts an endpoint that Docker has failed to connect. It goes when the container's other endpoints are arranged again. */
