@@ -287,8 +287,8 @@ class Story {
     const { dockerd, time, weft, kernel } = this.#host;
     await Promise.all(Array.from(dockerd.disk.all.values(), (one) => dockerd.stop(one, "destroy")));
     for (const name of [...NETWORKS, GATEWAY]) await dockerd.removeNetwork(name);
-    // Allowlists and the kind of a project's network stay on purpose. So do the labels of containers that the other installation may have.
-    const kept = this.#networks === null ? "engine|kind|lists|given" : "engine|kind|lists";
+    // Allowlists and the kind of a project's network stay on purpose. So do the records of containers that the other installation may have.
+    const kept = this.#networks === null ? "engine|kind|lists|given|failed|connections" : "engine|kind|lists";
     const pattern = new RegExp(`^(docker/(?!${kept}|predecessor)|sandbox|endpoint|network|ipam)`);
     const left = async (): Promise<string[]> => (await weft.store.list("")).flatMap(({ key }) => (pattern.test(key) ? key : []));
     const isClean = async (): Promise<boolean> =>
