@@ -10,6 +10,7 @@ import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { recreateCommand, recreateNetwork, recreateSteps } from "../../diagnostics/recreate.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
+import { misspeltLists } from "../../records/label-spelling.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import type { DockerContext } from "../host.ts";
 import { endpointsOf, isRunning, type Listed, MODES, nameOf, ownerAmong, userNetworksOf } from "../mirror/answers.ts";
@@ -103,13 +104,15 @@ function ofIdleLabels({ docker, records, host }: DockerContext, { container, sta
   const [name, given, places] = [nameOf(container), container.Labels ?? {}, endpointsOf(docker.known(container.Id) ?? null)];
   const closed = records.closures.get(container.Id)?.lists.map(({ direction }) => `weft.${direction}`) ?? [];
   const lists = LIMIT_OPTIONS.filter((key) => !closed.includes(key));
-  const labels = isOneOff({ labels: given }) ? [] : [...KNOWN_LABELS, ...lists].filter((key) => given[key]);
+  const slips = misspeltLists(given).flatMap(({ meant, shown }) => (closed.includes(meant) ? [] : shown));
+  const labels = isOneOff({ labels: given }) ? [] : [...[...KNOWN_LABELS, ...lists].filter((key) => given[key]), ...slips];
   const options = lists.filter((key) => places.some(({ DriverOpts }) => key in (DriverOpts ?? {})));
   if (labels.length + options.length === 0) return [];
   const what = [...(labels.length > 0 ? ["labels"] : []), ...(options.length > 0 ? ["driver_opts"] : [])].join(" and ");
   const warn = diagnostic("labels-without-network", name);
   const keys = [...labels, ...options];
-  const isSpared = keys.some((key) => lists.includes(key)) && host.grandfathering.predates("0.8.0", originOfListed(records, container));
+  const hasList = slips.length > 0 || keys.some((key) => lists.includes(key));
+  const isSpared = hasList && host.grandfathering.predates("0.8.0", originOfListed(records, container));
   const later = isSpared ? ", and Weft would close or stop a new container with this allowlist" : "";
   return warn`the ${what} of container ${name} (${keys.join(", ")}) have no effect${later}, because ${whyElsewhere(docker, container, owner)}`;
 }
