@@ -282,7 +282,7 @@ export class Integration {
     await records.forgetContainers(listed);
     await this.#departures.review(records, snapshot, performance.now());
     for (const id of records.failedStarts.keys()) if (!listed.has(id)) await this.#starts.forget(id);
-    await deleteUnlisted(context, this.driver, snapshot, older.endpoints);
+    await deleteUnlisted(context, this.driver, this.gateways, snapshot, older.endpoints);
     await releaseUnlisted(context, snapshot, older.leases);
     await descriptions.sleeper.successors.review();
     await descriptions.sleeper.reviewStoredFiles();

@@ -35,6 +35,7 @@ export async function releaseUnlisted(
 export async function deleteUnlisted(
   { docker, records }: DockerContext,
   driver: { deleteEndpoint(ids: { NetworkID: string; EndpointID: string }): Promise<unknown> },
+  gateways: { arrange(namespacePath: string): Promise<void> },
   { containers }: Snapshot,
   older: ReadonlyMap<string, DockerEndpoint>,
 ): Promise<void> {
@@ -42,7 +43,9 @@ export async function deleteUnlisted(
   for (const [id, endpoint] of older) {
     if (listed.has(id) || records.endpoint(id) !== endpoint) continue;
     const members = (await docker.network(endpoint.networkId))?.Containers;
-    if (members && records.endpoint(id) === endpoint && !Object.values(members).some(({ EndpointID }) => EndpointID === id))
-      await driver.deleteEndpoint({ NetworkID: endpoint.networkId, EndpointID: id });
+    if (!members || records.endpoint(id) !== endpoint || Object.values(members).some(({ EndpointID }) => EndpointID === id)) continue;
+    await driver.deleteEndpoint({ NetworkID: endpoint.networkId, EndpointID: id });
+    // Its container may have lost the default route with it.
+    if (endpoint.joined !== null) await gateways.arrange(endpoint.joined);
   }
 }
