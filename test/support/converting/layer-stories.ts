@@ -139,11 +139,8 @@ configs: { conf: { content: original } }`;
   });
 
   it("goes back after a failure with what the new container has written", async () => {
-    const command = "sh -c 'echo start >> /starts; ping -c 1 -W 2 192.0.2.254 && exec serve 80'";
-    const project = await withNotes(
-      "failing",
-      `services: { app: { image: nginx, init: true, command: "${command}", labels: { weft.egress: "db:1" } } }`,
-    );
+    const command = "sh -c 'echo start >> /starts; test $$(wc -l < /starts) != 2 && exec serve 80'";
+    const project = await withNotes("failing", `services: { app: { image: nginx, init: true, command: "${command}" } }`);
     expect((await project.type(`${CONVERT} --timeout 25s`)).output).toContain("is back in its previous state, and works");
     await expectKept(project, "bridge");
     expect(await inside(project, "wc -l < /starts")).toBe("3");
