@@ -145,8 +145,8 @@ it("keeps a container with files outside volumes awake, so that a prune leaves t
   await host.shell("docker commit seed seeded && docker rm seed");
   const upload = "/bin/busybox mkdir -p /uploads; echo photo > /uploads/cat.jpg";
   const noise = [
-    "/bin/busybox mkdir -p /empty /tmp /run /var/cache/nginx /app/__pycache__",
-    "for file in /tmp/a /run/a /etc/a /var/cache/nginx/a /app/__pycache__/a /app/a.pid /app/a.log; do echo > $file; done",
+    "/bin/busybox mkdir -p /empty /tmp /run /etc/nginx /var/cache/nginx /app/__pycache__",
+    "for file in /tmp/a /run/a /etc/nginx/a /var/cache/nginx/a /app/__pycache__/a /app/a.pid /app/a.log; do echo > $file; done",
     "/bin/busybox chown -R 9 /app/seed.db; /bin/busybox rm /app/unused; /bin/busybox mkfifo /app/pipe",
   ];
   await startWriter("uploads", upload);
