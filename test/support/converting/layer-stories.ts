@@ -139,7 +139,8 @@ configs: { conf: { content: original } }`;
   });
 
   it("goes back after a failure with what the new container has written", async () => {
-    const command = "sh -c 'echo start >> /starts; test $$(wc -l < /starts) != 2 && exec serve 80'";
+    // Its second run fails. One that ended at once would be started again.
+    const command = "sh -c 'echo start >> /starts; test $$(wc -l < /starts) != 2 && exec serve 80; sleep 2; exit 1'";
     const project = await withNotes("failing", `services: { app: { image: nginx, init: true, command: "${command}" } }`);
     expect((await project.type(`${CONVERT} --timeout 25s`)).output).toContain("is back in its previous state, and works");
     await expectKept(project, "bridge");
