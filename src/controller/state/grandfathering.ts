@@ -21,6 +21,9 @@ export interface Grandfathering {
 
 export const NO_GRANDFATHERING: Grandfathering = { predates: () => false };
 
+/** Docker's list only has whole seconds, which count until their end. */
+const ROUNDING_MS = 1000;
+
 const stored = z.object({ sinceMs: z.number() });
 
 /** Returns 0 for a damaged record. A new time would also spare what was created since the upgrade. */
@@ -38,9 +41,22 @@ async function rulesSince(store: Store, key: string, nowMs: number): Promise<num
 }
 
 /** Call this when the daemon starts. It stores the present time for the releases whose rules are new to this host. */
-export async function openGrandfathering(store: Store, clock: Pick<Clock, "nowIso">): Promise<Grandfathering> {
-  const nowMs = Date.parse(clock.nowIso());
+export async function openGrandfathering(store: Store, clock: Clock): Promise<Grandfathering> {
+  const [nowMs, startMs] = [Date.parse(clock.nowIso()), clock.monotonicMs()];
   const sinceMs = new Map<string, number>();
   for (const [release, key] of Object.entries(RULES_SINCE_KEYS)) sinceMs.set(release, await rulesSince(store, key, nowMs));
-  return { predates: (release, createdAt) => Date.parse(createdAt ?? "") < sinceMs.get(release)! };
+  // If the date is set back, new things get times before the stored one. They are known by falling into this daemon's run, and remembered,
+  // because the date may be set again.
+  const ofThisRun = new Set<number>();
+  const isOfThisRun = (atMs: number): boolean => {
+    const ageMs = Date.parse(clock.nowIso()) - atMs;
+    if (ageMs >= -ROUNDING_MS && ageMs <= clock.monotonicMs() - startMs) ofThisRun.add(atMs);
+    return ofThisRun.has(atMs);
+  };
+  return {
+    predates(release, createdAt) {
+      const atMs = Date.parse(createdAt ?? "");
+      return atMs < sinceMs.get(release)! && !isOfThisRun(atMs);
+    },
+  };
 }

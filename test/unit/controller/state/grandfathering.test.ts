@@ -1,10 +1,11 @@
 import { expect, it, vi } from "vitest";
+import type { Clock } from "../../../../src/base/clock.ts";
 import { WeftError } from "../../../../src/base/errors.ts";
 import { openGrandfathering } from "../../../../src/controller/state/grandfathering.ts";
 import { MemoryStore } from "../../../../src/store/memory.ts";
 
 const day = (number: number): string => `2027-03-0${number}T12:00:00.000Z`;
-const on = (number: number): { nowIso(): string } => ({ nowIso: () => day(number) });
+const on = (number: number): Clock => ({ nowIso: () => day(number), monotonicMs: () => 0 });
 
 it("spares what was created before the first start, through later starts", async () => {
   const store = new MemoryStore();
@@ -37,4 +38,14 @@ it("spares older containers on a full disk too", async () => {
   const store = new MemoryStore();
   vi.spyOn(store, "commit").mockRejectedValue(new WeftError("RESOURCE_EXHAUSTED", "the disk is full"));
   expect((await openGrandfathering(store, on(2))).predates("0.8.0", day(1))).toBe(true);
+});
+
+it("doesn't spare what is created after the date was set back, even when it is set forward again", async () => {
+  let [today, uptimeMs] = [5, 0];
+  const { predates } = await openGrandfathering(new MemoryStore(), { nowIso: () => day(today), monotonicMs: () => uptimeMs });
+  [today, uptimeMs] = [3, 60_000];
+  const spared = (): boolean[] => [2, 3, 4].map((number) => predates("0.8.0", day(number)));
+  expect(spared()).toEqual([true, false, true]);
+  today = 6;
+  expect(spared()).toEqual([true, false, true]);
 });
