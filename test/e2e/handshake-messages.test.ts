@@ -1,7 +1,8 @@
 // Messages of handshakes between two data paths with real sockets.
 import { randomBytes } from "node:crypto";
+import { constants, getPriority, setPriority } from "node:os";
 import { join } from "node:path";
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, onTestFinished, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import type { EspEvent, EspTransport } from "../../src/datapath/datapath-api.ts";
 import { EARLIER_PER_SENDER_S, REPEATS_PER_SENDER_S } from "../../src/datapath/handshakes/filter.ts";
@@ -85,6 +86,10 @@ test.each(["trapEngine", "killWorker"] as const)("senders are still expected aft
 });
 
 test("a flood keeps out neither traffic, nor real handshakes, nor the events of keys", async () => {
+  // The data path's threads inherit this. If other tests took their CPU time, the kernel would drop the messages with the flood.
+  const priority = getPriority();
+  setPriority(constants.priority.PRIORITY_HIGHEST);
+  onTestFinished(() => setPriority(priority));
   const { hosts, events } = await pair("ipv4", "udp");
   const [from, to] = hosts.datapaths;
   const [own, peer] = OUTER.ipv4;
