@@ -289,7 +289,7 @@ export class DockerDriver {
     return ended.length;
   }
 
-  /** A container has one run at a time. After a full disk, a last run that looks unfinished may still have its name and ports. */
+  /** Removes the sandbox of the container's previous run. If the disk was full when that ended, it still holds the name and the ports. */
   async #endLastRun(name: string, namespacePath: string): Promise<void> {
     const last = this.#options.host.containers.withoutNamespace(ENGINE, name);
     if (last !== undefined && last.namespacePath !== namespacePath) await this.#end(last);

@@ -102,7 +102,7 @@ export async function noteReplacement(records: Predecessors, { project, services
     if (isMeant(place)) await records.setPredecessor(place, { ...before, isReplaced: !done });
 }
 
-/** How long a predecessor waits for its successor: until a shutdown would have ended, and until a user has unlocked a disk after a boot. */
+/** How long a removed predecessor is kept. A shutdown takes minutes, but after a boot, units may wait until a user unlocks a disk. */
 const WAIT_MS = { shutdown: 600_000, start: 86_400_000 };
 
 /** Forgets the predecessors that nothing has replaced, so that a much later deploy doesn't get their rules. */

@@ -21,7 +21,7 @@ export interface Grandfathering {
 
 export const NO_GRANDFATHERING: Grandfathering = { predates: () => false };
 
-/** Docker's list only has whole seconds, which count until their end. */
+/** The times in Docker's list are rounded up to the end of their second. */
 const ROUNDING_MS = 1000;
 
 const stored = z.object({ sinceMs: z.number() });
@@ -42,11 +42,12 @@ async function rulesSince(store: Store, key: string, nowMs: number): Promise<num
 
 /** Call this when the daemon starts. It stores the present time for the releases whose rules are new to this host. */
 export async function openGrandfathering(store: Store, clock: Clock): Promise<Grandfathering> {
-  const [nowMs, startMs] = [Date.parse(clock.nowIso()), clock.monotonicMs()];
+  const nowMs = Date.parse(clock.nowIso());
+  const startMs = clock.monotonicMs();
   const sinceMs = new Map<string, number>();
   for (const [release, key] of Object.entries(RULES_SINCE_KEYS)) sinceMs.set(release, await rulesSince(store, key, nowMs));
-  // If the date is set back, new things get times before the stored one. They are known by falling into this daemon's run, and remembered,
-  // because the date may be set again.
+  // After the clock is set back, a new object can look older than the upgrade. So an object is also new if its age is less than the
+  // daemon's uptime. That verdict is remembered, because the clock may step again.
   const ofThisRun = new Set<number>();
   const isOfThisRun = (atMs: number): boolean => {
     const ageMs = Date.parse(clock.nowIso()) - atMs;

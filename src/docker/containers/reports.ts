@@ -105,7 +105,8 @@ function ofIdleLabels({ docker, records, host }: DockerContext, { container, sta
   const closed = records.closures.get(container.Id)?.lists.map(({ direction }) => `weft.${direction}`) ?? [];
   const lists = LIMIT_OPTIONS.filter((key) => !closed.includes(key));
   const slips = misspeltLists(given).flatMap(({ meant, shown }) => (closed.includes(meant) ? [] : shown));
-  const labels = isOneOff({ labels: given }) ? [] : [...[...KNOWN_LABELS, ...lists].filter((key) => given[key]), ...slips];
+  const known = [...KNOWN_LABELS, ...lists].filter((key) => given[key]);
+  const labels = isOneOff({ labels: given }) ? [] : [...known, ...slips];
   const options = lists.filter((key) => places.some(({ DriverOpts }) => key in (DriverOpts ?? {})));
   if (labels.length + options.length === 0) return [];
   const what = [...(labels.length > 0 ? ["labels"] : []), ...(options.length > 0 ? ["driver_opts"] : [])].join(" and ");

@@ -110,5 +110,6 @@ it.each([
   const snapshot = { installation: "", containers: [container("plain", OLD, LIST, "vpn")], networks: [] };
   for (const nowMs of [0, minutes * 60_000]) await departures.review(records, snapshot, nowMs);
   await startDaemon("third");
-  expect([isOld(container("late", NEW)), isOld(container("vpn", NEW, LIST))]).toEqual([isKept, true]);
+  expect(isOld(container("late", NEW))).toBe(isKept);
+  expect(isOld(container("vpn", NEW, LIST))).toBe(true);
 });

@@ -41,9 +41,11 @@ it("spares older containers on a full disk too", async () => {
 });
 
 it("doesn't spare what is created after the date was set back, even when it is set forward again", async () => {
-  let [today, uptimeMs] = [5, 0];
+  let today = 5;
+  let uptimeMs = 0;
   const { predates } = await openGrandfathering(new MemoryStore(), { nowIso: () => day(today), monotonicMs: () => uptimeMs });
-  [today, uptimeMs] = [3, 60_000];
+  today = 3;
+  uptimeMs = 60_000;
   const spared = (): boolean[] => [2, 3, 4].map((number) => predates("0.8.0", day(number)));
   expect(spared()).toEqual([true, false, true]);
   today = 6;

@@ -54,8 +54,8 @@ class Docker {
     const networks = new DockerNetworks({ host, records, log, clusterPort: 7946 });
     const get = async <T>(path: string): Promise<T> => {
       if (this.isSilent) throw new Error("connection refused");
-      const [Name, { id: Id, project, labels }] = [...this.#networks].find(([, { id }]) => path.endsWith(id))!;
-      return { Id, Name, Labels: { ...labels, "com.docker.compose.project": project } } as T;
+      const [Name, network] = [...this.#networks].find(([, { id }]) => path.endsWith(id))!;
+      return { Id: network.id, Name, Labels: { ...network.labels, "com.docker.compose.project": network.project } } as T;
     };
     const ipam = new DockerIpam(host, records, async () => 0, keptWithoutApi(host, records));
     this.#plugin = { networks, claimed: new ClaimedNetworks({ docker: { network: get }, host, records, log, networks, ipam }) };
