@@ -27,7 +27,7 @@ export interface Proxies {
   readonly cdns: readonly string[];
   /** Those single addresses, local or public, that aren't a host's or a container's. They have no requests of their own. */
   readonly dedicated: readonly string[];
-  /** The host's addresses, if the door has left port 80 or 443 to a web server. What comes from there is probably forwarded. */
+  /** The addresses of the host's containers here, if the door has left port 80 or 443 to a web server, which may be one of them. */
   readonly server: readonly string[];
 }
 
@@ -89,12 +89,16 @@ const believe = (ranges: readonly string[], note: Route = {}): Route => ({
   ],
 });
 
+/** A matcher for the requests that no proxy in `door.trust` has sent. */
+export const WITHOUT_PROXY: Route = { vars: { forwarder: [""] } };
+
 /** They come before all routes that use the client's address. */
 export function clientRoutes({ serviceNetworks, local, balancers, cdns }: Proxies): Route[] {
   const tiers = [...Array.from({ length: LOCAL_HOPS_MAX }, () => local), balancers, cdns];
   const containers = serviceNetworks.flatMap(({ subnets }) => subnets);
   return [
     { handle: START },
+    { match: [at([...containers, ...local, ...balancers, ...cdns])], handle: [{ handler: "vars", forwarder: "{http.vars.client_ip}" }] },
     ...(containers.length === 0 ? [] : [believe(containers, { by_container: true })]),
     ...tiers.filter((ranges) => ranges.length > 0).map((ranges) => believe(ranges)),
   ];
@@ -141,7 +145,7 @@ export function hiddenRoutes({ serviceNetworks, local, balancers, cdns, dedicate
     { match: [at([...nearby, ...balancers, ...cdns])], handle: [{ handler: "vars", trusted: true }] },
     {
       match: [{ ...isReported, header: { "X-Real-Ip": ["*"] }, not: [{ vars: { confirmed: ["true"] } }] }],
-      handle: [{ handler: "vars", hidden: "proxy", hider: "{http.request.remote.host}", trusted: true }],
+      handle: [{ handler: "vars", hidden: "proxy", hider: "{http.vars.forwarder}", trusted: true }],
     },
   ];
 }

@@ -1,7 +1,8 @@
 // The headers in which a door tells members and login services about a request. Visitors can neither set nor remove them.
 import { PACKAGED_CADDY_PATH } from "../../base/paths.ts";
 import type { Json } from "../../store/store.ts";
-import { answer, type Route } from "../caddy-json.ts";
+import { answer, type Route, subroute } from "../caddy-json.ts";
+import { WITHOUT_PROXY } from "./clients.ts";
 
 /** CGI and its heirs make the same variable of X-Real-Ip, X_Real_Ip and X.Real.Ip. */
 export function spellings(name: string): string[] {
@@ -23,23 +24,34 @@ export const IDENTITY = [
   ...["Username", "Groups", "Entitlements", "Email", "Name", "Uid", "Jwt"].map((name) => `X-Authentik-${name}`),
 ];
 
-/** Another proxy in front may set these, so they pass. It only replaces the usual spelling, so any other is its visitor's. */
+/** Apps take these for the visitor's user or address. A proxy in front may set them, but it only replaces the usual spelling. */
 const OF_OTHER_PROXIES = [
   ...IDENTITY,
-  ...["X-Remote-User", "X-Webauth-User", "Tailscale-User-Login", "Tailscale-User-Name", "Cf-Access-Authenticated-User-Email"],
-  ...["Client-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "True-Client-Ip", "Cf-Connecting-Ip", "Fastly-Client-Ip"],
+  ...["User", "Group", "Groups", "Email"].map((name) => `X-Remote-${name}`),
+  ...["User", "Email", "Name", "Fullname", "Groups", "Role"].map((name) => `X-Webauth-${name}`),
+  ...["Tailscale-User-Login", "Tailscale-User-Name", "Cf-Access-Authenticated-User-Email", "X-Goog-Authenticated-User-Email"],
+  ...["Client-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "True-Client-Ip", "Cf-Connecting-Ip", "Fastly-Client-Ip", "Fly-Client-Ip"],
+  ...["Forwarded-For", "X-Original-Forwarded-For", "X-Envoy-External-Address"],
 ];
 
 const OTHER_SPELLINGS = [...OF_PROXIES, ...OF_OTHER_PROXIES].flatMap((name) => spellings(name.toLowerCase()).slice(1));
 
-/** This includes requests from proxies in `door.trust`, which pass on what they don't know. clients.ts has read X-Forwarded-For by now. */
+const removing = (names: readonly string[]): Json => ({ handler: "headers", request: { delete: names } });
+
+/** Few requests have any of these headers, and Caddy looks for one faster than it removes one. */
+const hasAnyOf = (names: readonly string[]): Route => ({ not: [{ header: Object.fromEntries(names.map((name) => [name, null])) }] });
+
+const [PATTERNS, NAMES] = [OF_PROXIES.filter((name) => name.endsWith("*")), OF_PROXIES.filter((name) => !name.endsWith("*"))];
+
+/** A proxy in `door.trust` passes on what it doesn't know, so it only keeps the second kind. clients.ts has read X-Forwarded-For by now. */
 export const UNFORGED: readonly Route[] = [
-  { handle: [{ handler: "headers", request: { delete: OF_PROXIES.map((name) => name.toLowerCase()) } }] },
-  // Only Weft's build of Caddy sets this variable, if no name has _ or . (packaging/caddy).
+  { handle: [removing(PATTERNS)] },
   {
-    match: [{ vars: { plain_names: ["", "false"] } }],
-    handle: [{ handler: "headers", request: { delete: OTHER_SPELLINGS } }],
+    match: [hasAnyOf([...NAMES, ...OF_OTHER_PROXIES])],
+    handle: [removing(NAMES), subroute([{ match: [WITHOUT_PROXY], handle: [removing(OF_OTHER_PROXIES)] }])],
   },
+  // Only Weft's build of Caddy sets this variable, if no name has _ or . (packaging/caddy).
+  { match: [{ vars: { plain_names: ["", "false"] } }], handle: [removing(OTHER_SPELLINGS)] },
 ];
 
 /** Members get exactly one address, so nothing that the client wrote before it can be taken for the client's. */
