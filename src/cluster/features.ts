@@ -58,6 +58,8 @@ export const DOMAIN_OPTIONS = "domain-options";
 export const REQUEST_OPTIONS = "request-options";
 /** A front door never takes the visitors of an unknown proxy for local (src/doors/routes/clients.ts). Without it, `weft status` warns. */
 export const KNOWN_CLIENTS = "known-clients";
+/** A front door recognises the hosts' own programs (src/doors/routes/host-programs.ts). Only front doors need this. */
+export const KNOWN_PROGRAMS = "known-programs";
 /** Managers remove short-lived hosts that are gone (manager/expiry.ts). Only the managers that serve need this. */
 export const EXPIRY = "expiry";
 /** Services with data have an owner (src/projects/data). Only managers need this. */
@@ -161,6 +163,7 @@ export const FEATURES: readonly Feature[] = [
   { name: DOOR_REPORTS, what: "private names in allowlists", userIn: () => null },
   { name: THEFT, what: "replacement of stolen keys", userIn: () => null },
   { name: DOOR_ADDRESSES, what: "fixed addresses of front doors", userIn: () => null },
+  { name: KNOWN_PROGRAMS, what: "restricted domains behind tunnels", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },
   {
     ...{ name: DEPLOY, what: "permissions to deploy" },

@@ -19,6 +19,7 @@ import { promisify } from "node:util";
 import type { Logger } from "../base/log.ts";
 import { readText } from "../base/read-text.ts";
 import { chain } from "../nat/table.ts";
+import { formatAddress } from "../net/address.ts";
 import { native } from "../ports/native.ts";
 import { Pasta, ROOTLESS } from "./outside.ts";
 
@@ -91,6 +92,22 @@ export function hostAddresses(helper: string): readonly string[] {
   const hasIpv6 = (): boolean =>
     existsSync("/proc/net/ipv6_route") && DEFAULT_IPV6_ROUTE.test(readFileSync("/proc/net/ipv6_route", "utf8"));
   return isLed && hasIpv6() ? [ROOTLESS.host, ROOTLESS.hostIpv6] : [ROOTLESS.host];
+}
+
+/** Linux prints the addresses of its routes as words in little-endian order. */
+const DEFAULT_GATEWAY = /^\S+\t0{8}\t(?!0{8})([\dA-F]{8})\t/gm;
+
+/**
+ * The addresses with which the host's own programs arrive here. pasta keeps each client's address, except for the one that it has copied
+ * into this namespace. Older versions put the gateway's in its place. `outer`: the pid of a process in the host's network namespace.
+ */
+export function outerAddresses(helper: string, outer: string): string[] {
+  const found = (path: string, pattern: RegExp): string[] => Array.from((readText(path) ?? "").matchAll(pattern), ([, text]) => text!);
+  const ipv4 = found(`/proc/${outer}/net/fib_trie`, /([\d.]+)\n\s+\/32 host LOCAL/g);
+  const ipv6 = found(`/proc/${outer}/net/if_inet6`, /^(\w{32}) /gm).map((hex) => formatAddress({ family: 6, value: BigInt(`0x${hex}`) }));
+  const gateways = found("/proc/self/net/route", DEFAULT_GATEWAY).map((hex) => Buffer.from(hex, "hex").reverse().join("."));
+  const isLed = commandLine(dirname(dirname(helper))).includes("--map-guest-addr");
+  return [...new Set([...ipv4, ...ipv6, ...(isLed ? [ROOTLESS.host, ROOTLESS.hostIpv6] : gateways)])];
 }
 
 /** The commands that replace the table for the host's address. `isLed`: pasta translates that address, so the table is only removed. */

@@ -33,6 +33,7 @@ import { type Caddy, CaddyAdmin, CaddyRefusal, ENVIRONMENT, furnish, INITIAL_CON
 import { STARTED, Starts } from "./process/starts.ts";
 import { AccessLogFile } from "./routes/access-log.ts";
 import { doorConfig } from "./routes/config.ts";
+import { HOSTS_FILE, hostsText } from "./routes/host-programs.ts";
 import { keptFile } from "./routes/kept.ts";
 import { admitsFewer } from "./routes/reloads.ts";
 import type { DoorSettings } from "./routes/settings.ts";
@@ -73,6 +74,8 @@ export interface DoorOptions {
   readonly listed: readonly string[];
   /** The stand-in addresses with which containers of any host arrive here. */
   readonly standIns: () => readonly LimitedCaller[];
+  /** The addresses that the programs of the hosts have. */
+  readonly hostAddresses: () => readonly string[];
   /** Whether the setting `door.trust` lists any. */
   readonly hasProxies: boolean;
   readonly log: Logger;
@@ -177,10 +180,11 @@ export class Door {
 
   /** What the door knows of the containers that may call it. */
   #callerFiles(): StateFiles {
-    const { controller, listed, standIns, hasProxies } = this.#options;
+    const { controller, listed, standIns, hostAddresses, hasProxies } = this.#options;
     return new Map([
       [LIMITED_FILE, limitedText([...controller.doors.limitedCallers(listed), ...standIns()])],
       [CONTAINERS_FILE, containersText(hasProxies ? controller.doors.portCallers() : [])],
+      [HOSTS_FILE, hostsText(hostAddresses())],
     ]);
   }
 

@@ -38,7 +38,7 @@ import { unvisitedBy } from "./cluster/unvisited.ts";
 import { INITIAL_CONFIG, isUsable, objection, userWith } from "./process/caddy.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 import { lenientHosts } from "./routes/stand-ins.ts";
-import { trustsLoopback } from "./routes/visitors.ts";
+import { hasLoopback } from "./routes/visitors.ts";
 import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./status/states.ts";
 
 /** It exists while the service of Caddy's package is running. */
@@ -130,7 +130,7 @@ export class Doors implements DoorHost {
 
   isBehindProxy(): boolean {
     const { httpPort, httpsPort, trust } = this.#options.config.door;
-    return httpPort !== USUAL_BINDING.httpPort && httpsPort !== USUAL_BINDING.httpsPort && trustsLoopback(trust);
+    return httpPort !== USUAL_BINDING.httpPort && httpsPort !== USUAL_BINDING.httpsPort && hasLoopback(trust);
   }
 
   followAllowlists(): void {
@@ -395,7 +395,7 @@ export class Doors implements DoorHost {
       lackOfCaddy(hosts) ?? (isAsked && !isUsable(reconciler.caddy?.version) ? installCaddy(hosts, ({ isSelf }) => isSelf) : null);
     const lacksPorts = ({ code, subject }: Diagnostic): boolean => code === "service-port-taken" && subject.name === DOOR;
     const isBesidePackage = existsSync(packageService) && controller.warnings().some(lacksPorts);
-    const isRelayed = trustsLoopback(config.door.trust) && controller.doors.attached(!reconciler.kinds().has(false)).atDoor === null;
+    const isRelayed = hasLoopback(config.door.trust) && controller.doors.attached(!reconciler.kinds().has(false)).hidesVisitors;
     return [
       ...reconciler.errors,
       lack,

@@ -48,12 +48,12 @@ import { type Caddy, isUsable, type User, userWith } from "./process/caddy.ts";
 import { CaddyFinder } from "./process/find-caddy.ts";
 import { Guesses } from "./routes/guesses.ts";
 import { HiddenClients } from "./routes/hidden-clients.ts";
-import { trustsLoopback } from "./routes/visitors.ts";
+import { hasLoopback } from "./routes/visitors.ts";
 import { Visits } from "./routes/visits.ts";
 import { type Asked, MemberProtocols } from "./status/member-protocols.ts";
 import { Reports } from "./status/reports.ts";
 import { Targets } from "./status/targets.ts";
-import { wantedDoor } from "./wanted.ts";
+import { hostAddresses, wantedDoor } from "./wanted.ts";
 
 /** For what has no event: a new Caddy, the end of a certificate, something to try again. */
 const ROUND_MS = 5000;
@@ -81,6 +81,8 @@ export interface ReconcilerOptions {
   readonly native: Connector & DoorOptions["native"];
   readonly own: HostRows;
   readonly nameServers: () => readonly string[];
+  /** Without root: the addresses with which the host's programs arrive in the daemon's namespace. */
+  readonly outerAddresses?: () => readonly string[];
   readonly log: Logger;
   /** Replaces PACKAGED_CADDY_PATH. */
   readonly packagedCaddy?: string;
@@ -191,6 +193,7 @@ export class Reconciler {
         user: this.user,
         listed: config.door.private,
         standIns: () => (isShared ? this.hostReports.standIns : []),
+        hostAddresses: () => hostAddresses(options, isShared),
         hasProxies: config.door.trust.length > 0,
         changed: () => void this.follow(),
       }),
@@ -272,7 +275,7 @@ export class Reconciler {
   proxyWarnings(): Diagnostic[] {
     const folders = this.#sides.flatMap(({ door }) => door.folders);
     const { door } = this.#options.config;
-    return this.#hiddenClients.warnings(folders, trustsLoopback(door.trust), door.private, Date.now());
+    return this.#hiddenClients.warnings(folders, hasLoopback(door.trust), door.private, Date.now());
   }
 
   /** Why this host's doors write no access log. Both may have the same reason. */

@@ -3,7 +3,8 @@ import { join } from "node:path";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
-import { isForLan } from "../controller/plan/own-sites.ts";
+import { parseAddress } from "../net/address.ts";
+import { containsAddress } from "../net/prefix.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
@@ -17,14 +18,15 @@ import { proxiesOf } from "./routes/clients.ts";
 import { type DoorCertificate, placeholderOf } from "./routes/handshakes.ts";
 import type { DoorSettings } from "./routes/settings.ts";
 import { sitesOf, tunnelNetworks } from "./routes/sites.ts";
-import { standInRanges } from "./routes/stand-ins.ts";
-import { type LocalSubnets, privateVisitors, trustsLoopback } from "./routes/visitors.ts";
+import { ownStandInRanges, standInRanges } from "./routes/stand-ins.ts";
+import { hasLoopback, type LocalSubnets, prefixesIn, privateVisitors } from "./routes/visitors.ts";
 
 interface Options {
   readonly controller: Pick<CnmController, "doors">;
   readonly cluster: Pick<Cluster, "nodes" | "doorRows">;
   readonly config: Pick<Config, "door">;
   readonly own: HostRows;
+  readonly outerAddresses?: () => readonly string[];
 }
 
 export interface DoorSituation {
@@ -47,10 +49,10 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   const [service, network] = [controller.doors.service(isShared), controller.doors.network(isShared)];
   if (service === null || network === null) return null;
   const sites = sitesOf(kinds.servedBy(isShared), joined, config.door.private);
-  const { atDoor } = controller.doors.attached(isShared);
+  const { atDoor, hidesVisitors } = controller.doors.attached(isShared);
   // At the cluster's door, the host's programs get its own address, because the door may be on another host.
-  const ofHost = atDoor === null ? [] : [...atDoor, ...(isShared ? self.addresses : [])];
-  const trustsHost = atDoor !== null && trustsLoopback(config.door.trust);
+  const ofHost = hidesVisitors ? [] : [...atDoor, ...(isShared ? self.addresses : [])];
+  const trustsHost = !hidesVisitors && hasLoopback(config.door.trust);
   const trust = [...config.door.trust, ...(trustsHost ? ofHost : [])];
   const hostPort = (port: number): number => service.ports.find((one) => one.protocol === "tcp" && one.port === port)?.hostPort ?? port;
   const networks = [...sites.networks, network];
@@ -67,19 +69,22 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   const serviceNetworks = trustsHost ? tunnelNetworks(kinds.servedBy(isShared), controller.doors.allNetworks(), config.door.private) : [];
   const isMoved = hostPort(HTTP_PORT) !== HTTP_PORT || hostPort(HTTPS_PORT) !== HTTPS_PORT;
   const services = kinds.servedBy(isShared).servicesWithDomains();
-  const hasStandIns = isShared && services.some(({ domains = [] }) => domains.some((one) => isForLan(domains, one)));
+  const standIns = isShared ? standInRanges(options.cluster.nodes().map(({ node }) => node)) : ownStandInRanges(atDoor);
+  const trustedPrograms = standIns.flatMap(({ client, programs }) => (isAmong(client, trust) ? programs : []));
   const settings: DoorSettings = {
     ...(trust.length > 0 && { placeholder: await placeholderOf(own) }),
     ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)],
     ...sites,
     ...certificatesOf(options, situation),
     challenges: situation.challenges,
-    trust: [...trust, ...serviceNetworks.flatMap(({ subnets }) => subnets)],
+    trust: [...trust, ...trustedPrograms, ...serviceNetworks.flatMap(({ subnets }) => subnets)],
     proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), serviceNetworks, server: isMoved ? ofHost : [] },
     near: privateVisitors([LOCAL_VISITORS, ...config.door.private], around),
+    privateWords: config.door.private,
     privateClients: privateVisitors(config.door.private, around),
     ...(narrowed && { narrowed }),
-    ...(hasStandIns && { standIns: standInRanges(options.cluster.nodes().map(({ node }) => node)) }),
+    isShared,
+    standIns,
     hasHttp3: service.ports.some(({ protocol }) => protocol === "udp"),
     keepsConnections: config.door.keepConnections,
     compresses: config.door.compression,
@@ -87,6 +92,9 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   };
   return { ...sites, service, network, hostName: self.name, caddy, services, settings };
 }
+
+const isAmong = (address: string, words: readonly string[]): boolean =>
+  prefixesIn(words).some((prefix) => containsAddress(prefix, parseAddress(address)));
 
 function certificatesOf(
   { own, cluster }: Options,
@@ -120,4 +128,10 @@ function localSubnets({ controller, cluster }: Options, networks: readonly Netwo
     attached: [...here.subnets, ...nodes.flatMap(({ attached = [] }) => attached)],
     own: [...here.addresses, ...nodes.flatMap(({ addresses }) => addresses), ...subnets],
   };
+}
+
+/** The addresses that the programs of the door's hosts have (routes/host-programs.ts). */
+export function hostAddresses({ controller, cluster, outerAddresses }: Options, isShared: boolean): string[] {
+  const others = isShared ? cluster.nodes().flatMap(({ node }) => node.addresses) : [];
+  return [...controller.doors.attached(isShared).addresses, ...others, ...(outerAddresses?.() ?? [])];
 }

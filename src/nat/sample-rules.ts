@@ -46,6 +46,7 @@ export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
   stations: [{ parent: "eth0", address: "192.0.2.3" }],
   departures: [{ from: address, as: host }],
   standIns: [{ from: address, to: "10.0.3.9", as: "248.1.0.1" }],
+  programs: [{ to: "10.0.3.9", as: "248.1.0.0" }],
   detours: [{ from: address, to: peer.address, as: "10.0.3.9" }],
   near: [{ range: "10.0.2.128/25", uplink: "eth0", interfaceName: "br-2", isShut: true }],
   own: [{ address: "10.0.3.2", returns: true }],

@@ -1,13 +1,14 @@
-// How containers with an allowlist reach the cluster's front door, which must tell them from the host (src/net/stand-ins.ts).
+// How the host's programs and containers with an allowlist reach a front door, which must tell them from others (src/net/stand-ins.ts).
 //
 //   detours    prerouting: a domain of the cluster may resolve to another host, where the container would arrive with this host's
 //              address. It goes to the door's VIP on this host instead
 //   standins   postrouting: gives the container its stand-in address on the way to that VIP
+//   programs   postrouting: the same for the host's own programs, on the way to any door
 import { isIpv6 } from "../net/text.ts";
 import { type Collection, collection } from "./table.ts";
-import type { NatPlan, Rewrite } from "./types.ts";
+import type { NatPlan, ProgramRewrite, Rewrite } from "./types.ts";
 
-type Plan = Pick<NatPlan, "standIns" | "detours">;
+type Plan = Pick<NatPlan, "standIns" | "detours" | "programs">;
 
 function maps(name: string, all: readonly Rewrite[] | undefined): Collection[] {
   if (all === undefined) return [];
@@ -30,8 +31,14 @@ export function detourRules({ detours }: Plan): string[] {
   return [`${toDoor} dnat ip to ip saddr . ip daddr map @detours4`, `${toDoor} dnat ip6 to ip6 saddr . ip6 daddr map @detours6`];
 }
 
+function programRule({ from, to, as }: ProgramRewrite): string {
+  const ip = isIpv6(to) ? "ip6" : "ip";
+  const source = from === undefined ? "fib saddr type local" : `${ip} saddr { ${from.join(", ")} }`;
+  return `${ip} daddr ${to} ${source} snat ${ip} to ${as}`;
+}
+
 /** For the postrouting hook, before the rules that give the host's address. */
-export function standInRules({ standIns }: Plan): string[] {
-  if (standIns === undefined) return [];
-  return ["snat ip to ip saddr . ip daddr map @standins4", "snat ip6 to ip6 saddr . ip6 daddr map @standins6"];
+export function standInRules({ standIns, programs = [] }: Plan): string[] {
+  const ofContainers = ["snat ip to ip saddr . ip daddr map @standins4", "snat ip6 to ip6 saddr . ip6 daddr map @standins6"];
+  return [...programs.map(programRule), ...(standIns === undefined ? [] : ofContainers)];
 }

@@ -159,6 +159,12 @@ export interface Rewrite {
   readonly as: string;
 }
 
+/** The source that the host's own programs get on their way to a front door. */
+export interface ProgramRewrite extends Omit<Rewrite, "from"> {
+  /** The host's addresses or subnets that are replaced. Absent: all. */
+  readonly from?: readonly string[];
+}
+
 /** The address that docker-proxy has for a container, and the container's real one. */
 export interface Stub {
   readonly address: string;
@@ -200,6 +206,8 @@ export interface NatPlan {
   readonly departures?: readonly Departure[];
   /** New sources for packets to the cluster's front door. Absent: there are none. */
   readonly standIns?: readonly Rewrite[];
+  /** Absent: there is no front door. */
+  readonly programs?: readonly ProgramRewrite[];
   /** New destinations for packets to the front door's ports on other hosts. Absent: there are none. */
   readonly detours?: readonly Rewrite[];
   /** Absent: no such packets arrive. */

@@ -1,8 +1,10 @@
-// The addresses with which containers with an allowlist arrive at the cluster's front door.
+// The addresses with which a host's own programs, and containers with an allowlist, arrive at a front door.
 //
-// Other hosts have the same private subnets, so a container can't keep its own address there. The host's address would make it a local
-// visitor of all private sites. So it gets a *stand-in*: a reserved address that says which host it is on, and which private names it may
-// visit. A door that doesn't know the address, as one of an earlier version, takes it for a stranger's.
+// A program of the host would otherwise have the same address there as containers and VPN clients that the host has masqueraded.
+//
+// Other hosts have the same private subnets, so a container can't keep its own address at the cluster's door. The host's address would make it
+// a local visitor of all private sites. So it gets a *stand-in*: a reserved address that says which host it is on, and which private names
+// it may visit. A door that doesn't know the address, as one of an earlier version, takes it for a stranger's.
 import { createHash } from "node:crypto";
 import { type Family, formatAddress } from "./address.ts";
 import { formatPrefix, parsePrefix } from "./prefix.ts";
@@ -22,6 +24,9 @@ function firstOf(host: number, family: Family): bigint {
 export function standInsOfHost(host: number, family: Family): string {
   return formatPrefix({ family, value: firstOf(host, family), length: (family === 4 ? 32 : 128) - LIST_BITS });
 }
+
+/** The stand-in of the host's own programs. `host`: 0 at a host's own door. */
+export const programsStandIn = (host: number, family: Family): string => formatAddress({ family, value: firstOf(host, family) });
 
 /** A list without private names never shares its address with one that has some. */
 export function standInAddress(host: number, names: readonly string[], family: Family): string {

@@ -48,7 +48,7 @@ import { returningAddresses } from "./return-routes.ts";
 import { secondariesOf } from "./secondary-addresses.ts";
 import { entranceTargets, judgesClients, vipTargets } from "./service-ports.ts";
 import { departuresOf } from "./settings.ts";
-import { type DoorRewrites, doorRewrites, NO_REWRITES } from "./stand-ins.ts";
+import { type DoorRewrites, doorRewrites, NO_REWRITES, programRewrites } from "./stand-ins.ts";
 import { relayedWakers } from "./wakers.ts";
 
 type PartContext = Pick<
@@ -107,6 +107,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
           confined: [],
           dockerSources: [],
           ...NO_REWRITES,
+          programs: service === undefined ? [] : programRewrites(context, service),
         }
       : rulesOfSandbox(context, sandbox)),
   };
@@ -129,6 +130,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const proxiedPorts = parts.flatMap((part) => part.proxied);
   const standIns = parts.flatMap((part) => part.standIns);
   const detours = parts.flatMap((part) => part.detours);
+  const programs = parts.flatMap((part) => part.programs);
   const beside = parts.flatMap((part) => part.beside);
   const masqueraded = new Set(parts.flatMap((part) => part.masqueraded));
   const confined = parts.flatMap((part) => part.confined);
@@ -153,6 +155,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(departures.length === 0 ? {} : { departures }),
     ...(standIns.length === 0 ? {} : { standIns }),
     ...(detours.length === 0 ? {} : { detours }),
+    ...(programs.length === 0 ? {} : { programs }),
     ...(stubs.length === 0 ? {} : { stubs }),
     ...(unproxied.length === 0 ? {} : { unproxied }),
     ...(proxiedPorts.length === 0 ? {} : { proxied: proxiedPorts }),

@@ -1,11 +1,11 @@
-// What the host rewrites so that the cluster's front door recognises a sandbox with an allowlist (src/nat/stand-ins.ts).
+// What the host rewrites so that a front door recognises the host's own programs, and sandboxes with an allowlist (src/nat/stand-ins.ts).
 
-import { DOOR_REPORTS } from "../../cluster/features.ts";
-import type { Rewrite } from "../../nat/types.ts";
-import { standInAddress } from "../../net/stand-ins.ts";
-import { isIpv6 } from "../../net/text.ts";
+import { DOOR_REPORTS, KNOWN_PROGRAMS } from "../../cluster/features.ts";
+import type { ProgramRewrite, Rewrite } from "../../nat/types.ts";
+import { programsStandIn, standInAddress } from "../../net/stand-ins.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { HTTPS_PORT } from "../../records/domains.ts";
-import { mayBeDoor } from "../../records/doors.ts";
+import { isDoor, mayBeDoor } from "../../records/doors.ts";
 import type { SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import type { PlanHost } from "../state/tracked-rows.ts";
@@ -35,9 +35,10 @@ export function standInLists(context: Records): string[][] {
 export interface DoorRewrites {
   readonly standIns: readonly Rewrite[];
   readonly detours: readonly Rewrite[];
+  readonly programs: readonly ProgramRewrite[];
 }
 
-export const NO_REWRITES: DoorRewrites = { standIns: [], detours: [] };
+export const NO_REWRITES: DoorRewrites = { standIns: [], detours: [], programs: [] };
 
 /** Reports whether the host's version keeps the doors from recognising stand-ins. A manager passes the hosts' lists on to them. */
 export const ignoresStandIns = (node: Pick<PlanHost, "role" | "labels" | "features">): boolean =>
@@ -47,6 +48,9 @@ export const ignoresStandIns = (node: Pick<PlanHost, "role" | "labels" | "featur
 const hasOutdatedDoor = ({ cluster }: Pick<Records, "cluster">): boolean =>
   (cluster?.otherNodes() ?? []).some(({ id, features }) => !features?.includes(DOOR_REPORTS) && ignoresStandIns(cluster!.node(id)!));
 
+/** A host that doesn't know its number yet must still not lend its own address. */
+const ownNumber = ({ cluster }: Pick<Records, "cluster">): number => cluster?.node(cluster.self?.id ?? "")?.number ?? 0;
+
 /** The detours follow the sandbox's lookups, so apply/open-names.ts has this computed again after these. */
 export function doorRewrites(context: Records & Pick<PlanContext, "openNames">, sandbox: SandboxRecord): DoorRewrites {
   // An earlier version's door would refuse the site that the list allows, so the sandbox keeps the host's address until that is upgraded.
@@ -54,8 +58,7 @@ export function doorRewrites(context: Records & Pick<PlanContext, "openNames">, 
   const callers = callersAtDoor(context, [sandbox]).filter((caller) => !keepsAddress(caller));
   if (callers.length === 0) return NO_REWRITES;
   const door = clustersDoor(context)!;
-  // A host that doesn't know its number yet must still not lend its own address.
-  const host = context.cluster?.node(context.cluster.self?.id ?? "")?.number ?? 0;
+  const host = ownNumber(context);
   // If the door has other ports, the usual ones belong to the user's web server.
   const hasUsualPort = door.ports.some(({ hostPort, port }) => hostPort === HTTPS_PORT && port === HTTPS_PORT);
   const looked = hasUsualPort ? context.openNames.of(sandbox.id) : [];
@@ -69,5 +72,31 @@ export function doorRewrites(context: Records & Pick<PlanContext, "openNames">, 
       for (const to of [...elsewhere].filter(isOfFamily)) detours.push({ from, to, as: vip });
     }
   }
-  return { standIns, detours };
+  return { ...NO_REWRITES, standIns, detours };
+}
+
+/** The host's addresses on the network to which the service's ports lead. */
+export function entranceGateways({ state, drivers }: Pick<Records, "state" | "drivers">, { id }: ServiceRecord): string[] {
+  const entrance = state.endpointsOfService(id).find(({ service }) => service?.entrance);
+  const network = state.networks.get(entrance?.networkId ?? "");
+  if (network === undefined) return [];
+  const interfaces = drivers.get(network.driver).hostInterfaces(network);
+  return interfaces.flatMap(({ addresses = [] }) => addresses.map(bareAddress));
+}
+
+/** A door of 0.7.0 would take a proxy on this host for a stranger, although `door.trust` lists it. */
+const hasDoorThatIgnoresPrograms = ({ cluster }: Pick<Records, "cluster">): boolean =>
+  (cluster?.otherNodes() ?? []).some(({ id, features }) => !features?.includes(KNOWN_PROGRAMS) && mayBeDoor(cluster!.node(id)!));
+
+/**
+ * At the cluster's door, all of a host's programs would have one address, which its containers have too. At the host's own door, only those
+ * that call a loopback address or the gateway would share theirs.
+ */
+export function programRewrites(context: Pick<Records, "state" | "drivers" | "cluster">, service: ServiceRecord): ProgramRewrite[] {
+  if (!isDoor(service) || (service.cluster && hasDoorThatIgnoresPrograms(context))) return [];
+  return entranceTargets(context, service).map(({ address: to, family }) => {
+    if (service.cluster) return { to, as: programsStandIn(ownNumber(context), family) };
+    const gateways = entranceGateways(context, service).filter((one) => isIpv6(one) === (family === 6));
+    return { from: [family === 4 ? "127.0.0.0/8" : "::1", ...gateways], to, as: programsStandIn(0, family) };
+  });
 }

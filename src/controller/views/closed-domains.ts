@@ -5,6 +5,7 @@ import { type Domain, domainText, HOST, restrictedBy, targetText } from "../../n
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { httpPort, passwordsOf } from "../../records/domains.ts";
 import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
+import { isForLan } from "../plan/own-sites.ts";
 import type { ViewContext } from "../state/context.ts";
 import { projectsOf } from "../state/projects.ts";
 import { hidesVisitors } from "./door-loopback.ts";
@@ -51,6 +52,9 @@ export function whyNoLogin(context: WithDoor, service: ServiceRecord, domain: Se
   return null;
 }
 
+const WITHOUT_ADDRESSES =
+  "it only admits some addresses, but the front door doesn't see those of IPv6 visitors, because its network has no IPv6: set door.addresses to 0.0.0.0, and restart the daemon";
+
 /** Null: they let those in that its restrictions admit. */
 export function whyClosed(context: ViewContext, service: ServiceRecord, domain: ServiceDomain): string | null {
   if (domain.redirect !== null) return null;
@@ -58,9 +62,7 @@ export function whyClosed(context: ViewContext, service: ServiceRecord, domain: 
   const byLabels = projectsOf(context).closed.get(service.id);
   if (byLabels !== undefined) return byLabels;
   if (leadsToDoor(context, domain)) return `${targetText(domain)} is the front door itself: name the port of another server`;
-  // The door would take every visitor for the host, which is on the LAN.
-  if (restrictedBy(domains, domain, "from") && hidesVisitors(context, doorService(context, service.cluster)))
-    return "from= needs the visitors' addresses, which the front door doesn't see without root, or without IPv6 on its network: use password= instead";
+  if (isForLan(domains, domain) && hidesVisitors(context, doorService(context, service.cluster))) return WITHOUT_ADDRESSES;
   const login = restrictedBy(domains, domain, "auth")?.login;
   if (login !== undefined && serviceNamed(context, login.service) === null) return missingLogin(login);
   const [own, shared] = [restrictedBy(domains, domain, "passwords")?.passwords, Object.keys(passwordsOf(service))];

@@ -23,7 +23,7 @@ import type { ServiceAddress } from "../types.ts";
 import { addressOn, closedPort, toWebPort } from "./closed-ports.ts";
 import { diagnoseService } from "./diagnosis.ts";
 import { bypassWarnings } from "./door-bypass.ts";
-import { loopbackAtDoor } from "./door-loopback.ts";
+import { hidesVisitors, loopbackAtDoor } from "./door-loopback.ts";
 import { refusedBy } from "./explain.ts";
 import { syntaxOf } from "./syntax.ts";
 
@@ -97,14 +97,15 @@ export const doorSandboxes = ({ state, pending }: Records): SandboxRecord[] =>
     .filter((one) => isDoor(one) && one.labels[DOOR_LABEL] === DOOR_LABELS[DOOR_LABEL] && !pending.has(one.id))
     .sort((a, b) => (a.createdAt < b.createdAt ? -1 : 1));
 
-/** This host's addresses and subnets, apart from Weft's networks. `atDoor`: as `loopbackAtDoor`. */
+/** This host's addresses and subnets, apart from Weft's networks. The other fields are as in door-loopback.ts. */
 export const attachedHere = (
   context: ViewContext,
   isShared: boolean,
-): Record<"subnets" | "addresses", readonly string[]> & { readonly atDoor: readonly string[] | null } => ({
+): Record<"subnets" | "addresses" | "atDoor", readonly string[]> & { readonly hidesVisitors: boolean } => ({
   subnets: context.attached.subnets.map(formatPrefix),
   addresses: context.attached.addresses,
   atDoor: loopbackAtDoor(context, doorService(context, isShared)),
+  hidesVisitors: hidesVisitors(context, doorService(context, isShared)),
 });
 
 /** One VIP for each of the service's networks, by the network's name. */
@@ -184,7 +185,6 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
     ...missingJudge(context, service),
     ...gapsOf(context, service),
     ...optionsInPaths(service),
-    ...openToAll(service),
     ...bypassWarnings(context, service, members),
     ...pastAllowlist(service, networks, members),
   ];
@@ -239,14 +239,6 @@ function pastAllowlist(service: ServiceRecord, networks: readonly NetworkRecord[
   return [
     warn`everyone can visit ${someOf(domains.map((domain) => domainText(domain)))}, because the addresses in the allowlist of service ${service.name} don't apply to visitors of ${DOOR}: ${advice}`,
   ];
-}
-
-/** Without root, all clients of a published port have this host's address. */
-function openToAll(service: ServiceRecord): Diagnostic[] {
-  const { name } = service;
-  if (process.env.WEFT_ROOTLESS === undefined || !unrestricted(service).some((domain) => isPrivateName(domain.name))) return [];
-  const [warn, why] = [diagnostic("domain-not-private", name), "without root, the front door doesn't see client addresses"];
-  return [warn`${why}, so anyone who reaches this host can open the private names of service ${name}: ${remedy`add a password`}`];
 }
 
 const gapsOf = ({ state }: Records, { id }: ServiceRecord): Diagnostic[] =>

@@ -41,6 +41,7 @@ export const SERVICES = {
   "door-lacks-keys": ["note", "host", "A worker's own front door can't show the cluster's certificate for a site that runs there."],
   "door-trust-ignored": ["error", "host", "The loopback address in the setting door.trust has no effect."],
   "door-client-hidden": ["warning", "host", "A proxy hides the clients of a restricted site, or may do so."],
+  "door-host-refused": ["note", "host", "A restricted site has refused a program of the host, which may be a proxy or tunnel."],
   "door-outdated": ["warning", "node", "A front door of an earlier version may take the visitors of a proxy for local."],
   "door-ignores-allowlists": ["warning", "node", "A host of an earlier version lets one private name in an allowlist open all."],
   "door-blocked-by-network": ["warning", "network", "The allowlist of a network keeps the front door from a service with domains."],
@@ -64,5 +65,4 @@ export const SERVICES = {
   ],
   "domain-past-allowlist": ["warning", "service", "An allowlist has addresses, but the front door admits all visitors."],
   "domain-bypassed": ["warning", "service", "A published port leads past the restrictions of a domain."],
-  "domain-not-private": ["warning", "service", "Without root, private names are open to everyone who reaches the host."],
 } as const;

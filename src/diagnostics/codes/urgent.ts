@@ -7,7 +7,6 @@ const EXPOSE_A_SERVICE = [
   "conversion-lost",
   "database-exposed",
   "domain-bypassed",
-  "domain-not-private",
   "domain-past-allowlist",
   "domain-path-unprotected",
   "door-client-hidden",

@@ -3,7 +3,7 @@ import { networkInterfaces } from "node:os";
 import { documentPath } from "../../base/paths.ts";
 import { someOf } from "../../base/text.ts";
 import type { NodeView } from "../../cluster/admin.ts";
-import { CHALLENGES, DOORS, KNOWN_CLIENTS } from "../../cluster/features.ts";
+import { CHALLENGES, DOORS, KNOWN_PROGRAMS } from "../../cluster/features.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import { isSameSite } from "../../cluster/sites.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
@@ -43,7 +43,7 @@ export function clusterHosts(nodes: readonly NodeView[], caddy: string | undefin
       ...{ name: node.name, addresses: node.addresses, isSelf, isDown: !isSelf && (state === "down" || state === "unreachable") },
       ...{ isManager: node.role === "manager", mayBeDoor: mayBeDoor(node), isAble: isSelf || (node.features?.includes(DOORS) ?? false) },
       hasChallenges: isSelf || (node.features?.includes(CHALLENGES) ?? false),
-      admitsHidden: !isSelf && !node.features?.includes(KNOWN_CLIENTS),
+      admitsHidden: !isSelf && !node.features?.includes(KNOWN_PROGRAMS),
       hasOwnDoor: reportOf(node).hasOwnDoor === true,
       caddy: isSelf ? caddy : node.caddy,
       ...(node.public && { public: { address: node.public.address, name: node.public.name, isNear: isNear(node) } }),

@@ -74,7 +74,7 @@ export function doorConfig(settings: DoorSettings, version: string): Json {
       LEAVING,
       KEPT_BODIES,
       ...challengeRoutes(challenges),
-      ...standInRoutes(settings.standIns ?? []),
+      ...standInRoutes(settings.standIns),
       ...(trust.length > 0 ? clientRoutes(proxies) : []),
       ...(dropsHeaders(version) ? [LOST_SIGNED_HEADER] : []),
       ...(compresses ? [COMPRESSING] : []),

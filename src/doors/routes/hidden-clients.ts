@@ -11,20 +11,23 @@ const PROXIES_MAX = 5;
 
 export const HIDDEN_LOG = fileLog(NAME);
 
-/** "proxy": one that isn't trusted, or names no client. "container": a trusted one, which may not vouch for this site's visitors. */
-const CAUSES = ["proxy", "container"] as const;
+/**
+ * "proxy": one that isn't trusted, or names no client. "container": a trusted one, which may not vouch for this site's visitors. "host": a
+ * program of a host, which may be a proxy (host-programs.ts).
+ */
+const CAUSES = ["proxy", "container", "host"] as const;
 type Cause = (typeof CAUSES)[number];
 
 /** A matcher for requests whose client is hidden for this cause. */
 export const isHidden = (cause: Cause): Route => ({ vars: { hidden: [cause] } });
 
-const REMEDIES: Readonly<Record<Cause, string>> = {
+const REMEDIES: Readonly<Record<Exclude<Cause, "host">, string>> = {
   proxy: "add the proxy to Weft's setting door.trust, and make it send X-Forwarded-For",
   container: "add the proxy, which is on another network than the site, to Weft's setting door.private, as `weft status` shows",
 };
 
 /** The route that answers such a request. */
-export const hiddenRefusal = (cause: Cause, status: number): Route => ({
+export const hiddenRefusal = (cause: keyof typeof REMEDIES, status: number): Route => ({
   match: [isHidden(cause)],
   handle: [
     ...loggedAs(NAME),
@@ -37,8 +40,31 @@ export const hiddenRefusal = (cause: Cause, status: number): Route => ({
   ],
 });
 
+/** The lists that can admit a host's programs, and how to add them. */
+const HOST_LISTS = {
+  "door.private": `add "127.0.0.1" to Weft's setting door.private`,
+  "from=": "add 127.0.0.1 to the site's from=",
+} as const;
+
+/** The route that answers a program of a host. `list`: the one that doesn't admit it. */
+export const hostRefusal = (list: keyof typeof HOST_LISTS): Route => ({
+  match: [isHidden("host")],
+  handle: [
+    ...loggedAs(NAME),
+    logValue("site", "{http.vars.site}"),
+    logValue("cause", "host"),
+    logValue("proxy", "127.0.0.1"),
+    logValue("list", list),
+    answer(
+      403,
+      "This site only admits some addresses. Your request comes from a program on its own host, which may be a proxy or tunnel for " +
+        `strangers. If the host has none, the operator can ${HOST_LISTS[list]}. For a proxy, \`weft status\` has the steps.`,
+    ),
+  ],
+});
+
 /**
- * A web server that adds no header, such as HAProxy in TCP mode, looks like any other program of the host. Unless the host is in
+ * A web server on Docker's bridge that adds no header looks like any other container there, such as a monitor. Unless the host is in
  * `door.trust`, nothing says that there is such a server, so its requests pass, and are logged. This route follows the refusals.
  */
 export const admittedFromServer = (ranges: readonly string[]): Route => ({
@@ -58,6 +84,7 @@ const refused = z.object({
   proxy: loggedAddress,
   trusted: z.unknown().optional(),
   unnamed: z.unknown().optional(),
+  list: z.enum(["door.private", "from="]).optional(),
 });
 type Refused = z.infer<typeof refused>;
 
@@ -83,10 +110,20 @@ export class HiddenClients {
 const FOR_NGINX = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for";
 
 /** `privateClients`: the setting `door.private`. A value without its default would lock the LAN out. */
-function warning({ site, cause, proxy, trusted, unnamed }: Refused, trustsHost: boolean, privateClients: readonly string[]): Diagnostic {
+function hostNote({ site, list }: Refused, trustsHost: boolean, privateClients: readonly string[]): Diagnostic {
+  const admit =
+    list === "from=" ? HOST_LISTS[list] : `set door.private to ${JSON.stringify([...privateClients, "127.0.0.1"])}, and restart the daemon`;
+  const trust = trustsHost ? "" : `, add "127.0.0.1" to the setting door.trust, and restart the daemon`;
+  const note = diagnostic("door-host-refused");
+  return note`${site} has refused a program on a host in the last hour, because it may be a proxy or tunnel for strangers: ${remedy`if the host has none, ${admit}. If it is your proxy, make it send X-Forwarded-For, in nginx with \`${FOR_NGINX}\`${trust}`}`;
+}
+
+function warning(refusal: Refused, trustsHost: boolean, privateClients: readonly string[]): Diagnostic {
+  const { site, cause, proxy, trusted, unnamed } = refusal;
+  if (cause === "host") return hostNote(refusal, trustsHost, privateClients);
   const warn = diagnostic("door-client-hidden", "", { object: proxy });
   if (cause === "server")
-    return warn`${site} has admitted a request from this host in the last hour. If the web server at port 80 or 443 has forwarded it, all its visitors count as local: ${remedy`add "127.0.0.1" to the setting door.trust, restart the daemon, and make that server send X-Forwarded-For`}`;
+    return warn`${site} has admitted a request from a container on this host in the last hour. If the web server at port 80 or 443 has forwarded it, all its visitors count as local: ${remedy`add "127.0.0.1" to the setting door.trust, restart the daemon, and make that server send X-Forwarded-For`}`;
   if (unnamed === true)
     return warn`${site} has refused a request from ${proxy} in the last hour, because door.trust includes that address, and the request named no client: ${remedy`if that is a proxy, make it append its client to X-Forwarded-For, in nginx with \`${FOR_NGINX}\`. Otherwise, make it send "X-Forwarded-For: ${proxy}", or list only your proxies' own addresses in door.trust`}`;
   const what = `${site} has refused a request that ${proxy} forwarded in the last hour`;

@@ -9,6 +9,7 @@ import { hiddenRoutes } from "./clients.ts";
 import { addressRoutes, guardRoute } from "./guards.ts";
 import { ANONYMOUS, UNFORGED } from "./headers.ts";
 import { admittedFromServer } from "./hidden-clients.ts";
+import { hostProgramRoutes } from "./host-programs.ts";
 import { preflightRoute, proxyRoutes } from "./proxies.ts";
 import { isBeside, loosely } from "./rules.ts";
 import type { DoorSettings } from "./settings.ts";
@@ -130,10 +131,10 @@ function slashRoutes(site: Site): Route[] {
 const stripRoutes = (site: Site): Route[] => (site.strip === undefined ? [] : [{ match: isAmong([site]), handle: stripping(site.strip) }]);
 
 /** Refuses the clients that `from=` or a private name doesn't admit. */
-const clientChecks = ({ privateClients, narrowed, serviceNetworks, proxies }: DoorSettings): Route[] => [
+const clientChecks = ({ privateClients, privateWords, narrowed, serviceNetworks, proxies }: DoorSettings): Route[] => [
   ...LIST_ROUTES,
-  ...privateRoutes(privateClients),
-  ...(narrowed === undefined ? [] : privateRoutes(narrowed.privateClients, narrowed.services)),
+  ...privateRoutes(privateClients, privateWords),
+  ...(narrowed === undefined ? [] : privateRoutes(narrowed.privateClients, privateWords, narrowed.services)),
   ...serviceNetworkRoutes(serviceNetworks.filter(({ isInternal }) => !isInternal)),
   LIMITED_ROUTE,
   ...(proxies.server.length > 0 ? [admittedFromServer(proxies.server)] : []),
@@ -141,7 +142,7 @@ const clientChecks = ({ privateClients, narrowed, serviceNetworks, proxies }: Do
 
 /** `sites`: those of the name and of its wildcard, by precedence. */
 function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: DoorSettings, shared: SharedRoutes): Route[] {
-  const { ports, ready, proxies, near, keepsConnections } = settings;
+  const { ports, ready, proxies, near, isShared, keepsConnections } = settings;
   const sharing = (isNeeded: boolean, name: string, create: () => readonly Route[]): Route[] =>
     isNeeded ? [{ handle: [shared.invoke(name, create)] }] : [];
   const hasPrivate = sites.some(({ name }) => isPrivateName(name)) || guards.some(({ rules }) => rules.some(({ from }) => from));
@@ -156,6 +157,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
   };
   return [
     ...sites.map((site) => siteRoute(site, ready.has(site.name))),
+    ...sharing(hasPrivate, "programs", () => hostProgramRoutes(isShared)),
     ...sharing(hasPrivate || guards.some(({ wakers }) => wakers), "hidden", () => hiddenRoutes(proxies, near)),
     ...addressRoutes(guards),
     ...sharing(hasPrivate, "clients", () => clientChecks(settings)),

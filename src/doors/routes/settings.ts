@@ -15,10 +15,13 @@ export interface DoorSettings extends Pick<Sites, "sites" | "guards" | "serviceN
   /** The hosts' ports for HTTP and HTTPS. Absent: 80 and 443. */
   readonly ports?: readonly [http: number, https: number];
   readonly proxies: Proxies;
-  /** Absent: no container arrives with a stand-in address. */
-  readonly standIns?: readonly StandInRange[];
+  /** Whether it is the cluster's door, or a host's own. */
+  readonly isShared: boolean;
+  readonly standIns: readonly StandInRange[];
   /** The addresses that count as local, or may visit private names: prefixes. */
   readonly near: readonly string[];
+  /** The setting `door.private`. */
+  readonly privateWords: readonly string[];
   /** Who may visit private names: prefixes. */
   readonly privateClients: readonly string[];
   /** Services whose private names are open to fewer than those. */

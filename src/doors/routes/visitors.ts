@@ -5,7 +5,8 @@ import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryPa
 import { LOCAL_VISITORS } from "../../records/doors.ts";
 import type { Json } from "../../store/store.ts";
 import { answer, type Route, subroute } from "../caddy-json.ts";
-import { hiddenRefusal, isHidden } from "./hidden-clients.ts";
+import { hiddenRefusal, hostRefusal, isHidden } from "./hidden-clients.ts";
+import { FROM_PROGRAM } from "./host-programs.ts";
 import { FROM_STAND_IN } from "./stand-ins.ts";
 import { hasStateFile, stateText } from "./state-files.ts";
 
@@ -51,8 +52,8 @@ export function privateVisitors(words: readonly string[], { attached, own }: Loc
 
 const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
 
-/** Reports whether the setting `door.trust` has a loopback address. */
-export const trustsLoopback = (words: readonly string[]): boolean =>
+/** Reports whether the words of a setting or of `from=` have a loopback address, which stands for the host's own programs. */
+export const hasLoopback = (words: readonly string[]): boolean =>
   words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
 
 const firstOf = (...routes: readonly Route[]): Json => subroute(routes);
@@ -71,6 +72,7 @@ const NOT_ALLOWED = firstOf(
 const refusal = (ofPrivateName: string): Json =>
   firstOf(
     hiddenRefusal("proxy", 403),
+    hostRefusal("door.private"),
     { match: [{ vars: { internal: ["true"] } }], handle: [answer(403, ofPrivateName)] },
     { handle: [NOT_ALLOWED] },
   );
@@ -80,26 +82,43 @@ const UNLESS_OF_CONTAINER = firstOf(hiddenRefusal("container", 403));
 
 /** For requests that have noted whether `from=` has their client. */
 export const LIST_ROUTES: readonly Route[] = [
-  { match: [{ vars: { unlisted: ["true"] } }], handle: [firstOf(hiddenRefusal("proxy", 403), { handle: [NOT_ALLOWED] })] },
+  {
+    match: [{ vars: { unlisted: ["true"] } }],
+    handle: [firstOf(hiddenRefusal("proxy", 403), hostRefusal("from="), { handle: [NOT_ALLOWED] })],
+  },
   { match: [{ vars: { listed: ["true"] } }], handle: [UNLESS_OF_CONTAINER] },
 ];
 
-/** A matcher for the known clients in these subnets. */
-export const knownIn = (ranges: readonly string[]): Route => ({ client_ip: { ranges }, not: [isHidden("proxy")] });
+/** Matchers for the host's programs that a list names: by a loopback address, or by the single address that they count as. */
+function namedPrograms(words: readonly string[]): Route[] {
+  if (hasLoopback(words)) return [isHidden("host")];
+  const singles = prefixesIn(words).filter(({ family, length }) => length === addressBits(family));
+  return singles.length === 0 ? [] : [{ ...isHidden("host"), client_ip: { ranges: singles.map(formatPrefix) } }];
+}
+
+/** A matcher for the known clients in these subnets. `words`: the list as its user has written it. */
+export function knownIn(ranges: readonly string[], words: readonly string[] = ranges): Route {
+  const known = { client_ip: { ranges }, not: [{ vars: { hidden: ["proxy", "host"] } }] };
+  const programs = namedPrograms(words);
+  return programs.length === 0 ? known : { not: [{ not: [known, ...programs] }] };
+}
 
 const ADD_PRIVATE = `The operator can add the address to Weft's setting door.private, whose default is ["${LOCAL_VISITORS}"].`;
 
 const NOT_PRIVATE = `This is a private name, and your address {http.vars.client_ip} isn't allowed to access it. ${ADD_PRIVATE}`;
 
-/** For sites that have noted that they are `private`, or only those of `services`. Behind a trusted proxy, its client's address counts. */
-export function privateRoutes(ranges: readonly string[], services?: readonly string[]): Route[] {
+/**
+ * For sites that have noted that they are `private`, or only those of `services`. Behind a trusted proxy, its client's address counts.
+ * `words`: the setting `door.private`, from which `ranges` follow.
+ */
+export function privateRoutes(ranges: readonly string[], words: readonly string[], services?: readonly string[]): Route[] {
   const unless = (admitted: Route): Route[] => {
     // Caddy's `vars` matches if any of its variables does, so the services are a matcher of their own.
     const not = [...(ranges.length > 0 ? [admitted] : []), ...(services ? [{ not: [{ vars: { service: services } }] }] : [])];
     return [{ vars: { private: ["true"] }, ...(not.length > 0 && { not }) }];
   };
   return [
-    { match: unless(knownIn(ranges)), handle: [refusal(NOT_PRIVATE)] },
+    { match: unless(knownIn(ranges, words)), handle: [refusal(NOT_PRIVATE)] },
     { match: unless({ remote_ip: { ranges } }), handle: [UNLESS_OF_CONTAINER] },
   ];
 }
@@ -163,8 +182,8 @@ const NOT_LISTED = "This site is only for local clients, and your allowlist does
 const LACKS_NAME = '!{http.vars.limited}.contains({http.vars.caller} + "=" + {http.vars.name} + " ")';
 
 /**
- * One name in an allowlist opens the door's ports, which all sites share. That mustn't open the other sites of the LAN. A stand-in address
- * always has an allowlist, even if the door hasn't heard of it.
+ * One name in an allowlist opens the door's ports, which all sites share. That mustn't open the other sites of the LAN. A container's
+ * stand-in always has an allowlist, even if the door hasn't heard of it.
  */
 export const LIMITED_ROUTE: Route = {
   match: [{ vars: { private: ["true"] } }],
@@ -174,7 +193,7 @@ export const LIMITED_ROUTE: Route = {
       {
         match: [
           { expression: `{http.vars.limited}.contains({http.vars.caller} + " ") && ${LACKS_NAME}` },
-          { ...FROM_STAND_IN, expression: LACKS_NAME },
+          { ...FROM_STAND_IN, not: [FROM_PROGRAM], expression: LACKS_NAME },
         ],
         handle: [UNLESS_OF_CONTAINER, answer(403, NOT_LISTED)],
       },

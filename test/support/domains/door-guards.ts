@@ -97,7 +97,7 @@ export function testGuards(caddy: () => Promise<string>): void {
     }
   });
 
-  it.each([FROM.lan, FROM.proxy])("passes only the usual spelling of another proxy's headers from %s to an open site", async (from) => {
+  it.each([FROM.lan, FROM.proxy])("removes other spellings of another proxy's headers from %s at an open site", async (from) => {
     const users = [
       "Remote_User",
       "REMOTE.GROUPS",
@@ -108,10 +108,32 @@ export function testGuards(caddy: () => Promise<string>): void {
     ];
     const addresses = ["Cf_Connecting_Ip", "True-Client.Ip", "X_Client_Ip"];
     const forged = [...users, ...addresses].map((name) => `${name}: forged`);
-    const got = (await seen(from, "https://open.example.org/", ...headers(...forged, "Remote-User: anna", "Cf-Connecting-Ip: ::1")))
-      .headers;
+    const got = (await seen(from, "https://open.example.org/", ...headers(...forged))).headers;
     expect(Object.keys(got).filter((key) => got[key] === "forged")).toEqual([]);
-    expect(got).toMatchObject({ "remote-user": "anna", "cf-connecting-ip": "::1" });
+  });
+
+  it.each([
+    "Remote-User",
+    "X-WEBAUTH-USER",
+    "x-webauth-email",
+    "X-Auth-Request-Email",
+    "X-Authentik-Username",
+    "Tailscale-User-Login",
+    "Cf-Access-Authenticated-User-Email",
+    "True-Client-IP",
+    "CF-Connecting-IP",
+  ])("passes %s to an open site only from a trusted proxy", async (name) => {
+    const told = async (from: string, ...more: readonly string[]) =>
+      (await seen(from, "https://open.example.org/", ...headers(`${name}: anna`, ...more))).headers[name.toLowerCase()];
+    const claim = `X-Forwarded-For: ${FROM.proxy}`;
+    expect([await told(FROM.lan), await told(FROM.stranger), await told(FROM.stranger, claim)]).toEqual([undefined, undefined, undefined]);
+    expect([await told(FROM.proxy), await told(FROM.proxy, `X-Forwarded-For: ${FROM.stranger}`)]).toEqual(["anna", "anna"]);
+  });
+
+  it("passes an app's own headers with similar names", async () => {
+    const own = ["X-Authentik-Csrf: token", "X-Auth-Token: token", "X-Remote-Control: token"];
+    const got = (await seen(FROM.stranger, "https://open.example.org/", ...headers(...own, "Remote-User: anna"))).headers;
+    expect(Object.keys(got).filter((key) => got[key] === "token")).toHaveLength(own.length);
   });
 
   it("believes a trusted proxy's X-Forwarded-For, and nobody else's", async () => {
@@ -217,8 +239,8 @@ export function testGuards(caddy: () => Promise<string>): void {
   it("shows private names to local and listed addresses", async () => {
     for (const from of [FROM.lan, FROM.lan6, FROM.tailnet, FROM.listed])
       expect([from, await status(from, "https://open.internal/")]).toEqual([from, 200]);
-    expect(answerIn(await daemon.host.must([...CURL, "--connect-to", "::127.0.0.1:", "https://open.internal/"])).status).toBe(200);
-    expect((await daemon.host.must([...CURL, "-i", "--connect-to", `::${DOOR}:`, "https://www.internal/a?b"])).toLowerCase()).toContain(
+    expect(answerIn(await daemon.host.must([...CURL, "--connect-to", "::127.0.0.1:", "https://open.internal/"])).status).toBe(403);
+    expect((await outside.must([...CURL, "-i", "--connect-to", `::${DOOR}:`, "https://www.internal/a?b"])).toLowerCase()).toContain(
       "location: https://open.internal/a?b",
     );
   });

@@ -30,6 +30,7 @@ const TRUST = [AT.proxy, AT.proxy6, "10.81.0.0/24", AT.balancer, "203.0.113.0/24
 const PASSWORD = "anna:$2y$04$xUukltMDTWyICo1gQNhETOVB6thPIk5w.vgpS3M4zB1YUy78LV6Xq";
 /** A private name, `from=lan`, and a list with the LAN's subnets and the office. */
 const RESTRICTED = ["shop.internal", "lan.example.org", "listed.example.org"];
+const DEVELOPERS = ["shop.localhost", "shop.test"];
 const [OPEN, CLOSED] = [200, 403].map((status) => RESTRICTED.map(() => status)) as [number[], number[]];
 const CURL = ["curl", "-sSkg", "--noproxy", "*", "--max-time", "30", "-w", "\n%{http_code}"];
 
@@ -100,6 +101,9 @@ export function testProxies(caddy: () => Promise<string>): void {
       shop: [
         "open.example.org",
         "shop.internal",
+        ...DEVELOPERS,
+        "host.example.org,from=lan,127.0.0.1",
+        `single.example.org,from=${DOOR}`,
         "lan.example.org,from=lan",
         `listed.example.org,from=10.0.0.0/8,2001:db8:1::/64,fd00::/8,${AT.office}`,
         `locked.example.org,password=${PASSWORD}`,
@@ -114,7 +118,7 @@ export function testProxies(caddy: () => Promise<string>): void {
     }
     await daemon.must("network", "create", "--ipv6", "plain");
     await daemon.must("sandbox", "create", "--network", "plain", "plain-1");
-    for (const name of [...RESTRICTED, "blog.example.org"])
+    for (const name of [...RESTRICTED, ...DEVELOPERS, "blog.example.org"])
       await eventually(`${name} opens`, async () => (await ask(from(AT.lan), name)).status === 200);
     await eventually("the vault opens", async () => (await ask(from(AT.office), "vault.example.org")).status === 200);
   });
@@ -191,9 +195,8 @@ export function testProxies(caddy: () => Promise<string>): void {
       for (const at of [AT.lan, AT.lan6]) expect(await statuses(from(at), ["-H", `${name}: ${AT.lan}`])).toEqual(CLOSED);
     });
 
-    it("isn't local on the host or in a container, where requests of their own are", async () => {
-      const callers = [onHost("127.0.0.1"), onHost(DOOR), onHost(DOOR_6), inSandbox("shop-1", "door"), inSandbox("plain-1", DOOR)];
-      for (const caller of callers) {
+    it("isn't local in a container, whose own requests are", async () => {
+      for (const caller of [inSandbox("shop-1", "door"), inSandbox("plain-1", DOOR)]) {
         expect([await statuses(caller, forwarding(STRANGER)), (await ask(caller, "shop.internal")).status]).toEqual([CLOSED, 200]);
         expect((await ask(caller, "open.example.org", forwarding(STRANGER))).status).toBe(200);
       }
@@ -228,6 +231,56 @@ export function testProxies(caddy: () => Promise<string>): void {
     });
   });
 
+  describe("a program on the host", () => {
+    const WAYS = ["127.0.0.1", "127.0.1.1", "::1", DOOR, DOOR_6];
+    const status = async (caller: Caller, name: string, ...flags: readonly string[]): Promise<number> =>
+      (await ask(caller, name, flags)).status;
+    beforeAll(() => restart([]));
+
+    it.each(WAYS)("that calls %s isn't local, with or without a header", async (way) => {
+      expect([await statuses(onHost(way)), await statuses(onHost(way), forwarding(AT.lan))]).toEqual([CLOSED, CLOSED]);
+      expect(await status(onHost(way), "open.example.org")).toBe(200);
+    });
+
+    it.each(WAYS)("that calls %s opens .localhost and .test as a browser, but not as nginx would", async (way) => {
+      for (const name of DEVELOPERS) {
+        expect([await status(onHost(way), name), await status(onHost(way), name, "--no-alpn")]).toEqual([200, 403]);
+        const byHttp = async (version: string): Promise<string> => (await onHost(way)([version, `http://${name}/`])).stdout.slice(-3);
+        expect([await byHttp("--http1.1"), await byHttp("--http1.0")]).toEqual(["308", "403"]);
+      }
+    });
+
+    it("has an address of the host for the app", async () => {
+      const [{ IPAM }] = await daemon.json("network", "inspect", "doors");
+      expect([await clientOf(onHost("127.0.0.1"), []), await clientOf(onHost(DOOR), [])]).toEqual([IPAM.Config[0].Gateway, DOOR]);
+    });
+
+    it("is admitted where from= names it", async () => {
+      for (const way of WAYS) expect(await status(onHost(way), "host.example.org")).toBe(200);
+      expect([await status(onHost(DOOR), "single.example.org"), await status(onHost(DOOR_6), "single.example.org")]).toEqual([200, 403]);
+      expect(await status(from(AT.office), "host.example.org")).toBe(403);
+    });
+
+    it("learns the step for a list of addresses", async () => {
+      expect((await ask(onHost(DOOR), "listed.example.org")).body).toContain("add 127.0.0.1 to the site's from=");
+    });
+
+    it("doesn't include the clients that the host masquerades, as Docker and Tailscale do", async () => {
+      const rule = `add rule ip vpn out ip saddr ${AT.office} masquerade`;
+      await daemon.host.must(["nft", `add table ip vpn; add chain ip vpn out { type nat hook postrouting priority 100; }; ${rule}`]);
+      const seen = [await clientOf(from(AT.office), []), await status(from(AT.office), "shop.internal", "--no-alpn")];
+      await daemon.host.must(["nft", "delete table ip vpn"]);
+      expect(seen).toEqual([await clientOf(onHost("127.0.0.1"), []), 200]);
+    });
+
+    it("is local with the remedy", async () => {
+      expect((await ask(onHost("127.0.0.1"), "shop.internal")).body).toContain('add "127.0.0.1" to Weft\'s setting door.private');
+      await expectRemedy("door-host-refused", warnings, ({ remedy }) => restart([], JSON.parse(/\[.*?\]/.exec(remedy)![0])));
+      for (const way of WAYS) expect(await statuses(onHost(way), ["--no-alpn"])).toEqual([200, 200, 403]);
+      expect(await statuses(onHost("127.0.0.1"), forwarding(STRANGER))).toEqual(CLOSED);
+    });
+  });
+
   describe("with 127.0.0.1 in door.trust", () => {
     beforeAll(() => restart(["127.0.0.1"]));
 
@@ -239,7 +292,18 @@ export function testProxies(caddy: () => Promise<string>): void {
     ])("a tunnel on %s is believed", async (_, callerOf) => {
       const caller = callerOf();
       expect([await statuses(caller, forwarding(AT.lan, STRANGER)), await statuses(caller, forwarding(AT.lan))]).toEqual([CLOSED, OPEN]);
-      expect([await clientOf(caller, forwarding(STRANGER)), (await ask(caller, "shop.internal")).status]).toEqual([STRANGER, 200]);
+      expect(await clientOf(caller, forwarding(STRANGER))).toBe(STRANGER);
+    });
+
+    it("a container's own request is local, but not the host's", async () => {
+      const callers = [inSandbox("shop-1", DOOR), inSandbox("shop-1", DOOR_6), inSandbox("shop-1", "door", "-4"), onHost("127.0.0.1")];
+      expect(await Promise.all(callers.map(async (one) => (await ask(one, "shop.internal")).status))).toEqual([200, 200, 200, 403]);
+    });
+
+    it.each(["127.0.0.1", "::1", DOOR, DOOR_6])("a tunnel that reaches the proxy from %s isn't local, except at .test", async (client) => {
+      const proxy = onHost("127.0.0.1");
+      expect(await statuses(proxy, forwarding(client))).toEqual(CLOSED);
+      expect((await ask(proxy, "shop.test", [...forwarding(client), "--no-alpn"])).status).toBe(200);
     });
 
     it.each([DOOR, DOOR_6])("a tunnel on a network without domains that calls %s is believed, except for listed addresses", async (at) => {
@@ -287,9 +351,12 @@ export function testProxies(caddy: () => Promise<string>): void {
     });
   });
 
-  it("reports a web server on the host that adds no header, and refuses its visitors once the host is trusted", async () => {
-    const server: Caller = (flags) => daemon.host.execute([...CURL, "--connect-to", "::127.0.0.1:8443", ...flags]);
-    const inLan: Caller = (flags) => outside.execute([...CURL, "--connect-to", `::${DOOR}:8443`, ...flags]);
+  it("reports a web server on another bridge that adds no header, and refuses its visitors once the host is trusted", async () => {
+    const toDoor = ["--connect-to", `::${DOOR}:8443`];
+    const server: Caller = (flags) => outside.execute([...CURL, "--interface", AT.proxy, ...toDoor, ...flags]);
+    const inLan: Caller = (flags) => outside.execute([...CURL, ...toDoor, ...flags]);
+    const rule = `add rule ip engine out ip saddr ${AT.proxy} masquerade`;
+    await daemon.host.must(["nft", `add table ip engine; add chain ip engine out { type nat hook postrouting priority 100; }; ${rule}`]);
     await restart([], ["local"], 8443);
     await expect.poll(() => statuses(inLan), { timeout: 30_000 }).toEqual(OPEN);
     expect([(await ask(server, "open.example.org")).status, JSON.stringify(await warnings())]).toEqual([

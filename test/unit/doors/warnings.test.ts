@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
-import { KNOWN_CLIENTS } from "../../../src/cluster/features.ts";
+import { KNOWN_PROGRAMS } from "../../../src/cluster/features.ts";
 import { CERTIFICATE_PREFIX } from "../../../src/cluster/rows.ts";
 import { type Config, loadConfig } from "../../../src/config/load.ts";
 import { type Code, type Diagnostic, diagnostic } from "../../../src/diagnostics/diagnostic.ts";
@@ -20,7 +20,7 @@ import { HostRows } from "../../../src/doors/host-rows.ts";
 import { domainWarnings, viewDomains } from "../../../src/doors/status/states.ts";
 import { parseDomains, parseStoredDomains } from "../../../src/net/domain.ts";
 import { parsePortSpec } from "../../../src/net/port-spec.ts";
-import { DOOR, DOOR_LABELS } from "../../../src/records/doors.ts";
+import { DOOR, DOOR_LABELS, DOOR_NETWORK } from "../../../src/records/doors.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { expectRemedy, pasted, type Shown, sentences } from "../../support/diagnostics.ts";
 import { startController } from "../../support/fakes/controller.ts";
@@ -139,14 +139,6 @@ describe("a service with domains", () => {
     await expectRemedy("domain-path-unprotected", ofService("web"), replace);
     expect((await manager.controller.services.inspect("web")).service.domains).toMatchObject([{ path: "/admin", from: ["lan"] }]);
   });
-
-  it("needs a password for a private name if the daemon isn't root", async () => {
-    await site(manager, "web", "own", "shop.internal");
-    vi.stubEnv("WEFT_ROOTLESS", "1");
-    await expectRemedy("domain-not-private", ofService("web"), () =>
-      done(manager.controller.services.update("web", { passwordAdd: PASSWORD })),
-    );
-  });
 });
 
 describe("a published port beside a restricted domain", () => {
@@ -186,7 +178,7 @@ describe("the front door", () => {
     await site(manager, "web", "apps", "shop.example.com");
     const services = () => manager.controller.doors.servicesWithDomains();
     const { node, ...view } = manager.host.cluster!.nodes().find(({ isSelf }) => isSelf)!;
-    let features = node.features!.filter((name) => name !== KNOWN_CLIENTS);
+    let features = node.features!.filter((name) => name !== KNOWN_PROGRAMS);
     const read = () =>
       outdatedDoors(clusterHosts([{ ...view, isSelf: false, node: { ...node, features, caddy: "2.11.4" } }], undefined), services());
     expect(read()).toEqual([]);
@@ -257,11 +249,28 @@ describe("the front door", () => {
     expect(steps[0]!.text).toBe("systemctl disable --now caddy");
   });
 
+  /** The host has IPv6 and the door's network doesn't, so visitors by IPv6 are relayed. */
+  async function relayVisitors(): Promise<void> {
+    manager.namespaces.routing.addresses.push("2001:db8::1");
+    await done(manager.controller.networks.create({ name: DOOR_NETWORK, labels: DOOR_LABELS }));
+    await done(manager.controller.auditHost());
+    await done(manager.controller.doors.openService(false));
+  }
+
+  it("closes private names and from= while it relays visitors, until it only has IPv4", async () => {
+    await site(manager, "web", "own", "shop.example.com shop.internal shop.localhost lan.example.com,from=lan");
+    await relayVisitors();
+    const { doors: own } = manager.controller;
+    const reasons = () => own.servicesWithDomains().flatMap((one) => one.domains!.flatMap((domain) => own.whyClosed(one, domain) ?? []));
+    expect(reasons()).toEqual(Array(3).fill(expect.stringContaining("set door.addresses to 0.0.0.0")));
+    await done(own.openService(false, { addresses: ["0.0.0.0"], httpPort: 80, httpsPort: 443 }));
+    expect(reasons()).toEqual([]);
+  });
+
   it("trusts a proxy on the host once it only listens on loopback", async () => {
     await site(manager, "web", "own", "shop.example.com");
     const { doors: own } = manager.controller;
-    await done(own.openService(false));
-    vi.stubEnv("WEFT_ROOTLESS", "1");
+    await relayVisitors();
     const doors = await doorsOf(manager, { trust: ["127.0.0.1"] });
     const move = () => done(own.openService(false, { addresses: ["127.0.0.1"], httpPort: 80, httpsPort: 443 }));
     await expectRemedy("door-trust-ignored", () => doors.warnings(), move);

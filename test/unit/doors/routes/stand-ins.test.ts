@@ -1,7 +1,7 @@
 // A worker's containers with allowlists at the cluster's door: the addresses that they get, and what the manager's door learns of them.
 // test/nightly/domains-joined.test.ts has the real Caddy.
 import { beforeEach, expect, it } from "vitest";
-import { DOOR_REPORTS, FEATURES, type Feature } from "../../../../src/cluster/features.ts";
+import { DOOR_REPORTS, FEATURES, type Feature, KNOWN_PROGRAMS } from "../../../../src/cluster/features.ts";
 import { HostReports, standInsOf } from "../../../../src/doors/cluster/host-reports.ts";
 import { lenientHosts, standInRanges } from "../../../../src/doors/routes/stand-ins.ts";
 import { privateVisitors } from "../../../../src/doors/routes/visitors.ts";
@@ -97,6 +97,22 @@ it("keeps an allowed private name working while the manager has an earlier versi
   };
   expect(await withVersion(FEATURES.filter(({ name }) => name !== DOOR_REPORTS))).toEqual([undefined, expect.any(String)]);
   expect(await withVersion(FEATURES)).toEqual([expect.any(String), expect.any(String)]);
+});
+
+it("gives a host's programs a stand-in of their own, once no door can have an earlier version", async () => {
+  await addPrivateNames();
+  const limited = await start("limited", ["example.org"]);
+  const withVersion = async (features: readonly Feature[]): Promise<string[]> => {
+    manager.host.features = features;
+    await done(startControlled(manager.host, cluster.world.random.bytes));
+    await cluster.compare();
+    return (worker.nat.plan.programs ?? []).map(({ as }) => as);
+  };
+  expect(await withVersion(FEATURES.filter(({ name }) => name !== KNOWN_PROGRAMS))).toEqual([]);
+  const addresses = await withVersion(FEATURES);
+  const ranges = standInRanges(manager.host.cluster!.nodes().map(({ node }) => node));
+  expect(addresses).toEqual(ranges.filter(({ client }) => client === worker.host.address).map(({ programs }) => programs));
+  expect(addresses).not.toContain(standInOf(limited));
 });
 
 it("names such a manager", async () => {

@@ -51,7 +51,7 @@ it.each([
   const empty = { sites: [], guards: [], serviceNetworks: [], certificates: [], trust: [], privateClients: [], near: [], challenges: [] };
   const proxies = { serviceNetworks: [], local: [], balancers: [], cdns: [], dedicated: [], server: [] };
   const options = { hasHttp3: false, keepsConnections: true, compresses: false, accessLogPath: null };
-  const config = doorConfig({ ...empty, ...options, proxies, ready: new Set() }, version);
+  const config = doorConfig({ ...empty, ...options, proxies, isShared: false, standIns: [], privateWords: [], ready: new Set() }, version);
   const { door } = (config as { apps: { http: { servers: { door: Record<string, unknown> } } } }).apps.http.servers;
   expect([door.read_header_timeout, door.read_idle_timeout, door.write_idle_timeout]).toEqual(["1m", pause, pause]);
   expect(door.allow_0rtt).toBe(allowsEarlyData);
