@@ -263,7 +263,7 @@ export const schema = z.strictObject({
         )
         .default(["local"])
         .describe(
-          "client addresses and subnets that may access private domains on this host; local: private addresses, the hosts and their LANs",
+          "client addresses and subnets that may access private domains on this host; local: private addresses and the hosts' LANs; 127.0.0.1: the hosts' programs",
         ),
       caddy: z
         .string()

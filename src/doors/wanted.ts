@@ -1,4 +1,5 @@
 // What one of this host's doors should be: its sites, certificates and networks, from the domains, the rows and the settings.
+import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
@@ -130,8 +131,11 @@ function localSubnets({ controller, cluster }: Options, networks: readonly Netwo
   };
 }
 
-/** The addresses that the programs of the door's hosts have (routes/host-programs.ts). */
+/** The addresses that only the programs of the door's hosts have (routes/host-programs.ts). The gateway's isn't one of them. */
 export function hostAddresses({ controller, cluster, outerAddresses }: Options, isShared: boolean): string[] {
+  const { addresses, atDoor } = controller.doors.attached(isShared);
+  // Node also lists the addresses on loopback and on Weft's networks, but none of an interface without a carrier.
+  const listed = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
   const others = isShared ? cluster.nodes().flatMap(({ node }) => node.addresses) : [];
-  return [...controller.doors.attached(isShared).addresses, ...others, ...(outerAddresses?.() ?? [])];
+  return [...new Set([...addresses, ...listed, ...others, ...(outerAddresses?.() ?? [])])].filter((one) => !atDoor.includes(one));
 }

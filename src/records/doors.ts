@@ -13,7 +13,7 @@ export const DOOR_NETWORK = "doors";
 /** The names of a host's own service and network, if it also has the cluster's. */
 export const HOST_DOOR = "host-door";
 export const HOST_DOOR_NETWORK = "host-doors";
-/** In the setting `door.private`: private addresses, the hosts and their LANs. */
+/** In the setting `door.private`: private addresses, and the hosts' containers and LANs. */
 export const LOCAL_VISITORS = "local";
 
 /** Where hosts publish the door's ports, from the settings. */

@@ -16,7 +16,7 @@ const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOON = { timeout: 60_000, interval: 500 };
 
 const file = (driver: string): string => `services:
-  web: { image: server, container_name: web, labels: { weft.domain: shop.internal } }
+  web: { image: server, container_name: web, labels: { weft.domain: shop.test } }
   db: { image: server, container_name: db }
   guest: { image: server, container_name: guest }
 networks:
@@ -53,8 +53,7 @@ it.each(["bridge", "overlay"])("keeps the password and the policy of a project o
   await shop.run("up", "-d");
 
   const curl = ["curl", "-sk", "-m", "3", "-o", "/dev/null", "-w", "%{http_code}", "--noproxy", "*", "--connect-to", `::${host.address}:`];
-  const visit = async (...more: string[]): Promise<string> =>
-    (await machine.do([...curl, ...more, "https://shop.internal/hostname"])).stdout;
+  const visit = async (...more: string[]): Promise<string> => (await machine.do([...curl, ...more, "https://shop.test/hostname"])).stdout;
   const reachesDb = async (name: string): Promise<boolean> =>
     (await host.try("exec", name, "nc", "-w", "2", "db", "80", "-e", "/bin/busybox", "true")).code === 0;
   await expect.poll(() => visit("--user", "ann:secret"), SOON).toBe("200");

@@ -232,10 +232,16 @@ export function testProxies(caddy: () => Promise<string>): void {
   });
 
   describe("a program on the host", () => {
-    const WAYS = ["127.0.0.1", "127.0.1.1", "::1", DOOR, DOOR_6];
+    const [ON_LOOPBACK, GATEWAY] = ["10.82.0.1", "10.83.0.1"];
+    const WAYS = ["127.0.0.1", "127.0.1.1", "::1", DOOR, DOOR_6, ON_LOOPBACK, GATEWAY];
     const status = async (caller: Caller, name: string, ...flags: readonly string[]): Promise<number> =>
       (await ask(caller, name, flags)).status;
-    beforeAll(() => restart([]));
+    beforeAll(async () => {
+      await daemon.host.ip(`address add ${ON_LOOPBACK}/32 dev lo`);
+      await daemon.must("network", "create", "--subnet", "10.83.0.0/24", "unused");
+      await daemon.must("sandbox", "create", "--network", "unused", "unused-1");
+      await restart([]);
+    });
 
     it.each(WAYS)("that calls %s isn't local, with or without a header", async (way) => {
       expect([await statuses(onHost(way)), await statuses(onHost(way), forwarding(AT.lan))]).toEqual([CLOSED, CLOSED]);

@@ -73,21 +73,11 @@ export function packageSteps(system: () => Promise<string>): void {
   describe("a domain", () => {
     const PACKAGED = "/usr/lib/weft/bin/caddy";
     const WAITING = { timeout: 60_000, interval: 500 };
-    const CREATE = ["weft", "service", "create", "--network", "site", "--domain", "site.internal", "site"];
+    const CREATE = ["weft", "service", "create", "--network", "site", "--domain", "site.test", "site"];
     /** curl verifies the certificate. */
     const visit = async (): Promise<string> =>
-      (
-        await host.run(
-          "curl",
-          "-sS",
-          "-m5",
-          "--cacert",
-          "/root/weft.crt",
-          "--resolve",
-          "site.internal:443:127.0.0.1",
-          "https://site.internal",
-        )
-      ).output;
+      (await host.run("curl", "-sS", "-m5", "--cacert", "/root/weft.crt", "--resolve", "site.test:443:127.0.0.1", "https://site.test"))
+        .output;
     const running = async (): Promise<string> => (await host.run("sh", "-c", "readlink /proc/[0-9]*/exe | grep caddy")).output;
     const configure = (settings: object): Promise<string> =>
       host.must("sh", "-c", 'echo "$0" > /etc/weft/weft.json && systemctl restart weft', JSON.stringify(settings));

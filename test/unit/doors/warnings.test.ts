@@ -251,7 +251,8 @@ describe("the front door", () => {
 
   /** The host has IPv6 and the door's network doesn't, so visitors by IPv6 are relayed. */
   async function relayVisitors(): Promise<void> {
-    manager.namespaces.routing.addresses.push("2001:db8::1");
+    manager.namespaces.addLink(null, "eth1");
+    await manager.namespaces.configure(null, { name: "eth1", addresses: ["2001:db8::1/64"] });
     await done(manager.controller.networks.create({ name: DOOR_NETWORK, labels: DOOR_LABELS }));
     await done(manager.controller.auditHost());
     await done(manager.controller.doors.openService(false));

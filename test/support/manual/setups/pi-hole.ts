@@ -19,8 +19,8 @@ async function expectLanServed(a: StockMachine): Promise<void> {
   for (const transport of ["+notcp", "+tcp"]) await expect.poll(() => lookUp(ALLOWED, transport), WAITING).toBe(INTERNET);
   expect(await lookUp(BLOCKED_BY_PI_HOLE)).toBe("0.0.0.0");
   expect(await logOf(a)).toContain(`${ALLOWED} from ${ROUTER}`);
-  const admin = "curl -sSk --connect-to ::127.0.0.1: https://pihole.home.arpa/";
-  await expect.poll(() => a.type(admin), WAITING).toEqual({ code: 0, output: "admin" });
+  const admin = ["curl", "-sSk", "--connect-to", `::${a.address}:`, "https://pihole.home.arpa/"];
+  await expect.poll(async () => (await a.lan.router.execute(admin)).stdout.trim(), WAITING).toBe("admin");
 }
 
 async function expectContainerServed(a: StockMachine): Promise<void> {
