@@ -242,7 +242,16 @@ export interface CreateServiceRequest {
 export type ProjectFields = Partial<
   Pick<
     ServiceRecord,
-    "project" | "composeName" | "givenDomains" | "formerDomains" | "rivals" | "awaitedNetworks" | "createdAt" | "passwords" | "auth"
+    | "project"
+    | "composeName"
+    | "givenDomains"
+    | "formerDomains"
+    | "rivals"
+    | "awaitedNetworks"
+    | "createdAt"
+    | "passwords"
+    | "auth"
+    | "inheritsAccess"
   >
 >;
 

@@ -149,7 +149,7 @@ export class Doors implements DoorHost {
     const { isBeside } = kinds;
     const views = [true, false].flatMap((isShared) => {
       const services = this.#options.controller.doors.servicesWithDomains().filter(({ cluster }) => (cluster && !isBeside) === isShared);
-      return services.length === 0 ? [] : this.#view(services, isShared);
+      return services.length === 0 ? [] : this.#view(this.#options.controller.doors.guardedServices(services), isShared);
     });
     return views.sort(byZone).map((view) => {
       const problem = kinds.whyNotHere(view);

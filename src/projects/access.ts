@@ -58,11 +58,15 @@ export function labelledOrMistake(text: string | undefined): Domain[] | string {
   }
 }
 
+/** The kinds of restriction that a label's domains give the place. */
+export const restrictedKinds = (domains: readonly Domain[], place: Domain): Restriction[] =>
+  RESTRICTIONS.filter((kind) => restrictedBy(domains, place, kind) !== undefined);
+
 /** The names and paths that a label restricts, without their options. A label that can't be read may restrict any of them. */
 export function restrictedPlaces(label: string): Domain[] {
   const domains = labelledOrMistake(label);
   if (typeof domains === "string") return placesIn(label);
-  const restricted = domains.filter((domain) => RESTRICTIONS.some((kind) => restrictedBy(domains, domain, kind) !== undefined));
+  const restricted = domains.filter((domain) => restrictedKinds(domains, domain).length > 0);
   return restricted.flatMap((domain) => placesIn(domainText(domain)));
 }
 

@@ -88,8 +88,10 @@ function claimOf({ running, listed, exists, isAsleep }: Containers, before: Clai
   for (const { asks } of running)
     if (asks !== null && asks.startedAt >= (services.get(keyOf(asks))?.startedAt ?? "")) services.set(keyOf(asks), asks);
   for (const [key, newest] of services) {
-    const closed = whyClosedAmong(running.flatMap(({ asks }) => (asks !== null && keyOf(asks) === key ? asks : [])));
-    if (closed !== null) services.set(key, { ...newest, closed });
+    const replicas = running.flatMap(({ asks }) => (asks !== null && keyOf(asks) === key ? asks : []));
+    const closed = whyClosedAmong(replicas);
+    const inheritsAccess = replicas.some((one) => one.inheritsAccess);
+    services.set(key, { ...newest, ...(closed !== null && { closed }), ...(inheritsAccess && { inheritsAccess }) });
   }
   for (const last of before?.services ?? []) {
     const next = services.get(keyOf(last));

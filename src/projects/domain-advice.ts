@@ -1,6 +1,7 @@
-// The step that gives a service's domains another port or protocol, in the way in which the user has set them.
+// The steps that change a service's domains, such as their port or who may visit, in the way in which the user has set them.
+import { shellWord } from "../base/shell-word.ts";
 import { command, label, type Phrase, say } from "../diagnostics/diagnostic.ts";
-import { type Domain, domainText, leadsToMembers, routeSpec, shownSpec } from "../net/domain.ts";
+import { type Domain, domainSpec, domainsAround, domainText, isSamePlace, leadsToMembers, routeSpec, shownSpec } from "../net/domain.ts";
 import { portOf } from "../records/domains.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { DOMAIN_LABEL, labelledDomains } from "./labels.ts";
@@ -24,4 +25,15 @@ export function toChangeDomain({ service, domain, isByLabel, to }: DomainChange)
     return say`in the label ${DOMAIN_LABEL}, give ${all.filter(isAlike).map(domainText).join(" and ")} port=${to.port ?? ""}${ofProtocol}`;
   }
   return say`use ${label(DOMAIN_LABEL, all.map((one) => shownSpec(isAlike(one) ? { ...one, ...to } : one)).join(" "))}`;
+}
+
+/** `domain` has no restriction. It may be a path that the service only serves through a domain above it. */
+export function toOpenDomain(service: ServiceRecord, domain: Domain): Phrase {
+  const all = labelledDomains(service);
+  const [outer] = domainsAround(service.domains ?? [], domain);
+  const opened: Domain = { ...domain, isPublic: true };
+  if (!all.some((one) => one === outer))
+    return say`run ${command(`weft service update --domain-add ${shellWord(domainSpec(opened))} ${service.name}`)}`;
+  if (all.some(({ passwords }) => passwords !== undefined)) return say`write ${domainSpec(opened)} in the label ${DOMAIN_LABEL}`;
+  return say`use ${label(DOMAIN_LABEL, [...all.filter((one) => !isSamePlace(one, domain)), opened].map(domainSpec).join(" "))}`;
 }

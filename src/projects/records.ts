@@ -6,6 +6,7 @@
 // While a network or service exists, its own record has the settings. So all commands work as for other objects, also on earlier versions.
 
 import { z } from "zod";
+import { RESTRICTIONS } from "../net/access.ts";
 import { domainFields, readBy, readPolicies, readRecord, row } from "../records/read.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { claimedData, ownerDecision } from "./data-records.ts";
@@ -48,6 +49,8 @@ const serviceClaim = row({
   closed: z.string().exactOptional(),
   /** The names and paths in a label that can't be read. */
   places: z.array(z.object(domainFields)).exactOptional(),
+  /** Set if one of its containers was created under 0.8.0 or later. Other services' sites then protect its paths. */
+  inheritsAccess: z.literal(true).exactOptional(),
   /** The labels for the service's options. Null: they don't count, as for pods. */
   options: z.record(z.string(), z.string()).nullable(),
   /** Only in rows: what this host has kept of the service from the time when its networks weren't the cluster's. */
@@ -65,6 +68,8 @@ const awaitedPlace = row({
   composeName: text,
   /** Only its name and path. */
   domain: z.object(domainFields),
+  /** The kinds of restriction that it has. Absent: the label can't be read, or the host has an earlier version. */
+  kinds: z.array(z.enum(RESTRICTIONS)).exactOptional(),
   /** Set if the label is known to be the user's. An image's label mustn't close a part of another project's site. */
   isGiven: z.literal(true).exactOptional(),
   /** Set if the container is on a network of the cluster. */

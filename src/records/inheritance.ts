@@ -40,7 +40,7 @@ export type SitesAround = readonly Site[];
 export interface Gap {
   /** It may be a path of a wildcard, which the service gets through a name of its own. */
   readonly domain: ServiceDomain;
-  readonly site: Pick<Site, "name" | "path" | "owner" | "reason">;
+  readonly site: Pick<Site, "name" | "path" | "owner" | "service" | "reason">;
   readonly isInProject: boolean;
 }
 
@@ -63,8 +63,9 @@ export function sitesAround(services: readonly ServiceRecord[], unsettled: reado
   const served = services.flatMap((service) => {
     const ofService = serviceKinds(service);
     return (service.domains ?? []).map((domain): Site => {
-      const { name, path, isPublic } = domain;
-      const kinds = RESTRICTIONS.filter((kind) => domain[kind] !== undefined || ofService.includes(kind));
+      const { name, path, redirect, isPublic } = domain;
+      // No password or login comes before a redirect.
+      const kinds = RESTRICTIONS.filter((kind) => domain[kind] !== undefined || (redirect === null && ofService.includes(kind)));
       return { name, path, owner: service, service, kinds, ...(isPublic && { isPublic }) };
     });
   });
@@ -121,20 +122,29 @@ function sourcesOf(service: ServiceRecord, place: Place, kind: Restriction, betw
   });
 }
 
-/** The domain with what it inherits, and the first gap that this closes or that closes it. Null: no other service restricts it. */
-function guard(service: ServiceRecord, domain: ServiceDomain, around: SitesAround): { domain: GuardedDomain; gap: Gap } | null {
+/** A domain as it is closed, or with what it inherits. `gap`: the reason, or the first of several. */
+interface Verdict {
+  readonly domain: GuardedDomain;
+  readonly gap: Gap;
+}
+
+/** Null: no other service restricts the domain. */
+function guard(service: ServiceRecord, domain: ServiceDomain, around: SitesAround): Verdict | null {
   const sites = domain.redirect === null ? sitesOver(service, domain, around) : [];
   if (sites.every((site) => site.kinds.length === 0 || site.service?.id === service.id)) return null;
   const ofProject = sites.filter((site) => isInProject(service, site));
   const gapTo = (site: Site): Gap => ({ domain, site, isInProject: ofProject.includes(site) });
-  const closedBy = (site: Site) => ({ domain: { ...domain, gap: gapTo(site) }, gap: gapTo(site) });
-  const isLogin = sites.some((site) => site.service?.id !== service.id && isLoginOf(service, site));
+  const closedBy = (site: Site): Verdict => ({ domain: { ...domain, gap: gapTo(site) }, gap: gapTo(site) });
 
   const above = nearest(sites, domain, ({ kinds }) => kinds.length > 0);
-  if (above !== undefined && !ofProject.includes(above) && !isGuarded(service) && !isLoginOf(service, above)) return closedBy(above);
+  const isOthers = above !== undefined && !ofProject.includes(above) && !isGuarded(service);
+  if (isOthers && !sites.some((site) => isSamePlace(site, above) && isLoginOf(service, site))) return closedBy(above);
 
+  // Otherwise another project could open the path by naming its service as a login.
+  const isLogin = ofProject.some((site) => site.service?.id !== service.id && isLoginOf(service, site));
   const between = ofProject.flatMap((site) => site.service?.domains?.filter((one) => isSamePlace(one, site)) ?? []);
-  let result: { domain: GuardedDomain; gap: Gap } | null = null;
+  let guarded: GuardedDomain = { ...domain, ...(isPlainAt(service.domains!, domain) && { isPlain: true }) };
+  let gap: Gap | undefined;
   for (const kind of RESTRICTIONS) {
     if (serviceKinds(service).includes(kind) || (isLogin && kind !== "from")) continue;
     const site = nearest(ofProject, domain, ({ kinds }) => kinds.includes(kind));
@@ -142,14 +152,11 @@ function guard(service: ServiceRecord, domain: ServiceDomain, around: SitesAroun
     if (site.service === undefined) return closedBy(site);
     const sources = sourcesOf(site.service, domain, kind, between);
     const { [kind]: value, login } = sources.at(-1)!;
-    const before: GuardedDomain = result?.domain ?? { ...domain, ...(isPlainAt(service.domains!, domain) && { isPlain: true }) };
-    const inherited = { ...before.inherited, [kind]: sources };
-    result = {
-      domain: { ...before, [kind]: value, ...(kind === "auth" && login && { login }), inherited },
-      gap: result?.gap ?? gapTo(site),
-    };
+    const inherited = { ...guarded.inherited, [kind]: sources };
+    guarded = { ...guarded, [kind]: value, ...(kind === "auth" && login && { login }), inherited };
+    gap ??= gapTo(site);
   }
-  return result;
+  return gap === undefined ? null : { domain: guarded, gap };
 }
 
 /** A name of its own also takes the requests for a wildcard's longer paths. Each such path leads where the name does. */
@@ -170,7 +177,7 @@ function takenPaths(service: ServiceRecord, around: SitesAround): ServiceDomain[
   });
 }
 
-function guardAll(service: ServiceRecord, around: SitesAround): Map<ServiceDomain, { domain: GuardedDomain; gap: Gap }> {
+function guardAll(service: ServiceRecord, around: SitesAround): Map<ServiceDomain, Verdict> {
   const places = [...(service.domains ?? []), ...takenPaths(service, around)];
   return new Map(places.flatMap((place) => [guard(service, place, around) ?? []].flat().map((result) => [place, result] as const)));
 }

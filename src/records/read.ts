@@ -306,6 +306,7 @@ const service = row({
   domains: z.array(row({ ...domainFields, login: forwardAuth.exactOptional() })).exactOptional(),
   passwords: texts.exactOptional(),
   auth: forwardAuth.exactOptional(),
+  inheritsAccess: z.literal(true).exactOptional(),
   project: z.string().exactOptional(),
   composeName: z.string().exactOptional(),
   givenDomains: z.record(z.string(), z.array(z.string())).exactOptional(),

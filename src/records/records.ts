@@ -349,6 +349,8 @@ export interface ServiceRecord {
   /** Visitors of its domains need one of these passwords: bcrypt hashes, by user. Read it with `passwordsOf`. */
   readonly passwords?: Readonly<Record<string, string>>;
   readonly auth?: ForwardAuth;
+  /** Set if a command gave it its first domain under 0.8.0 or later. For services of labels, the claims have this field. */
+  readonly inheritsAccess?: true;
   /** Absent: its members never sleep. */
   readonly sleep?: SleepSettings;
   /** Set if labels have made it. A container without Compose's labels is a project of its own name. */

@@ -27,6 +27,7 @@ http {
   access_log off; ${["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((kind) => `${kind}_temp_path /temp;`).join(" ")}
   ssl_certificate /files/own.pem; ssl_certificate_key /files/own.key;
   server { listen 80; listen 3000; listen 8443 ssl; listen 50051 http2;
+    set $got $http_authorization; if ($got = "") { set $got none; } if ($uri ~ /authorization$) { return 200 $got; }
     return 200 "$server_port $request_uri user=$http_remote_user$http_x_auth_request_user"; }
   server { listen 4180; if ($http_cookie != "in=1") { return 401; } add_header Remote-User bert; return 200; }
 }`;
@@ -250,3 +251,55 @@ it("closes another project's restricted path from the creation of its container"
   await staff.runWithin(120_000, "up", "-d");
   await expect.poll(answers, RETRIED).toEqual(["200", "403", "403"]);
 }, 300_000);
+
+it("protects the paths of a project's other services from their first start, and closes another project's", async () => {
+  const site = "chain.example.com";
+  const at = (domain: string) => nginx({ "weft.domain": `${site}${domain},port=80` });
+  const web = { ...at(`,password=anna:${IN_COMPOSE}`), depends_on: ["api", "admin"] };
+  const project = new ComposeProject(a, "chain", fileOf({ web, api: at("/api"), admin: at("/api/admin,from=lan") }));
+  /** What a stranger without the password has ever got. */
+  const got = new Set<string>();
+  let isKnocking = true;
+  const knocking = (async () => {
+    while (isKnocking) got.add(await visit(STRANGER, `${site}/api/a`));
+  })();
+  const expectAnswer = (answer: string) => expect.poll(() => visit(STRANGER, `${site}/api/a`, ...ANNA), RETRIED).toBe(answer);
+  try {
+    // As `up` does, but the site is slow to start.
+    await project.runWithin(120_000, "up", "--no-start");
+    await project.runWithin(120_000, "start", "api");
+    await expectAnswer("503");
+    expect(await a.weft("domain", "ls")).toMatch(/chain\.example\.com\/api: .*of service chain\/web/);
+    for (const step of ["up -d", "stop web", "up -d --force-recreate", "rm -sf web", "down", "up -d"]) {
+      await project.runWithin(120_000, ...step.split(" "));
+      if (step !== "down") await expectAnswer("200 80 /api/a user=anna");
+    }
+  } finally {
+    isKnocking = false;
+    await knocking;
+  }
+  expect([...got].filter((answer) => answer.startsWith("200"))).toEqual([]);
+  expect([...got]).toContain("401");
+
+  const realmAt = async (path: string): Promise<string | undefined> => {
+    await visit(LAN, `${site}${path}`, "-D", join(a.disk, "headers"));
+    return /realm=".*"/.exec(readFileSync(join(a.disk, "headers"), "utf8"))?.[0];
+  };
+  expect([await realmAt("/"), await realmAt("/api"), await realmAt("/api/admin")]).toEqual(Array(3).fill('realm="restricted"'));
+  await expect.poll(() => visit(LAN, `${site}/api/admin`, ...ANNA, "-H", "Remote-User: root"), RETRIED).toBe("200 80 /api/admin user=anna");
+  expect([await visit(STRANGER, `${site}/api/admin`, ...ANNA), await visit(STRANGER, `${site}/api/Admin`, ...ANNA)]).toEqual([
+    "403",
+    "403",
+  ]);
+  expect(await visit(STRANGER, `${site}/api/authorization`, ...ANNA)).toBe("200 none");
+
+  const guest = new ComposeProject(a, "guest", fileOf({ docs: at("/docs") }));
+  await guest.runWithin(120_000, "up", "-d");
+  await expect.poll(() => visit(STRANGER, `${site}/docs`, ...ANNA), RETRIED).toBe("503");
+  const advice = /`labels: \{ weft\.domain: "(chain.*?)" \}`/;
+  const [, label] = advice.exec((await a.weft("status")).replace(/\s+/g, " "))!;
+  expect(await a.weft("domain", "ls")).toMatch(advice);
+  guest.write(fileOf({ docs: nginx({ "weft.domain": label! }) }));
+  await guest.runWithin(120_000, "up", "-d");
+  await expect.poll(() => visit(STRANGER, `${site}/docs`), RETRIED).toBe("200 80 /docs user=");
+}, 600_000);

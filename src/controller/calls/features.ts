@@ -46,6 +46,7 @@ import {
   whyUnanswered,
 } from "../views/doors.ts";
 import { blockedBefore, firewallBefore } from "../views/firewalls.ts";
+import { guardedServices } from "../views/inherited-access.ts";
 import { clientName, maySleep, mayWake, memberState, sleepyMembers, sleepyServiceAt, visitingWakers, wakeTarget } from "../views/sleep.ts";
 
 /** For `weft fault` (src/faults). */
@@ -56,6 +57,7 @@ export const DOORS = {
   attach: ({ door }: Context, host: DoorHost): void => void Object.assign(door, { host }),
   isInUse: isDoorInUse,
   servicesWithDomains,
+  guardedServices,
   serviceNamed,
   addressesOfService,
   service: doorService,

@@ -60,7 +60,7 @@ export class ProjectBook {
   readonly unusedSince = new Map<Id, number>();
   /** The domains that containers ask for in vain, on any host. */
   refusedDomains: readonly RefusedDomain[] = [];
-  /** The closed places that the door was last told about, by `domainText`. */
+  /** The closed places and inherited restrictions that the door was last told about. */
   closedPlaces: readonly string[] = [];
   /** Why services mustn't have visitors, by their ids (src/projects/access.ts). */
   closed: ReadonlyMap<Id, string> = new Map();

@@ -4,12 +4,14 @@ import { canonicalAddress } from "../../net/address.ts";
 import { type Domain, domainText, HOST, restrictedBy, targetText } from "../../net/domain.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { httpPort, passwordsOf } from "../../records/domains.ts";
+import type { GuardedDomain } from "../../records/inheritance.ts";
 import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
 import { isForLan } from "../plan/own-sites.ts";
 import type { ViewContext } from "../state/context.ts";
 import { projectsOf } from "../state/projects.ts";
 import { hidesVisitors } from "./door-loopback.ts";
 import { doorNetwork, doorService, serviceNamed, type WithDoor, whyUnanswered } from "./doors.ts";
+import { gapText } from "./path-warnings.ts";
 
 /** The host's interfaces on the network of its own door. */
 export function doorGateways(context: ViewContext): readonly HostInterface[] {
@@ -56,11 +58,12 @@ const WITHOUT_ADDRESSES =
   "it only admits some addresses, but the front door doesn't see those of IPv6 visitors, because its network has no IPv6: set door.addresses to 0.0.0.0, and restart the daemon";
 
 /** Null: they let those in that its restrictions admit. */
-export function whyClosed(context: ViewContext, service: ServiceRecord, domain: ServiceDomain): string | null {
+export function whyClosed(context: ViewContext, service: ServiceRecord, domain: GuardedDomain): string | null {
   if (domain.redirect !== null) return null;
   const { domains = [] } = service;
   const byLabels = projectsOf(context).closed.get(service.id);
   if (byLabels !== undefined) return byLabels;
+  if (domain.gap !== undefined) return gapText(context, service, domain.gap);
   if (leadsToDoor(context, domain)) return `${targetText(domain)} is the front door itself: name the port of another server`;
   if (isForLan(domains, domain) && hidesVisitors(context, doorService(context, service.cluster))) return WITHOUT_ADDRESSES;
   const login = restrictedBy(domains, domain, "auth")?.login;

@@ -17,8 +17,10 @@ import type { ServiceMemberView, ServiceSummary, ServiceView } from "../types.ts
 import { composeServices } from "./compose-names.ts";
 import { deployWarnings } from "./deploy.ts";
 import { domainWarnings } from "./doors.ts";
+import { guardedServices } from "./inherited-access.ts";
 import { faultsOf, unhealthyMember } from "./member-faults.ts";
 import { unaskedWarning } from "./networks.ts";
+import { pathWarnings } from "./path-warnings.ts";
 import { ingressWarnings } from "./plain-networks.ts";
 import { sleepWarnings } from "./sleep.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
@@ -152,7 +154,8 @@ function viewService(context: ViewContext, service: ServiceRecord, figures: Figu
       ...localWarnings(service, networks),
       ...ofIngress,
       ...entranceWarnings(context, service, members),
-      ...domainWarnings(context, service, members),
+      ...domainWarnings(context, guardedServices(context, [service])[0]!, members),
+      ...pathWarnings(context, service),
       ...deployWarnings(context, service),
       ...members.flatMap((sandbox) => faultsOf(context, sandbox)),
       ...membersElsewhere(context, service.id).flatMap(({ status }) => unhealthyMember(service, status) ?? []),

@@ -57,7 +57,8 @@ export const SERVICES = {
   "domain-auth-missing": ["warning", "service", "The service that checks the logins for a domain doesn't exist."],
   "domain-login-down": ["warning", "domain", "A site runs, but the login service that protects it doesn't answer."],
   "domain-target-down": ["warning", "domain", "A domain with `to=` is closed, for example because nothing answers at that port."],
-  "domain-path-unprotected": ["warning", "service", "A path or name lacks a restriction of the domain around it."],
+  "domain-path-closed": ["warning", "service", "A path or name answers 503, because it is a part of another project's restricted site."],
+  "domain-path-unprotected": ["warning", "service", "A path or name from before an upgrade lacks a restriction of the site around it."],
   "domain-http-ignored": [
     "note",
     "sandbox",

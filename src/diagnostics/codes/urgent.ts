@@ -8,6 +8,7 @@ const EXPOSE_A_SERVICE = [
   "database-exposed",
   "domain-bypassed",
   "domain-past-allowlist",
+  "domain-path-closed",
   "domain-path-unprotected",
   "door-client-hidden",
   "door-ignores-allowlists",

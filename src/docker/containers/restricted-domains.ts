@@ -1,17 +1,18 @@
 // Tells the controller which domains the labels of Docker's containers restrict, whether these run or not. Until a restricted path has its
-// service, the domain above it would get its visitors. Compose creates all containers before it starts the first, and a start may fail.
+// service, the domain above it would get its visitors. Until a restricted site has one, other services' paths below it would be open.
+// Compose creates all containers before it starts the first, and a start may fail.
 //
 // Docker's list mixes the user's labels with the image's. Telling them apart takes two more requests, once for each container (labels.ts).
 import { compareText } from "../../base/text.ts";
-import { restrictedPlaces } from "../../projects/access.ts";
+import { labelledOrMistake, restrictedKinds, restrictedPlaces } from "../../projects/access.ts";
 import { DOMAIN_LABEL, isOneOff, projectOf } from "../../projects/labels.ts";
 import { type AwaitedPlace, CLAIM_LIMITS } from "../../projects/records.ts";
 import { composeNamesOf } from "../../records/projects.ts";
-import { completeLists, type DockerContext, networkOf } from "../host.ts";
+import { type DockerContext, networkOf } from "../host.ts";
 import { sortLabels } from "../labels.ts";
 import { type Listed, nameOf } from "../mirror/answers.ts";
 
-/** Without a complete list, the controller keeps what it has. */
+/** Without a list, the controller keeps what it has. */
 export async function announceRestricted(context: DockerContext): Promise<void> {
   const { docker, records } = context;
   const unsorted = announce(context).filter(({ Id }) => records.givenLabels(Id) === undefined);
@@ -26,12 +27,13 @@ export async function announceRestricted(context: DockerContext): Promise<void> 
 
 /** Returns the containers that have restricted domains. */
 function announce(context: DockerContext): Listed[] {
-  const containers = completeLists(context)?.containers;
-  if (containers === undefined) return [];
+  const { isRunning, snapshot } = context.docker;
+  // The list needn't show the latest events. During a large `up` it rarely does, and a path's container is described from it anyway.
+  if (!isRunning || snapshot?.installation !== context.records.installation.id) return [];
   const byProject = new Map<string, AwaitedPlace[]>();
   const restricting: Listed[] = [];
   // The order of the snapshot changes with each event.
-  const labelled = containers.filter(({ Labels }) => Labels?.[DOMAIN_LABEL]).sort((a, b) => compareText(nameOf(a), nameOf(b)));
+  const labelled = snapshot.containers.filter(({ Labels }) => Labels?.[DOMAIN_LABEL]).sort((a, b) => compareText(nameOf(a), nameOf(b)));
   for (const container of labelled) {
     const places = placesOf(context, container);
     if (places.length === 0) continue;
@@ -54,9 +56,11 @@ function placesOf({ host, docker, records }: DockerContext, container: Listed): 
   const isGiven = records.givenLabels(container.Id)?.includes(DOMAIN_LABEL) ?? false;
   // A project's overlay is only claimed when its first container starts.
   const isShared = networks.some(({ claim, network }) => claim !== undefined || networkOf(host, network)?.cluster);
+  const domains = labelledOrMistake(labels[DOMAIN_LABEL]);
   return restrictedPlaces(labels[DOMAIN_LABEL]!).map((domain) => ({
     composeName: composeName.slice(0, CLAIM_LIMITS.characters),
     domain,
+    ...(typeof domains !== "string" && { kinds: restrictedKinds(domains, domain) }),
     ...(isGiven && { isGiven }),
     ...(isShared && { isShared }),
   }));

@@ -22,7 +22,7 @@ import type { Services } from "../routes/sites.ts";
 import type { DomainView } from "../status/states.ts";
 import { type BroughtNames, NOTHING_BROUGHT } from "./brought.ts";
 
-type Source = Services & Pick<CnmController["doors"], "network" | "service">;
+type Source = Services & Pick<CnmController["doors"], "network" | "service" | "guardedServices">;
 
 const namesOf = (services: readonly ServiceRecord[]): string[] => services.flatMap(({ domains = [] }) => domains.map(({ name }) => name));
 
@@ -75,14 +75,15 @@ export class DomainKinds {
     return new Set([...own, ...(this.hasKeys ? this.#brought.kept : shared)]);
   }
 
-  /** The services as a door may know them. */
+  /** The services as a door may know them, with the restrictions that they inherit. */
   servedBy(isShared: boolean): Services {
-    if (isShared) return { ...this.#source, servicesWithDomains: () => [...this.#shared] };
-    const isOwn = (domain: Domain): boolean => this.#winner(domain) === undefined;
-    const own = this.own.map((one) => (one.domains!.every(isOwn) ? one : { ...one, domains: one.domains!.filter(isOwn) }));
-    const isClusters = (domain: Domain): boolean => !this.#isReplaced(domain);
-    const shared = this.#shared.map((one) => (one.domains!.every(isClusters) ? one : { ...one, domains: one.domains!.filter(isClusters) }));
-    return { ...this.#source, servicesWithDomains: () => [...own, ...shared], addressesOfService: (id) => this.#reachable(id) };
+    const guarded = this.#source.guardedServices(isShared ? this.#shared : [...this.own, ...this.#shared], isShared);
+    if (isShared) return { ...this.#source, servicesWithDomains: () => [...guarded] };
+    const served = guarded.map((service) => {
+      const isServed = (domain: Domain): boolean => (service.cluster ? !this.#isReplaced(domain) : this.#winner(domain) === undefined);
+      return service.domains!.every(isServed) ? service : { ...service, domains: service.domains!.filter(isServed) };
+    });
+    return { ...this.#source, servicesWithDomains: () => [...served], addressesOfService: (id) => this.#reachable(id) };
   }
 
   /** Why visitors of this host don't reach the domain, because of the other kind. Null: nothing of that sort. */

@@ -1,10 +1,12 @@
-// Which restrictions apply to which requests of a service: its `--password` and `--auth`, and the options of its domains.
+// Which restrictions apply to which requests of a service: its `--password` and `--auth`, and the options of its domains. Those may
+// come from another service (src/records/inheritance.ts), and then keep their realm, so that browsers only ask once.
 //
 // A restricted path usually leads to the same server as the rest of its name, and servers read paths more loosely than the door does. So
 // the restriction also applies to the requests of other sites, of any service, that a server may take for that path (ambiguous.ts).
 import { RESTRICTIONS, type Restriction } from "../../net/access.ts";
 import { covers, type Domain, domainsAround, domainText, isWithin, restrictedBy } from "../../net/domain.ts";
 import { hasPasswords, passwordsOf } from "../../records/domains.ts";
+import type { GuardedDomain } from "../../records/inheritance.ts";
 import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
 import type { Route } from "../caddy-json.ts";
 import { anySpellingOf } from "./ambiguous.ts";
@@ -65,6 +67,9 @@ function domainCheck(service: ServiceRecord, domain: ServiceDomain, kind: Restri
   return { login: domain.login === undefined ? { dial: null, path: "/" } : loginOf(service, domain.login) };
 }
 
+/** The domains that say what this one's restriction checks. */
+const sourcesOf = (domain: GuardedDomain, kind: Restriction): readonly ServiceDomain[] => domain.inherited?.[kind] ?? [domain];
+
 type Switch = "passesToken" | "passesPreflights";
 
 /** `token` and `preflight` count for a restriction if they are on its domain, or on a path between that and the site. */
@@ -100,8 +105,10 @@ export function rulesOf(service: ServiceRecord, all: readonly ServiceRecord[], l
       const inherits = ({ name, path }: Domain): boolean =>
         !isWithin(path, domain.path) && restrictedBy(domains, { name, path: domain.path }, kind) === domain;
       const beside = domains.filter((one) => isBeside(one, domain) || inherits(one));
-      const rule = ownRule(domainCheck(service, domain, kind, loginOf), { vars: { site: sites.map(domainText) } }, sites, domain);
-      rules.push({ ...rule, match: [...rule.match, ...spellings(beside, domain)] });
+      for (const source of sourcesOf(domain, kind)) {
+        const rule = ownRule(domainCheck(service, source, kind, loginOf), { vars: { site: sites.map(domainText) } }, sites, source);
+        rules.push({ ...rule, match: [...rule.match, ...spellings(beside, domain)] });
+      }
     }
   }
   for (const other of all.filter(({ id }) => id !== service.id)) {
@@ -110,7 +117,7 @@ export function rulesOf(service: ServiceRecord, all: readonly ServiceRecord[], l
       if (beside.length === 0) continue;
       const ofDomain = RESTRICTIONS.flatMap((kind) => {
         const source = restrictedBy(other.domains!, domain, kind);
-        return source === undefined ? [] : domainCheck(other, source, kind, loginOf);
+        return source === undefined ? [] : sourcesOf(source, kind).map((one) => domainCheck(other, one, kind, loginOf));
       });
       for (const check of [...serviceChecks(other, loginOf), ...ofDomain]) rules.push({ match: spellings(beside, domain), ...check });
     }

@@ -5,6 +5,7 @@ import { covering, type Domain, isPlainAt, leadsToMembers } from "../../net/doma
 import { bracketed } from "../../net/text.ts";
 import { httpPort, portOf } from "../../records/domains.ts";
 import { isDoor } from "../../records/doors.ts";
+import type { GuardedService } from "../../records/inheritance.ts";
 import type { ForwardAuth, Id, NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import { type Login, type LoginOf, type Rules, rulesOf } from "./rules.ts";
@@ -18,6 +19,8 @@ export interface Site extends Omit<Domain, "port"> {
   readonly service: string;
   /** Set if all visitors are turned away. */
   readonly isClosed?: true;
+  /** What they read then. Absent: that the site isn't available. */
+  readonly refusal?: string;
   /** How long a connection may wait for a member that sleeps. Absent: none does. */
   readonly wakeTimeoutMs?: number;
   /** Whether each visitor stays with one member. */
@@ -49,6 +52,12 @@ export type Services = Pick<
   "servicesWithDomains" | "serviceNamed" | "addressesOfService" | "visitingWakers" | "whyClosed" | "closedPlaces" | "targetAddress"
 >;
 
+/** Strangers read these, so they name no service. */
+const NO_RESTRICTION =
+  "This address is closed, because it is a part of a protected site and has no restriction of its own. The operator can give it one, or the option public.";
+const SITE_NOT_READY =
+  "This address is closed, because it is a part of a protected site that isn't ready. The operator can see why with `weft domain ls`.";
+
 const waits = ({ sleep }: ServiceRecord): Pick<Site, "wakeTimeoutMs"> | undefined => sleep && { wakeTimeoutMs: sleep.wakeTimeoutMs };
 
 /** `joined`: the networks that this host's door is on. `listed`: the setting `door.private`. */
@@ -78,10 +87,12 @@ export function sitesOf(services: Services, joined: ReadonlySet<Id>, listed: rea
     return { path: auth.path, ...(judge && waits(judge)), dial: judge && dial(judge, auth.port ?? httpPort(judge)) };
   };
   for (const service of services.servicesWithDomains()) {
-    const { name, domains = [] } = service;
+    const { name, domains = [] }: GuardedService = service;
     for (const domain of domains) {
+      const { gap, inherited: _, ...options } = domain;
       const site = {
-        ...domain,
+        ...options,
+        ...(gap && { refusal: gap.isInProject ? SITE_NOT_READY : NO_RESTRICTION }),
         service: name,
         ...(domain.redirect === null && isPlainAt(domains, domain) && { isPlain: true as const }),
         ...(services.whyClosed(service, domain) !== null && { isClosed: true as const }),

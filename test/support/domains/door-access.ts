@@ -253,6 +253,32 @@ export function testAccess(caddy: () => Promise<string>): void {
     expect([await status(FROM.stranger, "shop/Till"), await status(FROM.stranger, "shop/Till", ...ANNA)]).toEqual([401, 200]);
   });
 
+  it("closes another service's path or name below a restricted site, in all spellings, until it is public", async () => {
+    await create("guest", "wiki/guest,port=5000 wiki/guest/open,port=5000,public three,port=5000");
+    await startMember(daemon, "guest-1", "guest");
+    await expect.poll(() => status(FROM.stranger, "three/"), { timeout: 20_000 }).toBe(200);
+    for (const place of ["wiki/guest", "wiki/guest/a", "wiki/%67uest", "wiki/guest/OPEN", "three/staff"]) {
+      const { status, body } = await ask(FROM.lan, place, ...ANNA);
+      expect([status, body]).toEqual([503, expect.stringMatching(/no restriction of its own.* the option public/)]);
+      expect(body).not.toMatch(/guest|web|wild/);
+    }
+    for (const place of [
+      "wiki/Guest",
+      "wiki/guest;a",
+      "wiki//guest",
+      "wiki/guest/open/../a",
+      "three/Staff",
+      "three/a/../staff",
+      "three//staff",
+    ])
+      expect([400, 503], place).toContain(await status(FROM.lan, place, ...ANNA));
+    expect([await status(FROM.stranger, "wiki/guest/open"), await status(FROM.stranger, "wiki/", ...ANNA)]).toEqual([200, 200]);
+    const [, advice] = /`weft (service update \S+ wiki\S+ guest)`/.exec(await daemon.must("domain", "ls"))!;
+    expect(await daemon.must("status")).toContain(advice);
+    await daemon.must(...advice!.split(" "));
+    await expect.poll(() => status(FROM.stranger, "wiki/guest")).toBe(200);
+  });
+
   it("doesn't pass a held request to a member that came with a new restriction", async () => {
     await create("next", "next,port=5000");
     await startMember(daemon, "next-1", "next");

@@ -1,7 +1,7 @@
 // Ten problems that the server of projects.ts can get: how each comes about, what harm it does, and how its advice is followed.
 import { expect } from "vitest";
 import { pasted } from "../diagnostics.ts";
-import { type Definition, PASSWORD } from "./projects.ts";
+import type { Definition } from "./projects.ts";
 import { type Server, STRANGE_NAMES, type Warning } from "./server.ts";
 
 export interface Problem {
@@ -111,18 +111,13 @@ export const DIAGNOSED: readonly Diagnosed[] = [
       }),
   },
   {
-    name: "a path without its domain's password",
-    project: "cloud",
-    code: "domain-path-unprotected",
-    words: ["cloud.example.com/office", "password"],
-    plant: (server) => setLabel(server, "cloud/office", "weft.domain", "cloud.example.com/office,strip"),
-    doesHarm: async (server) => (await server.visit("https://cloud.example.com/office")) === "200",
-    follow(server, { Remedy }) {
-      const service = partOf(Remedy, /protect service (\S+) with .*password=/);
-      return change(server, service, ({ labels }) => {
-        labels["weft.domain"] += `,${PASSWORD}`;
-      });
-    },
+    name: "a closed path below another project's password",
+    project: "home",
+    code: "domain-path-closed",
+    words: ["cloud.example.com/office", "503"],
+    plant: (server) => setLabel(server, "home/office", "weft.domain", "cloud.example.com/office,strip"),
+    doesHarm: async (server) => (await server.visit("https://cloud.example.com/office")) === "503",
+    follow: (server, { Remedy }) => setLabel(server, "home/office", "weft.domain", partOf(Remedy, /weft\.domain: "(.*?)"/)),
   },
   {
     name: "a second database",

@@ -52,7 +52,6 @@ export const PROJECTS: Readonly<Record<string, Readonly<Record<string, Service>>
     app: { calls: "db:3306 apps.nextcloud.com:443", compose: { labels: { "weft.domain": `cloud.example.com,${PASSWORD}` } } },
     db: { port: 3306, hasData: true },
     status: { compose: { labels: { "weft.domain": `${MONITORED_SITE},plain` } } },
-    office: {},
   },
   git: {
     forgejo: { port: 3000, calls: "git-database:5432 github.com:443", compose: { networks: ["default", "proxy"] } },
@@ -63,6 +62,7 @@ export const PROJECTS: Readonly<Record<string, Readonly<Record<string, Service>>
     assistant: { port: 8123, calls: "127.0.0.1:1883 api.met.no:443", egress: null, compose: { network_mode: "host" } },
     mosquitto: { port: 1883, hasData: true, compose: { ports: ["1883:1883"] } },
     zigbee: { calls: "mosquitto:1883" },
+    office: {},
   },
   media: {
     vpn: { egress: `${PUBLIC.vpn}:${VPN_PORT}/udp`, compose: VPN },

@@ -128,7 +128,7 @@ describe("a service with domains", () => {
     await site(manager, "web", "own", "shop.example.com", { passwords: PASSWORD });
     await site(manager, "api", "own", "shop.example.com/api");
     const protect = () => done(manager.controller.services.update("api", { passwordAdd: PASSWORD }));
-    await expectRemedy("domain-path-unprotected", ofService("web"), protect);
+    await expectRemedy("domain-path-closed", ofService("api"), protect);
   });
 
   it("has a restriction in its path, as an earlier version has stored it", async () => {

@@ -159,20 +159,22 @@ describe("services with domains", () => {
   });
 
   it.each([
-    ["password", "shop.example.com/login", [], "shop.example.com/login routes to service api without the password of shop.example.com"],
-    ["password", "a.example.org/login", [], "without the password of *.example.org"],
-    ["password", "shop.example.com/login", ["--auth", "web"], "browsers send it that password"],
-    ["login", "shop.example.com/login", [], "without the login of shop.example.com"],
+    ["password", "shop.example.com/login", [], "shop.example.com/login answers 503, because shop.example.com of service web"],
+    ["password", "a.example.org/login", [], "because *.example.org of service web is restricted"],
+    ["password", "shop.example.com/login", ["--auth", "web"], null],
+    ["login", "shop.example.com/login", [], "`weft service update --domain-add shop.example.com/login,public api`"],
     ["login", "shop.example.com/login", ["--auth", "web"], null],
-    ["password", "a.example.org", [], "a.example.org routes to service api without the password of *.example.org"],
+    ["password", "a.example.org", [], "a.example.org answers 503, because *.example.org"],
     ["password", "other.example.com/login", [], null],
-  ])("warn if the %s of another service ends at %s, with %j", async (guard, domain, flags, warning) => {
+  ])("warn if the %s of another service closes %s, with %j", async (guard, domain, flags, warning) => {
     const protect = guard === "login" ? ["--auth", "web"] : ["--password-add", `anna=@${file("sesame")}`];
     await weft("service", "update", "--domain-add", "*.example.org", ...protect, "web");
     const { stderr } = await weft("service", "create", "--network", "shop", "--domain", domain, ...flags, "api");
     for (const said of [stderr, (await inspected("web")).Warnings.join(), (await weft("status")).stdout])
       expect(said).toEqual(
-        warning === null ? expect.not.stringContaining(wording("src/records/domains.ts", "without the")) : expect.stringContaining(warning),
+        warning === null
+          ? expect.not.stringContaining(wording("src/controller/views/path-warnings.ts", "answers 503"))
+          : expect.stringContaining(warning),
       );
   });
 

@@ -23,6 +23,7 @@ import { protectingLabel, undecided } from "../../../projects/traefik.ts";
 import type { Facts } from "../../../projects/wanted.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
+import { hasOlderRules } from "../../plan/older-sandboxes.ts";
 import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
@@ -125,6 +126,7 @@ async function claimOf(context: Context, services: Facts["services"], sandbox: S
       ? { domains: null, closed: `container ${name}: ${given}`, places: placesIn(labels[DOMAIN_LABEL]!) }
       : { domains: given }),
     ...{ options: wantsOptions(sandbox) ? Object.fromEntries(options) : null },
+    ...(!hasOlderRules(context, sandbox) && { inheritsAccess: true }),
   };
   const service = serviceFor(services, ownAsk(context, services, projectOf(sandbox), claim))?.record ?? null;
   if (!claim.domains?.some(needsPort) || (service !== null && !isMadeByLabels(service))) return claim;

@@ -87,6 +87,7 @@ export function requestFor(kept: ServiceRecord): CreateServiceRequest {
     fields: {
       ...{ createdAt, ...(passwords && { passwords }), ...(auth && { auth }), ...(formerDomains && { formerDomains }) },
       ...(kept.rivals && { rivals: kept.rivals }),
+      ...(kept.inheritsAccess && { inheritsAccess: true }),
       ...{ ...(project && { project }), ...(composeName && { composeName }) },
     },
   };

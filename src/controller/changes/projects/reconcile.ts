@@ -11,7 +11,7 @@ import { WeftError } from "../../../base/errors.ts";
 import { type Job, job } from "../../../base/jobs.ts";
 import { type Diagnostic, diagnostic } from "../../../diagnostics/diagnostic.ts";
 import { isRestricted } from "../../../net/access.ts";
-import { domainText } from "../../../net/domain.ts";
+import { domainSpec, domainText } from "../../../net/domain.ts";
 import { differenceOf, whyKeptOut } from "../../../projects/access.ts";
 import { DOMAIN_LABEL, isMadeByLabels, OPTION_LABELS, projectOf, serviceNameOf } from "../../../projects/labels.ts";
 import { type Ask, giverOf } from "../../../projects/matching.ts";
@@ -24,7 +24,8 @@ import { type Context, labelWarning } from "../../state/context.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { allProjects, changeProject, projectRows, projectsOf } from "../../state/projects.ts";
 import { factsOf, inTheWay, leadsCluster } from "../../views/claims.ts";
-import { closedPlaces, serviceNamed } from "../../views/doors.ts";
+import { closedPlaces, serviceNamed, servicesWithDomains } from "../../views/doors.ts";
+import { guardedServices } from "../../views/inherited-access.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
 import { enlistRefused } from "../containers/membership.ts";
 import { followRenames } from "../containers/renames.ts";
@@ -209,11 +210,15 @@ function closeSites(context: Context, plan: Wanted, whyNot: (ask: Ask) => Reason
   return notePlaces(context) || hasNews;
 }
 
-/** Reports whether other places are closed than at the last call. */
+/** Reports whether other places are closed than at the last call, or inherit other restrictions. */
 function notePlaces(context: Context): boolean {
   const book = projectsOf(context);
   const before = book.closedPlaces;
-  book.closedPlaces = closedPlaces(context).map(({ domain }) => domainText(domain));
+  const domains = guardedServices(context, servicesWithDomains(context)).flatMap(({ domains }) => domains!);
+  book.closedPlaces = [
+    ...closedPlaces(context).map(({ domain }) => domainText(domain)),
+    ...domains.flatMap((one) => (one.gap ? `${domainText(one)} ${one.gap.isInProject}` : one.inherited ? domainSpec(one) : [])),
+  ];
   return !isDeepStrictEqual(before, book.closedPlaces);
 }
 

@@ -3,9 +3,10 @@
 import { forbidden, invalidArgument, notFound } from "../../../base/errors.ts";
 import { shortId } from "../../../base/text.ts";
 import type { ServiceRow } from "../../../cluster/rows.ts";
-import { isSamePlace } from "../../../net/domain.ts";
+import { type Domain, isSamePlace } from "../../../net/domain.ts";
 import { isOwnAddress } from "../../../net/own-addresses.ts";
 import { isSameService, lastingHold } from "../../../projects/holds.ts";
+import { isMadeByLabels } from "../../../projects/labels.ts";
 import { hasDomains, takenDomain } from "../../../records/domains.ts";
 import type { EndpointRecord, Id, ServiceRecord } from "../../../records/records.ts";
 import { checkAffinity } from "../../../records/service-texts.ts";
@@ -29,7 +30,7 @@ import { type Context, newId, sleepWarning } from "../../state/context.ts";
 import { exclusive, type LockRequest, networkLock, PORTS_LOCK, serviceLock, shared } from "../../state/locks.ts";
 import { PortBook } from "../../state/port-book.ts";
 import { forgetServices, keptServices } from "../../state/projects.ts";
-import type { CreateServiceRequest, ServiceView, UpdateServiceRequest } from "../../types.ts";
+import type { CreateServiceRequest, ProjectFields, ServiceView, UpdateServiceRequest } from "../../types.ts";
 import { servicesWithDomains } from "../../views/doors.ts";
 import {
   findService,
@@ -57,6 +58,10 @@ import {
 /** Held during the whole change of a service. Holders of other locks never wait for it. */
 const changeLock = ({ id }: Pick<ServiceRecord, "id">): LockRequest => exclusive(`service-change/${id}`);
 
+/** A service's first domains get today's rules. Hosts are upgraded at different times, so its age can't tell them that. */
+const newRules = (service: ServiceRecord, added: readonly Domain[] = []): ProjectFields =>
+  added.length > 0 && !hasDomains(service) && !isMadeByLabels(service) ? { inheritsAccess: true } : {};
+
 export async function createService(context: Context, request: CreateServiceRequest): Promise<ServiceView> {
   const checked = withSleep(checkService(context, request, newId(context)), request.sleep);
   const { name } = checked;
@@ -65,7 +70,8 @@ export async function createService(context: Context, request: CreateServiceRequ
   const planned = await planNetworks(context, checked, request.networks);
   const { domains: domainAdd = [], passwords: passwordAdd = {}, auth, fields } = request;
   const domains = { domainAdd, passwordAdd, ...(auth !== undefined && { auth }) };
-  const draft = withDomains(context, { ...checked, ...fields, cluster: isShared(planned) }, domains);
+  // A service of labels, or one that returns from its project's record, has `fields`.
+  const draft = withDomains(context, { ...checked, ...(fields ?? newRules(checked, domainAdd)), cluster: isShared(planned) }, domains);
   refuseWorker(context, draft, "created");
   if (domainAdd.length > 0) await checkDoors(context, null, draft);
   await withAgreedPorts(context, draft, atOwnAddresses(context, request.publish, draft.cluster), (publish) =>
@@ -111,7 +117,8 @@ async function changeService(context: Context, id: Id, reference: string, reques
     const row = rowOf(context, id);
     const { kept, left, joined } = changedNetworks(context, service, request);
     const cluster = isShared([...kept, ...joined]);
-    const draft = withDomains(context, { ...withSettings(service, request), ...request.fields, cluster }, request);
+    const fields = request.fields ?? newRules(service, request.domainAdd);
+    const draft = withDomains(context, { ...withSettings(service, request), ...fields, cluster }, request);
     refuseLocalNetwork(service, joined);
     if (request.domainAdd?.length) await checkDoors(context, service, draft);
     const publishRemove = publishedAs(context, request.publishRemove ?? [], service.ports, draft.cluster);

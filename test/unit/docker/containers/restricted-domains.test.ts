@@ -20,7 +20,8 @@ async function announced(container: Partial<Listed>, ofImage: object = {}): Prom
     host: { networks: { list: () => [] }, projects: { noteAwaited: (all: typeof awaited) => (awaited = all) } },
     docker: {
       isRunning: true,
-      isCurrent: true,
+      // Further events are waiting, as during most of an `up`.
+      isCurrent: false,
       snapshot: { installation: "i", containers: [listed], networks: [] },
       networksOf: DockerMirror.prototype.networksOf,
       details: async () => ({ Name: "/tool", Image: "sha256:1", Config: { Labels: listed.Labels } }),
@@ -36,17 +37,28 @@ async function announced(container: Partial<Listed>, ofImage: object = {}): Prom
   };
   await announceRestricted(context as unknown as DockerContext);
   return [...awaited].flatMap(([project, places]) =>
-    places.map(({ composeName, domain, ...flags }) => [`${project}/${composeName}`, domainSpec(domain), ...Object.keys(flags)].join(" ")),
+    places.map(({ composeName, domain, kinds = [], ...flags }) =>
+      [`${project}/${composeName}`, domainSpec(domain), ...kinds, ...Object.keys(flags)].join(" "),
+    ),
   );
 }
 
 const on = (network: string): Partial<Listed> => ({ NetworkSettings: { Networks: { [network]: {} } } });
 
 it.each<[string, Partial<Listed>, string[]]>([
-  ["that was only created", on("bridged"), ["staff/admin shop.example.com/admin isGiven"]],
-  ["whose overlay isn't claimed yet", on("overlay"), ["staff/admin shop.example.com/admin isGiven isShared"]],
-  ["whose failed start has cost its network", { HostConfig: { NetworkMode: "bridged" } }, ["staff/admin shop.example.com/admin isGiven"]],
-  ["outside of Compose", { ...on("bridged"), State: "exited", Labels: LABEL }, ["tool/tool shop.example.com/admin isGiven"]],
+  ["that was only created", on("bridged"), ["staff/admin shop.example.com/admin from isGiven"]],
+  ["whose overlay isn't claimed yet", on("overlay"), ["staff/admin shop.example.com/admin from isGiven isShared"]],
+  [
+    "whose failed start has cost its network",
+    { HostConfig: { NetworkMode: "bridged" } },
+    ["staff/admin shop.example.com/admin from isGiven"],
+  ],
+  ["outside of Compose", { ...on("bridged"), State: "exited", Labels: LABEL }, ["tool/tool shop.example.com/admin from isGiven"]],
+  [
+    "whose label can't be read",
+    { ...on("bridged"), Labels: { "weft.domain": "a.example.com,form=lan" } },
+    ["tool/tool a.example.com isGiven"],
+  ],
   ["on another driver's network", on("other"), []],
   ["of `docker compose run`", { ...on("bridged"), Labels: { ...COMPOSE, ...LABEL, "com.docker.compose.oneoff": "True" } }, []],
 ])("announces the restricted domains of a container %s", async (_, container, expected) => {
@@ -54,5 +66,5 @@ it.each<[string, Partial<Listed>, string[]]>([
 });
 
 it("doesn't take an image's label for the user's", async () => {
-  expect(await announced(on("bridged"), LABEL)).toEqual(["staff/admin shop.example.com/admin"]);
+  expect(await announced(on("bridged"), LABEL)).toEqual(["staff/admin shop.example.com/admin from"]);
 });

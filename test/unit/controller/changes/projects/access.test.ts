@@ -6,9 +6,8 @@ import { admitsFewer } from "../../../../../src/doors/routes/reloads.ts";
 import { domainWarnings, viewDomains } from "../../../../../src/doors/status/states.ts";
 import { domainSpec, parseDomains, restrictedBy } from "../../../../../src/net/domain.ts";
 import { restrictedPlaces, whyKeptOut } from "../../../../../src/projects/access.ts";
-import { gapsAmong } from "../../../../../src/records/domains.ts";
 import type { ServiceRecord } from "../../../../../src/records/records.ts";
-import { expectRemedy, sentence, sentences } from "../../../../support/diagnostics.ts";
+import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
 import { projectNetwork, startContainer } from "../../../../support/fakes/compose-containers.ts";
 import { type Bench, startController } from "../../../../support/fakes/controller.ts";
 import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
@@ -224,15 +223,6 @@ it("gives a pod no port of the host", async () => {
   ]);
 });
 
-it("warns of another service's path below a restricted domain, until it is public", async () => {
-  const gaps = async (path: string): Promise<string[]> => {
-    await compose.up("shop", { web: { "weft.domain": `${SHOP},from=lan` }, api: { "weft.domain": `${SHOP}/api${path}` } });
-    return gapsAmong([await record(), await record("shop-api")]).map(({ warning }) => sentence(warning)!);
-  };
-  expect(await gaps("")).toEqual([expect.stringContaining(`without the client addresses of ${SHOP}`)]);
-  expect([await gaps(",from=lan"), await gaps(",public")]).toEqual([[], []]);
-});
-
 it("follows the label weft.affinity, and doesn't keep it after `down`", async () => {
   await up(SHOP, { "weft.affinity": "client" });
   expect((await record()).affinity).toBe(true);
@@ -262,17 +252,6 @@ describe("a name that a wildcard covers", () => {
     [`*.example.com,from=10.0.0.0/8 ${SHOP},from=lan`, "", ["lan"]],
   ])("with %s admits to %j: %j", (label, path, from) => {
     expect(restrictedBy(parseDomains(label), { name: SHOP, path }, "from")?.from).toEqual(from);
-  });
-
-  it.each([
-    ["*.example.com,from=lan", SHOP, [SHOP]],
-    ["*.example.com *.example.com/admin,from=lan", SHOP, [`${SHOP}/admin`]],
-    ["*.example.com/admin,from=lan", `${SHOP},public`, []],
-    ["*.example.com/admin,from=lan", `${SHOP} ${SHOP}/admin,from=lan`, []],
-  ])("gets a warning if %s is on another service than %s", async (wild, own, places) => {
-    await compose.up("shop", { web: { "weft.domain": own }, wild: { "weft.domain": wild } });
-    const gaps = gapsAmong([await record(), await record("shop-wild")]);
-    expect(gaps.map(({ warning }) => sentence(warning)!.split(" ")[0])).toEqual(places);
   });
 });
 

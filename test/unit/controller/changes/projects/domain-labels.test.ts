@@ -419,11 +419,11 @@ describe("a refusal", () => {
   });
 });
 
-it("warns if a label takes a path out of a name with a password", async () => {
+it("closes a path that a label takes out of a name with a password", async () => {
   const { services } = bench.controller;
   await services.create({ name: "web", networks: [{ network: "shop" }], domains: parseDomains(SHOP), passwords: PASSWORD });
   await site("thief", `${SHOP}/login`);
   expect(sentences((await services.inspect("thief")).warnings)).toEqual([
-    expect.stringContaining(`${SHOP}/login routes to service thief without the password of ${SHOP}`),
+    expect.stringContaining(`${SHOP}/login answers 503, because ${SHOP} of service web is restricted`),
   ]);
 });
