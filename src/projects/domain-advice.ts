@@ -2,7 +2,7 @@
 import { shellWord } from "../base/shell-word.ts";
 import { command, label, type Phrase, say } from "../diagnostics/diagnostic.ts";
 import { type Domain, domainSpec, domainsAround, domainText, isSamePlace, leadsToMembers, routeSpec, shownSpec } from "../net/domain.ts";
-import { portOf } from "../records/domains.ts";
+import { passwordsOf, portOf } from "../records/domains.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { DOMAIN_LABEL, labelledDomains } from "./labels.ts";
 
@@ -37,3 +37,9 @@ export function toOpenDomain(service: ServiceRecord, domain: Domain): Phrase {
   if (all.some(({ passwords }) => passwords !== undefined)) return say`write ${domainSpec(opened)} in the label ${DOMAIN_LABEL}`;
   return say`use ${label(DOMAIN_LABEL, [...all.filter((one) => !isSamePlace(one, domain)), opened].map(domainSpec).join(" "))}`;
 }
+
+/** The flags of `weft service update` that remove the service's `--password` and `--auth`. */
+export const toUnguard = (service: ServiceRecord): string[] => [
+  ...Object.keys(passwordsOf(service)).map((user) => `--password-rm ${shellWord(user)}`),
+  ...(service.auth === undefined ? [] : ["--no-auth"]),
+];

@@ -18,6 +18,7 @@ import { DOOR } from "../records/doors.ts";
 import { shownServiceName } from "../records/projects.ts";
 import type { Id, ServiceRecord } from "../records/records.ts";
 import { whyClosedAmong } from "./access.ts";
+import { toUnguard } from "./domain-advice.ts";
 import { briefHold, GRACE_MS, guards, isSameService, type Kept, lastingHold, referenceOf } from "./holds.ts";
 import { isMadeByLabels, type Labels, labelledDomains, PUBLISH, SERVICE_LABEL } from "./labels.ts";
 import { type Ask, giverOf, isMeant, type LiveService, Matcher } from "./matching.ts";
@@ -386,6 +387,6 @@ function protectedBy({ record, hosts }: LiveService, domain: Domain): string {
   const remedy =
     hosts.size === 0 && record.project !== undefined
       ? `\`weft project rm ${shellWord(`${record.project}/${record.composeName ?? record.name}`)}\``
-      : `\`weft service rm ${record.name}\``;
+      : `\`weft service update ${toUnguard(record).join(" ")} ${record.name}\``;
   return `${domainText(domain)} has a ${hasPasswords(record) ? "password" : "login"} on service ${shown}, and would be open to everyone on another: move the label back, or delete the settings of ${shown} with ${remedy}`;
 }

@@ -19,6 +19,7 @@ import { forgetPorts, settlePorts } from "../../apply/service-ports.ts";
 import { followMember } from "../../apply/services.ts";
 import { settle, settleRest, showAgain } from "../../apply/settle.ts";
 import { withDomains } from "../../checks/domain-request.ts";
+import { refuseOpenReturn } from "../../checks/service-removal.ts";
 import { checkAliases, checkDrain, checkHealth, checkPreference, checkPublishing, checkService } from "../../checks/service-request.ts";
 import { withSleep } from "../../checks/sleep-request.ts";
 import { doorServices } from "../../plan/door-ports.ts";
@@ -179,6 +180,7 @@ export async function removeUserService(context: Context, reference: string): Pr
   // Otherwise it would return from its project's record.
   return await removeService(context, reference, false, async (last) => {
     refuseWorker(context, last, "removed");
+    refuseOpenReturn(context, last);
     const kept = keptServices(context).filter(({ record }) => isSameService(record, last));
     await forgetServices(context, kept);
   });

@@ -7,7 +7,7 @@ import { sitesOf } from "../../../../../src/doors/routes/sites.ts";
 import type { Restriction } from "../../../../../src/net/access.ts";
 import { domainText, parseDomains, placesIn } from "../../../../../src/net/domain.ts";
 import type { ServiceRecord } from "../../../../../src/records/records.ts";
-import { expectRemedy } from "../../../../support/diagnostics.ts";
+import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
 import { type Bench, startController } from "../../../../support/fakes/controller.ts";
 import { MemoryNat } from "../../../../support/fakes/memory-nat.ts";
 import { ControlledCluster } from "../../../../support/sim/cluster-controllers.ts";
@@ -232,4 +232,30 @@ it("has the same verdicts on all hosts of a cluster", async () => {
   expect(await verdicts()).toEqual(["restricted"]);
   await done(onC.up("other", { docs: at(`${SHOP}/docs`) }, SPANNING));
   expect(await verdicts(`${SHOP}/docs`)).toEqual(["closed"]);
+});
+
+describe("`weft service rm`", () => {
+  const remove = (): Promise<unknown> => bench.controller.services.remove("shop/web");
+
+  it.each([
+    [{ passwordAdd: PASSWORD }, "--password-rm ann", { passwordRemove: ["ann"] }],
+    [{ domainAdd: parseDomains(`${SHOP}/a,${ANN}`) }, `--domain-rm ${SHOP}/a`, { domainRemove: parseDomains(`${SHOP}/a`) }],
+  ])("refuses a service that its labels would create again without %j", async (change, flag, undo) => {
+    await compose.up("shop", { web: at(SHOP) });
+    await bench.controller.services.update("shop-web", change);
+    await expect(remove()).rejects.toThrow(`\`weft service update ${flag} shop-web\``);
+    await compose.stop("shop");
+    await expect(remove()).rejects.toThrow("remove the containers first");
+    await bench.controller.services.update("shop-web", undo);
+    await remove();
+  });
+
+  it("removes it once its containers are gone", async () => {
+    await compose.up("shop", { web: at(SHOP), db: {} });
+    await bench.controller.services.update("shop-web", { passwordAdd: PASSWORD });
+    await compose.remove("shop", "web");
+    await bench.controller.containers.followDomainLabels();
+    await remove();
+    expect([await bench.controller.services.list(), sentences(bench.controller.warnings())]).toEqual([[], []]);
+  });
 });
