@@ -1,18 +1,14 @@
 // What follows from the domains of services.
 import { alreadyExists, exhausted, type WeftError } from "../base/errors.ts";
 import { compareText } from "../base/text.ts";
-import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { RESTRICTIONS, type Restriction } from "../net/access.ts";
 import {
-  covers,
   DOMAINS_MAX,
   type Domain,
-  domainsAround,
   domainText,
   hasLaterOptions,
   isSamePlace,
   isWildcard,
-  isWithin,
   leadsToMembers,
   restrictedBy,
   tooManyDomains,
@@ -75,15 +71,6 @@ export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, 
   return undefined;
 }
 
-/** A path or name that leads to another service than the domain above it or its wildcard, and so lacks a restriction of that. */
-export interface Gap {
-  readonly domain: Domain;
-  readonly service: ServiceRecord;
-  /** The service that would get these requests otherwise. */
-  readonly guarded: ServiceRecord;
-  readonly warning: Diagnostic;
-}
-
 /**
  * Weft 0.3.0 reads a service whose domains have later options, and ignores those. So such a service also has this password, which nobody
  * knows. After a downgrade, it keeps the site closed. No real user can have the name.
@@ -121,49 +108,6 @@ export const restrictionsOf = (service: ServiceRecord, domain: Domain): Restrict
 /** The first match counts: exact names before wildcards, longer paths before shorter ones. */
 export const byPrecedence = (a: Pick<Domain, "name" | "path">, b: Pick<Domain, "name" | "path">): number =>
   Number(isWildcard(a.name)) - Number(isWildcard(b.name)) || b.path.length - a.path.length || compareText(a.name + a.path, b.name + b.path);
-
-const GAP_WORDS: Readonly<Record<Restriction, readonly [what: string, sent: string, remedy: string]>> = {
-  from: ["client addresses", "", "from="],
-  passwords: ["password", ", and browsers send it that password", "--password-add or password="],
-  auth: ["login", ", and browsers send it its cookies", "--auth or auth="],
-};
-
-export function gapsAmong(services: readonly ServiceRecord[]): Gap[] {
-  if (!services.some(({ passwords, auth }) => passwords ?? auth)) return [];
-  const all = services.flatMap((service) => (service.domains ?? []).map((domain) => ({ domain, service })));
-  const divided = new Set(all.flatMap(({ domain: { name, path } }) => (path === "" ? [] : name)));
-  const wildcards = all.filter(({ domain }) => isWildcard(domain.name));
-  const sites = all.filter(({ domain: { name } }) => divided.has(name) || wildcards.some(({ domain }) => covers(domain.name, name)));
-  sites.sort((a, b) => byPrecedence(a.domain, b.domain));
-  return sites.flatMap((site, at): Gap[] => {
-    const { domain, service } = site;
-    if (domain.redirect !== null || domainsAround(service.domains!, domain).some(({ isPublic }) => isPublic)) return [];
-    const leadsTo = (path: string, from: number): Route | undefined =>
-      sites.find((other, place) => place >= from && covers(other.domain.name, domain.name) && isWithin(path, other.domain.path));
-    // A name of its own also takes the requests for a wildcard's longer paths.
-    const taken = wildcards.filter(
-      ({ domain: { name, path } }) => covers(name, domain.name) && path !== domain.path && leadsTo(path, 0) === site,
-    );
-    return [leadsTo(domain.path, at + 1) ?? [], taken].flat().flatMap((other) => gapBetween(site, other));
-  });
-}
-
-type Route = Pick<Gap, "domain" | "service">;
-
-function gapBetween({ domain, service }: Route, other: Route): Gap[] {
-  // A login service needs a path that visitors reach before they have logged in.
-  if (other.service === service || loginsOf(other.service).some((one) => one.service === service.name)) return [];
-  const place = isWithin(domain.path, other.domain.path) ? domain : { ...domain, path: other.domain.path };
-  const own = restrictionsOf(service, place);
-  const isLacking = (kind: Restriction): boolean => !own.includes(kind) && !(kind === "auth" && own.includes("passwords"));
-  const lacking = restrictionsOf(other.service, other.domain).find(isLacking);
-  if (lacking === undefined) return [];
-  const [what, sent, flag] = GAP_WORDS[lacking];
-  const warn = diagnostic("domain-path-unprotected", service.name);
-  const advice = remedy`protect service ${service.name} with ${flag}, or give the ${domain.path === "" ? "name" : "path"} the option public if you want that`;
-  const warning = warn`${domainText(place)} routes to service ${service.name} without the ${what} of ${domainText(other.domain)}${domain.path === "" ? "" : sent}: ${advice}`;
-  return [{ domain, service, guarded: other.service, warning }];
-}
 
 /** The members' ports that the service's domains lead to. */
 export const domainPorts = (service: ServiceRecord): number[] => [

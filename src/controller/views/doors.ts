@@ -10,7 +10,7 @@ import { withoutSecrets } from "../../net/secrets.ts";
 import { bareAddress } from "../../net/text.ts";
 import { isSameService, leftRestricted, referenceOf } from "../../projects/holds.ts";
 import { labelledDomains } from "../../projects/labels.ts";
-import { domainPorts, gapsAmong, hasDomains, reachedAmong, restrictionsOf } from "../../records/domains.ts";
+import { domainPorts, hasDomains, reachedAmong, restrictionsOf } from "../../records/domains.ts";
 import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, HOST_DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import { ASLEEP_PORTS_MAX, type Id, type NetworkRecord, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
 import { doorServices } from "../plan/door-ports.ts";
@@ -183,7 +183,6 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
       ports.flatMap((port) => closedMember(context, member, port) ?? wrongProtocol(context, service, member, port) ?? []),
     ),
     ...missingJudge(context, service),
-    ...gapsOf(context, service),
     ...optionsInPaths(service),
     ...bypassWarnings(context, service, members),
     ...pastAllowlist(service, networks, members),
@@ -240,11 +239,6 @@ function pastAllowlist(service: ServiceRecord, networks: readonly NetworkRecord[
     warn`everyone can visit ${someOf(domains.map((domain) => domainText(domain)))}, because the addresses in the allowlist of service ${service.name} don't apply to visitors of ${DOOR}: ${advice}`,
   ];
 }
-
-const gapsOf = ({ state }: Records, { id }: ServiceRecord): Diagnostic[] =>
-  gapsAmong([...state.services.values()]).flatMap(({ service, guarded, warning }) =>
-    [service.id, guarded.id].includes(id) ? warning : [],
-  );
 
 /** Commands of earlier versions have accepted "/admin;from=lan" as a path. Such a label closes its site instead. */
 const optionsInPaths = (service: ServiceRecord): Diagnostic[] =>

@@ -105,6 +105,12 @@ const MONITORS: readonly Route[] = [
   { match: [MONITORED], handle: [answer(503, "The service has no reachable member.")] },
 ];
 
+const refusalRoutes = (closed: readonly Site[]): Route[] =>
+  Array.from(
+    Map.groupBy(closed, ({ refusal = UNAVAILABLE }) => refusal),
+    ([text, sites]) => ({ match: isAmong(sites), handle: [answer(503, text)] }),
+  );
+
 /** Other spellings of a closed path are closed too, because its restrictions may not be known. */
 function closedRoutes(sites: readonly Site[]): Route[] {
   return sites.flatMap((closed) => {
@@ -166,7 +172,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
     ...plainRoutes(sites, settings),
     ...sites.filter(({ redirect }) => redirect !== null).map(redirectRoute),
     { match: [{ ...PLAIN, vars: { scheme: ["https"] } }], handle: [shared.invoke("to HTTPS", () => TO_HTTPS)] },
-    ...(closed.length > 0 ? [{ match: isAmong(closed), handle: [answer(503, UNAVAILABLE)] }] : []),
+    ...refusalRoutes(closed),
     ...closedRoutes(sites),
     ...pathRoutes(sites),
     ...dividedRoutes(guards.flatMap(({ divided }) => divided)),
