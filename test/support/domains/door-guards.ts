@@ -97,7 +97,7 @@ export function testGuards(caddy: () => Promise<string>): void {
     }
   });
 
-  it.each([FROM.lan, FROM.proxy])("removes other spellings of another proxy's headers from %s at an open site", async (from) => {
+  it.each([FROM.lan, FROM.proxy])("passes only the usual spelling of another proxy's headers, if any, from %s", async (from) => {
     const users = [
       "Remote_User",
       "REMOTE.GROUPS",

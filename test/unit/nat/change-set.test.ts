@@ -54,6 +54,7 @@ const FIELDS: { readonly [Field in keyof NatPlan]-?: fc.Arbitrary<Exclude<NatPla
   stations: some({ parent: "eth0", address: "192.0.2.77" }, { parent: "eth0", address: "192.0.2.78" }),
   departures: some({ from: "10.1.0.2", as: "192.0.2.9" }, { from: "10.1.0.3", as: "192.0.2.9" }),
   standIns: some({ from: "10.1.0.2", to: "10.1.3.9", as: "248.1.0.1" }, { from: "10.1.0.2", to: "10.1.3.9", as: "248.1.0.7" }),
+  programs: some({ to: "10.1.3.9", as: "248.1.0.0" }, { from: ["127.0.0.0/8", "10.1.4.1"], to: "10.1.4.9", as: "248.0.0.0" }),
   detours: some({ from: "10.1.0.2", to: "192.0.2.1", as: "10.1.3.9" }, { from: "10.1.0.3", to: "192.0.2.1", as: "10.1.3.9" }),
   near: some(...["10.1.1.16/28", "10.1.1.17/32"].map((range) => ({ range, uplink: "eth0", interfaceName: "br-1" }))),
   own: some({ address: "10.1.4.2", returns: true }, { address: "10.1.4.2", returns: false }, { address: "10.1.4.3", returns: true }),
