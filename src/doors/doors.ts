@@ -20,6 +20,7 @@ import type { Dialled, DomainPorts, DoorHost } from "../controller/types.ts";
 import type { DoorAddresses } from "../controller/views/door-addresses.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
 import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domain.ts";
+import { containsPrefix } from "../net/prefix.ts";
 import { isNamesake } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
@@ -38,7 +39,7 @@ import { unvisitedBy } from "./cluster/unvisited.ts";
 import { INITIAL_CONFIG, isUsable, objection, userWith } from "./process/caddy.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 import { lenientHosts } from "./routes/stand-ins.ts";
-import { hasLoopback } from "./routes/visitors.ts";
+import { hasLoopback, prefixesIn } from "./routes/visitors.ts";
 import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./status/states.ts";
 
 /** It exists while the service of Caddy's package is running. */
@@ -130,7 +131,11 @@ export class Doors implements DoorHost {
 
   isBehindProxy(): boolean {
     const { httpPort, httpsPort, trust } = this.#options.config.door;
-    return httpPort !== USUAL_BINDING.httpPort && httpsPort !== USUAL_BINDING.httpsPort && hasLoopback(trust);
+    if (httpPort === USUAL_BINDING.httpPort || httpsPort === USUAL_BINDING.httpsPort) return false;
+    // A proxy in a container is listed by its address on one of this host's networks.
+    const networks = this.#options.controller.doors.allNetworks().filter(({ driver }) => driver === "bridge");
+    const subnets = prefixesIn(networks.flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet)));
+    return hasLoopback(trust) || prefixesIn(trust).some((proxy) => subnets.some((subnet) => containsPrefix(subnet, proxy)));
   }
 
   followAllowlists(): void {

@@ -35,14 +35,18 @@ function protects(labels: Labels, key: string): boolean {
   return field === "tls.options" ? value !== "default" : DEFINITION.test(key);
 }
 
-/** Traefik itself may be behind the front door while its sites move. Its own labels are about its dashboard. */
-const isTraefik = (labels: Labels): boolean =>
+/** Reports whether the container is Traefik itself. Its middlewares may be in files or on other containers, so any site may have one. */
+export const isTraefik = (labels: Labels): boolean =>
   labels["org.opencontainers.image.title"] === "Traefik" || Object.values(labels).includes("api@internal");
+
+/** Why Traefik protects no site behind the front door. Without an `ipStrategy`, its middlewares only look at the TCP peer. */
+export const HIDDEN_FROM_TRAEFIK =
+  "Traefik sees the front door's private address for every visitor, which an ipallowlist of private ranges admits";
 
 /** Returns such a label. Undefined: there is none. */
 export function protectingLabel(labels: Labels): string | undefined {
   const key = Object.keys(labels).find((one) => protects(labels, one));
-  return key === undefined || isTraefik(labels) ? undefined : (DEFINITION.exec(key)?.[0] ?? /^[\w.@-]{0,120}/.exec(key)![0]);
+  return key === undefined ? undefined : (DEFINITION.exec(key)?.[0] ?? /^[\w.@-]{0,120}/.exec(key)![0]);
 }
 
 /** The domains for which no option says who may visit. */

@@ -1,10 +1,11 @@
 // Tells the user about labels of containers that don't do what they seem to, and passes on the warnings of their engines' plugins.
 
+import { documentPath } from "../../base/paths.ts";
 import type { Said } from "../../base/phrase.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { hasRequestOptions, upgradedPlaces, upgradedTargets } from "../../net/domain.ts";
+import { domainText, hasRequestOptions, upgradedPlaces, upgradedTargets } from "../../net/domain.ts";
 import { AUDIT_LABEL, asEnforced } from "../../policy/audit.ts";
 import { listLabels } from "../../policy/list-labels.ts";
 import { coversPort } from "../../policy/listed.ts";
@@ -25,7 +26,7 @@ import {
   wantsService,
   words,
 } from "../../projects/labels.ts";
-import { protectingLabel, undecided } from "../../projects/traefik.ts";
+import { HIDDEN_FROM_TRAEFIK, isTraefik, protectingLabel, undecided } from "../../projects/traefik.ts";
 import { beforeValue, ifPlain, type MeantLabel, type MisspeltList, meantLabel, misspeltLists } from "../../records/label-spelling.ts";
 import { labelKeys } from "../../records/policies.ts";
 import { ID_LABEL, isMeantAsId } from "../../records/project-ids.ts";
@@ -161,8 +162,17 @@ function ofUnknown(context: Records, sandbox: SandboxRecord): Diagnostic[] {
 }
 
 function ofOtherProxies({ state }: Records, { name, labels, service }: SandboxRecord): Diagnostic[] {
+  const open = labels[DOMAIN_LABEL] ? undecided(state.services.get(service?.id ?? "")?.domains ?? []) : [];
+  if (open.length === 0) return [];
+  if (isTraefik(labels)) {
+    const advice = remedy`give each domain in ${label(DOMAIN_LABEL)} from= or public, or put Traefik in front of Weft as in ${documentPath("traefik.md")}`;
+    const warn = diagnostic("domain-hides-visitors", name);
+    return [
+      warn`${someOf(open.map(domainText))} may be open to everyone, because in container ${name}, ${HIDDEN_FROM_TRAEFIK}. Rate limits and fail2ban can't tell visitors apart either: ${advice}`,
+    ];
+  }
   const key = protectingLabel(labels);
-  if (key === undefined || !labels[DOMAIN_LABEL] || undecided(state.services.get(service?.id ?? "")?.domains ?? []).length === 0) return [];
+  if (key === undefined) return [];
   const warn = diagnostic("label-idle", name, { isUrgent: true });
   return [
     warn`Weft ignores the label ${key} of container ${name}, so it doesn't protect its domain: ${remedy`add from=, password= or auth= to ${label(DOMAIN_LABEL)}, or remove that label`}`,

@@ -66,4 +66,5 @@ export const SERVICES = {
   ],
   "domain-past-allowlist": ["warning", "service", "An allowlist has addresses, but the front door admits all visitors."],
   "domain-bypassed": ["warning", "service", "A published port leads past the restrictions of a domain."],
+  "domain-hides-visitors": ["warning", "sandbox", "Traefik is behind the front door, so its `ipallowlist` may admit everyone."],
 } as const;

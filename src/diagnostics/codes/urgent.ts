@@ -7,6 +7,7 @@ const EXPOSE_A_SERVICE = [
   "conversion-lost",
   "database-exposed",
   "domain-bypassed",
+  "domain-hides-visitors",
   "domain-past-allowlist",
   "domain-path-closed",
   "domain-path-unprotected",

@@ -157,7 +157,7 @@ const traefik: Recipe = {
   conda: "traefik=3.7.1",
   // It has no libraries, but still names the dynamic linker.
   programs: ["/usr/bin/traefik", "/lib64/ld-linux-x86-64.so.2"],
-  config: { ExposedPorts: { "80/tcp": {} }, Entrypoint: ["/usr/bin/traefik"] },
+  config: { ExposedPorts: { "80/tcp": {} }, Entrypoint: ["/usr/bin/traefik"], Labels: { "org.opencontainers.image.title": "Traefik" } },
 };
 
 export const BLOCKED_BY_PI_HOLE = "ads.example.com";

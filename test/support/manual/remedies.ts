@@ -67,6 +67,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "domain-bypassed": "Replace `ports:` with `expose:`, or publish on 127.0.0.1.",
   "domain-certificate": "[Check DNS and the ports](troubleshooting.md#a-site-doesnt-open-or-has-no-certificate).",
   "domain-conflict": "See [a worker's own front door](front-doors.md#a-workers-own-front-door).",
+  "domain-hides-visitors": "Add `from=` or `public`, or [put Traefik in front](traefik.md#moving-one-site-at-a-time).",
   "domain-past-allowlist": "Give the domain [`from=`](access.md#client-addresses), or `public`.",
   "domain-http-ignored": "Add the option [`plain`](domains.md#plain-http), or remove `http://`.",
   "domain-path-closed": "Restrict [the path](access.md#paths) too, or mark it `public`.",

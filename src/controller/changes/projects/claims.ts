@@ -19,7 +19,7 @@ import {
 } from "../../../projects/labels.ts";
 import { isMeant, serviceFor } from "../../../projects/matching.ts";
 import { type AwaitedPlace, CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../../projects/records.ts";
-import { protectingLabel, undecided } from "../../../projects/traefik.ts";
+import { HIDDEN_FROM_TRAEFIK, isTraefik, protectingLabel, undecided } from "../../../projects/traefik.ts";
 import type { Facts } from "../../../projects/wanted.ts";
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
@@ -54,11 +54,12 @@ const TRANSLATE = "give the domain from=, password= or auth=, or the option publ
 /** A site of this service that is public already stays so, with a warning (views/label-warnings.ts). */
 function untranslated(context: Context, sandbox: SandboxRecord, domains: readonly Domain[]): string | null {
   const key = protectingLabel(sandbox.labels);
-  if (key === undefined) return null;
+  const why = isTraefik(sandbox.labels) ? HIDDEN_FROM_TRAEFIK : key && `Weft doesn't apply its label ${key}`;
+  if (why === undefined) return null;
   const services = [...context.state.services.values(), ...keptServices(context).map(({ record }) => record)];
   const published = services.flatMap((one) => (one.name === serviceNameOf(sandbox) ? undecided(one.domains ?? []) : []));
   const open = undecided(domains).find((domain) => domainsAround(published, domain).length === 0);
-  return open === undefined ? null : `Weft doesn't apply its label ${key}, so ${domainText(open)} would be open to everyone: ${TRANSLATE}`;
+  return open === undefined ? null : `${why}, so ${domainText(open)} would be open to everyone: ${TRANSLATE}`;
 }
 
 /** Reports whether its labels decide about its service. A user may have moved it to another one, which mustn't become public by that. */

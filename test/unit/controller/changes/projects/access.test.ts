@@ -372,7 +372,6 @@ describe("a site with Traefik's labels", () => {
 
   it.each([
     { "traefik.http.routers.web.middlewares": "gzip,redirect-to-https,plan", "traefik.http.middlewares.plan.stripprefix.prefixes": "/a" },
-    { ...BASIC, "traefik.http.routers.dashboard.service": "api@internal" },
     { caddy: "import.example.com", "caddy.reverse_proxy": "{{upstreams 80}}" },
   ])("opens with %j", async (labels) => {
     await up(SHOP, labels);
@@ -392,6 +391,28 @@ describe("a site with Traefik's labels", () => {
     const warnings = async () => bench.controller.warnings();
     await expectRemedy("label-idle", warnings, () => up(`${SHOP},${ANN}`, BASIC));
   });
+
+  describe.each([{ "org.opencontainers.image.title": "Traefik" }, { "traefik.http.routers.dashboard.service": "api@internal" }])(
+    "that leads to Traefik itself, with %j,",
+    (labels: Record<string, string | undefined>) => {
+      const traefik = labels as Record<string, string>;
+
+      it("stays closed until its domain says who may visit", async () => {
+        await up(SHOP, traefik);
+        expect(sentences(bench.controller.warnings()).join()).toContain(`private ranges admits, so ${SHOP} would be open to everyone`);
+        await up(`${SHOP},public`, traefik);
+        expect(await site()).toMatchObject({ members: 1, closed: null });
+      });
+
+      it("stays open if it was, with a warning", async () => {
+        await up(SHOP);
+        await up(SHOP, traefik);
+        expect(await site()).toMatchObject({ members: 1, closed: null });
+        const warnings = async () => bench.controller.warnings();
+        await expectRemedy("domain-hides-visitors", warnings, () => up(`${SHOP},from=lan`, traefik));
+      });
+    },
+  );
 });
 
 it.each([
