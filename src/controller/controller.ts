@@ -59,6 +59,7 @@ import { auditHost, configureAgain } from "./upkeep/repair.ts";
 import { type RestoreReport, restore } from "./upkeep/restore.ts";
 import { isContainerStarting } from "./views/containers.ts";
 import { declaredNames } from "./views/declared-names.ts";
+import { http3Notes, natWarnings } from "./views/firewalls.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { withAllEndpoints } from "./views/networks.ts";
 import { oneOffWarnings } from "./views/one-offs.ts";
@@ -273,13 +274,13 @@ export class CnmController {
 
   /** Warnings for the administrator. Each disappears with its cause. */
   warnings(): readonly Diagnostic[] {
-    const { store, state, warnings, nat, keys } = this.#context;
+    const { store, state, warnings, keys } = this.#context;
     return [
       ...(store.warning ? [store.warning] : []),
       ...state.setAside.warnings,
       ...brokenWarnings(this.#context),
       ...warnings.values(),
-      ...(nat?.warnings ?? []),
+      ...natWarnings(this.#context),
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
       ...forwardSecrecyWarnings(this.#context),
@@ -313,6 +314,7 @@ export class CnmController {
     const idNotes = idDiagnostics(this.#context).filter(({ severity }) => severity === "note");
     return [
       ...routeNotes(this.#context),
+      ...http3Notes(this.#context),
       ...forwardSecrecyNotes(this.#context),
       ...projectNotes(this.#context),
       ...idNotes,

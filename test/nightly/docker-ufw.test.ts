@@ -119,12 +119,18 @@ it.each(["flags", "state"] as const)("gets past ufw-docker's rules by %s, and op
   await expectOpen(false);
   await expect.poll(() => host.weft("domain", "ls", "--format", "{{.Open}}"), SOON).toBe("false");
 
-  const blocks = (await host.weft("status")).matchAll(/ufw-docker blocks the published port (\S+) [^`]*`([^`]*)`/g);
-  const commands = new Map(Array.from(blocks, ([, port, command]) => [port, command]));
-  expect([...commands.keys()].sort()).toEqual(["443/tcp", "443/udp", "80/tcp", "8090/tcp"]);
-  await shell(host, [...commands.values()].join("\n"));
+  const followStatus = async (...ports: readonly string[]): Promise<void> => {
+    const blocks = (await host.weft("status")).matchAll(/ufw-docker blocks the published port (\S+) [^`]*`([^`]*)`/g);
+    const commands = new Map(Array.from(blocks, ([, port, command]) => [port, command]));
+    expect([...commands.keys()].sort()).toEqual(ports);
+    await shell(host, [...commands.values()].join("\n"));
+  };
+  await followStatus("443/tcp", "80/tcp", "8090/tcp");
   await expectOpen(true);
   await expect.poll(() => diagnosed(host, ...BLOCKED), SOON).toEqual([]);
+  expect(await diagnosed(host, "door-http3-closed")).toEqual([expect.stringContaining("sites work")]);
+  await followStatus("443/udp");
+  await expect.poll(() => diagnosed(host, "door-http3-closed"), SOON).toEqual([]);
   expect(await host.weft("domain", "ls", "--format", "{{.Open}}")).toBe("true");
   const others = [answers(host, 8040), answers(host, 8090, 4, "--interface", STRANGER), hasDomain("wiki.internal", STRANGER)];
   expect(await Promise.all(others)).toEqual([false, false, false]);

@@ -37,6 +37,7 @@ export const SERVICES = {
   "door-failed": ["error", "host", "Weft can't start or configure the front door, or store its certificates."],
   "door-log-failed": ["warning", "host", "The front door can't write its access log, and serves without it."],
   "door-old-manager": ["error", "node", "Only one host answers for domains, because it has an earlier version of Weft."],
+  "door-http3-closed": ["note", "host", "A firewall closes the front door's port for HTTP/3. Sites work without it."],
   "door-ports-unused": ["note", "host", "A firewall closes the front door's ports on a host to which no domain leads."],
   "door-lacks-keys": ["note", "host", "A worker's own front door can't show the cluster's certificate for a site that runs there."],
   "door-trust-ignored": ["error", "host", "The loopback address in the setting door.trust has no effect."],

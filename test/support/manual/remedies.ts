@@ -80,6 +80,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "door-blocked-by-network": ALLOW_DOOR,
   "door-client-hidden": "[Trust the proxy](behind-a-proxy.md#behind-a-proxy-or-tunnel), and make it send X-Forwarded-For.",
   "door-failed": "Fix the error that it quotes. `weft logs door-HOST` has those of Caddy. Weft keeps trying.",
+  "door-http3-closed": "Nothing, or [open the port](ports.md#other-firewalls-on-the-host).",
   "door-ignores-allowlists": UPGRADE,
   "door-host-refused": "If the host has no proxy or tunnel, [admit its programs](access.md#programs-on-the-host).",
   "door-lacks-keys": KEYS,

@@ -7,11 +7,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { inspectAll } from "../../../src/api/warnings.ts";
 import { createLogger } from "../../../src/base/log.ts";
 import { KNOWN_PROGRAMS } from "../../../src/cluster/features.ts";
 import { CERTIFICATE_PREFIX } from "../../../src/cluster/rows.ts";
 import { type Config, loadConfig } from "../../../src/config/load.ts";
-import { type Code, type Diagnostic, diagnostic } from "../../../src/diagnostics/diagnostic.ts";
+import { type Code, type Diagnostic, diagnostic, isUrgent } from "../../../src/diagnostics/diagnostic.ts";
 import { storeOwn } from "../../../src/doors/certificates/requests.ts";
 import { Certificates } from "../../../src/doors/certificates/rows.ts";
 import { clusterHosts, outdatedDoors } from "../../../src/doors/cluster/hosts.ts";
@@ -395,6 +396,39 @@ describe("a firewall that closes the front door's ports on the worker", () => {
     const read = await withRecord("192.0.2.2", { httpPort: 8081, httpsPort: 8443, trust: ["127.0.0.1/32"] });
     expect(await read()).toEqual([]);
     expect(worker.controller.doors.firewall()).toBeNull();
+  });
+
+  it("is only a note for HTTP/3, which says that sites work, unless the TCP port is closed too", async () => {
+    await withRecord("192.0.2.2");
+    const { controller, nat } = worker;
+    const [tcp] = nat.blocked;
+    const warning = diagnostic("firewall-blocks-port")`ufw blocks 443/udp`;
+    const udp = { ...tcp!, port: { protocol: "udp", hostPort: 443 }, warning } as const;
+    const block = (...blocked: typeof nat.blocked): void => {
+      nat.blocked = blocked;
+      nat.warnings = blocked.map((one) => one.warning);
+    };
+    const read = (): Diagnostic[] => {
+      const all = new Set([...controller.warnings(), ...inspectAll(controller, null), ...controller.notes()]);
+      return [...all].filter(({ code }) => code === "firewall-blocks-port" || code === "door-http3-closed");
+    };
+    block(tcp!, udp);
+    expect(read()).toEqual([error]);
+    // Another network's sandbox has that port.
+    block({ ...udp, interfaceNames: ["br-vpn"] });
+    expect(read()).toEqual([warning]);
+    block(udp);
+    expect(sentences(read())).toEqual(["sites work, but without HTTP/3, because ufw blocks 443/udp"]);
+    expect(read().map((one) => [one.severity, isUrgent(one)])).toEqual([["note", false]]);
+    await expectRemedy("door-http3-closed", read, () => block());
+  });
+
+  it("is no error behind a proxy in a container of that host, but behind one elsewhere", async () => {
+    await done(worker.controller.networks.create({ name: "front", ipam: [{ subnet: "172.30.0.0/24" }] }));
+    const moved = { httpPort: 8880, httpsPort: 8843 };
+    expect(await (await withRecord("192.0.2.2", { ...moved, trust: ["172.30.0.2/32"] }))()).toEqual([]);
+    const doors = await doorsOf(worker, { ...moved, trust: ["172.31.0.2/32"] });
+    expect(await doors.withoutFalseAlarms([error])).toEqual([error]);
   });
 
   it.each([
