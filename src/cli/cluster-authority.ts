@@ -53,5 +53,8 @@ export function registerAuthority(parent: Command, host: CliRun): void {
       "--rotate",
       "replace the CA with one that has a new key; hosts get new certificates automatically, and join tokens become invalid",
     )
-    .option("--stolen", "with --rotate: also replace the keys of domains and the CA for private names, and list what only you can replace");
+    .option(
+      "--stolen",
+      "with --rotate: also replace the keys of domains and the CA for private names, revoke the old certificates, and list what only you can do",
+    );
 }

@@ -18,13 +18,17 @@ function show(session: CliSession, { beganAt, finished, steps, tasks }: ReplaceS
     Steps: steps.map(({ kind, state, text, details }) => ({ Kind: kind, State: state, Text: text, Details: details })),
     Tasks: tasks.map(({ kind, text, subjects }) => ({ Kind: kind, Text: text, Subjects: subjects })),
   };
-  const stepItems = (isReplaced: boolean): string[] =>
-    steps.filter(({ state }) => (state === "replaced") === isReplaced).map(({ text, details }) => listItem(text, details));
+  const stepItems = (isDone: boolean, isRevocation: boolean): string[] =>
+    steps
+      .filter(({ kind, state }) => (state === "replaced") === isDone && (kind === "revocation") === isRevocation)
+      .map(({ text, details }) => listItem(text, details));
   const taskItems = tasks.map(({ text, subjects }) => listItem(text, subjects));
   session.printObject(document, () =>
     [
-      ...section("Weft has replaced:", stepItems(true)),
-      ...section("Not replaced yet:", stepItems(false)),
+      ...section("Weft has replaced:", stepItems(true, false)),
+      ...section("Weft has revoked:", stepItems(true, true)),
+      ...section("Not replaced yet:", stepItems(false, false)),
+      ...section("Not revoked yet:", stepItems(false, true)),
       ...section("Only you can do the rest:", taskItems),
     ].join("\n"),
   );
@@ -34,8 +38,9 @@ function show(session: CliSession, { beganAt, finished, steps, tasks }: ReplaceS
 function progressLines({ steps }: ReplaceSecretsResponse__Output): string[] {
   const current = steps.find(({ state }) => state === "waiting" || state === "blocked");
   return steps.flatMap((step) => {
-    if (step.state === "replaced") return `replaced ${step.text}`;
-    return step === current || step.details.length > 0 ? [`replacing ${step.text}`, ...step.details.map((line) => `  ${line}`)] : [];
+    const [done, doing] = step.kind === "revocation" ? ["revoked", "revoking"] : ["replaced", "replacing"];
+    if (step.state === "replaced") return `${done} ${step.text}`;
+    return step === current || step.details.length > 0 ? [`${doing} ${step.text}`, ...step.details.map((line) => `  ${line}`)] : [];
   });
 }
 

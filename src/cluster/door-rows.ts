@@ -17,6 +17,8 @@ import { servingNode } from "./status.ts";
 export interface DoorRows {
   /** Whether this host can read all secrets and change rows. */
   readonly mayChange: boolean;
+  /** Set for the cluster's rows, which keep replaced certificates, so that they can be revoked after a theft. */
+  readonly keepsEarlier?: true;
   /** Secrets are missing on workers, and where they can't be opened. */
   list(prefix: string): ReadonlyMap<string, Json>;
   /**
@@ -39,6 +41,7 @@ function secretsOf({ membership, authorities }: Agent): DoorSecrets {
 }
 
 export class ClusterDoorRows implements DoorRows {
+  readonly keepsEarlier = true;
   readonly #options: ClusterDoorRowsOptions;
   readonly #listeners = new Set<() => void>();
 

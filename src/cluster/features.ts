@@ -72,6 +72,8 @@ export const DOOR_REPORTS = "door-reports";
 export const DOOR_ADDRESSES = "door-addresses";
 /** A host replaces its own copies of the cluster's stolen keys (src/doors/certificates/stolen.ts). Only managers need this. */
 export const THEFT = "theft";
+/** A host reports which stolen certificates it still uses, so that the others can be revoked (src/theft). Only front doors need this. */
+export const REVOCATION = "revocation";
 /** A host can read networks with `weft.ports.masquerade`. */
 export const MASQUERADE = "ports-masquerade";
 /** A claim that doesn't mention that option accepts the network's value (controller/checks/network-claim.ts). Only managers need this. */
@@ -162,6 +164,7 @@ export const FEATURES: readonly Feature[] = [
   { name: PROJECT_IDS, what: "ids of projects", userIn: () => null },
   { name: DOOR_REPORTS, what: "private names in allowlists", userIn: () => null },
   { name: THEFT, what: "replacement of stolen keys", userIn: () => null },
+  { name: REVOCATION, what: "revocation of stolen certificates", userIn: () => null },
   { name: DOOR_ADDRESSES, what: "fixed addresses of front doors", userIn: () => null },
   { name: KNOWN_PROGRAMS, what: "restricted domains behind tunnels", userIn: () => null },
   { name: KNOWN_CLIENTS, what: "restricted domains behind proxies", userIn: () => null },

@@ -94,12 +94,14 @@ export async function serve(served: Served): Promise<Serving> {
   const { config, controller, datapath, keys, cluster, faults, doors, jobs, log, teardown, inheritedFd, underlay, kubernetes } = served;
   const accepted = await openAcceptedWarnings(served.store);
   const { history, observation } = served.facts;
+  const replacement = createReplacement(config, controller, cluster, teardown);
   const monitor = monitorDiagnostics(served, () => [
     ...served.ownWarnings(),
     ...memoryWarnings(),
     ...(underlay.warning === null ? [] : [underlay.warning]),
     ...(kubernetes?.warnings ?? []),
     ...doors.warnings(),
+    ...replacement.warnings(),
     ...missingInterfaces(datapath),
     ...jobs.warnings(),
     ...(history && observation ? exposedDatabases(history, observation.containers, controller.sandboxes) : []),
@@ -125,7 +127,7 @@ export async function serve(served: Served): Promise<Serving> {
     configFile: config.file,
     metrics: config.metrics,
     ...served.facts,
-    replacement: createReplacement(config, controller, cluster),
+    replacement,
     reconciled: () => controller.reconciled,
     diagnostics: () => monitor.current(),
     accepted,

@@ -1,26 +1,49 @@
 // Connects the replacement after a theft to this host's cluster, peers and settings.
 import { systemClock, systemTimers } from "../base/clock.ts";
+import { job } from "../base/jobs.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { Replacement, type ReplacementOptions } from "../theft/replacement.ts";
+import type { Revoke } from "../theft/revocation.ts";
+import type { Teardown } from "./teardown.ts";
 
-/** Returns what `weft cluster ca --rotate --stolen` runs. */
-export function createReplacement(config: Config, controller: CnmController, cluster: Cluster): Replacement {
+const REVOKE_EVERY_MS = 10_000;
+
+/** Weft's own requests to the CA use no proxy, so they may never reach it. */
+const hasProxy = (): boolean => Boolean(process.env.https_proxy || process.env.HTTPS_PROXY);
+
+function revokeWith({ acme }: Config): Revoke {
+  return async (directory, pair, signal) => {
+    const { revokeCertificate } = await import("../doors/certificates/revoke.ts");
+    const isCurrent = directory === acme.directory;
+    try {
+      return await revokeCertificate({ directory, root: isCurrent ? acme.root : null, signal }, pair);
+    } catch (error) {
+      if (signal.aborted || (isCurrent && !hasProxy())) throw error;
+      // A former CA may be gone for good, too. So the user is told instead.
+      return `${isCurrent ? "Weft can't revoke through https_proxy" : `its CA was ${directory}`}: ${(error as Error).message}`;
+    }
+  };
+}
+
+/** Returns what `weft cluster ca --rotate --stolen` runs, and starts the revocations in the background. */
+export function createReplacement(config: Config, controller: CnmController, cluster: Cluster, teardown: Teardown): Replacement {
   const changeKey: ReplacementOptions["changeKey"] = async (oldKey, newKey, signal) => {
     // Node's module for HTTPS would delay each start.
     const { changeAccountKey } = await import("../doors/certificates/key-change.ts");
     try {
       return await changeAccountKey({ directory: config.acme.directory, root: config.acme.root, signal }, oldKey, newKey);
     } catch (error) {
-      // This request uses no proxy, so it may never reach the CA. The cluster then gets a new account, and the user is told.
-      if (!signal.aborted && (process.env.https_proxy || process.env.HTTPS_PROXY)) return "unknown";
+      // The cluster then gets a new account, and the user is told.
+      if (!signal.aborted && hasProxy()) return "unknown";
       throw error;
     }
   };
-  return new Replacement({
+  const replacement = new Replacement({
     cluster,
     changeKey,
+    revoke: revokeWith(config),
     clock: systemClock,
     timers: systemTimers,
     host: () => ({
@@ -29,4 +52,11 @@ export function createReplacement(config: Config, controller: CnmController, clu
       hasOwnDomains: controller.doors.servicesWithDomains().some((service) => !service.cluster),
     }),
   });
+  const ending = new AbortController();
+  const revoking = job("revocations", () => replacement.revoker.work(ending.signal), { everyMs: REVOKE_EVERY_MS });
+  teardown.push("revocations", () => {
+    ending.abort();
+    return revoking.end();
+  });
+  return replacement;
 }

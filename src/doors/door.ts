@@ -3,6 +3,7 @@
 // A Caddy that has ended starts again in the same sandbox, which needs no manager. A new version of Caddy gets a second sandbox. When that
 // serves, the first one drains and stops, while its answers tell clients to open new connections.
 
+import { X509Certificate } from "node:crypto";
 import { appendFileSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
@@ -144,6 +145,13 @@ export class Door {
   /** Whether `keep` has work before the next round, even if nothing has changed. */
   get isDue(): boolean {
     return systemClock.monotonicMs() >= this.#dueMs || this.accessLog.warning !== null;
+  }
+
+  /** Returns the serial numbers of the certificates that new visitors get. Null: a Caddy still has what the last daemon gave it. */
+  shownSerials(): string[] | null {
+    const loaded = this.sandboxes.filter((one) => this.#isRunning(one) && !one.service?.draining).map(({ id }) => this.#loaded.get(id));
+    if (!loaded.every((one) => one !== undefined)) return null;
+    return loaded.flatMap(({ settings }) => settings.certificates.map(({ certificate }) => new X509Certificate(certificate).serialNumber));
   }
 
   /** Throws why the door isn't as wanted. Null: this host has no door. */

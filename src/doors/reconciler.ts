@@ -32,7 +32,7 @@ import { ChallengeFiles } from "./certificates/challenge-files.ts";
 import { Issuer } from "./certificates/issuer.ts";
 import { KeyCopies } from "./certificates/key-copies.ts";
 import { Certificates, type Pair } from "./certificates/rows.ts";
-import { replaceStolenCopies } from "./certificates/stolen.ts";
+import { replaceStolenCopies, stolenUse } from "./certificates/stolen.ts";
 import { type Answers, accountFor, answersOf, guestAccounts, isClustersTurn, namesServedBy } from "./cluster/accounts.ts";
 import { forgetApart } from "./cluster/apart.ts";
 import { Brought } from "./cluster/brought.ts";
@@ -388,6 +388,17 @@ export class Reconciler {
       return this.#shortRound(last);
     this.#settled = { around, wanted: new Map(), pairs: new Map(), rounds: 0 };
     await this.#wholeRound(this.#settled);
+    this.#reportStolen();
+  }
+
+  #reportStolen(): void {
+    const use = stolenUse(this.#options.own, this.#options.cluster.doorRows, () => {
+      const shown = this.#sides.map(({ door }) => door.shownSerials());
+      return shown.every((one) => one !== null) ? shown.flat() : null;
+    });
+    // A host without domains hasn't read its row in this round.
+    if (use !== undefined) this.#readReports();
+    this.hostReports.followStolen(use);
   }
 
   async #shortRound({ wanted, pairs }: Settled): Promise<void> {

@@ -5,7 +5,7 @@ import type { DoorRowChange } from "../cluster/protocol.ts";
 import { SECRET_PREFIX } from "../cluster/rows.ts";
 import { thumbprintOf } from "../doors/certificates/acme.ts";
 import type { KeyChange } from "../doors/certificates/key-change.ts";
-import { Certificates } from "../doors/certificates/rows.ts";
+import { Certificates, earlierIn } from "../doors/certificates/rows.ts";
 import { addStolen, heldStolen, renewStolen, stolenIn } from "../doors/certificates/stolen.ts";
 import { authorityId, createNodeKey } from "../trust/authority.ts";
 import { createSiteAuthority } from "../trust/site-authority.ts";
@@ -69,7 +69,7 @@ export async function replaceCertificates(rows: DoorRows, used: ReadonlySet<stri
   const domains = { certificates: certificates.held.filter(({ source }) => source !== "own").length, hasNewRoot: root !== null };
   await rows.change([
     putRecord(rows, { ...record, domains }),
-    addStolen(rows, { certificates: [...certificates.held], roots: root === null ? [] : [authorityId(root)] }, nowMs),
+    addStolen(rows, { certificates: [...certificates.held, ...earlierIn(rows)], roots: root === null ? [] : [authorityId(root)] }, nowMs),
     ...(root === null ? [] : newRoot(certificates, nowMs)),
     ...renewStolen(certificates, certificates.held, used),
   ]);

@@ -1,9 +1,10 @@
 // How far the replacement after a theft has come. It is a row of the cluster, so the command continues after a crash, on any manager.
 //
-//   certificate/theft   exists until Weft has replaced all that it can
+//   certificate/theft   exists until Weft has replaced and revoked all that it can
 //
 // Each step changes this row in the same transaction as the secrets, so no step happens twice.
 import { z } from "zod";
+import { WeftError } from "../base/errors.ts";
 import type { DoorRows } from "../cluster/door-rows.ts";
 import type { DoorRowChange } from "../cluster/protocol.ts";
 import { CERTIFICATE_PREFIX } from "../cluster/rows.ts";
@@ -39,3 +40,12 @@ export const putRecord = (rows: DoorRows, after: TheftRecord | null): DoorRowCha
   before: rowIn(rows),
   after: after as Json,
 });
+
+/** The issuer changes the same rows. A change that loses against it is made again in the next round. */
+export async function unlessChanged(change: Promise<void>): Promise<void> {
+  try {
+    await change;
+  } catch (error) {
+    if (!(error instanceof WeftError && error.code === "UNAVAILABLE")) throw error;
+  }
+}

@@ -1,21 +1,24 @@
 // Replaces the cluster's secrets after a theft, for `weft cluster ca --rotate --stolen`.
 //
 //   rotate the CA ─> no host trusts the old one ─> the ACME account's key ─> the root for private names, and all certificates
+//                 ─> no front door shows the old certificates ─> they are revoked (revocation.ts)
 //
 // The order matters. During a rotation, secrets are sealed for both CAs, and the thief can still pose as a manager. So new secrets are
 // only created after it. The work advances while a command runs, and the next command continues it (record.ts).
 import { isDeepStrictEqual } from "node:util";
 import { type Clock, pause, type Timers } from "../base/clock.ts";
-import { forbidden, unavailable, WeftError } from "../base/errors.ts";
+import { forbidden, unavailable } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import type { NodeView } from "../cluster/admin.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { THEFT } from "../cluster/features.ts";
+import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import type { KeyChange } from "../doors/certificates/key-change.ts";
 import { mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { replaceAccount, replaceCertificates } from "./domain-keys.ts";
-import { putRecord, recordIn, type TheftRecord } from "./record.ts";
+import { putRecord, recordIn, type TheftRecord, unlessChanged } from "./record.ts";
+import { type Revoke, Revoker } from "./revocation.ts";
 import { type Step, stepsOf } from "./steps.ts";
 import { type HostFacts, type Task, tasksOf } from "./tasks.ts";
 
@@ -24,7 +27,8 @@ const LOOK_MS = 250;
 const BLOCKED_MS = 15_000;
 /** An order by DNS-01 takes minutes. */
 const WAITING_MS = 300_000;
-const AGAIN = "run `weft cluster ca --rotate --stolen` again";
+const COMMAND = "weft cluster ca --rotate --stolen";
+const AGAIN = `run \`${COMMAND}\` again`;
 
 export interface Progress {
   readonly beganAt: string;
@@ -41,6 +45,7 @@ export interface ReplacementOptions {
   >;
   readonly host: () => HostFacts;
   readonly changeKey: (oldKey: string, newKey: string, signal: AbortSignal) => Promise<KeyChange>;
+  readonly revoke: Revoke;
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -49,10 +54,31 @@ const getsSecrets = ({ node }: NodeView): boolean => node.role === "manager" || 
 const namesOf = (nodes: readonly NodeView[]): string => someOf(nodes.map(({ node }) => node.name));
 
 export class Replacement {
+  readonly revoker: Revoker;
   readonly #options: ReplacementOptions;
 
   constructor(options: ReplacementOptions) {
     this.#options = options;
+    this.revoker = new Revoker(options);
+  }
+
+  /** On a manager, names the step at which an unfinished replacement is. */
+  warnings(): Diagnostic[] {
+    const { cluster } = this.#options;
+    const record = recordIn(cluster.doorRows);
+    if (record === null || cluster.whyNoManager() !== null || cluster.services() === null) return [];
+    const warn = diagnostic("theft-unfinished");
+    const again = remedy`run ${command(COMMAND)} again`;
+    return [warn`the replacement of secrets after a theft isn't finished: ${this.#whatIsLeft(record)}: ${again}`];
+  }
+
+  #whatIsLeft(record: TheftRecord): string {
+    const reason = this.#whyVoid(record);
+    if (reason !== null) return `it has to begin again, because ${reason}`;
+    const step = this.#steps(record, null).find(({ state }) => state !== "replaced");
+    if (step === undefined) return "the command has yet to check the result, and to list what only you can do";
+    const why = step.details.length === 0 ? "" : ` (${step.details[0]})`;
+    return `Weft has yet to ${step.kind === "revocation" ? "revoke" : "replace"} ${step.text}${why}`;
   }
 
   /** Begins or continues the replacement, and yields each change. Ends when it is finished, or nothing changes any more. */
@@ -62,6 +88,7 @@ export class Replacement {
     const earlier = recordIn(cluster.doorRows);
     const isResumed = earlier !== null && this.#whyVoid(earlier) === null;
     const { beganAt } = isResumed ? earlier : await this.#begin(signal);
+    this.revoker.hurry();
     let accountError: string | null = null;
     let last: Progress | null = null;
     let changedMs = 0;
@@ -80,6 +107,7 @@ export class Replacement {
       if (await this.#noteHosts(beganAt)) {
         accountError ??= await this.#replaceAccount(signal);
         await unlessChanged(replaceCertificates(cluster.doorRows, this.#names(), this.#nowMs()));
+        await this.revoker.work(signal);
       }
       await pause(timers, LOOK_MS, signal);
     }
@@ -184,7 +212,7 @@ export class Replacement {
     const { cluster, host } = this.#options;
     const rows = cluster.doorRows;
     const nodes = cluster.nodes();
-    const steps = stepsOf({ record, rows, nodes, accountError, authority: cluster.authority(), used: this.#names() });
+    const steps = this.#steps(record, accountError);
     const kept = [...cluster.projectRows.projects().values()].flatMap((project) => project?.services.map((one) => one.record) ?? []);
     const claimed = cluster.projectRows.claims().flatMap(({ claim }) => claim.services.flatMap(({ domains }) => domains ?? []));
     const services = [...this.#services(), ...kept];
@@ -194,6 +222,14 @@ export class Replacement {
       steps,
       tasks: tasksOf({ ...host(), record, isResumed, rows, nodes, services, claimed, nowMs: this.#nowMs() }),
     };
+  }
+
+  #steps(record: TheftRecord, accountError: string | null): Step[] {
+    const { cluster } = this.#options;
+    return stepsOf({
+      ...{ record, rows: cluster.doorRows, nodes: cluster.nodes(), authority: cluster.authority(), used: this.#names() },
+      ...{ accountError, revocationError: this.revoker.error, nowMs: this.#nowMs() },
+    });
   }
 
   #holders(): string[] {
@@ -224,13 +260,4 @@ function patienceMs({ steps }: Progress): number {
   const open = steps.filter(({ state }) => state !== "replaced");
   const isBlocked = steps[0]!.state === "blocked" || (open.length > 0 && open.every(({ state }) => state === "blocked"));
   return isBlocked ? BLOCKED_MS : WAITING_MS;
-}
-
-/** The issuer changes the same rows. A change that loses against it is made again in the next round. */
-async function unlessChanged(change: Promise<void>): Promise<void> {
-  try {
-    await change;
-  } catch (error) {
-    if (!(error instanceof WeftError && error.code === "UNAVAILABLE")) throw error;
-  }
 }

@@ -3,14 +3,15 @@ import type { ClusterAuthority, NodeView } from "../cluster/admin.ts";
 import type { DoorRows } from "../cluster/door-rows.ts";
 import { zonesIn } from "../doors/certificates/dns-zones.ts";
 import { renew } from "../doors/certificates/requests.ts";
-import { Certificates } from "../doors/certificates/rows.ts";
+import { Certificates, earlierIn, isFromAcme } from "../doors/certificates/rows.ts";
 import { heldStolen, stolenIn } from "../doors/certificates/stolen.ts";
 import { clusterHosts, issuerOf } from "../doors/cluster/hosts.ts";
 import type { TheftRecord } from "./record.ts";
+import { reportsUse, unrevoked } from "./revocation.ts";
 
 export interface Step {
-  readonly kind: "cluster-ca" | "acme-account" | "private-ca" | "certificates";
-  /** blocked: it can't continue without the user, or before a later attempt. */
+  readonly kind: "cluster-ca" | "acme-account" | "private-ca" | "certificates" | "revocation";
+  /** replaced: it is done. blocked: it can't continue without the user, or before a later attempt. */
   readonly state: "replaced" | "waiting" | "blocked";
   readonly text: string;
   /** What it is waiting for. */
@@ -26,6 +27,9 @@ export interface StepFacts {
   readonly used: ReadonlySet<string>;
   /** Why the ACME account's key couldn't be changed. Null: nothing has failed. */
   readonly accountError: string | null;
+  /** The same for the last revocation. */
+  readonly revocationError: string | null;
+  readonly nowMs: number;
 }
 
 const RATE_LIMITS = "Each order counts against the CA's rate limits, and Weft waits if the CA says so";
@@ -77,10 +81,44 @@ function certificatesStep({ record, rows, nodes, used }: StepFacts): Step[] {
   ];
 }
 
+/** Says why the host may still show an old certificate. */
+function hostProblem(view: NodeView): { readonly detail: string; readonly isBlocked: boolean } {
+  const { name } = view.node;
+  if (!reportsUse(view)) return { detail: `host ${name} can't tell which certificates it shows: upgrade Weft there`, isBlocked: true };
+  if (view.state === "ready") return { detail: `host ${name} may still show one: see \`weft domain ls\` there`, isBlocked: false };
+  return { detail: `host ${name} (${view.state}) may still show one: start it, or run \`weft node rm --force ${name}\``, isBlocked: true };
+}
+
+const oldOnes = (count: number): string => (count === 1 ? "1 old certificate" : `${count} old certificates`);
+
+/** `isOrdering`: whether replacements are on their way. What the CA refuses to revoke isn't counted, and is in the user's list. */
+function revocationStep({ record, rows, nodes, revocationError, nowMs }: StepFacts, isOrdering: boolean): Step[] {
+  const kind = "revocation";
+  const certificates = new Certificates(rows);
+  if (record.domains === undefined) {
+    const valid = [...certificates.held, ...earlierIn(rows)].filter((one) => isFromAcme(one) && Date.parse(one.notAfter) > nowMs);
+    return valid.length === 0 ? [] : [{ kind, state: "waiting", text: oldOnes(valid.length), details: [] }];
+  }
+  const stolen = stolenIn(rows);
+  const unreplaced = heldStolen(certificates, stolen).filter(isFromAcme);
+  const left = unrevoked(rows, nodes, nowMs);
+  if (unreplaced.length + left.length === 0) {
+    const revoked = stolen.certificates.filter(({ revokedAt = "" }) => revokedAt >= record.beganAt);
+    return revoked.length === 0 ? [] : [{ kind, state: "replaced", text: oldOnes(revoked.length), details: [] }];
+  }
+  const problems = [...new Set(left.flatMap(({ hosts }) => hosts))].map(hostProblem);
+  if (left.some(({ hosts }) => hosts.length === 0)) {
+    const detail = revocationError === null ? "asking the CA" : `Weft keeps asking the CA, which has failed: ${revocationError}`;
+    problems.push({ detail, isBlocked: revocationError !== null });
+  }
+  const isWaiting = (unreplaced.length > 0 && isOrdering) || problems.some(({ isBlocked }) => !isBlocked);
+  const details = problems.toSorted((a, b) => Number(b.isBlocked) - Number(a.isBlocked)).map(({ detail }) => detail);
+  return [{ kind, state: isWaiting ? "waiting" : "blocked", text: oldOnes(unreplaced.length + left.length), details }];
+}
+
 /** Returns the steps in their order, without those for which the cluster has nothing. */
-export const stepsOf = (facts: StepFacts): Step[] => [
-  authorityStep(facts),
-  ...accountStep(facts),
-  ...rootStep(facts),
-  ...certificatesStep(facts),
-];
+export function stepsOf(facts: StepFacts): Step[] {
+  const certificates = certificatesStep(facts);
+  const revocation = revocationStep(facts, certificates[0]?.state === "waiting");
+  return [authorityStep(facts), ...accountStep(facts), ...rootStep(facts), ...certificates, ...revocation];
+}

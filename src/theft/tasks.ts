@@ -3,8 +3,8 @@ import type { NodeView } from "../cluster/admin.ts";
 import type { DoorRows } from "../cluster/door-rows.ts";
 import { THEFT } from "../cluster/features.ts";
 import { zonesIn } from "../doors/certificates/dns-zones.ts";
-import { Certificates } from "../doors/certificates/rows.ts";
-import { heldStolen, type StolenCertificate, stolenIn } from "../doors/certificates/stolen.ts";
+import { Certificates, earlierIn, isFromAcme } from "../doors/certificates/rows.ts";
+import { heldStolen, type StolenCertificate, stolenIn, unrevokedIn } from "../doors/certificates/stolen.ts";
 import { reportOf } from "../doors/cluster/host-reports.ts";
 import { type Domain, domainText } from "../net/domain.ts";
 import { passwordsOf } from "../records/domains.ts";
@@ -49,8 +49,8 @@ const task = (kind: string, text: string, subjects: readonly string[] = []): Tas
 const taskFor = (subjects: readonly string[], kind: string, text: string): Task[] =>
   subjects.length === 0 ? [] : task(kind, text, [...new Set(subjects)].sort());
 
-const certificateText = ({ names, serial, notAfter }: StolenCertificate): string =>
-  `${names.join(" ")}: serial ${serial}, valid until ${notAfter.slice(0, "2027-01-01".length)}`;
+const certificateText = ({ names, serial, notAfter, refusal }: StolenCertificate): string =>
+  `${names.join(" ")}: serial ${serial}, valid until ${notAfter.slice(0, "2027-01-01".length)}${refusal ? ` (${refusal})` : ""}`;
 
 function hostTasks({ record, isResumed, nodes }: TaskFacts): Task[] {
   const roleOf = ({ node }: NodeView): string => (node.role === "worker" && mayBeDoor(node) ? "worker with a front door" : node.role);
@@ -78,9 +78,10 @@ function certificateTasks({ record, rows, nowMs }: TaskFacts): Task[] {
   const certificates = new Certificates(rows);
   const stolen = stolenIn(rows);
   const held = record.domains === undefined ? certificates.held : heldStolen(certificates, stolen);
-  const inUse = new Set(held.map(({ serial }) => serial));
-  const replaced = stolen.certificates.filter(
-    ({ source, serial, notAfter }) => source !== "private" && !inUse.has(serial) && Date.parse(notAfter) > nowMs,
+  const notYours = new Set([...held, ...unrevokedIn(rows)].map(({ serial }) => serial));
+  const yours = stolen.certificates.filter(
+    ({ source, serial, notAfter, revokedAt }) =>
+      source !== "private" && !notYours.has(serial) && !revokedAt && Date.parse(notAfter) > nowMs,
   );
   const abandoned =
     "Weft has a new ACME account, because it couldn't change the old one's key at the CA. That account may still get certificates for your domains, at Let's Encrypt for up to 30 days: watch the Certificate Transparency logs";
@@ -93,23 +94,23 @@ function certificateTasks({ record, rows, nowMs }: TaskFacts): Task[] {
       "Replace your own certificates with `weft domain cert --cert FILE --key FILE`, using new keys, and have their issuer revoke these",
     ),
     ...taskFor(
-      replaced.map(certificateText),
+      yours.map(certificateText),
       "revoke",
-      "Have the CA revoke these replaced certificates. Until then, the thief can use them",
+      "Weft can't revoke these replaced certificates, so ask their issuer. Until then, the thief can use them",
     ),
     ...(record.account === "abandoned" ? task("acme-account", abandoned) : []),
     ...(record.domains?.hasNewRoot ? task("private-root", root) : []),
   ];
 }
 
-/** The thief's copy may be older than the cluster's rows, which keep nothing of a certificate or a credential after its replacement. */
-function earlierTasks({ rows }: TaskFacts): Task[] {
-  const known = [...new Certificates(rows).held, ...stolenIn(rows).certificates];
-  const names = known.flatMap(({ source, names }) => (source === "private" ? [] : names));
+/** The thief's copy may be older than the cluster's rows, which keep no credential or certificate of the user's after its replacement. */
+function earlierTasks({ rows, nowMs }: TaskFacts): Task[] {
+  const known = [...new Certificates(rows).held, ...earlierIn(rows), ...stolenIn(rows).certificates].filter(isFromAcme);
+  const names = known.flatMap(({ names, notAfter, unknownUntil = notAfter }) => (Date.parse(unknownUntil) > nowMs ? names : []));
   const certificates =
-    "Have every earlier certificate of these names revoked that hasn't expired, including your own. The thief may have its key, and Weft forgets it at a renewal. Search the Certificate Transparency logs for each name, as at https://crt.sh, and only spare the serial numbers in `weft domain cert --format json`";
+    "Weft hasn't kept the certificates that these names had under version 0.7.0, or before they were the cluster's. Search the Certificate Transparency logs, as at https://crt.sh, and have those revoked that are still valid. Only spare the serial numbers in `weft domain cert --format json`";
   const secrets =
-    "Also revoke the DNS credentials and your own certificates that you have replaced or removed earlier, and the certificates of removed domains. An older backup or disk still has them, and this command can't list them";
+    "Also revoke the DNS credentials and your own certificates that you have replaced or removed earlier. An older backup or disk still has them, and this command can't list them";
   return [...taskFor(names, "earlier-certificates", certificates), ...task("earlier-secrets", secrets)];
 }
 

@@ -11,6 +11,7 @@ import { DoorSecrets } from "../../src/cluster/door-secrets.ts";
 import { bracketed } from "../../src/net/text.ts";
 import type { Json } from "../../src/store/store.ts";
 import { type Daemon, eventually, WEFT } from "../support/daemon.ts";
+import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { DoorHosts, serving, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { endEtcd } from "../support/etcd/managed-etcd.ts";
 import { execute, Lab } from "../support/hosts.ts";
@@ -23,6 +24,7 @@ const HAS_ACCOUNT = fileURLToPath(new URL("../support/domains/has-account.mjs", 
 const SHOP = "shop.example.com";
 const WIKI = "wiki.internal";
 const NAS = "nas.internal";
+const KEY_COMPROMISE = { Status: "Revoked", Reason: 1 };
 const A = addressOf(0);
 const SLOW = { timeout: 60_000 };
 
@@ -46,11 +48,16 @@ interface Loot {
 const secretIn = (rows: Loot["rows"], authorityKey: string, key: string): Json =>
   new DoorSecrets([authorityKey], []).open(key, rows[key] as Json);
 
-async function shownKey(name: string): Promise<string> {
-  const { stdout } = await doors.curl(A, `https://${name}`, "--insecure", "-o", "/dev/null", "-w", "%{certs}");
+const serialIn = ({ rows }: Loot, name = SHOP): string => (rows[`certificate/held/${name}`] as { serial: string }).serial;
+
+async function shownCertificate(name: string, address = A): Promise<X509Certificate> {
+  const { stdout } = await doors.curl(address, `https://${name}`, "--insecure", "-o", "/dev/null", "-w", "%{certs}");
   const [pem = ""] = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/.exec(stdout) ?? [];
-  return new X509Certificate(pem).publicKey.export({ type: "spki", format: "der" }).toString("hex");
+  return new X509Certificate(pem);
 }
+
+const shownKey = async (name: string): Promise<string> =>
+  (await shownCertificate(name)).publicKey.export({ type: "spki", format: "der" }).toString("hex");
 
 let copies = 0;
 async function steal(): Promise<Loot> {
@@ -75,6 +82,8 @@ async function expectUseless(loot: Loot): Promise<void> {
   for (const name of [SHOP, WIKI, NAS]) await expect.poll(() => shownKey(name), SLOW).not.toBe(loot.shown[name]);
   const now = await steal();
   await doors.visit(A, `https://${SHOP}`);
+  expect(await doors.certificateStatus(serialIn(loot))).toMatchObject(KEY_COMPROMISE);
+  expect(await doors.certificateStatus(serialIn(now))).toMatchObject({ Status: "Valid" });
   for (const name of [WIKI, NAS]) {
     await doors.visit(A, `https://${name}`, "--cacert", now.root);
     expect((await doors.curl(A, `https://${name}`, "--cacert", loot.root)).stderr).toContain("certificate");
@@ -127,28 +136,62 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 
-it("makes a stolen backup useless, and the site stays up", async () => {
+it("makes a stolen backup useless, also one from before a renewal, and the site stays up", async () => {
+  const older = await steal();
+  await a.must("domain", "renew", SHOP);
+  await expect.poll(() => shownKey(SHOP), SLOW).not.toBe(older.shown[SHOP]);
   const loot = await steal();
   expect(await hasAccount(loot.accountKey)).toBe(true);
-  const { serial } = loot.rows[`certificate/held/${SHOP}`] as { serial: string };
+  expect(await doors.certificateStatus(serialIn(older))).toMatchObject({ Status: "Valid" });
   const orders = doors.orders;
   const stop = await doors.visitors(SHOP, [A], ["GET"]);
   const printed = await follow("A stolen backup");
   await expectUseless(loot);
   expect((await stop()).failures).toEqual([]);
   expect(doors.orders).toBe(orders + 1);
-  expect(printed).toContain(`${SHOP}: serial ${serial}`);
-  // The user is told to spare the serial numbers in this list.
-  expect(printed).toContain("`weft domain cert --format json`");
+  expect(printed).toContain("Weft has revoked:\n- 2 old certificates\n");
+  expect(await doors.certificateStatus(serialIn(older))).toMatchObject(KEY_COMPROMISE);
+  const renewed = serialIn(await steal());
+  expect((await shownCertificate(SHOP, addressOf(2))).serialNumber).toBe(renewed);
+  // Users who revoke other certificates themselves are told to spare the serial numbers in this list.
   const spared: { Names: string; Serial: string }[] = JSON.parse(await a.must("domain", "cert", "--format", "json"));
-  const renewed = (await steal()).rows[`certificate/held/${SHOP}`] as { serial: string };
-  expect(spared.filter(({ Names }) => Names === SHOP).map(({ Serial }) => Serial)).toEqual([renewed.serial]);
-  // The worker's door has the new key too.
-  const atWorker = (): Promise<string> => doors.curl(addressOf(2), `https://${SHOP}`, "-w", "%{certs}").then(({ stdout }) => stdout);
-  const { certificate } = secretIn((await steal()).rows, (await steal()).authorityKey, `secret/certificate/${SHOP}`) as {
-    certificate: string;
-  };
-  await expect.poll(atWorker, SLOW).toContain(certificate.split("\n").slice(1, 3).join("\n"));
+  expect(spared.filter(({ Names }) => Names === SHOP).map(({ Serial }) => Serial)).toEqual([renewed]);
+});
+
+it("waits for the CA and for each front door, and revokes by itself after a crash", async () => {
+  const GONE = "gone.example.com";
+  await doors.point(GONE, A);
+  await a.must("service", "update", "--domain-add", GONE, "web");
+  await doors.opened(A, `https://${GONE}`);
+  await a.must("service", "update", "--domain-rm", GONE, "web");
+  const loot = await steal();
+  const status = async () => fromStatus(await a.must("status", "--format", "json"));
+  const warning = async () => (await status()).find(({ code }) => code === "theft-unfinished")?.text;
+  const { link } = doors.cluster;
+  const down = "table inet down { chain in { type filter hook input priority 0; tcp dport 14000 reject with tcp reset; }; }";
+  await link.must(["nft", down]);
+  const first = await a.cli(["cluster", "ca", "--rotate", "--stolen"], { timeoutMs: 200_000 });
+  expect(first).toMatchObject({ code: 1, stdout: expect.stringMatching(/Not revoked yet:\n- 2 old certificates\n.*ECONNREFUSED/) });
+  expect(await warning()).toContain("yet to replace the key of the ACME account");
+
+  // The worker's Caddy goes on with the old certificate.
+  await c.killWeft();
+  await a.killWeft();
+  await link.must(["nft", "delete table inet down"]);
+  await a.start();
+  await expect.poll(() => doors.certificateStatus(serialIn(loot, GONE)), SLOW).toMatchObject(KEY_COMPROMISE);
+  await a.must("domain", "renew", SHOP);
+  await expect.poll(async () => serialIn(await steal()), SLOW).not.toBe(serialIn(loot));
+  const second = await a.cli(["cluster", "ca", "--rotate", "--stolen"], { timeoutMs: 200_000 });
+  expect(second).toMatchObject({ code: 1, stdout: expect.stringMatching(/Not revoked yet:\n- 1 old certificate\n +host c /) });
+  expect(await warning()).toMatch(/yet to revoke 1 old certificate \(host c /);
+  expect(await doors.certificateStatus(serialIn(loot))).toMatchObject({ Status: "Valid" });
+
+  await c.start();
+  await expect.poll(() => doors.certificateStatus(serialIn(loot)), SLOW).toMatchObject(KEY_COMPROMISE);
+  expect((await shownCertificate(SHOP, addressOf(2))).serialNumber).not.toBe(serialIn(loot));
+  await expectRemedy("theft-unfinished", status, ({ steps }) => a.must(...steps[0]!.text.split(" ").slice(1)));
+  await expectUseless(loot);
 });
 
 it("continues after the leader was killed", async () => {

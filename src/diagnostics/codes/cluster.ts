@@ -10,6 +10,7 @@ export const CLUSTER = {
   "cluster-record-failed": ["error", "host", "This host can't read, apply or publish a network, service or endpoint of the cluster."],
   "host-duplicate": ["error", "host", "The cluster can't adopt this host's name or address, mostly because another host has it."],
   "host-cloned": ["warning", "node", "Another machine is running with a copy of a host's state directory."],
+  "theft-unfinished": ["warning", "host", "The replacement of secrets after a theft hasn't finished."],
   "machine-changed": ["error", "host", "The state directory is from another machine, so this host doesn't use its keys yet."],
   "host-down": ["warning", "node", "A host doesn't answer, and hasn't joined with `--roaming`."],
   "host-unreachable": ["warning", "node", "A host doesn't answer this one directly, only over TCP, or has lost its address."],

@@ -22,6 +22,7 @@ const EXPOSE_A_SERVICE = [
   "policy-orphaned",
   "rules-bypassed",
   "rules-outdated",
+  "theft-unfinished",
 ] as const;
 
 const ENDANGER_DATA = [

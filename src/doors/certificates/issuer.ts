@@ -283,7 +283,7 @@ export class Issuer {
       outcomes.flatMap(([name, outcome]) =>
         "error" in outcome
           ? rows.putOrder(name, afterRefusal(rows.orderOf(name), directory, outcome, nowMs))
-          : [...rows.put(describe(name, directory, outcome.certificate, iso(nowMs)), outcome), ...rows.putOrder(name, null)],
+          : [...rows.putOrdered(describe(name, directory, outcome.certificate, iso(nowMs)), outcome), ...rows.putOrder(name, null)],
       ),
     );
     for (const [name, outcome] of outcomes) {

@@ -1,9 +1,12 @@
 // The certificates of domains, and what is needed to get them, as rows: of the cluster, or of this host's store (host-rows.ts).
 //
-//   certificate/held/<id>      what everybody may know about a certificate    secret/certificate/<id>   its chain and key
-//   certificate/order/<name>   why a name has no new certificate yet
-//   certificate/account        the thumbprint of the ACME account's key       secret/account            that key
-//   certificate/authority      the root for private names                     secret/authority          its key
+//   certificate/held/<id>          what everybody may know about a certificate    secret/certificate/<id>   its chain and key
+//   certificate/earlier/<serial>   one from ACME that was replaced or removed     secret/earlier/<serial>   its chain and key
+//   certificate/order/<name>       why a name has no new certificate yet
+//   certificate/account            the thumbprint of the ACME account's key       secret/account            that key
+//   certificate/authority          the root for private names                     secret/authority          its key
+//
+// An older backup may have an earlier certificate, and revoking it takes its key. So a cluster keeps those until they expire (src/theft).
 //
 // The id of a certificate that Weft has got is its name. A user's own has "own-" and digits of its fingerprint.
 import { X509Certificate } from "node:crypto";
@@ -15,6 +18,7 @@ import { covers } from "../../net/domain.ts";
 import type { Json } from "../../store/store.ts";
 
 const HELD = `${CERTIFICATE_PREFIX}held/`;
+const [EARLIER, EARLIER_KEY] = [`${CERTIFICATE_PREFIX}earlier/`, `${SECRET_PREFIX}earlier/`];
 const ORDER = `${CERTIFICATE_PREFIX}order/`;
 
 const held = z.looseObject({
@@ -28,8 +32,16 @@ const held = z.looseObject({
   notBefore: z.string(),
   notAfter: z.string(),
   storedAt: z.string(),
+  /** Until then, the name may have valid earlier certificates that the rows haven't kept. Absent: as long as this one is valid. */
+  unknownUntil: z.string().optional(),
 });
 export type Held = Readonly<z.infer<typeof held>>;
+
+/** Reports whether an ACME authority has issued it. */
+export const isFromAcme = ({ source }: Pick<Held, "source">): boolean => source !== "own" && source !== "private";
+
+/** Returns the certificates that were replaced or removed. */
+export const earlierIn = (rows: DoorRows): Held[] => [...rows.list(EARLIER).values()].flatMap((row) => held.safeParse(row).data ?? []);
 
 export type Challenge = "http-01" | "tls-alpn-01" | "dns-01";
 
@@ -107,6 +119,11 @@ export class Certificates {
     return readPair(this.#secrets.get(keyRow(id)));
   }
 
+  /** The same for one of `earlierIn`. */
+  earlierPairOf({ serial }: Held): Pair | null {
+    return readPair(this.#secrets.get(EARLIER_KEY + serial));
+  }
+
   orderOf(name: string): Order {
     return order.safeParse(this.#public.get(ORDER + name)).data ?? NO_ORDER;
   }
@@ -131,11 +148,29 @@ export class Certificates {
   }
 
   put(one: Held, pair: Pair): DoorRowChange[] {
-    return [this.#change(HELD + one.id, one as Json), this.#change(keyRow(one.id), pair)];
+    const replaced = this.#byId.get(one.id)?.serial === one.serial ? [] : this.#keepEarlier(one.id);
+    return [this.#change(HELD + one.id, one as Json), this.#change(keyRow(one.id), pair), ...replaced];
+  }
+
+  /** The same for one that was just ordered, so that the name had no other since the last one. */
+  putOrdered(one: Held, pair: Pair): DoorRowChange[] {
+    if (!this.#rows.keepsEarlier) return this.put(one, pair);
+    const last = this.#byId.get(one.id);
+    return this.put({ ...one, unknownUntil: last && isFromAcme(last) ? (last.unknownUntil ?? last.notAfter) : one.notBefore }, pair);
   }
 
   remove({ id }: Held): DoorRowChange[] {
-    return [this.#change(HELD + id, null), this.#change(keyRow(id), null)];
+    return [this.#change(HELD + id, null), this.#change(keyRow(id), null), ...this.#keepEarlier(id)];
+  }
+
+  #keepEarlier(id: string): DoorRowChange[] {
+    const one = this.#rows.keepsEarlier ? this.#byId.get(id) : undefined;
+    const pair = one && isFromAcme(one) ? this.pairOf(one) : null;
+    return one && pair ? [this.#change(EARLIER + one.serial, one as Json), this.#change(EARLIER_KEY + one.serial, pair)] : [];
+  }
+
+  removeEarlier({ serial }: Held): DoorRowChange[] {
+    return [this.#change(EARLIER + serial, null), this.#change(EARLIER_KEY + serial, null)];
   }
 
   /** Null removes the order. */

@@ -4,6 +4,7 @@
 //   hasOwnDoor   whether its ports lead to its own door, which must learn of an order before the authority calls
 //   account      the ACME account of a worker's own door, whose challenges they answer (accounts.ts)
 //   addresses    those that are reserved for front doors, by subnet. The controller reads them (src/controller/state/door-addresses.ts)
+//   stolen       which stolen certificates it still uses, while some are waiting to be revoked (certificates/stolen.ts)
 //
 // A list grants nothing that the host lacks, because its own address counts as local.
 
@@ -30,6 +31,7 @@ const report = z.object({
   hasOwnDoor: z.boolean().optional(),
   account: z.object({ thumbprint: z.string().regex(/^[\w-]{43}$/), names, ordering: names }).optional(),
   addresses: reportedAddresses.optional(),
+  stolen: z.object({ list: z.string(), used: z.array(z.string()) }).optional(),
 });
 export type HostReport = z.infer<typeof report>;
 export type ReportedAccount = NonNullable<HostReport["account"]>;
@@ -119,6 +121,10 @@ export class HostReports {
   /** `addresses`: those that this host knows on the cluster's networks. */
   followAddresses(addresses: ReportedAddresses): void {
     if (this.#self !== undefined && !isDeepStrictEqual(addresses, this.#own.addresses ?? {})) this.#publish({ ...this.#own, addresses });
+  }
+
+  followStolen(stolen: HostReport["stolen"]): void {
+    if (this.#self !== undefined && !isDeepStrictEqual(stolen, this.#own.stolen)) this.#publish({ ...this.#own, stolen });
   }
 
   /** Resolves when a manager has this host's report, or won't get it soon. */

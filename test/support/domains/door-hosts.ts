@@ -172,6 +172,12 @@ export class DoorHosts {
     }
   }
 
+  /** What pebble says about a certificate. `Reason` is a code of RFC 5280. */
+  async certificateStatus(serial: string): Promise<{ readonly Status: "Valid" | "Revoked"; readonly Reason?: number }> {
+    const url = `https://${bracketed(addressOf(INTERNET))}:15000/cert-status-by-serial/${serial}`;
+    return JSON.parse(await this.cluster.link.must(["curl", "-sSf", "--noproxy", "*", "--cacert", join(this.folder, "acme.pem"), url]));
+  }
+
   /** Has pebble ask for the renewal of the first certificate in this text. */
   async demandRenewal(chain: string): Promise<void> {
     const [Certificate] = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/.exec(chain)!;

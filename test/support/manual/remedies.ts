@@ -216,6 +216,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "sleep-unit-missing": "Add a unit, as in `10m`.",
   "store-unwritable": SPACE,
   "subnet-conflict": "Recreate it with a free [subnet](networks.md#subnets).",
+  "theft-unfinished": "Remove the cause, and [run the command again](theft.md#what-the-command-does).",
   "traffic-over-tcp": "For full speed, [allow UDP port 4500](tcp-fallback.md).",
   "traffic-relayed": "For a direct path, give one host a [public address](nat.md#public-addresses).",
   "unit-broken": "Correct the override, and reload systemd.",

@@ -160,6 +160,18 @@ describe("weft cluster", () => {
       });
     });
 
+    it("shows the revocation apart from what it has replaced", async () => {
+      const open = { kind: "revocation", state: "waiting", text: "2 old certificates", details: [] } as const;
+      api.cluster.progress = [
+        { ...begun, steps: [open] },
+        { ...finished, steps: [{ ...open, state: "replaced" }], tasks: [] },
+      ];
+      expect(await weft("cluster ca --rotate --stolen")).toMatchObject({
+        stderr: "weft: revoking 2 old certificates\nweft: revoked 2 old certificates\n",
+        stdout: "Weft has revoked:\n- 2 old certificates\n",
+      });
+    });
+
     it("replaces nothing without --rotate", async () => {
       expect(await weft("cluster ca --stolen")).toMatchObject({ code: 2, stderr: expect.stringContaining("add --rotate") });
       expect(api.cluster.requests).not.toContain("replaceSecrets");

@@ -1,24 +1,26 @@
 // The replacement after a theft, on hosts with virtual time and real keys: host a leads, host b stands by, and host c is a worker. The real
 // issuer runs with a CA that answers as the test says. test/nightly/cluster-theft-domains.test.ts has real daemons and a real CA.
-import { X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
 import type { NodeState } from "../../../src/cluster/admin.ts";
 import { readBackup } from "../../../src/cluster/backup.ts";
-import type { ClusterDoorRows } from "../../../src/cluster/door-rows.ts";
+import type { ClusterDoorRows, DoorRows } from "../../../src/cluster/door-rows.ts";
 import { DoorSecrets } from "../../../src/cluster/door-secrets.ts";
-import { FEATURES, THEFT } from "../../../src/cluster/features.ts";
-import type { ServiceRow } from "../../../src/cluster/rows.ts";
+import { FEATURES, REVOCATION, THEFT } from "../../../src/cluster/features.ts";
+import type { NodeRow, ServiceRow } from "../../../src/cluster/rows.ts";
 import { ORDER_MS } from "../../../src/doors/certificates/acme.ts";
 import { putZone } from "../../../src/doors/certificates/dns-zones.ts";
 import { Issuer } from "../../../src/doors/certificates/issuer.ts";
 import type { KeyChange } from "../../../src/doors/certificates/key-change.ts";
-import { storeOwn } from "../../../src/doors/certificates/requests.ts";
-import { Certificates } from "../../../src/doors/certificates/rows.ts";
+import { renew, storeOwn } from "../../../src/doors/certificates/requests.ts";
+import { Certificates, describe as described, earlierIn } from "../../../src/doors/certificates/rows.ts";
+import { stolenUse } from "../../../src/doors/certificates/stolen.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
 import type { Json } from "../../../src/store/store.ts";
 import { type Progress, Replacement, type ReplacementOptions } from "../../../src/theft/replacement.ts";
 import { createSiteAuthority, issueForSite } from "../../../src/trust/site-authority.ts";
+import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { random } from "../../support/random.ts";
 import { SimHost, World } from "../../support/sim/cluster-world.ts";
 
@@ -27,8 +29,10 @@ const WIKI = "wiki.internal";
 const HASH = `$2b$04$${"a".repeat(53)}`;
 const DOMAINS = parseDomains(`${SHOP},password=anna:${HASH} ${WIKI},auth=http://login:9091/check`);
 const SERVICES = [{ service: { name: "web", domains: DOMAINS, passwords: { ben: HASH } } }] as unknown as ServiceRow[];
+const DIRECTORY = "https://acme.example/dir";
 const SETTLED_MS = 10_000;
 const PATIENCE_MS = 600_000;
+const NO_ROWS: DoorRows = { mayChange: true, list: () => new Map(), async change() {} };
 const PUBLIC_CA = createSiteAuthority(0);
 
 let world: World;
@@ -40,6 +44,11 @@ let accountKey: string | null;
 let orders: number;
 let refusal: string | null;
 let changeKey: (oldKey: string, newKey: string) => Promise<KeyChange>;
+/** The serial numbers that the CA has revoked. */
+let revoked: string[];
+let revoke: ReplacementOptions["revoke"];
+/** The serial numbers that doors still show, by the names of their hosts. */
+let stale: Record<string, string[]>;
 
 const rowsOf = (host: SimHost): ClusterDoorRows => host.cluster!.doorRows;
 const certificates = (host = a): Certificates => new Certificates(rowsOf(host));
@@ -54,10 +63,17 @@ async function changeAtCa(oldKey: string, newKey: string): Promise<KeyChange> {
   return "changed";
 }
 
+const revokeAtCa: ReplacementOptions["revoke"] = async (directory, { certificate, key }) => {
+  const leaf = new X509Certificate(certificate);
+  expect([directory, leaf.checkPrivateKey(createPrivateKey(key))]).toEqual([DIRECTORY, true]);
+  revoked.push(leaf.serialNumber);
+  return null;
+};
+
 function issue(host: SimHost, names = [SHOP, WIKI]): Promise<number> {
   const issuer = new Issuer({
     certificates: () => certificates(host),
-    directory: "https://acme.example/dir",
+    directory: DIRECTORY,
     endings: [],
     nowMs: () => world.time.nowMs,
     log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
@@ -83,6 +99,11 @@ const stateOf = (name: string): NodeState => ([a, b, c].some((host) => host.name
 /** The simulated hosts have no Caddy, domains or gossip. */
 function clusterOf(host: SimHost): ReplacementOptions["cluster"] {
   const cluster = host.cluster!;
+  const withDoor = (node: NodeRow): NodeRow => {
+    const stolen = stolenUse(NO_ROWS, cluster.doorRows, () => stale[node.name] ?? []);
+    const isReporting = stateOf(node.name) === "ready" && node.features?.includes(REVOCATION);
+    return { ...node, caddy: "2.11.4", ...(isReporting && { doorReport: JSON.stringify({ lists: [], stolen }) }) };
+  };
   return {
     doorRows: cluster.doorRows,
     projectRows: cluster.projectRows,
@@ -90,22 +111,26 @@ function clusterOf(host: SimHost): ReplacementOptions["cluster"] {
     replaceAuthority: () => cluster.replaceAuthority(),
     storeStatus: () => cluster.storeStatus(),
     whyNoManager: () => cluster.whyNoManager(),
-    nodes: () => cluster.nodes().map((view) => ({ ...view, state: stateOf(view.node.name), node: { ...view.node, caddy: "2.11.4" } })),
+    nodes: () => cluster.nodes().map((view) => ({ ...view, state: stateOf(view.node.name), node: withDoor(view.node) })),
     services: () => SERVICES,
   };
 }
 
-/** Runs the command, and the issuer after each change. Returns the last progress. */
-async function follow(host: SimHost): Promise<Progress> {
-  const replacement = new Replacement({
+function replacementOn(host: SimHost): Replacement {
+  return new Replacement({
     cluster: clusterOf(host),
     host: () => ({ keyedPeers: ["192.0.2.9"], hasNotifyUrl: true, hasOwnDomains: false }),
     changeKey: (oldKey, newKey) => changeKey(oldKey, newKey),
+    revoke: (...args) => revoke(...args),
     clock: { nowIso: () => new Date(world.time.nowMs).toISOString(), monotonicMs: () => world.time.nowMs },
     timers: world.time.timersOf(host.process),
   });
+}
+
+/** Runs the command, and the issuer after each change. Returns the last progress. */
+async function follow(host: SimHost): Promise<Progress> {
   let last: Progress | undefined;
-  for await (const progress of replacement.run(new AbortController().signal)) {
+  for await (const progress of replacementOn(host).run(new AbortController().signal)) {
     last = progress;
     await issue(host);
   }
@@ -160,6 +185,7 @@ async function begin(): Promise<void> {
   accountKey = null;
   refusal = null;
   changeKey = changeAtCa;
+  [revoked, revoke, stale] = [[], revokeAtCa, {}];
   await world.finish("issue", issue(a));
   await world.time.pass(SETTLED_MS);
   orders = 0;
@@ -177,6 +203,7 @@ describe("the replacement after a theft", () => {
       "acme-account": "replaced",
       "private-ca": "replaced",
       certificates: "replaced",
+      revocation: "replaced",
     });
     expect(orders).toBe(1);
     await expectUseless(stolen);
@@ -186,32 +213,17 @@ describe("the replacement after a theft", () => {
     const zone = { zone: "example.org", provider: "cloudflare", hook: "", waitMs: 1, variables: { CF_DNS_API_TOKEN: "the-token" } };
     const own = storeOwn(certificates(), issueForSite(PUBLIC_CA, "own.example.com", world.time.nowMs), "");
     await world.finish("store", rowsOf(a).change([...putZone(rowsOf(a), zone.zone, zone), ...own.changes]));
-    const { serial } = certificates().forName(SHOP)!;
     const result = await replace();
     expect(result.tasks.map(({ kind }) => kind).join(" ")).toBe(
-      "hosts dns-credentials own-certificates revoke private-root earlier-certificates earlier-secrets passwords logins static-peers notify-url stolen-host backup",
+      "hosts dns-credentials own-certificates private-root earlier-secrets passwords logins static-peers notify-url stolen-host backup",
     );
     expect(subjects(result, "hosts")).toEqual([`${a.name} (manager)`, `${b.name} (manager)`, `${c.name} (worker)`]);
     expect(subjects(result, "dns-credentials")).toEqual(["example.org (cloudflare)"]);
     expect(subjects(result, "own-certificates")).toEqual([expect.stringContaining(`own.example.com: serial ${own.stored.serial}`)]);
-    expect(subjects(result, "revoke")).toEqual([expect.stringContaining(`${SHOP}: serial ${serial}`)]);
-    expect(subjects(result, "earlier-certificates")).toEqual(["own.example.com", SHOP]);
     expect(subjects(result, "passwords")).toEqual([`anna at ${SHOP}`, "ben of service web"]);
     expect(subjects(result, "logins")).toEqual([WIKI]);
     expect(subjects(result, "static-peers")).toEqual(["192.0.2.9"]);
     expect(JSON.stringify(result)).not.toMatch(/the-token|\$2b\$|PRIVATE KEY/);
-  });
-
-  it("says how to find a certificate that was renewed after the backup was made", async () => {
-    const { serial } = certificates().forName(SHOP)!;
-    await world.finish("renew", certificates().commit(certificates().putOrder(SHOP, { isWanted: true })));
-    await world.finish("issue", issue(a));
-    expect(certificates().forName(SHOP)!.serial).not.toBe(serial);
-    const { tasks } = await replace();
-    expect(tasks.filter(({ kind }) => kind.startsWith("earlier-"))).toMatchObject([
-      { text: expect.stringMatching(/every earlier certificate .* Certificate Transparency logs/), subjects: [SHOP] },
-      { text: expect.stringMatching(/DNS credentials and your own certificates that you have replaced or removed/) },
-    ]);
   });
 
   it("creates no secret while a host still trusts the stolen CA, and continues when that host is back", async () => {
@@ -219,7 +231,13 @@ describe("the replacement after a theft", () => {
     await lose(c);
     const first = await replace();
     expect(first.isFinished).toBe(false);
-    expect(states(first)).toEqual({ "cluster-ca": "blocked", "acme-account": "waiting", "private-ca": "waiting", certificates: "waiting" });
+    expect(states(first)).toEqual({
+      "cluster-ca": "blocked",
+      "acme-account": "waiting",
+      "private-ca": "waiting",
+      certificates: "waiting",
+      revocation: "waiting",
+    });
     expect(first.steps[0]!.details).toEqual([expect.stringContaining(`weft node rm --force ${c.name}`)]);
     expect(keysIn((await backup()).rows, stolen.authorityKey)).toEqual(keysIn(stolen.rows, stolen.authorityKey));
     const rotated = fingerprint();
@@ -237,11 +255,11 @@ describe("the replacement after a theft", () => {
     refusal = `HTTP 429 urn:ietf:params:acme:error:rateLimited - too many certificates, retry after ${allowedAt}`;
     const first = await replace();
     expect(first.isFinished).toBe(false);
-    expect(first.steps.at(-1)).toMatchObject({
+    expect(first.steps.at(-2)).toMatchObject({
       state: "blocked",
       details: [expect.stringContaining("too many"), expect.stringContaining("rate limits")],
     });
-    expect(subjects(first, "revoke")).toBeUndefined();
+    expect([revoked, subjects(first, "revoke")]).toEqual([[], undefined]);
     expect(certificates().forName(SHOP)!.serial).toBe(serial);
     const root = certificates().publicPart("authority");
     refusal = null;
@@ -296,23 +314,159 @@ describe("the replacement after a theft", () => {
     await expectUseless(stolen);
   });
 
-  it.each([0, 1, 2, 3, 4, 5, 6, 7])("is finished by the next command if the leader dies after change %i of the rows", async (changes) => {
-    const stolen = await backup();
-    let seen = 0;
-    const died = new Promise<void>((resolve) => {
-      rowsOf(a).follow(() => {
-        if (seen++ !== changes) return;
-        a.crash();
-        resolve();
+  it.each([0, 1, 2, 3, 4, 5, 6, 7, 8])(
+    "is finished by the next command if the leader dies after change %i of the rows",
+    async (changes) => {
+      const { serial } = certificates().forName(SHOP)!;
+      const stolen = await backup();
+      let seen = 0;
+      const died = new Promise<void>((resolve) => {
+        rowsOf(a).follow(() => {
+          if (seen++ !== changes) return;
+          a.crash();
+          resolve();
+        });
       });
-    });
-    follow(a).catch(() => {});
-    await world.finish("crash", died);
-    await restart(a);
-    // An order that has died with its issuer is repeated after this time.
-    await world.time.pass(ORDER_MS);
+      follow(a).catch(() => {});
+      await world.finish("crash", died);
+      await restart(a);
+      // An order that has died with its issuer is repeated after this time.
+      await world.time.pass(ORDER_MS);
+      expect((await replace()).isFinished).toBe(true);
+      await expectUseless(stolen);
+      expect(revoked).toContain(serial);
+    },
+  );
+});
+
+describe("the revocation", () => {
+  const serialOf = (name = SHOP): string => certificates().forName(name)!.serial;
+  const warnings = (host = a): string[] => sentences(replacementOn(host).warnings());
+  const inBackground = (replacement: Replacement): Promise<void> =>
+    world.finish("revoke", replacement.revoker.work(new AbortController().signal));
+
+  async function renewAll(): Promise<void> {
+    await world.finish("renew", certificates().commit(renew(certificates(), null, new Set([SHOP, WIKI])).changes));
+    await world.finish("issue", issue(a));
+  }
+
+  it("covers earlier certificates and removed domains, but no private, own or new certificate", async () => {
+    await world.finish("issue", issue(a, [SHOP, WIKI, "forgotten.example.com"]));
+    const old = [serialOf(), serialOf("forgotten.example.com")];
+    await renewAll();
+    await inBackground(replacementOn(a));
+    expect(revoked).toEqual([]);
+    await world.finish("issue", issue(a, [SHOP, WIKI, "gone.example.com"]));
+    old.push(serialOf(), serialOf("gone.example.com"));
+    await world.finish(
+      "store",
+      rowsOf(a).change(storeOwn(certificates(), issueForSite(PUBLIC_CA, "own.example.com", world.time.nowMs), "").changes),
+    );
+    const result = await replace();
+    expect(revoked.toSorted()).toEqual(old.sort());
+    expect(result).toMatchObject({ isFinished: true });
+    expect(result.steps.at(-1)).toMatchObject({ kind: "revocation", text: "4 old certificates" });
+    expect([earlierIn(rowsOf(a)), rowsOf(a).list("secret/earlier/").size, warnings()]).toEqual([[], 0, []]);
+  });
+
+  it("leaves out an earlier certificate that has expired, and deletes its key", async () => {
+    const pair = issueForSite(PUBLIC_CA, SHOP, 0);
+    const expired = { ...described(SHOP, DIRECTORY, pair.certificate, ""), notAfter: new Date(world.time.nowMs - 1).toISOString() };
+    await world.finish("store", certificates().commit(certificates().put(expired, pair)));
+    await renewAll();
     expect((await replace()).isFinished).toBe(true);
-    await expectUseless(stolen);
+    expect(revoked).toHaveLength(2);
+    expect(revoked).not.toContain(expired.serial);
+    expect(rowsOf(a).list("secret/earlier/").size).toBe(0);
+  });
+
+  it("says how to find the certificates before one that version 0.7.0 has stored", async () => {
+    const pair = issueForSite(PUBLIC_CA, SHOP, world.time.nowMs);
+    await world.finish("store", certificates().commit(certificates().put(described(SHOP, DIRECTORY, pair.certificate, ""), pair)));
+    await renewAll();
+    expect(subjects(await replace(), "earlier-certificates")).toEqual([SHOP]);
+  });
+
+  it("waits for a front door that still shows the certificate, also while that is down", async () => {
+    const serial = serialOf();
+    stale[c.name] = [serial];
+    expect((await replace()).steps.at(-1)).toMatchObject({ details: [expect.stringContaining(`host ${c.name} may still show`)] });
+    await lose(c);
+    stale = {};
+    expect((await replace()).steps.at(-1)).toMatchObject({ state: "blocked", details: [expect.stringContaining(`--force ${c.name}`)] });
+    expect(revoked).toEqual([]);
+    await world.finish("remove", a.cluster!.removeNode(c.nodeId, true));
+    expect((await replace()).isFinished).toBe(true);
+    expect(revoked).toEqual([serial]);
+  });
+
+  it("waits for a front door of version 0.7.0, but not for another such worker", async () => {
+    for (const host of [b, c]) {
+      host.features = FEATURES.filter(({ name }) => name !== REVOCATION);
+      await restart(host);
+    }
+    const details = [`host ${b.name} can't tell which certificates it shows: upgrade Weft there`];
+    expect((await replace()).steps.at(-1)).toMatchObject({ state: "blocked", details });
+    expect(revoked).toEqual([]);
+    b.features = FEATURES;
+    await restart(b);
+    expect((await replace()).isFinished).toBe(true);
+  });
+
+  it("is retried after a crash without a command, with growing pauses, and managers warn until the command has finished", async () => {
+    const serial = serialOf();
+    let attempts = 0;
+    revoke = () => Promise.reject(new Error(`no route ${++attempts}`));
+    expect((await replace()).steps.at(-1)).toMatchObject({ state: "blocked", details: [expect.stringContaining("no route")] });
+    a.crash();
+    await restart(a);
+    const replacement = replacementOn(a);
+    attempts = 0;
+    for (let second = 0; second < 30; second++) {
+      await inBackground(replacement);
+      await world.time.pass(1000);
+    }
+    expect(attempts).toBe(3);
+    expect(sentences(replacement.warnings())).toEqual([expect.stringMatching(/yet to revoke 1 old certificate .*no route 3/)]);
+    expect([warnings(b).length, warnings(c).length]).toEqual([1, 0]);
+    revoke = revokeAtCa;
+    await world.time.pass(SETTLED_MS);
+    await inBackground(replacement);
+    expect(revoked).toEqual([serial]);
+    await expectRemedy(
+      "theft-unfinished",
+      () => replacement.warnings(),
+      () => replace(),
+    );
+    expect(orders).toBe(1);
+  });
+
+  it("isn't held up by one certificate that keeps failing", async () => {
+    await renewAll();
+    let first: string | undefined;
+    revoke = (directory, pair, signal) => {
+      first ??= pair.key;
+      return pair.key === first ? Promise.reject(new Error("status 500")) : revokeAtCa(directory, pair, signal);
+    };
+    expect((await replace()).isFinished).toBe(false);
+    expect(revoked).toHaveLength(1);
+  });
+
+  it("gives the user what the CA refuses, and the next replacement tries that again", async () => {
+    const serial = serialOf();
+    revoke = async () => "No such certificate";
+    const first = await replace();
+    expect([first.isFinished, states(first).revocation]).toEqual([true, undefined]);
+    expect(subjects(first, "revoke")).toEqual([expect.stringMatching(`${SHOP}: serial ${serial}, .*No such certificate`)]);
+    revoke = revokeAtCa;
+    expect(subjects(await replace(), "revoke")).toBeUndefined();
+    expect(revoked).toContain(serial);
+  });
+
+  it("isn't the step that the warning names while the CA's rotation waits for a host", async () => {
+    await lose(c);
+    await replace();
+    expect(warnings()).toEqual([expect.stringMatching(`yet to replace the cluster's CA.*host ${c.name} \\(`)]);
   });
 });
 

@@ -1,8 +1,9 @@
 // A host's own rows have copies of the cluster's keys. It replaces those that the cluster lists as stolen, and no others.
 import { beforeEach, expect, it } from "vitest";
-import { Certificates, describe } from "../../../../src/doors/certificates/rows.ts";
-import { addStolen, replaceStolenCopies } from "../../../../src/doors/certificates/stolen.ts";
+import { Certificates, describe, type Held } from "../../../../src/doors/certificates/rows.ts";
+import { addStolen, listId, replaceStolenCopies, shortSerial, stolenIn, stolenUse } from "../../../../src/doors/certificates/stolen.ts";
 import { HostRows } from "../../../../src/doors/host-rows.ts";
+import type { Json } from "../../../../src/store/store.ts";
 import { authorityId } from "../../../../src/trust/authority.ts";
 import { createSiteAuthority, issueForSite } from "../../../../src/trust/site-authority.ts";
 import { MemoryStore } from "../../../support/fakes/memory-store.ts";
@@ -61,4 +62,15 @@ it("drops the account and the root on a former manager, which can't read the new
     expect(local().publicPart(which)).toBeNull();
     expect(local().keyOf(which)).toBeNull();
   }
+});
+
+it("reports the stolen certificates that its doors show or that it holds, and nothing while it doesn't know what they show", async () => {
+  const copied = local().forName("copied.example.com")!;
+  const [shown, idle] = ["AAAA000000000001", "AAAA000000000002"].map((serial) => ({ ...copied, serial })) as [Held, Held];
+  await cluster.change([addStolen(cluster, { certificates: [copied, shown, idle] }, NOW_MS)]);
+  expect(stolenUse(own, cluster, () => [])).toBeUndefined();
+  await cluster.change([{ key: `certificate/earlier/${idle.serial}`, before: null, after: idle as Json }]);
+  expect(stolenUse(own, cluster, () => null)).toBeUndefined();
+  const used = [copied.serial, shown.serial].map(shortSerial);
+  expect(stolenUse(own, cluster, () => [shown.serial, "BBBB"])).toEqual({ list: listId(stolenIn(cluster)), used });
 });
