@@ -33,17 +33,17 @@ services:
       - --certificatesresolvers.ca.acme.storage=/data/acme.json
       - --certificatesresolvers.ca.acme.httpchallenge.entrypoint=web
     environment: { LEGO_CA_CERTIFICATES: /data/ca.pem }
-    ports: ["80:80", "443:443"]
+    ports: ["0.0.0.0:80:80", "0.0.0.0:443:443"]
     volumes: ["/run/docker.sock:/var/run/docker.sock", "./data:/data"]
     networks: [proxy]
 networks:
   proxy: { external: true }
 `;
 
-/** It logs and returns the address that its proxy has reported. */
+/** It logs and returns the address that its proxy has reported. A user's name takes its place in the answer. */
 const APP = `#!/bin/sh
 echo "$HTTP_X_FORWARDED_FOR" >> /tmp/visitors
-printf 'Content-Type: text/plain\\r\\n\\r\\n%s' "$HTTP_X_FORWARDED_FOR"
+printf 'Content-Type: text/plain\\r\\n\\r\\n%s' "\${HTTP_X_WEBAUTH_USER:-$HTTP_X_FORWARDED_FOR}"
 `;
 const appWith = (rest: string): string => `
 services:
@@ -156,6 +156,7 @@ it("gives a moved site the visitor's address, beside the sites that haven't move
 it("believes no other container that names a visitor", async () => {
   await up("api", behindWeft("api.example.com"));
   await expect.poll(() => visit(STRANGER, "api", ...forging(LAN)), STARTING).toBe(`${STRANGER} 200`);
+  expect(await visit(STRANGER, "api", "-H", "X-Webauth-User: admin")).toBe(`${STRANGER} 200`);
   const headers = ["Host: api.example.com", "X-Forwarded-Proto: https", `X-Forwarded-For: ${LAN}`].map((one) => `--header '${one}'`);
   const request = `wget -T 5 -qO- ${headers.join(" ")} http://${host.address}:8880/cgi-bin/app`;
   const seen = await host.must(`docker run --rm --network traefik_front busybox ${request}`);
