@@ -1,8 +1,10 @@
 // Who may visit a site, by address. A visitor can ask any door for any name, whatever DNS says, so a name alone keeps nobody out.
+
 import type { LimitedCaller } from "../../controller/plan/site-callers.ts";
-import { addressBits, addressRange, tryParseAddress } from "../../net/address.ts";
-import { containsPrefix, formatPrefix, type Prefix, parsePrefix, prefixOf, tryParsePrefix } from "../../net/prefix.ts";
+import { addressBits, addressRange } from "../../net/address.ts";
+import { containsPrefix, formatPrefix, parsePrefix } from "../../net/prefix.ts";
 import { LOCAL_VISITORS } from "../../records/doors.ts";
+import { prefixesIn } from "../../records/private-visitors.ts";
 import type { Json } from "../../store/store.ts";
 import { answer, type Route, subroute } from "../caddy-json.ts";
 import { hiddenRefusal, hostRefusal, isHidden } from "./hidden-clients.ts";
@@ -10,51 +12,13 @@ import { FROM_PROGRAM } from "./host-programs.ts";
 import { FROM_STAND_IN } from "./stand-ins.ts";
 import { hasStateFile, stateText } from "./state-files.ts";
 
-/** RFC 1918, RFC 6598 (which Tailscale uses) and RFC 4193, with loopback and link-local addresses. */
-const PRIVATE = [
-  ...["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16"],
-  ...["fc00::/7", "::1/128", "fe80::/10"],
-].map((text) => parsePrefix(text));
-/** No LAN is larger, whatever a host reports. */
-const LAN_LENGTH_MIN = { 4: 8, 6: 48 };
-
-export interface LocalSubnets {
-  /** The subnets that the hosts are attached to. */
-  readonly attached: readonly string[];
-  /** Addresses and subnets that count in any case: those of the hosts, and of the door's networks. */
-  readonly own: readonly string[];
-}
-
-function read(text: string): Prefix[] {
-  const address = tryParseAddress(text);
-  const prefix = address === null ? tryParsePrefix(text) : prefixOf(address, addressBits(address.family));
-  return prefix === null ? [] : [prefix];
-}
-
-/** Returns the addresses and subnets among the words of a setting. */
-export const prefixesIn = (words: readonly string[]): Prefix[] => words.flatMap(read);
-
-/** LANs have public IPv6 addresses. A public IPv4 subnet usually belongs to a hoster, and has its other customers. */
-const isLan = (subnet: Prefix): boolean =>
-  subnet.length >= LAN_LENGTH_MIN[subnet.family] && (subnet.family === 6 || addressRange(subnet) !== "unicast");
-
-/**
- * The subnets that may visit private names. `words`: the setting `door.private`. Subnets within others are left out, so that a new
- * temporary address or another engine's bridge doesn't reload the door.
- */
-export function privateVisitors(words: readonly string[], { attached, own }: LocalSubnets): string[] {
-  const local = words.includes(LOCAL_VISITORS) ? [...PRIVATE, ...attached.flatMap(read).filter(isLan), ...own.flatMap(read)] : [];
-  const kept: Prefix[] = [];
-  for (const one of [...local, ...words.flatMap(read)].sort((a, b) => a.length - b.length))
-    if (!kept.some((outer) => containsPrefix(outer, one))) kept.push(one);
-  return kept.map(formatPrefix).sort();
-}
+export { type LocalSubnets, prefixesIn, privateVisitors } from "../../records/private-visitors.ts";
 
 const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
 
 /** Reports whether the words of a setting or of `from=` have a loopback address, which stands for the host's own programs. */
 export const hasLoopback = (words: readonly string[]): boolean =>
-  words.flatMap(read).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
+  prefixesIn(words).some((prefix) => addressRange(prefix) === "loopback" || containsPrefix(prefix, LOOPBACK[prefix.family]));
 
 const firstOf = (...routes: readonly Route[]): Json => subroute(routes);
 
@@ -142,8 +106,7 @@ const OF_OTHER_NETWORK =
 
 /** Returns the entries of `door.private` that single out these subnets or parts of them. Wider ones, such as 10.0.0.0/8, mean a LAN. */
 export const listedWithin = (subnets: readonly string[], words: readonly string[]): string[] =>
-  words
-    .flatMap(read)
+  prefixesIn(words)
     .filter((one) => subnets.some((subnet) => containsPrefix(parsePrefix(subnet), one)))
     .map(formatPrefix);
 
