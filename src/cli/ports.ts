@@ -127,6 +127,8 @@ export function register(program: Command, host: CliRun): void {
       for (const { key, HostIp, HostPort } of found) {
         session.print(`${port === undefined ? `${key} -> ` : ""}${bracketed(HostIp)}:${HostPort}\n`);
       }
+      // Scripts read the list, so these go to stderr.
+      for (const { code, message } of sandbox!.diagnostics) if (code === "port-restricted") session.report(`note: ${message}`);
     },
   });
 }

@@ -246,6 +246,10 @@ const member = row({
     .exactOptional(),
   /** Absent: it isn't a laptop's. See records/laptops.ts. */
   laptop: row({ user: z.string(), since: z.string() }).exactOptional(),
+  /** Set if it was created under 0.8.0 or later, so that its service's domains restrict the service's published ports. */
+  restrictsPorts: z.literal(true).exactOptional(),
+  /** Set if its label `weft.domain` can't be read, which closes those ports. */
+  hasUnreadableDomain: z.literal(true).exactOptional(),
 });
 
 const endpoint = row({

@@ -58,12 +58,22 @@ export class Containers {
   readonly #host: CnmController["containers"];
   readonly #log: Logger;
   readonly #created: (sandbox: SandboxRecord) => void;
+  readonly #getsLabels: (wanted: Attachment) => boolean;
   /** An engine that gives up may ask to remove a container that is still starting. */
   readonly #locks = new KeyedLocks();
 
-  /** `created` is called for each new sandbox, before it joins a service. */
-  constructor(host: CnmController["containers"], log: Logger, created: (sandbox: SandboxRecord) => void = () => {}) {
+  /**
+   * `created` is called for each new sandbox, before it joins a service. `getsLabels` reports whether it then asks for the container's
+   * labels, which may restrict its ports.
+   */
+  constructor(
+    host: CnmController["containers"],
+    log: Logger,
+    created: (sandbox: SandboxRecord) => void = () => {},
+    getsLabels: (wanted: Attachment) => boolean = () => false,
+  ) {
     this.#created = created;
+    this.#getsLabels = getsLabels;
     this.#host = host;
     this.#log = log;
   }
@@ -114,7 +124,7 @@ export class Containers {
 
   async #create(wanted: Attachment): Promise<SandboxView> {
     const { namespacePath, publish, hostname, labels, dns, isUnnamed = false } = wanted;
-    const container = { ...wanted.container, isUnnamed };
+    const container = { ...wanted.container, isUnnamed, awaitsLabels: publish.length > 0 && this.#getsLabels(wanted) };
     const id = shortId(container.id);
     const name = wanted.name.slice(0, NAME_MAX) || id;
     const create = (name: string, aliases: readonly string[]): Promise<SandboxView> =>

@@ -60,8 +60,16 @@ export class PodmanSleeper extends EngineSleeper {
 
   /** Call this for a new sandbox, without making podman wait for it. Does nothing without podman's API, or for others' containers. */
   async applyLabels(sandbox: SandboxRecord): Promise<void> {
-    if (this.#absence() !== null || isPod(sandbox)) return;
-    await applyPodmanLabels(this.#api, this.#host.containers, sandbox, () => this.prepare(sandbox)).catch(ifUnknown);
+    const { containers } = this.#host;
+    if (this.getsLabels(sandbox)) await applyPodmanLabels(this.#api, containers, sandbox, () => this.prepare(sandbox)).catch(ifUnknown);
+    // No labels will come, so its ports stop waiting for them.
+    const waiting = containers.list().find(({ id, awaitsLabels }) => id === sandbox.id && awaitsLabels);
+    if (waiting !== undefined) await containers.label(waiting.id, waiting.labels);
+  }
+
+  /** Reports whether podman's API may have more labels of this container. */
+  getsLabels(container: Pick<SandboxRecord, "labels">): boolean {
+    return this.#absence() === null && !isPod(container);
   }
 
   /** Call this from time to time. Forgets containers that have ended, and wakes those that an earlier version shouldn't have stopped. */

@@ -58,7 +58,7 @@ export class CniServer {
         labelAgain.cause();
       });
     };
-    const containers = new Containers(host.containers, log, created);
+    const containers = new Containers(host.containers, log, created, (wanted) => sleeper.getsLabels(wanted));
     const networks = new Networks(host);
     const cni = new CniPlugin(host.containers, containers, networks, pods);
     const netavark = new NetavarkPlugin(containers, networks);

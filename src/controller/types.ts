@@ -176,7 +176,7 @@ export interface CreateSandboxRequest {
   /** Who may connect to it, likewise. Absent: everybody. */
   ingress?: string[];
   /** The container that owns the namespace. `isUnnamed`: its labels follow, and until then policies close it. */
-  container?: { engine: Engine; id: string; isUnnamed?: boolean };
+  container?: { engine: Engine; id: string; isUnnamed?: boolean; awaitsLabels?: boolean };
   /**
    * Asks for a virtual machine. `ownerUid`: the user who runs it; absent: root. `mtuBytes`: what its NICs support. `taps`: whether
    * these are TAPs on the host instead of sockets.

@@ -190,9 +190,12 @@ export class DockerDriver {
     else if (ports.length > 0) return {};
     const network = await networks.find(NetworkID);
     const binding = networks.defaultBinding(network);
-    const specs = wanted
-      .map(portSpec)
-      .map((spec) => ({ ...spec, hostAddress: spec.hostAddress ?? binding, isOfDocker: !record.hasGateway }));
+    const specs = wanted.map(portSpec).map((spec) => ({
+      ...spec,
+      hostAddress: spec.hostAddress ?? binding,
+      isDefaultAddress: spec.hostAddress === null,
+      isOfDocker: !record.hasGateway,
+    }));
     // If its last run ended while the daemon was down, that may still have the ports.
     await this.removeEnded();
     await host.containers.publish(id, specs, network.id);

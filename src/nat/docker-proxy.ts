@@ -71,10 +71,14 @@ const REWRITTEN = [
   ),
 ];
 
+/** The rules that refuse a client on the prerouting hook. */
+export const refusalRules = (linux: number): string[] =>
+  linux < EARLY_REJECT ? ["drop"] : ["meta l4proto 6 reject with tcp reset", "reject"];
+
 export function proxyChains({ stubs, unproxied, isStrict }: Plan, linux: number): string[] {
   const ofStubs = isStrict ? REWRITTEN : TRANSLATED;
   const ofPorts = [
-    ...chain("refused", linux < EARLY_REJECT ? ["drop"] : ["meta l4proto 6 reject with tcp reset", "reject"]),
+    ...chain("refused", refusalRules(linux)),
     ...chain(
       "unproxied",
       [

@@ -4,6 +4,7 @@
 // The chains are followed for a new connection from a gateway's interface to an outside address, and on routed networks also for one from
 // another host (blocked-traffic.ts). iptables is also asked about each published port (closed-ports.ts). Nothing is changed here: the
 // warning contains the command that opens the firewall, in the language of the program that configured it.
+
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
@@ -12,6 +13,7 @@ import { type Drop, dropOf } from "./blocked-traffic.ts";
 import { defaultInterfaces } from "./callers.ts";
 import { difference } from "./change-set.ts";
 import { closedPorts, closedProxiedPorts } from "./closed-ports.ts";
+import { forOthers } from "./gates.ts";
 import type { FilterTable, Variant } from "./iptables.ts";
 import type { Nft } from "./nft.ts";
 import { isForwarded } from "./rules.ts";
@@ -22,7 +24,7 @@ import type { BaseChain } from "./walker/rule.ts";
 import { UNLESS_UNDERSTOOD } from "./walker/walk.ts";
 
 /** What is checked of a plan. */
-type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publications" | "proxied" | "dockerGateways">>;
+type Checked = Pick<NatPlan, "networks" | "near"> & Partial<Pick<NatPlan, "publications" | "proxied" | "gates" | "dockerGateways">>;
 
 const CHECK_PAUSE_MS = 500;
 /** A script may request the daemon's state all the time. */
@@ -77,7 +79,7 @@ export class ForeignRules {
   }
 
   async #check(plan: Checked): Promise<void> {
-    const { networks, near = [], publications = [], proxied = [] } = plan;
+    const { networks, near = [], publications = [], proxied = [], gates = [] } = plan;
     const last = this.#checked ?? { networks: [] };
     const isFresh = this.#clock.monotonicMs() - this.#seenMs < FRESH_MS;
     const generation = networks.length === 0 ? null : isFresh ? this.#generation : await this.#nft.generation();
@@ -86,6 +88,7 @@ export class ForeignRules {
       difference(last.near ?? [], near),
       difference(last.publications ?? [], publications),
       difference(last.proxied ?? [], proxied),
+      difference(last.gates ?? [], gates),
     ];
     const isSame = networks.length === 0 || (generation !== null && generation === this.#generation);
     if (this.#checked !== null && changes.every(({ gone, come }) => gone.length + come.length === 0) && isSame) return;
@@ -99,11 +102,11 @@ export class ForeignRules {
       return [];
     };
     const ofNetworks = await foreignBlocks(networks, firewalls, this.#awaited, near, shut, plan.dockerGateways).catch(failed);
-    const ofFirewalld = networks.length === 0 ? [] : await strictlyClosed(publications, listed).catch(failed);
+    const ofFirewalld = networks.length === 0 ? [] : await strictlyClosed(forOthers(publications, gates), listed).catch(failed);
     const uplinks = publications.length === 0 || this.#tables.size === 0 ? [] : await defaultInterfaces();
     const ofIptables = [
-      ...(await closedPorts(networks, publications, this.#tables, uplinks)),
-      ...(await closedProxiedPorts(proxied, this.#tables)),
+      ...(await closedPorts(networks, forOthers(publications, gates), this.#tables, uplinks)),
+      ...(await closedProxiedPorts(forOthers(proxied, gates), this.#tables)),
     ];
     this.blocked = [...ofNetworks, ...ofIptables, ...ofFirewalld];
     this.shut = shut;

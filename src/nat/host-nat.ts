@@ -465,7 +465,7 @@ export class KernelNat implements HostNat {
       this.#whyNoRules = owner;
       return;
     }
-    for (const { hostAddress, hostPort, protocol, reason } of this.#ports.follow(plan.publications, plan.relays)) {
+    for (const { hostAddress, hostPort, protocol, reason } of this.#ports.follow(plan.publications, plan.relays, plan.gates)) {
       const fields = { hostAddress, hostPort, protocol, reason };
       this.#log("warn", "cannot reserve a published port: if a program on the host uses it, that program receives nothing", fields);
     }

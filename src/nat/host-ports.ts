@@ -6,7 +6,9 @@
 // Held sockets receive no traffic, because the rules redirect it earlier, even for loopback addresses. The exception is IPv6 ports of a
 // sandbox that only has IPv4, which rules can't translate. Their sockets relay the traffic, and every port of a range has one. Link-local
 // clients are relayed too (link-local.ts). The addon owns all of these sockets (native/src/relay), and relays in a separate thread.
+
 import { readdirSync, readlinkSync } from "node:fs";
+import { isDeepStrictEqual } from "node:util";
 import { addressInUse, exhausted, unavailable, WeftError } from "../base/errors.ts";
 import { readText } from "../base/read-text.ts";
 import { someOf } from "../base/text.ts";
@@ -18,10 +20,11 @@ import { ANYWHERE, bracketed, isIpv6 } from "../net/text.ts";
 import type { Native } from "../ports/native.ts";
 import { descriptorLimit } from "../system/limits.ts";
 import { difference } from "./change-set.ts";
+import { commonSubnets, gatesAt } from "./gates.ts";
 import { LINK_LOCAL } from "./link-local.ts";
 import { byProgram, sockets } from "./listeners.ts";
 import { translates } from "./rules.ts";
-import type { HostPort, Publication, RelayedPorts, SandboxAddress } from "./types.ts";
+import type { Gate, HostPort, Publication, RelayedPorts, SandboxAddress } from "./types.ts";
 
 export type PortHolder = Pick<Native, "holdPort" | "leadPort" | "releasePort" | "limitRelays">;
 
@@ -73,6 +76,8 @@ export class HostPorts {
   readonly #lost = new Set<string>();
   /** Those of them that another program has. */
   readonly #taken = new Set<string>();
+  /** Relays apply them too, because they start before the rules are set. */
+  #gates: readonly Gate[] = [];
   #lastEphemeral = 0;
 
   /**
@@ -129,11 +134,11 @@ export class HostPorts {
    * Holds exactly these ports, and starts relays where they are needed. Returns the ports that can't be held and weren't returned by an
    * earlier call.
    */
-  follow(publications: readonly Publication[], relays: readonly RelayedPorts[]): Lost[] {
+  follow(publications: readonly Publication[], relays: readonly RelayedPorts[], gates: readonly Gate[] = []): Lost[] {
     const published = difference(this.#followed.publications, publications);
     const relayed = difference(this.#followed.relays, relays);
     this.#followed = { publications, relays };
-    const changed = new Set([...this.#unsettled, ...this.#lost]);
+    const changed = new Set([...this.#unsettled, ...this.#lost, ...this.#followGates(gates)]);
     for (const { port } of [...published.gone.flatMap(this.#wantedOf), ...relayed.gone.flatMap(singly)]) {
       this.#wanted.delete(keyOf(port));
       changed.add(keyOf(port));
@@ -155,6 +160,15 @@ export class HostPorts {
     });
     this.#unsettled.clear();
     return lost;
+  }
+
+  /** Returns the keys of the ports whose gates have changed. */
+  #followGates(gates: readonly Gate[]): string[] {
+    const before = this.#gates;
+    this.#gates = gates;
+    if (isDeepStrictEqual(before, gates)) return [];
+    const changed = [...this.#held].filter(([, { port }]) => !isDeepStrictEqual(gatesAt(before, port), gatesAt(gates, port)));
+    return changed.map(([key]) => key);
   }
 
   /** Warns of the published ports that a program has taken while no daemon held them. */
@@ -180,7 +194,9 @@ export class HostPorts {
     try {
       if (!this.#held.has(key)) this.#hold(port);
       const kept = addresses.map(({ address }) => address);
-      this.#native.leadPort(this.#held.get(key)!.handle, place?.address ?? null, place?.port ?? 0, kept, admitted);
+      const lists = [...(admitted === undefined ? [] : [admitted]), ...gatesAt(this.#gates, port).map((gate) => gate.admitted)];
+      const clients = lists.length === 0 ? undefined : lists.reduce(commonSubnets);
+      this.#native.leadPort(this.#held.get(key)!.handle, place?.address ?? null, place?.port ?? 0, kept, clients);
       this.#lost.delete(key);
       return [];
     } catch (error) {

@@ -7,6 +7,7 @@
 //   tunnels      postrouting: traffic that may not pass through this host; see guards.ts
 //   arrivals     prerouting: VXLAN with a forged source; see guests.ts
 //   stubs        output: leads docker-proxy to containers; see docker-proxy.ts
+//   gates        prerouting: refuses the clients that a published port doesn't admit; see gates.ts
 //   isolated     forward: keeps containers out of Docker's bridges; see other-networks.ts
 //   prerouting   rewrites the destination of packets to published ports of the host's addresses
 //   output       the same for the host's own programs
@@ -31,6 +32,7 @@ import { compareText } from "../base/text.ts";
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { proxyChains, proxySets } from "./docker-proxy.ts";
+import { gateChains } from "./gates.ts";
 import { guardChains, guardSets, sharedSets } from "./guards.ts";
 import { guestChains, guestSets } from "./guests.ts";
 import { callerChains, callerSets, keptSources } from "./kept-callers.ts";
@@ -350,6 +352,7 @@ function chains(plan: NatPlan, opened: Opened, linux: number): string[] {
     ...callerChains(plan),
     ...stationChains(plan),
     ...proxyChains(plan, linux),
+    ...gateChains(plan, linux),
     ...isolationChains(plan),
     ...chain(
       "published",

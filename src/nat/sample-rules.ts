@@ -42,6 +42,10 @@ export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
   dockerSources: [{ interfaceName, address }],
   stubs: [{ address: "172.18.0.2", target: address }],
   unproxied: [port],
+  gates: [
+    { address: "0.0.0.0", port: 8080, count: 1, admitted: ["10.0.0.0/8", "192.168.0.0/16"] },
+    { address: "fd00:4::2", port: 80, count: 2, admitted: [], isPending: true },
+  ],
   proxied: [],
   stations: [{ parent: "eth0", address: "192.0.2.3" }],
   departures: [{ from: address, as: host }],

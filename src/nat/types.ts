@@ -122,6 +122,18 @@ export interface RelayedPorts extends HostPort {
   readonly admitted?: readonly string[];
 }
 
+/** `count` TCP ports that only admit some clients (gates.ts). */
+export interface Gate {
+  /** As in `HostPort`, or a sandbox's own address in routed mode. */
+  readonly address: string;
+  readonly port: number;
+  readonly count: number;
+  /** The clients' subnets, in both families. The host's own programs always pass. */
+  readonly admitted: readonly string[];
+  /** Set if others may be admitted in a moment. Their new connections are dropped, so that TCP retries them. */
+  readonly isPending?: true;
+}
+
 /** An address of a sandbox on this host, on a network that other hosts' sandboxes share. */
 export interface OwnAddress {
   readonly address: string;
@@ -196,6 +208,8 @@ export interface NatPlan {
   readonly dockerSources?: readonly DockerSource[];
   /** Absent: there are none. */
   readonly stubs?: readonly Stub[];
+  /** Absent: there are none. */
+  readonly gates?: readonly Gate[];
   /** Ports of Docker that only this host's programs may use. Absent: there are none. */
   readonly unproxied?: readonly HostPort[];
   /** The ports at which only docker-proxy serves containers. They need no rules, but INPUT may close them. */

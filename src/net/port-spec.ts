@@ -42,6 +42,8 @@ export interface PortSpec {
   readonly hostMode?: boolean;
   /** Whether the container's engine binds the host ports as well. */
   readonly isShared?: boolean;
+  /** Whether `hostAddress` is a default, which the user hasn't named. */
+  readonly isDefaultAddress?: boolean;
   /** Whether Docker's bridge would open them past the host's firewall. */
   readonly isOfDocker?: boolean;
 }

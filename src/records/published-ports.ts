@@ -26,7 +26,7 @@ export const textOf = (port: PublishedPort): string =>
   `${port.hostAddress === null ? "" : `${bracketed(port.hostAddress)}:`}${hostRange(port)}`;
 
 /** The request that publishes exactly these ports. */
-export function specOf({ protocol, hostAddress, hostPort, port, count, hostMode }: PublishedPort): PortSpec {
+export function specOf({ protocol, hostAddress, hostPort, port, count, hostMode, isDefaultAddress }: PublishedPort): PortSpec {
   const range = (first: number): PortRange => ({ first, last: first + count - 1 });
   return {
     protocol,
@@ -34,5 +34,6 @@ export function specOf({ protocol, hostAddress, hostPort, port, count, hostMode 
     hostPorts: hostPort === NO_PORT ? null : range(hostPort),
     ports: range(port),
     ...(hostMode && { hostMode }),
+    ...(isDefaultAddress && { isDefaultAddress }),
   };
 }

@@ -218,6 +218,7 @@ const storedSandbox = z.object({
     .exactOptional(),
   formerServices: z.array(z.object({ name: z.string(), hasItsData: z.boolean() })).exactOptional(),
   isUnnamed: z.literal(true).exactOptional(),
+  awaitsLabels: z.literal(true).exactOptional(),
   isProvisional: z.literal(true).exactOptional(),
   container: z.object({ id: z.string(), inode: z.number().int(), boot: z.string() }).exactOptional(),
   egress: z.array(z.string()).exactOptional(),
@@ -253,6 +254,7 @@ const storedSandbox = z.object({
       }),
     )
     .exactOptional(),
+  foreignPorts: publishedPorts.exactOptional(),
   stubAddress: address.exactOptional(),
   leavesLikeDocker: z.literal(true).exactOptional(),
 });

@@ -225,6 +225,8 @@ export interface SandboxRecord {
   readonly engine?: Engine;
   /** Set until the engine has reported its labels. Until then, Docker's containers have a temporary name. */
   readonly isUnnamed?: true;
+  /** Set while podman's API is asked for its labels. Until then, new clients of its published ports wait. */
+  readonly awaitsLabels?: true;
   /** Set while its service, or some of its labels or aliases, are still to follow. What policies refuse until then is dropped silently. */
   readonly isProvisional?: true;
   /** Set if the engine creates the namespace before it asks for interfaces, as CNI and podman do. */
@@ -241,6 +243,8 @@ export interface SandboxRecord {
   readonly asleep?: Asleep;
   /** A Docker container's networks that have other drivers. Absent: it has none. */
   readonly foreign?: readonly ForeignNetwork[];
+  /** The TCP ports that Docker publishes on one of those, at a default address. Absent: there are none. */
+  readonly foreignPorts?: readonly PublishedPort[];
   /** The address of a Docker container's disconnected interface on docker_gwbridge, to which docker-proxy relays clients. */
   readonly stubAddress?: string;
   /** Set if its outbound traffic passes the host's firewall as on Docker's bridge. Not on networks with `weft.gateway` or an allowlist. */
@@ -451,6 +455,8 @@ export interface PublishedPort {
   readonly isShared?: true;
   /** Set for Compose's `ports:`, which Docker's bridge would open past the host's firewall. Not on networks with `weft.gateway`. */
   readonly isOfDocker?: true;
+  /** Set if its user has named no address, so `hostAddress` is the default of its network or engine. */
+  readonly isDefaultAddress?: true;
   /** Set if Docker leads the clients to the container, so Weft can't tell them apart. */
   readonly isProxied?: true;
 }

@@ -67,8 +67,8 @@ it("serves by domain and by port, and stays awake while its own port is in use",
   const [answers, before] = await Promise.all([curl("--rate", "1/s", `${HOST_ADDRESS}:8080/hostname?[1-7]`), started()]);
   expect(answers).toBe(Array(7).fill("wiki").join("\n"));
   expect(await started()).toBe(before);
-  // The port is public, and the domain isn't.
-  expect((await host.weft("status")).match(/^warning.*/gim)).toEqual([expect.stringContaining("[domain-bypassed]")]);
+  // The name is private, so the port only admits local clients.
+  expect((await host.weft("status")).match(/^(warning|note).*/gim)).toEqual([expect.stringContaining("[port-restricted]")]);
 });
 
 it("wakes by port and by domain", async () => {

@@ -17,16 +17,18 @@ const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const NGINX = await unpackPartner("nginx", "debian12");
 const PAGE = readFileSync(join(ROOT, "docs/behind-a-proxy.md"), "utf8");
 const [LAN, STRANGER] = ["192.168.1.7", "198.51.100.7"];
+const [HOST6, LAN6, STRANGER6] = ["2001:db8:a::1", "fd00:1::7", "2001:db8:b::7"];
 const RETRIED = { timeout: 40_000, interval: 500 };
 
 let world: DockerHosts;
 let [a, b] = [] as unknown as [DockerHost, DockerHost];
 let files: string;
 
+/** nginx only writes to /dev, because a container that has stored files isn't put to sleep. */
 function configure(name: string, server: string): void {
-  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((kind) => `${kind}_temp_path /temp;`).join(" ");
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((kind) => `${kind}_temp_path /dev/temp;`).join(" ");
   const http = `http { access_log off; ${temporary} server { ${server} } }`;
-  writeFileSync(join(files, `${name}.conf`), `daemon off; master_process off; user root root; pid /pid; events {} ${http}`);
+  writeFileSync(join(files, `${name}.conf`), `daemon off; master_process off; user root root; pid /dev/pid; events {} ${http}`);
 }
 
 /** There is no registry, so containers get the program and its libraries from here. */
@@ -60,6 +62,7 @@ beforeAll(async () => {
   files = join(a.disk, "files");
   mkdirSync(files);
   configure("web", 'listen 80; return 200 "$server_port $request_uri";');
+  configure("two", 'listen 3000; listen 3001; return 200 "$server_port";');
   writeFileSync(join(files, "passwd"), "root:x:0:0::/:/bin/sh\n");
   writeFileSync(join(files, "group"), "root:x:0:\n");
   const [cert, key] = await selfSigned(files, "own", "DNS:*.example.com");
@@ -68,6 +71,15 @@ beforeAll(async () => {
   for (const address of [LAN, STRANGER]) {
     await b.machine.do(["ip", "address", "add", address, "dev", "lo"]);
     await a.machine.do(["ip", "route", "add", address, "via", b.address]);
+  }
+  const nicOf = async ({ machine, address }: DockerHost): Promise<string> =>
+    (await machine.do(["ip", "-oneline", "address", "show", "to", address])).stdout.split(/\s+/)[1]!;
+  const [nicA, nicB] = [await nicOf(a), await nicOf(b)];
+  await a.machine.do(["ip", "address", "add", `${HOST6}/64`, "dev", nicA, "nodad"]);
+  await b.machine.do(["ip", "address", "add", "2001:db8:a::2/64", "dev", nicB, "nodad"]);
+  for (const address of [LAN6, STRANGER6]) {
+    await b.machine.do(["ip", "address", "add", address, "dev", "lo"]);
+    await a.machine.do(["ip", "route", "add", address, "via", "2001:db8:a::2"]);
   }
   await a.startWeft("--set", `door.trust=${/"door.trust": (.*?)`/.exec(PAGE)![1]}`);
   await a.startDocker();
@@ -92,22 +104,90 @@ it("keeps strangers out of /admin behind the manual's tunnel, on every network",
   }
 }, 300_000);
 
-it("warns of ports: beside a restricted domain, until the file follows the advice", async () => {
-  const [site, port] = ["https://metrics.example.com", "http://metrics.example.com:9090"];
-  configure("metrics", 'listen 3000; return 200 "$server_port";');
-  const web = nginx("metrics", { "weft.domain": "metrics.example.com,from=lan" });
-  const project = new ComposeProject(a, "metrics", fileOf({ web: { ...web, ports: ["9090:3000"] } }));
+/** "200", or "refused" if the host has answered with a reset. */
+async function knock(from: string, port: number): Promise<string> {
+  const to = from.includes(":") ? `[${HOST6}]` : a.address;
+  const curl = `curl -s -m 5 --noproxy '*' -o /dev/null -w '%{http_code}' --interface ${from} 'http://${to}:${port}/'; echo " $?"`;
+  const [status, exit] = (await b.machine.do(["sh", "-c", curl])).stdout.trim().split(" ");
+  return exit === "7" ? "refused" : exit === "0" ? status! : `curl failed with ${exit}`;
+}
+const knockAll = (port: number): Promise<string[]> => Promise.all([LAN, LAN6, STRANGER, STRANGER6].map((from) => knock(from, port)));
+const fromHost = async (port: number): Promise<string> =>
+  (await a.machine.do(["curl", "-s", "-m", "5", "--noproxy", "*", `http://127.0.0.1:${port}/`])).stdout;
+const [OPEN, FOR_LAN, CLOSED] = [Array(4).fill("200"), ["200", "200", "refused", "refused"], Array(4).fill("refused")];
+const PASSWORD = `password=ann:$$2b$$04$$${"a".repeat(53)}`;
+const site = (domain: string, ...ports: string[]) => ({ ...nginx("two", { "weft.domain": domain }), ports });
+
+it("applies from= to ports: in both families, until the file follows the note", async () => {
+  const web = site("metrics.example.com,port=3000,from=lan", "9090-9091:3000-3001");
+  const project = new ComposeProject(a, "metrics", fileOf({ web }));
   await project.run("up", "-d");
-  await expect.poll(() => visit(STRANGER, port), RETRIED).toMatch(/^200 3000/);
-  await expect.poll(() => visit(LAN, site), RETRIED).toMatch(/^200 3000/);
+  await expect.poll(() => knockAll(9090), RETRIED).toEqual(FOR_LAN);
+  expect(await knockAll(9091)).toEqual(OPEN);
+  await expect.poll(() => visit(LAN, "https://metrics.example.com"), RETRIED).toMatch(/^200 3000/);
   await expectRemedy(
-    "domain-bypassed",
+    "port-restricted",
     async () => fromStatus(await a.weft("status", "--format", "json")),
     async ({ remedy }) => {
       project.write(fileOf({ web: { ...web, ...pasted(/`(.*?)`/.exec(remedy)![1]!) } }));
       await project.run("up", "-d");
     },
   );
-  await expect.poll(() => visit(LAN, site), RETRIED).toMatch(/^200 3000/);
-  expect([await visit(STRANGER, site), await visit(STRANGER, port)]).toEqual(["403", "000"]);
+  await expect.poll(() => knock(STRANGER, 9090), RETRIED).toBe("200");
+  await expect.poll(() => visit(STRANGER, "https://metrics.example.com"), RETRIED).toBe("403");
+  await project.run("down");
+}, 180_000);
+
+it("keeps the port of a site with a password to the host, however Docker publishes it", async () => {
+  const services = {
+    plain: site(`plain.example.com,${PASSWORD}`, "9101:3000"),
+    gateway: { ...site(`gateway.example.com,${PASSWORD}`, "9102:3000"), networks: ["gateway"] },
+    bound: { ...site(`bound.example.com,${PASSWORD}`, "9103:3000"), networks: ["bound"] },
+    // Its default route and its port are on Docker's bridge.
+    bridged: { ...site(`bridged.example.com,${PASSWORD}`, "9104:3000"), networks: ["inner", "bridged"] },
+    typo: site("typo.example.com,pasword=secret", "9105:3000"),
+    vpn: { ...site(`vpn.example.com,${PASSWORD}`, "9106:3000"), command: "/bin/busybox sleep 1000" },
+    sidecar: { ...nginx("two"), network_mode: "service:vpn" },
+    balanced: nginx("two", { "weft.domain": `balanced.example.com,${PASSWORD}`, "weft.publish": "9107:3000" }),
+  };
+  const networks = {
+    default: { driver: "weft" },
+    gateway: { driver: "weft", driver_opts: { "weft.gateway": "true" } },
+    bound: { driver: "weft", driver_opts: { "com.docker.network.bridge.host_binding_ipv4": a.address } },
+    inner: { driver: "weft", internal: true },
+    bridged: { driver: "bridge" },
+  };
+  const file = stringify({ version: "2.4", services, networks }, { lineWidth: 0, aliasDuplicateObjects: false });
+  const project = new ComposeProject(a, "closed", file);
+  await project.runWithin(180_000, "up", "-d");
+  for (const port of [9101, 9102, 9104, 9105, 9106, 9107]) {
+    await expect.poll(() => fromHost(port), RETRIED).toBe("3000");
+    expect([port, await knockAll(port)]).toEqual([port, CLOSED]);
+  }
+  const atAddress = ["curl", "-s", "-m", "5", "--noproxy", "*", `http://${a.address}:9103/`];
+  expect([(await a.machine.do(atAddress)).stdout, await knockAll(9103)]).toEqual(["3000", CLOSED]);
+  await project.runWithin(120_000, "down");
+}, 400_000);
+
+it("never opens the port while the container starts, sleeps and wakes", async () => {
+  const web = site("wiki.internal", "9110:3000");
+  const labels = { ...web.labels, "weft.sleep": "3s", "weft.wake-by": "0.0.0.0/0" };
+  // The last container on a network stays awake.
+  const project = new ComposeProject(a, "wiki", fileOf({ web: { ...web, labels }, neighbour: nginx("web") }));
+  const answers = new Set<string>();
+  let isDone = false;
+  const knocking = (async (): Promise<void> => {
+    while (!isDone) for (const answer of await Promise.all([STRANGER, STRANGER6].map((from) => knock(from, 9110)))) answers.add(answer);
+  })();
+  try {
+    await project.run("up", "-d");
+    await expect.poll(() => knock(LAN, 9110), RETRIED).toBe("200");
+    await expect.poll(() => a.command("ps", "-q", "--filter", "name=wiki.web"), RETRIED).toBe("");
+    expect(await knock(STRANGER, 9110)).toBe("refused");
+    await expect.poll(() => knock(LAN, 9110), RETRIED).toBe("200");
+  } finally {
+    isDone = true;
+    await knocking;
+  }
+  expect([answers.has("refused"), answers.has("200")]).toEqual([true, false]);
 }, 180_000);

@@ -177,9 +177,9 @@ test("the laptop stays awake while the other members sleep, and they wake when i
   await a.must("service", "update", "--sleep", "2s", "web");
   await Promise.all([fallenAsleep(a, "web-0"), fallenAsleep(b, "web-1")]);
   expect(await countAnswers(clients[1]!, url, 50)).toEqual({ laptop: 50 });
-  // The service's port is public, and its domain isn't.
+  // The service's name is private, so its port only admits local clients.
   const { diagnostics } = (await a.api.call("service", "Inspect", { service: "web" })).service!;
-  expect(diagnostics.map(({ code }) => code)).toEqual(["domain-bypassed"]);
+  expect(diagnostics.map(({ code }) => code)).toEqual(["service-port-restricted"]);
   await app.end();
   expect(await curl(clients[1]!, "--noproxy", "*", url)).toMatch(/^web-\d$/);
 });

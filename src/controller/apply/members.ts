@@ -26,7 +26,7 @@ export function reportMembers(
 const told = new WeakMap<ServiceRecord, string>();
 
 /** Has this host's members published if they have changed. Most changes of a large service are about the members of other hosts. */
-export function publishMembers(context: Pick<ApplyContext, "cluster" | "drivers" | "members" | "state">, id: Id): void {
+export function publishMembers(context: Pick<ApplyContext, "cluster" | "drivers" | "grandfathering" | "members" | "state">, id: Id): void {
   const { cluster, state } = context;
   const service = state.services.get(id);
   if (!service?.cluster) return;

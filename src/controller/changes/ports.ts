@@ -142,10 +142,12 @@ async function choosePort(
 }
 
 function* candidates({ nat }: PortContext, request: PublishRequest, binding: string | null, modes: Modes): Iterable<Candidate> {
-  for (const { protocol, hostAddress, hostPorts, ports, hostMode, isShared, isOfDocker } of requestedPorts(request)) {
+  for (const { protocol, hostAddress, hostPorts, ports, hostMode, isShared, isOfDocker, isDefaultAddress } of requestedPorts(request)) {
     const count = rangeSize(ports);
     const marks = { ...(hostMode && { hostMode }), ...(isShared && { isShared }), ...(isOfDocker && { isOfDocker }) };
-    const common = { protocol, hostAddress: hostAddress ?? binding, port: ports.first, count: 1, ...marks };
+    const isDefault = hostAddress === null ? binding !== null : isDefaultAddress;
+    const address = { hostAddress: hostAddress ?? binding, ...(isDefault && { isDefaultAddress: true as const }) };
+    const common = { protocol, ...address, port: ports.first, count: 1, ...marks };
     if (hostAddress?.includes(":") && modes[6] === null && relays(modes[4]) && !mayRelay({ protocol, count })) {
       throw invalidArgument(
         `${formatRange(ports)}/${protocol} can't be published at [${hostAddress}]: the sandbox has no IPv6, so Weft relays the connections, which works only for TCP and UDP, and for ` +

@@ -82,6 +82,7 @@ export function checkSandbox(context: ViewContext, request: CreateSandboxRequest
       engine: request.container.engine,
       container: { id: request.container.id, inode: givenInode!, boot: bootId() },
       ...(request.container.isUnnamed && { isUnnamed: true }),
+      ...(request.container.awaitsLabels && { awaitsLabels: true }),
     }),
   };
   if (service !== null) refuseDoorService(service, draft);

@@ -9,6 +9,7 @@ import type { ConfinedPort } from "../../nat/bridge-guard.ts";
 import type {
   Departure,
   DockerSource,
+  Gate,
   HostPort,
   NatPlan,
   OwnAddress,
@@ -34,6 +35,7 @@ import { lentPorts, lentVip, withoutReturned } from "./lent-ports.ts";
 import { masqueradedTargets } from "./masqueraded.ts";
 import { hostModePorts, openPortsOf } from "./open-ports.ts";
 import { addressesOf } from "./policies.ts";
+import { gatesOf, isSandbox, type PortOwner } from "./port-restrictions.ts";
 import {
   besideTargets,
   mayBeRelayed,
@@ -53,7 +55,7 @@ import { relayedWakers } from "./wakers.ts";
 
 type PartContext = Pick<
   PlanContext,
-  "state" | "drivers" | "members" | "openPorts" | "cluster" | "further" | "attached" | "names" | "openNames" | "door"
+  "state" | "drivers" | "members" | "openPorts" | "cluster" | "further" | "attached" | "names" | "openNames" | "door" | "grandfathering"
 >;
 type RulesContext = Pick<PlanContext, "attached" | "cluster" | "state" | "drivers" | "ranges" | "underlay">;
 
@@ -63,6 +65,7 @@ export interface HostPart extends DoorRewrites {
   readonly published: readonly Published[];
   /** See `NatPlan.masqueraded`. */
   readonly masqueraded: readonly string[];
+  readonly gates: readonly Gate[];
   readonly own: readonly OwnAddress[];
   /** The sandbox's addresses, if it only accepts connections from some others. */
   readonly judging: readonly string[];
@@ -92,6 +95,7 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   const targets = published.flatMap((one) => one.targets);
   const part = {
     published,
+    gates: owner === undefined ? [] : gatesOfPart(context, owner, published),
     masqueraded: owner === undefined ? [] : masqueradedTargets(context, owner, targets),
     ...(sandbox === undefined
       ? {
@@ -114,6 +118,20 @@ export function hostPart(context: PartContext, id: Id, before: HostPart | undefi
   return Object.values(part).every(({ length }) => length === 0) ? null : part;
 }
 
+function gatesOfPart(context: PartContext, owner: PortOwner, published: readonly Published[]): Gate[] {
+  const foreign = isSandbox(owner) ? (owner.foreignPorts ?? []) : [];
+  if (published.length + foreign.length === 0 || isDoor(owner)) return [];
+  return gatesOf(context, owner, () => [
+    ...published.flatMap(({ rules, isRelayed }) =>
+      rules.map(({ port, publications, relays }) => ({
+        port,
+        places: [...publications, ...(isRelayed ? relays : []), ...proxied([port])],
+      })),
+    ),
+    ...foreign.map((port) => ({ port, places: proxied([port]) })),
+  ]);
+}
+
 export const isSamePart = (a: HostPart | null, b: HostPart | null): boolean =>
   a === b ||
   (a?.published.length === b?.published.length &&
@@ -128,6 +146,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
   const [stations, departures] = [parts.flatMap((part) => part.stations), parts.flatMap((part) => part.departures)];
   const [stubs, unproxied] = [parts.flatMap((part) => part.stubs), parts.flatMap((part) => part.unproxied)];
   const proxiedPorts = parts.flatMap((part) => part.proxied);
+  const gates = parts.flatMap((part) => part.gates);
   const standIns = parts.flatMap((part) => part.standIns);
   const detours = parts.flatMap((part) => part.detours);
   const programs = parts.flatMap((part) => part.programs);
@@ -159,6 +178,7 @@ export function natPlan(context: RulesContext, parts: readonly HostPart[]): NatP
     ...(stubs.length === 0 ? {} : { stubs }),
     ...(unproxied.length === 0 ? {} : { unproxied }),
     ...(proxiedPorts.length === 0 ? {} : { proxied: proxiedPorts }),
+    ...(gates.length === 0 ? {} : { gates }),
     ...(beside.length === 0 ? {} : { beside }),
     ...(masqueraded.size === 0 ? {} : { masqueraded: [...masqueraded] }),
     ...(confined.length === 0 ? {} : { confined }),
@@ -194,7 +214,7 @@ function judgingEndpoints(context: PartContext, sandbox: SandboxRecord, views: r
   return [...views.map(({ endpoint }) => endpoint), ...vips];
 }
 
-function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<HostPart, "published" | "masqueraded"> {
+function rulesOfSandbox(context: PartContext, sandbox: SandboxRecord): Omit<HostPart, "published" | "masqueraded" | "gates"> {
   const endpoints = context.state.endpointsOfSandbox(sandbox.id).map((endpoint) => viewEndpoint(context, endpoint));
   const vip = lentVip(context, sandbox);
   const isRelayed = mayBeRelayed(context, sandbox);
@@ -411,6 +431,7 @@ const isSamePort = (a: PublishedPort, b: PublishedPort): boolean =>
   a.count === b.count &&
   a.protocol === b.protocol &&
   a.hostAddress === b.hostAddress &&
+  a.isDefaultAddress === b.isDefaultAddress &&
   a.isShared === b.isShared &&
   a.isOfDocker === b.isOfDocker &&
   a.isProxied === b.isProxied;

@@ -1,10 +1,13 @@
 // The current state of a service's members, on this host and on others.
+
 import { type EndpointRow, sandboxOf } from "../../cluster/rows.ts";
 import { laptopOf } from "../../records/laptops.ts";
 import type { Id, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { Context, ViewContext } from "../state/context.ts";
 import type { MemberStatus } from "../state/member-events.ts";
 import { awayOn } from "./host-paths.ts";
+import { hasOlderRules } from "./older-sandboxes.ts";
+import { hasUnreadableDomain } from "./port-restrictions.ts";
 import { publishTargets } from "./publications.ts";
 
 /** Reports whether a member on another host has announced that it is leaving, which the cluster's rows may not have yet. */
@@ -33,7 +36,7 @@ export function statusHere(
 
 /** What other hosts are told about a member on this one. Null: the sandbox isn't a member of a cluster's service. */
 export function memberPart(
-  context: Pick<ViewContext, "drivers" | "members" | "state"> & Partial<Pick<Context, "door">>,
+  context: Pick<ViewContext, "drivers" | "grandfathering" | "members" | "state"> & Partial<Pick<Context, "door">>,
   sandbox: SandboxRecord,
 ): NonNullable<EndpointRow["member"]> | null {
   const { state, members } = context;
@@ -51,6 +54,8 @@ export function memberPart(
     ...sleep,
     ...(domainPorts && { domainPorts }),
     ...(laptop && { laptop }),
+    ...(!hasOlderRules(context, sandbox) && { restrictsPorts: true }),
+    ...(hasUnreadableDomain(sandbox) && { hasUnreadableDomain: true }),
   };
 }
 

@@ -220,7 +220,7 @@ export interface ViewContext extends PlanContext, HasFeatures {
 /** The dependencies for applying records to the host and the engine. The records themselves aren't changed. */
 export interface ApplyContext extends ViewContext {
   /** Null: the daemon is starting, or has no front door. */
-  readonly door: { host: DoorHost | null; readonly listed: readonly string[] };
+  readonly door: { host: DoorHost | null; readonly listed: readonly string[]; readonly closed: Map<Id, true> };
   readonly datapath: ControllerOptions["datapath"];
   readonly namespaces: NetworkNamespaces;
   readonly names: NameService;
@@ -310,7 +310,7 @@ export function createContext(
     openNames,
     overShare: new OverShare(),
     sleepers: new Map(),
-    door: { host: null, listed: options.door?.listed ?? [] },
+    door: { host: null, listed: options.door?.listed ?? [], closed: new TrackedMap() },
     warnings: new HeldWarnings(),
     keyPartners: new Set(),
     host: {

@@ -69,6 +69,6 @@ export interface PlanContext extends HasRights {
   readonly declared: Pick<DeclaredOwners, "isMissing">;
   /** Each address of a name has an owner of its own, which is computed whenever that entry changes (apply/open-names.ts). */
   readonly openNames: Pick<OpenNames, "find" | "of">;
-  /** `listed`: the setting `door.private`. */
-  readonly door?: { readonly listed: readonly string[] };
+  /** `listed`: the setting `door.private`. `closed`: the services whose sites are closed by their labels (src/projects/access.ts). */
+  readonly door?: { readonly listed: readonly string[]; readonly closed?: Map<Id, true> };
 }

@@ -1,5 +1,6 @@
 // Reports whether a sandbox may reach another or an address, and by which list or policy. It follows the connection to the
 // network that carries it (paths.ts).
+
 import { ambiguous, invalidArgument, notFound } from "../../base/errors.ts";
 import { IS_ROOTLESS } from "../../base/platform.ts";
 import { tryParseAddress } from "../../net/address.ts";
@@ -31,6 +32,7 @@ import { throughHostPort, throughRelay } from "./host-ports.ts";
 import { findNetwork } from "./networks.ts";
 import { type Judged, oneOffWarning, oneOffWarnings } from "./one-offs.ts";
 import { guardedBy, isHostAddress, pathTo, sharedForeign } from "./paths.ts";
+import { stepsAtHostPort, stepsAtOwnPort } from "./restricted-ports.ts";
 
 /** "other": a protocol without ports, for which `number` is 0. Null: any port will do. */
 type Port = { readonly protocol: Protocol | "other"; readonly number: number } | null;
@@ -176,8 +178,14 @@ function explainOn(
     const judge = (endpoint: EndpointRecord, number: number): readonly ExplainedStep[] =>
       stepsAt(context, endpoint, "ingress", source, { protocol: port!.protocol, number });
     steps.push(...throughHostPort(context, { network, address: to, port }, judge));
+    if (source !== "" && isHostAddress(context, network, to)) steps.push(...stepsAtHostPort(context, source, port));
   }
   if (isOpen && receiver !== undefined && client.station === null) steps.push(...throughRelay(context, network, receiver, from, port));
+  if (isOpen && client.station === null && !isHostAddress(context, network, from)) {
+    const isDirect = receiver !== undefined && pathTo(context, receiver, from)?.isDefault === false;
+    const owners = isDirect ? [] : [receiver, context.state.serviceByName(to)];
+    steps.push(...owners.flatMap((owner) => (owner === undefined ? [] : stepsAtOwnPort(context, owner, from, port))));
+  }
   const unchecked = isItself ? [] : uncheckedLists(context, own, { ...client, text: from }, { ...server, text: to });
   return { found: { network, steps, isAllowed: steps.every(({ isAllowed }) => isAllowed), unchecked, warnings }, ends: [client, server] };
 }

@@ -12,7 +12,7 @@ import { isHostAddress, pathTo } from "./paths.ts";
 
 type Records = Pick<ViewContext, "attached" | "drivers" | "state">;
 /** Null: any port will do. */
-type Port = { readonly protocol: string; readonly number: number } | null;
+export type Port = { readonly protocol: string; readonly number: number } | null;
 
 /** Reports whether `port` is one of these, which begin at `first` on the host or in the sandbox. */
 export const covers = ({ protocol, count }: PublishedPort, first: number, port: Port): boolean =>

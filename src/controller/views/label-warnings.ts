@@ -87,8 +87,9 @@ const ofNetworkLists = ({ name, labels, options }: NetworkRecord): Diagnostic[] 
   });
 
 /** Images have many labels, so only Weft's own are named, and those that a policy uses. */
-function ofDoubtful({ state }: Records, { id, name, labels, doubtful }: SandboxRecord): Diagnostic[] {
-  if (doubtful === undefined) return [];
+function ofDoubtful({ state }: Records, { id, name, labels, doubtful, isProvisional }: SandboxRecord): Diagnostic[] {
+  // While a container starts, its own domain is among them.
+  if (doubtful === undefined || isProvisional) return [];
   const used = usedByPolicies({ state }, id);
   // An image's author may choose the text, which ends up in terminals.
   const isOwn = (key: string): boolean => /^weft\.[\w.-]{1,40}$/.test(key) && ![BANDWIDTH_LABEL, ...LIMIT_OPTIONS].includes(key);

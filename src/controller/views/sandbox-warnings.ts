@@ -1,4 +1,5 @@
 // What doesn't work for a sandbox on this host.
+
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
@@ -13,6 +14,7 @@ import { labelWarnings } from "./label-warnings.ts";
 import { faultsOf } from "./member-faults.ts";
 import { unseenProgram } from "./membership.ts";
 import { olderRuleWarnings } from "./older-sandboxes.ts";
+import { restrictionNotes } from "./restricted-ports.ts";
 import { serviceOf } from "./services.ts";
 import { settingWarnings } from "./settings.ts";
 
@@ -28,6 +30,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...[warning, ...ofMember].filter((one) => one !== null),
     ...faultsOf(context, sandbox),
     ...publishWarnings(context, sandbox),
+    ...restrictionNotes(context, sandbox),
     ...bypassWarnings(context, sandbox),
     ...firewallWarnings(context, networks),
     ...sharedNames(context, sandbox),

@@ -22,6 +22,7 @@ import { faultsOf, unhealthyMember } from "./member-faults.ts";
 import { unaskedWarning } from "./networks.ts";
 import { pathWarnings } from "./path-warnings.ts";
 import { ingressWarnings } from "./plain-networks.ts";
+import { restrictionNotes } from "./restricted-ports.ts";
 import { sleepWarnings } from "./sleep.ts";
 import { type Figures, readFigures, trafficAt, trafficOf } from "./traffic.ts";
 
@@ -154,6 +155,7 @@ function viewService(context: ViewContext, service: ServiceRecord, figures: Figu
       ...localWarnings(service, networks),
       ...ofIngress,
       ...entranceWarnings(context, service, members),
+      ...restrictionNotes(context, service),
       ...domainWarnings(context, guardedServices(context, [service])[0]!, members),
       ...pathWarnings(context, service),
       ...deployWarnings(context, service),

@@ -6,6 +6,8 @@ export const SERVICES = {
   "return-route-failed": ["error", "sandbox", "Weft can't add the route by which a container answers the clients of published ports."],
 
   "service-local": ["warning", "service", "A service is on a network of the cluster, but exists only on this host."],
+  "port-restricted": ["note", "sandbox", "A published port only admits some clients, because a restricted domain leads to the same port."],
+  "service-port-restricted": ["note", "service", "A service's published port only admits some clients, because its domain is restricted."],
   "service-port-taken": ["error", "service", "A port that a service publishes on all hosts is in use on this one."],
   "service-ports-unreachable": ["warning", "service", "A service publishes ports, but the host has no route to its networks."],
   "service-ports-ipv4-only": ["warning", "service", "A service without IPv6 has allowlists or policies, so IPv6 clients aren't relayed."],
@@ -66,6 +68,6 @@ export const SERVICES = {
     "A domain or the target of a redirect is written with `http://`, but visitors are sent to HTTPS.",
   ],
   "domain-past-allowlist": ["warning", "service", "An allowlist has addresses, but the front door admits all visitors."],
-  "domain-bypassed": ["warning", "service", "A published port leads past the restrictions of a domain."],
   "domain-hides-visitors": ["warning", "sandbox", "Traefik is behind the front door, so its `ipallowlist` may admit everyone."],
+  "domain-bypassed": ["warning", "service", "A published port of a container from before 0.8.0 leads past the restrictions of a domain."],
 } as const;

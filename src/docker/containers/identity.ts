@@ -60,6 +60,12 @@ export function beforeService(description: ContainerDescription): ContainerDescr
   return { ...description, isProvisional: true, doubtful: { ...doubtful, names } };
 }
 
+/** As a doubtful label, the domain gets no visitors yet, but already restricts the container's published ports. */
+function withDomainInDoubt({ labels, doubtful }: ContainerDescription): Pick<ContainerDescription, "doubtful"> {
+  const text = labels[DOMAIN_LABEL];
+  return text && doubtful ? { doubtful: { ...doubtful, labels: { ...doubtful.labels, [DOMAIN_LABEL]: text } } } : {};
+}
+
 export interface Identity extends ListSources {
   readonly description: ContainerDescription;
   readonly places: readonly StoredPlace[];
@@ -103,6 +109,10 @@ export async function identify(
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
   // An older container may use a server outside that has the name of a service without containers.
   const composeOutline = host.grandfathering.predates("0.8.0", sorted.createdAt) ? undefined : await readOutline(sorted.labels);
-  const description = { ...whole, labels, ...(composeOutline && { composeOutline }), ...(!isComplete && { isProvisional: true as const }) };
+  const description: ContainerDescription = {
+    ...{ ...whole, labels, ...withDomainInDoubt(whole) },
+    ...(composeOutline && { composeOutline }),
+    ...(!isComplete && { isProvisional: true }),
+  };
   return { ...sources, description, places: stored.places };
 }

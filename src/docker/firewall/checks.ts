@@ -1,14 +1,18 @@
 // Says what recreating Docker's networks would do to the host's firewall: which of its rules would stop applying, because they depend on
 // an interface's name or on addresses, and which published ports it would close.
+
 import { forbidden } from "../../base/errors.ts";
 import { INTERFACE_KEY } from "../../controller/changes/networks/idle-bridge.ts";
+import { labelRestrictions } from "../../controller/plan/port-restrictions.ts";
 import type { ClosingPorts, FirewallQuestion, FirewallRules, PortsQuestion } from "../../controller/state/engines.ts";
 import type { FirewallInspector } from "../../nat/inspector.ts";
 import { chainsWith, forAddress, forInterface } from "../../nat/users-rules.ts";
 import { formatPorts } from "../../net/port-spec.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type DockerContext, networkOf } from "../host.ts";
+import { exposedPorts } from "../labels.ts";
 import type { NetworkAnswer } from "../mirror/answers.ts";
+import { originOfListed } from "../successions.ts";
 import { type NetworkState, plannedState, portMoves } from "./port-moves.ts";
 
 const unanswered =
@@ -69,14 +73,19 @@ export async function closingPorts(context: DockerContext, inspector: FirewallIn
   const dockerd = { settings: context.settings(), version: context.records.version };
   const planned = question.networks.map(plannedState);
   const { containers } = await context.docker.read().catch(unanswered("its containers"));
-  const moves = containers.map(async ({ Id, Labels }) => {
+  const moves = containers.map(async (listed) => {
+    const { Id, Labels } = listed;
     const service = question.services.find(({ name }) => name === `${Labels?.[PROJECT_LABEL]}/${Labels?.[COMPOSE_SERVICE_LABEL]}`);
     const container = service && (await context.docker.inspect(Id).catch(unanswered(`a container of ${service.name}`)));
     if (!container) return [];
     const networks = await Promise.all(Object.keys(container.NetworkSettings?.Networks ?? {}).map((name) => networkCalled(context, name)));
     const before = networks.flatMap((one) => (one === null ? [] : stateOf(context, one)));
     const after = before.map((one) => planned.find(({ name }) => name === one.name) ?? one);
-    return portMoves(container, { before, after, ingress: service.ingress }, dockerd);
+    const isOlder = context.host.grandfathering.predates("0.8.0", originOfListed(context.records, listed));
+    const restrictions = isOlder
+      ? []
+      : labelRestrictions({ engine: "docker", labels: Labels ?? {}, exposed: exposedPorts(container), ingress: [] });
+    return portMoves(container, { before, after, ingress: service.ingress, restrictions }, dockerd);
   });
   const found = await inspector.closings((await Promise.all(moves)).flat());
   return found.map((one) => ({ container: one.container, ports: formatPorts(one), firewall: one.firewall, commands: [...one.commands] }));

@@ -2,18 +2,23 @@
 // asks the host's firewalls about both.
 //
 // Ports are left out if the new settings end them on purpose, as `internal` does, or if Docker chooses their number anew at each start.
+
 import { createHash } from "node:crypto";
 import { orNull } from "../../base/errors.ts";
 import { INTERFACE_KEY } from "../../controller/changes/networks/idle-bridge.ts";
+import type { PortRestriction } from "../../controller/plan/port-restrictions.ts";
 import type { PlannedNetwork } from "../../controller/state/engines.ts";
 import { limitIn } from "../../controller/views/engine-options.ts";
 import type { PortMove } from "../../nat/closings.ts";
 import type { Way } from "../../nat/forecast.ts";
+import { admits } from "../../nat/gates.ts";
+import { LAN } from "../../net/access.ts";
 import { canonicalAddress, type Family, isPrivateAddress, parseAddress } from "../../net/address.ts";
 import { PROTOCOLS, type Protocol } from "../../net/port-spec.ts";
-import { containsAddress, parsePrefix } from "../../net/prefix.ts";
-import { isIpv6 } from "../../net/text.ts";
+import { containsAddress, formatPrefix, parsePrefix } from "../../net/prefix.ts";
+import { bareAddress, isIpv6 } from "../../net/text.ts";
 import { type Allowed, readIngress } from "../../policy/words.ts";
+import { prefixesIn } from "../../records/private-visitors.ts";
 import { chooseRoutes, FAMILIES, type Place } from "../gateway/routes.ts";
 import type { EndpointAnswer, Inspected } from "../mirror/answers.ts";
 import { BINDING_OPTION, type DockerSettings, translatedFamilies } from "../mirror/settings.ts";
@@ -129,14 +134,27 @@ function isAdmittedBy(entry: Allowed, source: string | null): boolean {
   return source === null ? entry.prefix.endsWith("/0") : containsAddress(parsePrefix(entry.prefix), parseAddress(source));
 }
 
+const isRestrictedBy = ({ port }: PortRestriction, { protocol, address, targetPort }: Binding): boolean =>
+  protocol === "tcp" && address === "" && (port === null || port === targetPort);
+
+function passes({ clients }: PortRestriction, source: string | null): boolean {
+  const subnets = prefixesIn(clients).map(formatPrefix);
+  if (source === null) return subnets.some((one) => !isPrivateAddress(bareAddress(one)));
+  return admits(subnets, source) || (clients.includes(LAN) && isPrivateAddress(source));
+}
+
 export interface Change {
   readonly before: readonly NetworkState[];
   readonly after: readonly NetworkState[];
   /** The container's own `weft.ingress` afterwards. Empty: it has none. */
   readonly ingress: string;
+  /** What its domains will ask of its ports on Weft's networks. Absent: nothing. */
+  readonly restrictions?: readonly PortRestriction[];
 }
 
-export function portMoves(container: Inspected, { before, after, ingress }: Change, dockerd: Dockerd): PortMove[] {
+export function portMoves(container: Inspected, change: Change, dockerd: Dockerd): PortMove[] {
+  const { before, after, ingress } = change;
+  const restrictions = after.some(({ driver }) => driver === "weft") ? (change.restrictions ?? []) : [];
   return FAMILIES.flatMap((family) => {
     const [now, then] = [reachOf(container, before, family, dockerd), reachOf(container, after, family, dockerd)];
     if (now === null || then === null) return [];
@@ -147,6 +165,7 @@ export function portMoves(container: Inspected, { before, after, ingress }: Chan
       const [was, hostAddress] = [now, then].map(({ network }) => hostAddressOf(binding, network, family, dockerd));
       if (!was || !hostAddress) return [];
       const entries = lists.map((list) => entriesFor(list, binding));
+      const limits = restrictions.filter((one) => isRestrictedBy(one, binding));
       return {
         container: container.Name.slice(1),
         protocol: binding.protocol,
@@ -157,7 +176,8 @@ export function portMoves(container: Inspected, { before, after, ingress }: Chan
         before: now.way,
         after: then.way,
         named: entries.flat().flatMap((one) => (one.kind === "prefix" ? one.prefix : [])),
-        admits: (source) => entries.every((some) => some.some((one) => isAdmittedBy(one, source))),
+        admits: (source) =>
+          entries.every((some) => some.some((one) => isAdmittedBy(one, source))) && limits.every((one) => passes(one, source)),
       };
     });
   });

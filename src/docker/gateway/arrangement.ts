@@ -7,7 +7,7 @@ import type { ForeignNetwork } from "../../records/records.ts";
 import type { ByFamily, StoredContainer, StoredEndpoint } from "../mirror/files/container.ts";
 import { type DockerSettings, translatedFamilies } from "../mirror/settings.ts";
 import type { DockerRecords } from "../records.ts";
-import { type Treatments, takenPorts } from "./ports.ts";
+import { foreignPorts, type Treatments, takenPorts } from "./ports.ts";
 import { chooseRoutes, dockersChoice, FAMILIES, gatewaysOf, type Place } from "./routes.ts";
 
 export interface Arrangement {
@@ -61,6 +61,7 @@ export function arrangementOf(container: StoredContainer, view: SandboxView, rec
     routes: {
       order: FAMILIES.flatMap((family) => records.network(chosen[family]?.network.id ?? "")?.network ?? []),
       foreign: places.filter(({ id }) => records.endpoint(id) === undefined).map((place) => foreignNetwork(place, chosen)),
+      ...(!isGateway && { foreignPorts: foreignPorts(all) }),
       stubAddress: stub?.addresses[4] === undefined ? null : bareAddress(stub.addresses[4]),
       leavesLikeDocker: isGateway && !isPreferred,
       // With `weft.gateway`, the host's firewall applies, even if Docker has bound the ports on a bridge whose name comes first.

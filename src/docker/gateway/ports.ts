@@ -14,13 +14,13 @@ import type { PortBinding } from "../protocol/messages.ts";
 export type Treatments = ByFamily<"translated" | "proxied">;
 
 export function takenPorts(endpoints: readonly Pick<StoredEndpoint, "bound" | "requested">[], treatments: Treatments): PublishedPort[] {
-  const bound = endpoints.flatMap((one) => one.bound).flatMap(portOf);
+  const requested = endpoints.flatMap((one) => one.requested);
+  const bound = withDefaults(endpoints.flatMap((one) => one.bound).flatMap(portOf), requested);
   const taken = bound.flatMap((port): PublishedPort | [] => {
     // docker-proxy relays IPv6 clients to IPv4, but not the other way.
     const treatment = isIpv6(port.hostAddress!) ? (treatments[6] ?? "proxied") : treatments[4];
     return treatment === undefined ? [] : { ...port, isShared: true, ...(treatment === "proxied" && { isProxied: true }) };
   });
-  const requested = endpoints.flatMap((one) => one.requested);
   return joined([...taken, ...(treatments[6] === "translated" ? missingIpv6(bound, requested) : [])]);
 }
 
@@ -30,6 +30,25 @@ function portOf({ Proto, Port, HostIP, HostPort }: PortBinding): PublishedPort |
   return { protocol, hostAddress: canonicalAddress(HostIP), hostPort: HostPort, port: Port, count: 1, isOfDocker: true };
 }
 
+const hasHostPort = ({ HostPort, HostPortEnd }: PortBinding, hostPort: number): boolean =>
+  !HostPort || (HostPort <= hostPort && hostPort <= (HostPortEnd || HostPort));
+
+/** Marks the ports whose user has named no address. Docker binds these at 0.0.0.0 and ::, or at its default address. */
+function withDefaults(bound: readonly PublishedPort[], requested: readonly PortBinding[]): PublishedPort[] {
+  const named = Map.groupBy(
+    requested.filter(({ HostIP }) => HostIP),
+    ({ Proto, Port, HostIP }) => `${Proto} ${Port} ${canonicalAddress(HostIP!)}`,
+  );
+  return bound.map((port) => {
+    const requests = named.get(`${PROTOCOL_NUMBERS[port.protocol]} ${port.port} ${port.hostAddress}`) ?? [];
+    return requests.some((one) => hasHostPort(one, port.hostPort)) ? port : { ...port, isDefaultAddress: true };
+  });
+}
+
+/** The TCP ports without a named address, of a container whose gateway isn't Weft. A domain's restrictions still apply to them. */
+export const foreignPorts = (endpoints: readonly Pick<StoredEndpoint, "bound" | "requested">[]): PublishedPort[] =>
+  takenPorts(endpoints, { 4: "proxied", 6: "proxied" }).filter(({ protocol, isDefaultAddress }) => protocol === "tcp" && isDefaultAddress);
+
 /** Without its userland proxy, Docker binds no IPv6 ports for a bridge without IPv6, such as docker_gwbridge. */
 function missingIpv6(bound: readonly PublishedPort[], requested: readonly PortBinding[]): PublishedPort[] {
   if (bound.some(({ hostAddress }) => isIpv6(hostAddress!))) return [];
@@ -37,10 +56,7 @@ function missingIpv6(bound: readonly PublishedPort[], requested: readonly PortBi
   for (const one of requested.filter(({ HostIP }) => !HostIP))
     unbound.set(`${one.Proto} ${one.Port}`, [...(unbound.get(`${one.Proto} ${one.Port}`) ?? []), one]);
   const isForAll = ({ protocol, hostAddress, hostPort, port }: PublishedPort): boolean =>
-    hostAddress === "0.0.0.0" &&
-    (unbound.get(`${PROTOCOL_NUMBERS[protocol]} ${port}`) ?? []).some(
-      ({ HostPort, HostPortEnd }) => !HostPort || (HostPort <= hostPort && hostPort <= (HostPortEnd || HostPort)),
-    );
+    hostAddress === "0.0.0.0" && (unbound.get(`${PROTOCOL_NUMBERS[protocol]} ${port}`) ?? []).some((one) => hasHostPort(one, hostPort));
   const twins = bound.filter(isForAll).map((one) => ({ ...one, hostAddress: "::" }));
   const named = requested.filter(({ HostIP }) => isIpv6(HostIP ?? "")).flatMap(portOf);
   return [...twins, ...named.filter((one) => !twins.some((twin) => portsOverlap(one, twin)))];
@@ -51,7 +67,7 @@ function joined(ports: readonly PublishedPort[]): PublishedPort[] {
   const runs: PublishedPort[] = [];
   const lastOf = new Map<string, number>();
   for (const one of [...ports].sort((a, b) => a.hostPort - b.hostPort)) {
-    const key = `${one.protocol} ${one.hostAddress} ${one.hostPort - one.port}`;
+    const key = `${one.protocol} ${one.hostAddress} ${one.hostPort - one.port} ${one.isDefaultAddress}`;
     const at = lastOf.get(key) ?? -1;
     const last = runs[at];
     if (last !== undefined && last.hostPort + last.count === one.hostPort) runs[at] = { ...last, count: last.count + 1 };

@@ -32,13 +32,17 @@ export type StateAnswer = Pick<Inspected, "State" | "HostConfig" | "NetworkSetti
 const listed = (bindings: Bindings | undefined) =>
   Object.entries(bindings ?? {}).flatMap(([port, all]) => (all ?? []).map((one) => ({ port, ...one })));
 
-const publishedIn = ({ NetworkSettings }: StateAnswer): PublishedPort[] =>
-  listed(NetworkSettings?.Ports).flatMap(({ port, HostIp, HostPort }) => {
+/** Reports whether the container's user has named this address for the port. */
+export const namesAddress = ({ HostConfig }: Pick<StateAnswer, "HostConfig">, { protocol, port, hostAddress }: PublishedPort): boolean =>
+  HostConfig?.PortBindings?.[`${port}/${protocol}`]?.some(({ HostIp }) => HostIp && canonicalAddress(HostIp) === hostAddress) === true;
+
+const publishedIn = (answer: StateAnswer): PublishedPort[] =>
+  listed(answer.NetworkSettings?.Ports).flatMap(({ port, HostIp, HostPort }): PublishedPort | [] => {
     const protocol = PROTOCOLS.find((one) => port.endsWith(`/${one}`));
+    if (protocol === undefined || !(Number(HostPort) > 0)) return [];
     const hostAddress = HostIp ? canonicalAddress(HostIp) : null;
-    return protocol && Number(HostPort) > 0
-      ? { protocol, hostAddress, hostPort: Number(HostPort), port: Number.parseInt(port, 10), count: 1 }
-      : [];
+    const found = { protocol, hostAddress, hostPort: Number(HostPort), port: Number.parseInt(port, 10), count: 1 };
+    return hostAddress === null || namesAddress(answer, found) ? found : { ...found, isDefaultAddress: true };
   });
 
 /** Reports whether the engine may choose other ports of the host when it starts the container again. */

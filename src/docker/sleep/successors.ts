@@ -5,6 +5,7 @@
 //
 // The new container may be created before or after the removal, and under another name. A container that a user has stopped has no
 // placeholder, so it leaves no place.
+
 import { WeftError } from "../../base/errors.ts";
 import type { SleeperPlace } from "../../controller/changes/sleep/placeholders.ts";
 import { exclusive, KeyedLocks } from "../../controller/state/locks.ts";
@@ -15,6 +16,7 @@ import type { PublishedPort, SandboxRecord } from "../../records/records.ts";
 import type { DockerContext, DockerHost } from "../host.ts";
 import { sortLabels } from "../labels.ts";
 import type { Inspected } from "../mirror/answers.ts";
+import { namesAddress } from "./engine-sleeper.ts";
 
 /** As long as a service that labels made outlives its last member. */
 const VACANT_MS = 5 * 60_000;
@@ -114,9 +116,10 @@ export class Successors {
     const own = docker.networksOf(found).map((id) => records.network(id)?.network);
     if (!place.networks.some(({ network }) => own.includes(network))) return refuse(`it isn't on any network of service ${service.name}`);
     try {
+      const lent = place.lent.filter((port) => publishes(found, port));
       await place.take(
         found.Id,
-        place.lent.filter((port) => publishes(found, port)),
+        lent.map(({ isDefaultAddress: _, ...port }) => (namesAddress(found, port) ? port : { ...port, isDefaultAddress: true })),
       );
     } catch (error) {
       if (!(error instanceof WeftError)) throw error;

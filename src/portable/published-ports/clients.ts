@@ -6,7 +6,8 @@
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { orNull } from "../../base/errors.ts";
-import type { NatPlan, Sender } from "../../nat/types.ts";
+import { admits, gatesAt } from "../../nat/gates.ts";
+import type { Gate, NatPlan, Sender } from "../../nat/types.ts";
 import { type Address, addressRange, formatAddress, tryParseAddress } from "../../net/address.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { Place } from "../../tcp/errors.ts";
@@ -27,6 +28,7 @@ interface Target extends Place {
   readonly addresses: readonly string[];
   /** Whether an allowlist may identify clients by address. On the cluster's ports, that of any host's member may. */
   readonly judges: boolean;
+  readonly gates: readonly Gate[];
 }
 
 export class Clients {
@@ -41,7 +43,7 @@ export class Clients {
   }
 
   /** Returns the host's ports that lead somewhere. */
-  follow({ publications, relays, networks, judging = [] }: NatPlan): Place[] {
+  follow({ publications, relays, networks, judging = [], gates = [] }: NatPlan): Place[] {
     this.#targets = new Map();
     return [...publications, ...relays].flatMap((one) => {
       const { protocol, target: address, targetPort, addresses = [] } = one;
@@ -50,7 +52,10 @@ export class Clients {
       const judges = judging.includes(address) || networks.some((network) => network.interfaceName === interfaceName && network.spansHosts);
       const common = { address, interfaceName, judges, addresses: [address, ...addresses.map((own) => own.address)] };
       const places = placesOf(one);
-      for (const [n, place] of places.entries()) this.#targets.set(placeText(place), { ...common, port: targetPort + n });
+      for (const [n, place] of places.entries()) {
+        const own = gatesAt(gates, { ...one, hostPort: place.port });
+        this.#targets.set(placeText(place), { ...common, port: targetPort + n, gates: own });
+      }
       return places;
     });
   }
@@ -90,14 +95,14 @@ export class Clients {
   async #connect(client: Socket, address: string, key: string): Promise<TcpSocket | null> {
     const target = this.#targets.get(key);
     const senders = target && this.#sendersAt(target);
-    if (target === undefined || senders === undefined) return null;
+    if (target === undefined || senders === undefined || !passes(address, target)) return null;
     const keepsAddress = this.#canKeep(address, target);
     const isDisguised = !keepsAddress && !isOfHost(address);
     const source = keepsAddress ? address : senders.gateway.sockets.sourceFor(target.address);
     if (source === undefined || (isDisguised && target.judges)) return null;
     const lasts = (): boolean => {
       const now = this.#targets.get(key);
-      return now?.port === target.port && now.addresses.includes(target.address) && !(isDisguised && now.judges);
+      return now?.port === target.port && now.addresses.includes(target.address) && !(isDisguised && now.judges) && passes(address, now);
     };
     const flow: Flow = { address: target.address, lasts, end: () => reset(client) };
     const name = this.#sandboxAt(target)?.name;
@@ -128,6 +133,9 @@ export class Clients {
     return !this.#gateways().some(({ gateway }) => gateway.isOnLink(address));
   }
 }
+
+/** Reports whether the restrictions of the port's domains admit the client. */
+const passes = (client: string, { gates }: Target): boolean => gates.every((gate) => admits(gate.admitted, client)) || isOfHost(client);
 
 /** Reports whether the client is known to be a program of this machine. A neighbour may have the same link-local address on another NIC. */
 function isOfHost(text: string): boolean {

@@ -13,6 +13,7 @@ const ONE_COPY = "Back up all copies, and [choose one](projects-without-id.md#mo
 const DEPLOY = "[Let the host deploy](clusters.md#who-may-deploy), if you trust it.";
 const KEYS = "Let it [run a front door](front-doors.md), if you trust it.";
 const OTHER_PORT = "Stop that program, or publish another port.";
+const NAME_ADDRESS = "To open it to everyone, [name an address](ports.md#ports-of-a-restricted-domain).";
 const SPACE = "Free some space, or mount the disk writable.";
 const ALLOW_DOOR = "Allow [the client `door`](policies.md#limit-who-can-connect).";
 
@@ -64,7 +65,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "docker-network-conflict": "Remove the Docker network or the containers that it names.",
   "docker-option-ignored": "Set the [option](labels.md#network-options) on Weft's networks, or drop it.",
   "domain-auth-missing": "Start [that service](access.md#forward-auth) again.",
-  "domain-bypassed": "Replace `ports:` with `expose:`, or publish on 127.0.0.1.",
+  "domain-bypassed": "Recreate the container, or [name an address](ports.md#ports-of-a-restricted-domain) for the port.",
   "domain-certificate": "[Check DNS and the ports](troubleshooting.md#a-site-doesnt-open-or-has-no-certificate).",
   "domain-conflict": "See [a worker's own front door](front-doors.md#a-workers-own-front-door).",
   "domain-hides-visitors": "Add `from=` or `public`, or [put Traefik in front](traefik.md#moving-one-site-at-a-time).",
@@ -174,6 +175,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "portable-socket-limit": "Close some, or raise the limit of open files.",
   "portable-unsupported": "Change the service, or run its members on Linux.",
   "portable-without-tcp": "Install [a build that has it](portable.md).",
+  "port-restricted": NAME_ADDRESS,
   "ports-behind-lan": "Give another network a higher `gw_priority`, or remove the ports.",
   "ports-docker-proxy": "Publish them with the label `weft.publish`.",
   "ports-one-family": "Add the other IP version to its network.",
@@ -199,6 +201,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "second-copy": "Stop it, or [separate the project](projects.md#projects-with-the-same-name).",
   "service-local": "Use only the cluster's networks, for a service on all hosts.",
   "service-not-restored": "Fix the error that it quotes. Weft keeps trying.",
+  "service-port-restricted": NAME_ADDRESS,
   "service-port-taken": OTHER_PORT,
   "service-ports-ipv4-only": "Add IPv6 to its network.",
   "service-ports-unreachable": "Add a bridge network that isn't internal.",

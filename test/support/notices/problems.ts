@@ -94,23 +94,6 @@ export const REFUSED: Recorded = {
 
 export const DIAGNOSED: readonly Diagnosed[] = [
   {
-    name: "a port that bypasses a password",
-    project: "cloud",
-    code: "domain-bypassed",
-    words: ["cloud.example.com", "8080"],
-    news: ["the internet reached cloud/app"],
-    plant: (server) =>
-      change(server, "cloud/app", (app) => {
-        app.ports = ["8080:80"];
-      }),
-    doesHarm: async (server) => (await server.visit("http://cloud.example.com:8080")) === "200",
-    follow: (server, { Remedy }) =>
-      change(server, "cloud/app", (app) => {
-        delete app.ports;
-        Object.assign(app, pasted(partOf(Remedy, /replace the published port with `(.*?)`/)));
-      }),
-  },
-  {
     name: "a closed path below another project's password",
     project: "home",
     code: "domain-path-closed",

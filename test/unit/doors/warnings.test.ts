@@ -20,7 +20,6 @@ import { Doors } from "../../../src/doors/doors.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
 import { domainWarnings, viewDomains } from "../../../src/doors/status/states.ts";
 import { parseDomains, parseStoredDomains } from "../../../src/net/domain.ts";
-import { parsePortSpec } from "../../../src/net/port-spec.ts";
 import { DOOR, DOOR_LABELS, DOOR_NETWORK } from "../../../src/records/doors.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { expectRemedy, pasted, type Shown, sentences } from "../../support/diagnostics.ts";
@@ -139,38 +138,6 @@ describe("a service with domains", () => {
       done(manager.controller.services.update("web", { domainRemove: domains, domainAdd: parseDomains(remedy.split(" ").at(-1)!) }));
     await expectRemedy("domain-path-unprotected", ofService("web"), replace);
     expect((await manager.controller.services.inspect("web")).service.domains).toMatchObject([{ path: "/admin", from: ["lan"] }]);
-  });
-});
-
-describe("a published port beside a restricted domain", () => {
-  const port = (spec = "9090:3000") => [parsePortSpec(spec)];
-  const member = (more: object = {}) => done(manager.controller.sandboxes.create({ name: "web-1", service: "web", ...more }));
-  const DOMAIN = "shop.example.com,port=3000,from=lan";
-
-  it("of the service is closed by the address in the advice", async () => {
-    await site(manager, "web", "own", DOMAIN, { publish: port() });
-    await member();
-    const { text } = await expectRemedy("domain-bypassed", ofService("web"), async ({ remedy }) => {
-      await done(manager.controller.services.update("web", { publishRemove: port(), publishAdd: port(remedy.split(" ").at(-1)) }));
-    });
-    expect(text).toContain("port 9090 bypasses the restrictions of shop.example.com");
-  });
-
-  it.each<[string, string, object, boolean]>([
-    ["a member's", DOMAIN, { publish: port() }, true],
-    ["one of a range", DOMAIN, { publish: port("9089-9090:2999-3000") }, true],
-    ["one beside a restricted path", "shop.example.com,port=3000 shop.example.com/admin,port=3000,from=lan", { publish: port() }, true],
-    ["one whose allowlist admits everyone", DOMAIN, { publish: port(), ingress: ["0.0.0.0/0"] }, true],
-    ["one with an allowlist", DOMAIN, { publish: port(), ingress: ["door", "192.168.0.0/16"] }, false],
-    ["one beside a private name", "nas.internal,port=3000", { publish: port() }, true],
-    ["one at loopback", DOMAIN, { publish: port("127.0.0.1:9090:3000") }, false],
-    ["another port", DOMAIN, { publish: port("2222:22") }, false],
-    ["UDP", DOMAIN, { publish: port("9090:3000/udp") }, false],
-    ["one beside a public domain", "shop.example.com,port=3000", { publish: port() }, false],
-  ])("is judged if it is %s", async (_, domain, request, isReported) => {
-    await site(manager, "web", "own", domain);
-    await member(request);
-    expect((await ofService("web")()).some(({ code }) => code === "domain-bypassed")).toBe(isReported);
   });
 });
 

@@ -24,7 +24,15 @@ describe("the choice of files", () => {
 
   it("takes areas, names and paths together, each file once", () => {
     const chosen = namesOf(selected(JOBS, ["podman", "podman-sleep", "test/nightly/grafana.test.ts"]));
-    expect(chosen).toEqual(["grafana", "lan-containers", "podman-cni", "podman-lists", "podman-sleep", "podman"]);
+    expect(chosen).toEqual([
+      "grafana",
+      "lan-containers",
+      "podman-cni",
+      "podman-lists",
+      "podman-restricted-ports",
+      "podman-sleep",
+      "podman",
+    ]);
   });
 
   it("has files in each variant of the deep run, and no name twice", () => {

@@ -102,7 +102,7 @@ export async function labelContainer(
   await context.locks.run([exclusive(sandboxLock({ id }))], async () => {
     const sandbox = context.state.sandboxes.get(id);
     if (sandbox === undefined) return;
-    const { isUnnamed: _, ...known } = sandbox;
+    const { isUnnamed: _, awaitsLabels: __, ...known } = sandbox;
     await commit(context, [put(sandboxKey(id), { ...known, ...more, labels: { ...labels } })]);
   });
   await settleRest(context);

@@ -15,6 +15,8 @@ export interface ContainerRoutes {
   /** The networks with its default routes, IPv4 first. */
   readonly order: readonly Id[];
   readonly foreign: readonly ForeignNetwork[];
+  /** As in `SandboxRecord`. */
+  readonly foreignPorts?: readonly PublishedPort[];
   /** As in `SandboxRecord`. Null: it has no stub. */
   readonly stubAddress: string | null;
   /** As in `SandboxRecord`. */
@@ -26,7 +28,7 @@ export interface ContainerRoutes {
 /** Applies the host's rules before it returns. Returns why some ports aren't published; null: all are. */
 export async function routeContainer(context: Context, id: Id, routes: ContainerRoutes): Promise<string | null> {
   const { state } = context;
-  const { order, foreign, stubAddress } = routes;
+  const { order, foreign, foreignPorts = [], stubAddress } = routes;
   return await context.locks.run([exclusive(sandboxLock({ id })), exclusive(PORTS_LOCK)], async () => {
     const sandbox = state.sandboxes.get(id);
     if (sandbox === undefined) return null;
@@ -34,10 +36,11 @@ export async function routeContainer(context: Context, id: Id, routes: Container
     // Weft holds no sockets for ranges of ports, so Docker can't see that they are in use.
     const ports = wanted.filter((port) => state.ports.findConflict(port, id, ...yielding(context.openPorts, port)) === undefined);
     const refused = wanted.filter((port) => !ports.includes(port));
-    const { foreign: _, stubAddress: __, leavesLikeDocker: ___, ...rest } = sandbox;
+    const { foreign: _, stubAddress: __, leavesLikeDocker: ___, foreignPorts: ____, ...rest } = sandbox;
     const changed: SandboxRecord = {
       ...{ ...rest, ports, ...(foreign.length > 0 && { foreign }) },
       ...(stubAddress !== null && refused.length === 0 && { stubAddress }),
+      ...(foreignPorts.length > 0 && { foreignPorts }),
       ...(routes.leavesLikeDocker && { leavesLikeDocker: true }),
     };
     const all = state.endpointsOfSandbox(id);

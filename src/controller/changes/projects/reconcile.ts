@@ -19,6 +19,7 @@ import { type Wanted, type WantedService, wanted } from "../../../projects/wante
 import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
 import { SANDBOX_PREFIX } from "../../../store/keys.ts";
+import { settleRest } from "../../apply/settle.ts";
 import { isHeldBack } from "../../plan/spares.ts";
 import { type Context, labelWarning } from "../../state/context.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
@@ -119,7 +120,7 @@ async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<voi
     return own ?? (service === undefined || isOurs(service.isShared) ? null : whyWaiting(context, service, ask));
   };
   // Members only join once this host's door has all new restrictions.
-  if (closeSites(context, plan, whyNot)) await context.door.host?.follow?.();
+  if (closeSites(context, plan, whyNot)) await Promise.all([context.door.host?.follow?.(), settleRest(context)]);
   await followMembers(context, plan, created, whyNot);
   await enlistRefused(context);
   await rememberDomains(context, factsOf(context));
@@ -207,6 +208,8 @@ function closeSites(context: Context, plan: Wanted, whyNot: (ask: Ask) => Reason
   }
   hasNews ||= !isDeepStrictEqual([...closed.keys()], [...book.closed.keys()]);
   book.closed = closed;
+  for (const id of context.door.closed.keys()) if (!closed.has(id)) context.door.closed.delete(id);
+  for (const id of closed.keys()) context.door.closed.set(id, true);
   return notePlaces(context) || hasNews;
 }
 

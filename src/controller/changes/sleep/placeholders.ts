@@ -98,8 +98,8 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
   const { members } = context;
   const sleeper = sleeperOf(context, sandbox);
   const container = { engine: sleeper.containers!.engine, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
-  const lent = portsToLend(context, sandbox).map(({ protocol, hostAddress, hostPort, port, count, isOfDocker }) => ({
-    ...{ protocol, hostAddress, hostPort, port, count },
+  const lent = portsToLend(context, sandbox).map(({ protocol, hostAddress, hostPort, port, count, isOfDocker, isDefaultAddress }) => ({
+    ...{ protocol, hostAddress, hostPort, port, count, ...(isDefaultAddress && { isDefaultAddress }) },
     ...(sandbox.ports.length > 0 && !isOfDocker && { isOfWeft: true as const }),
   }));
   const lending = lent.length === 0 ? {} : { lent, ...guardOf(context, sandbox) };
@@ -109,7 +109,9 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
   try {
     await whileHeld(context, id, async (created) => {
       members.leave(sandbox.id);
-      await sleeper.sleep(await store(context, { ...created, service: sandbox.service }, { ...asleep, container, ...lending }), "stop");
+      // The container's age decides whether its ports are restricted.
+      const placeholder = { ...created, service: sandbox.service, containerCreatedAt: sandbox.containerCreatedAt ?? sandbox.createdAt };
+      await sleeper.sleep(await store(context, placeholder, { ...asleep, container, ...lending }), "stop");
     });
   } catch (error) {
     // Without an answer, the engine may still stop the container. Then only the placeholder could start it again.

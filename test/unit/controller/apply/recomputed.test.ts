@@ -85,7 +85,7 @@ it("a change recomputes only the owners that it concerns", { timeout: 120_000 },
     a sandbox is created there: 2, 2
     it is removed there: 2, 2
     a name is looked up: 2, 2
-    a member fails its check here: 2, 2
+    a member fails its check here: 3, 3
     a member's weight changes there: 3, 3
     a service is created: 10, 10
     a network is created: 5, 5
@@ -93,10 +93,10 @@ it("a change recomputes only the owners that it concerns", { timeout: 120_000 },
     a host claims a range: 1, 1
     a host joins: 7, 7
     it gets a label: 1, 1
-    it gets a door: 4, 9
+    it gets a door: 5, 10
     it is renamed: 3, 3
     it drains: 1, 1
-    it leaves: 6, 11
+    it leaves: 7, 12
     a host is down: 2, 7
     a path is lost: 2, 7
     all members there announce that they leave: 2, 7

@@ -1,9 +1,11 @@
 // What a container is known as when Join is answered. This process plays dockerd. test/nightly/docker-identity.test.ts has the real files.
 // @needs linux
+
 import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { forbidden } from "../../../../src/base/errors.ts";
+import { labelRestrictions } from "../../../../src/controller/plan/port-restrictions.ts";
 import { expectRemedy, pasted, type Shown } from "../../../support/diagnostics.ts";
 import { networkStore } from "../../../support/docker/bolt.ts";
 import {
@@ -97,6 +99,14 @@ it("has its name, but only doubtful labels, if the API doesn't describe a new co
   answer();
   expect(container()!.sandbox).toMatchObject({ name: "job", doubtful: { labels: { app: "web" } } });
   expect([container()!.sandbox.labels, limits()]).toEqual([{}, [{ lists: "", isSilent: true }]]);
+});
+
+it("has its domain as a doubtful label, which restricts its ports but causes no warning", async () => {
+  create({ ...COMPOSE, ...HASH, "weft.domain": "shop.internal" });
+  await joinShop();
+  const { sandbox } = container()!;
+  expect([sandbox.labels["weft.domain"], bench.controller.sandboxes.warnings(sandbox)]).toEqual([undefined, []]);
+  expect(labelRestrictions(sandbox)).toMatchObject([{ port: null, clients: ["lan"], isPending: true }]);
 });
 
 it("gives a hook the labels of its service", async () => {

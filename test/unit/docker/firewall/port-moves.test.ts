@@ -1,5 +1,7 @@
 // Which ports the host's firewalls would close if a container's network changed. nightly/docker-converting-ports.test.ts has real ones.
+
 import { describe, expect, it } from "vitest";
+import { labelRestrictions } from "../../../../src/controller/plan/port-restrictions.ts";
 import { type NetworkState, plannedState, portMoves } from "../../../../src/docker/firewall/port-moves.ts";
 import type { Bindings, Inspected } from "../../../../src/docker/mirror/answers.ts";
 import { DEFAULT_SETTINGS, type DockerSettings } from "../../../../src/docker/mirror/settings.ts";
@@ -46,6 +48,8 @@ interface Situation {
   readonly beside?: NetworkState;
   readonly ports?: Bindings;
   readonly ingress?: string;
+  /** The label `weft.domain`. */
+  readonly domain?: string;
   readonly entrances?: readonly Entrance[];
   readonly settings?: Partial<DockerSettings>;
   readonly addsChains?: boolean;
@@ -74,7 +78,8 @@ async function advice(situation: Situation): Promise<string[]> {
     NetworkSettings: { Networks: { shop: { IPAddress: "172.18.0.2" }, ...(beside && { [beside.name]: {} }) } },
   };
   const dockerd = { settings: { ...DEFAULT_SETTINGS, ...situation.settings }, version: "29.0.0" };
-  const moves = portMoves(container, { before: [before, ...others], after: [after, ...others], ingress }, dockerd);
+  const restrictions = labelRestrictions({ engine: "docker", labels: { "weft.domain": situation.domain ?? "" }, exposed: [] });
+  const moves = portMoves(container, { before: [before, ...others], after: [after, ...others], ingress, restrictions }, dockerd);
   const surveys = ([4, 6] as const).flatMap((family) => {
     const own = family === 4 ? rules : rules6;
     return own?.length ? { variant: { family, backend: "nft" } as const, table: tableOf(own), options: {} } : [];
@@ -98,6 +103,10 @@ describe("with ufw", () => {
     ["a port at the loopback", { ports: { "80/tcp": [{ HostIp: "127.0.0.1", HostPort: "8080" }] } }, []],
     ["a port at the LAN's address", { ports: { "80/tcp": [{ HostIp: "192.168.1.10", HostPort: "8080" }] } }, ALLOW],
     ["a default address on the loopback", { settings: { binding: "127.0.0.1" } }, []],
+    ["a domain with a login", { domain: "a.example.com,auth=http://login/" }, []],
+    ["such a domain at another port", { domain: "a.example.com,port=81,auth=http://login/" }, ALLOW],
+    ["a private name", { domain: "a.internal" }, ALLOW],
+    ["a private name, and a rule that admits the LAN", { domain: "a.internal", rules: withUfw(allow("-s 192.168.1.0/24")) }, []],
     ["a port that Docker chooses", { ports: { "80/tcp": [{ HostPort: "" }] } }, []],
     ["a network that becomes internal", { after: { ...WEFT, internal: true } }, []],
     ["a second network on Docker's bridge", { beside: { ...BRIDGE, name: "proxy", interfaceName: "br-proxy" } }, ALLOW],

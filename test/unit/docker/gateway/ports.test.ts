@@ -40,3 +40,10 @@ it("adds IPv6 without Docker's userland proxy, but only where the user has allow
   ]);
   expect(taken({ 4: "translated" }, bound, requested)).toHaveLength(3);
 });
+
+it("marks the ports whose user has named no address, also at Docker's default address and within a range", () => {
+  const bound = [...BOTH, at("0.0.0.0", 8081, 81), at("::", 8082, 82), at("192.0.2.1", 8083, 83), at("0.0.0.0", 8090)];
+  const requested = [at("", 8080), at("0.0.0.0", 8081, 81), at("::", 8082, 82), at("", 8083, 83), at("0.0.0.0", 8090)];
+  const marked = takenPorts([{ bound, requested }], DUAL).filter(({ isDefaultAddress }) => isDefaultAddress);
+  expect(marked.map(textOf)).toEqual(["0.0.0.0:8080/tcp", "[::]:8080/tcp", "192.0.2.1:8083/tcp"]);
+});
