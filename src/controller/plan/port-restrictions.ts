@@ -12,7 +12,7 @@ import { IS_ROOTLESS } from "../../base/platform.ts";
 import { translates } from "../../nat/rules.ts";
 import type { Gate, HostPort, Publication } from "../../nat/types.ts";
 import { LAN } from "../../net/access.ts";
-import { type Domain, domainText, isPrivateName, leadsToMembers, placesIn, restrictedBy } from "../../net/domain.ts";
+import { covers, type Domain, domainText, isPrivateName, leadsToMembers, placesIn, restrictedBy } from "../../net/domain.ts";
 import { rangeSize } from "../../net/port-spec.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { labelledOrMistake, strayLabel } from "../../projects/access.ts";
@@ -29,6 +29,7 @@ import {
 } from "../../projects/labels.ts";
 import { HTTP_PORT, HTTPS_PORT, hasPasswords, httpPort, portOf } from "../../records/domains.ts";
 import { isAtLoopback } from "../../records/doors.ts";
+import { type GuardedDomain, sitesAround, withInherited } from "../../records/inheritance.ts";
 import { labelKeys } from "../../records/policies.ts";
 import { prefixesIn, privateVisitors } from "../../records/private-visitors.ts";
 import { NO_PORT } from "../../records/published-ports.ts";
@@ -77,12 +78,24 @@ function limitsOf(service: ServiceRecord | undefined, domains: readonly Domain[]
   return limits.map(({ reason }) => ({ clients: [], reason: `${reason}, and a daemon without root can't tell clients apart` }));
 }
 
-const closed = (name: string): Limit => ({ clients: [], reason: `${name} is closed until its labels are corrected` });
+const closed = (name: string): Limit => ({ clients: [], reason: `${name} is closed at the front door` });
 
-function ofDomains({ door }: Records, service: ServiceRecord): PortRestriction[] {
-  const { domains = [] } = service;
+/** Reports whether another service's site can be above the domain, so that it inherits restrictions (records/inheritance.ts). */
+const mayInherit = ({ state }: Records, { name, path }: Domain): boolean =>
+  path !== "" || [...state.services.values()].some(({ domains }) => domains?.some((one) => one.name !== name && covers(one.name, name)));
+
+/** A user's service from before the upgrade inherits nothing. For those of labels, `keepsOpenPorts` decides. */
+function guardedDomains(context: Records, service: ServiceRecord): readonly GuardedDomain[] {
+  const { domains = [], inheritsAccess } = service;
+  if (!(inheritsAccess || isMadeByLabels(service)) || !domains.some((domain) => mayInherit(context, domain))) return domains;
+  return withInherited(service, sitesAround([...context.state.services.values()])).domains ?? [];
+}
+
+function ofDomains(context: Records, service: ServiceRecord): PortRestriction[] {
+  const domains = guardedDomains(context, service);
   return domains.filter(leadsToMembers).flatMap((domain) => {
-    const limits = door?.closed?.has(service.id) ? [closed(domainText(domain))] : limitsOf(service, domains, domain);
+    const isClosed = domain.gap !== undefined || context.door?.closed?.has(service.id);
+    const limits = isClosed ? [closed(domainText(domain))] : limitsOf(service, domains, domain);
     return limits.map((limit) => ({ ...limit, port: portOf(service, domain) }));
   });
 }
@@ -153,6 +166,9 @@ function ofSandbox(context: Records, sandbox: SandboxRecord): PortRestriction[] 
   if (sandbox.service !== null && context.state.isServiceDamaged(sandbox.service.id))
     return [{ port: null, clients: [], reason: "the record of its service is damaged" }];
   const services = servicesOf(context, sandbox);
+  // What its domains inherit is only known once its service has them.
+  const asked = sandbox.isProvisional ? placesIn(domainLabelOf(sandbox) ?? "") : [];
+  if (asked.some((domain) => mayInherit(context, domain))) return [UNKNOWN];
   return [...services.flatMap((service) => ofDomains(context, service)), ...ofLabel(context, sandbox, services[0])];
 }
 

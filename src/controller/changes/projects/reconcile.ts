@@ -208,9 +208,16 @@ function closeSites(context: Context, plan: Wanted, whyNot: (ask: Ask) => Reason
   }
   hasNews ||= !isDeepStrictEqual([...closed.keys()], [...book.closed.keys()]);
   book.closed = closed;
-  for (const id of context.door.closed.keys()) if (!closed.has(id)) context.door.closed.delete(id);
-  for (const id of closed.keys()) context.door.closed.set(id, true);
+  closePorts(context);
   return notePlaces(context) || hasNews;
+}
+
+/** Tells the plan whose published ports only admit the host. That includes a path whose site hasn't started yet. */
+function closePorts(context: Context): void {
+  const withGaps = guardedServices(context, servicesWithDomains(context)).filter(({ domains }) => domains!.some(({ gap }) => gap));
+  const ids = new Set([...projectsOf(context).closed.keys(), ...withGaps.map(({ id }) => id)]);
+  for (const id of context.door.closed.keys()) if (!ids.has(id)) context.door.closed.delete(id);
+  for (const id of ids) context.door.closed.set(id, true);
 }
 
 /** Reports whether other places are closed than at the last call, or inherit other restrictions. */

@@ -199,6 +199,19 @@ describe("a container", () => {
     expect(admitted()).toBe("");
   });
 
+  it.each([
+    ["shop", LAN],
+    ["other", ""],
+  ])("with a path below a restricted site, in project %s, admits: %s", async (project, expected) => {
+    const { containers } = bench.controller;
+    const network = (await projectNetwork(bench, "shop")).id;
+    await containers.applyDomainLabel(await run({ "weft.domain": `${SHOP},from=lan` }, {}, network));
+    const { id } = await startContainer(bench, `${project}/api`, network, { labels: { "weft.domain": "shop.example.com/api,port=3000" } });
+    await containers.publish(id, ports(), network);
+    await containers.applyDomainLabel(id);
+    expect(admitted()).toBe(expected);
+  });
+
   it("doesn't open `weft.publish` if its domain can't be read", async () => {
     await bench.controller.containers.applyDomainLabel(await run({ "weft.domain": `${SHOP},pasword=secret`, "weft.publish": "9095:3000" }));
     expect(nat.plan.publications.some(({ hostPort }) => hostPort === 9095) ? admitted(9095) : "").toBe("");
